@@ -21,7 +21,9 @@ struct Page([u8; PAGE_LEN]);
 /// A buffer with an address and a length that are multiples of 4 KiB.
 #[derive(Clone)]
 pub struct AlignedBuf {
+    /// The pages of a buffer that is used again may be more than `count`.
     pages: Vec<Page>,
+    count: usize,
 }
 
 /// The pages of dropped buffers.
@@ -41,13 +43,13 @@ fn spare() -> MutexGuard<'static, Spare> {
 }
 
 impl Spare {
-    /// Returns the most recent buffer of a suitable length, truncated to `pages`.
+    /// Returns the most recent buffer of a suitable length. It keeps its length, so that it still suits
+    /// its earlier use when it comes back.
     fn take(&mut self, pages: usize) -> Option<Vec<Page>> {
         let fits = |spare: &Vec<Page>| (pages..=pages + pages / 4).contains(&spare.len());
         let at = self.buffers.iter().rposition(fits)?;
-        let mut taken = self.buffers.remove(at);
+        let taken = self.buffers.remove(at);
         self.pages -= taken.len();
-        taken.truncate(pages);
         Some(taken)
     }
 
@@ -69,8 +71,10 @@ impl AlignedBuf {
     /// Creates a buffer of at least `len` bytes, rounded up to whole pages and filled with zeros.
     #[must_use]
     pub fn zeroed(len: usize) -> Self {
+        let count = len.div_ceil(PAGE_LEN);
         Self {
-            pages: vec![Page::zeroed(); len.div_ceil(PAGE_LEN)],
+            pages: vec![Page::zeroed(); count],
+            count,
         }
     }
 
@@ -78,32 +82,32 @@ impl AlignedBuf {
     /// passes on.
     #[must_use]
     pub fn unfilled(len: usize) -> Self {
-        let pages = len.div_ceil(PAGE_LEN);
-        let kept = (pages >= SPARE_MIN).then(|| spare().take(pages)).flatten();
-        kept.map_or_else(|| Self::zeroed(len), |pages| Self { pages })
+        let count = len.div_ceil(PAGE_LEN);
+        let kept = (count >= SPARE_MIN).then(|| spare().take(count)).flatten();
+        kept.map_or_else(|| Self::zeroed(len), |pages| Self { pages, count })
     }
 
     /// Returns all bytes.
     #[must_use]
     pub fn as_slice(&self) -> &[u8] {
-        bytemuck::cast_slice(&self.pages)
+        bytemuck::cast_slice(self.pages.split_at(self.count).0)
     }
 
     /// Returns all bytes.
     pub fn as_mut_slice(&mut self) -> &mut [u8] {
-        bytemuck::cast_slice_mut(&mut self.pages)
+        bytemuck::cast_slice_mut(self.pages.split_at_mut(self.count).0)
     }
 
     /// The length in bytes, a multiple of the page length.
     #[must_use]
     pub fn len(&self) -> usize {
-        self.pages.len() * PAGE_LEN
+        self.count * PAGE_LEN
     }
 
     /// Whether the buffer has no pages.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.pages.is_empty()
+        self.count == 0
     }
 }
 
@@ -154,7 +158,7 @@ mod tests {
         assert!(spare.take(101).is_none(), "too short");
         assert!(spare.take(79).is_none(), "too long");
         let taken = spare.take(80).unwrap();
-        assert_eq!((taken.len(), taken[79].0[0]), (80, 7));
+        assert_eq!((taken.len(), taken[79].0[0]), (100, 7));
         assert!(spare.take(80).is_none(), "one buffer is used by one");
         assert_eq!(spare.pages, 0);
         (0..100).for_each(|_| spare.keep(pages(100)));
