@@ -9,7 +9,8 @@
 //! Each body has a random id and therefore a key of its own. An object that was uploaded in parts has one body for
 //! each part.
 
-use crate::aes_gcm::{self, AesGcm};
+use cairn_tls::aes_gcm::{self, AesGcm};
+
 use crate::data_key::{CannotDecrypt, DataKey, nonce};
 
 /// The length of the id of a body.
@@ -35,7 +36,8 @@ impl BodyCipher {
     /// # Errors
     /// The library refuses the key, which it does only for a wrong length.
     pub fn new(object: &DataKey, body: [u8; BODY_ID_LEN]) -> Result<Self, CannotDecrypt> {
-        let key = AesGcm::new(&object.derive(b"cairn body 1", &body))?;
+        let key = AesGcm::new(object.derive(b"cairn body 1", &body).as_slice());
+        let key = key.map_err(|_| CannotDecrypt)?;
         Ok(Self { key, body })
     }
 
@@ -64,7 +66,8 @@ impl BodyCipher {
         out: &mut [u8],
     ) -> Result<[u8; TAG_LEN], CannotDecrypt> {
         let bound = self.associated(number);
-        self.key.seal(nonce(number), &bound, segment, out)
+        let sealed = self.key.seal(nonce(number), &bound, segment, out);
+        sealed.map_err(|_| CannotDecrypt)
     }
 
     /// Decrypts a segment in place.
@@ -73,7 +76,8 @@ impl BodyCipher {
     /// See [`CannotDecrypt`]. The content of `segment` is then undefined.
     pub fn open(&self, number: u64, segment: &mut [u8], tag: &[u8]) -> Result<(), CannotDecrypt> {
         let bound = self.associated(number);
-        self.key.open(nonce(number), &bound, segment, tag)
+        let opened = self.key.open(nonce(number), &bound, segment, tag);
+        opened.map_err(|_| CannotDecrypt)
     }
 }
 
@@ -107,6 +111,7 @@ pub fn part_digest(object: &DataKey, md5: [u8; 16]) -> [u8; 16] {
 mod tests {
     use super::*;
     use aws_lc_rs::aead::{Aad, Nonce};
+    use cairn_tls::aes_gcm::{self, AesGcm};
     use cairn_world::sim::SimEntropy;
 
     const BODY: [u8; BODY_ID_LEN] = [3; BODY_ID_LEN];

@@ -11,7 +11,6 @@
 //!
 //! This crate does no I/O. `cairn_node` reads and writes the files with the key.
 
-mod aes_gcm;
 mod body;
 mod data_key;
 mod master;

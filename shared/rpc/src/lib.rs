@@ -15,7 +15,7 @@ pub mod trace;
 
 pub use group::{MetadataGroup, Replica, Replicas};
 pub use metadata::{MetadataError, MetadataService};
-pub use routes::{DiskRoute, ShardRoutes};
+pub use routes::{DiskRoute, Distance, ShardRoutes};
 pub use shards::{
     Rebuild, Rebuilt, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader, ShardInventory,
     ShardRead, ShardRebuild, ShardReceipt, ShardService, ShardTrailer, ShardUpload,

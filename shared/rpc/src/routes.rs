@@ -19,6 +19,17 @@ pub struct DiskRoute {
     pub rebuild: Option<Arc<dyn ShardRebuild>>,
 }
 
+/// How far a disk is from this process, from the nearest to the farthest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Distance {
+    /// It is on the same machine.
+    Machine,
+    /// It is on another machine of the same zone.
+    Zone,
+    /// It is in another zone, or its place is unknown.
+    Far,
+}
+
 /// Finds the node of a disk. The methods are called for every request and every placement, so they
 /// must be fast. Their results change as nodes join, leave and fail.
 pub trait ShardRoutes: Send + Sync + std::fmt::Debug {
@@ -40,6 +51,11 @@ pub trait ShardRoutes: Send + Sync + std::fmt::Debug {
     /// clock. Errors from before that time are then no longer relevant. It is always false for a
     /// disk of this process. This is only a hint.
     fn is_back_since(&self, disk: DiskId, moment: Duration) -> bool;
+
+    /// Returns how far the disk is. Readers prefer near disks. This is only a hint.
+    fn distance(&self, _disk: DiskId) -> Distance {
+        Distance::Far
+    }
 }
 
 /// Static routes to disks that are always reachable, for single processes and tests.

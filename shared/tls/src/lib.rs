@@ -9,6 +9,9 @@
 //!
 //! Peers cannot notice the difference.
 
+pub mod aes_gcm;
+pub mod records;
+
 use rustls::SupportedCipherSuite;
 use rustls::crypto::{CryptoProvider, aws_lc_rs, ring};
 

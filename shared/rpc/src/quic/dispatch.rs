@@ -25,7 +25,7 @@ use super::frames::{Budget, Frame, FrameReader, FrameWriter};
 use super::hello::Agreed;
 use super::identity::Peer;
 use super::join::Admission;
-use super::tcp::TcpPort;
+use super::tcp::{Callers, TcpPort};
 use super::{roles, tuning};
 use crate::trace::{Context, Recorder};
 
@@ -140,6 +140,12 @@ impl ServerCall {
         sent.map_err(|_| Abort::Gone)
     }
 
+    /// Sends one frame together with the next one, which must follow at once.
+    pub(crate) fn send_with_next(&mut self, payload: Bytes) -> Result<(), Abort> {
+        let queued = self.writer.send_with_next(self.kind, payload);
+        queued.map_err(|_| Abort::Gone)
+    }
+
     /// Sends one frame of cells, whose own checksums the caller verifies.
     pub(crate) async fn send_cells(&mut self, pieces: Vec<Bytes>) -> Result<(), Abort> {
         let sent = self.writer.send_cells(pieces).await;
@@ -193,6 +199,7 @@ pub(crate) struct Server {
     handlers: BTreeMap<FrameType, Arc<dyn Handler>>,
     pub(crate) admission: Option<Arc<dyn Admission>>,
     pub(crate) tcp_port: TcpPort,
+    pub(crate) callers: Callers,
     recorder: Option<Arc<Recorder>>,
     clock: Arc<dyn Clock>,
     places: Arc<Semaphore>,
@@ -221,6 +228,7 @@ impl Server {
             handlers: dispatcher.handlers,
             admission: dispatcher.admission,
             tcp_port: dispatcher.tcp_port,
+            callers: Callers::default(),
             recorder: dispatcher.recorder,
             clock,
             places: Arc::new(Semaphore::new(bounds.calls)),
@@ -340,7 +348,8 @@ impl Server {
                 call.discard_rest(&self.clock).await;
                 None
             }
-            Ok(()) => Some((call.reader, call.writer)),
+            Ok(()) => (call.reader.is_reusable() && call.writer.is_reusable())
+                .then_some((call.reader, call.writer)),
             Err(Abort::Gone) => None,
             Err(Abort::Refuse(refusal)) => {
                 tracing::warn!(node = peer.node.0, %refusal, "a call over TCP was refused");

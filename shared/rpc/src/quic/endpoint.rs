@@ -333,6 +333,7 @@ async fn welcome(
 
 /// Serves the calls of a connection until it closes.
 async fn serve(link: Link, local: Arc<LocalNode>, server: Arc<Server>) {
+    let _connected = server.callers.add(link.peer.node);
     while let Ok(stream) = link.connection.accept_bi().await {
         if !local.members.admits(&link.peer) {
             Close::NotMember.close(&link.connection);

@@ -115,6 +115,11 @@ impl FrameReader {
         }
     }
 
+    /// Whether another call can follow on the stream.
+    pub(crate) fn is_reusable(&self) -> bool {
+        self.stream.is_reusable()
+    }
+
     /// Tells the sender to stop.
     pub(crate) fn refuse(&mut self, refusal: Refusal) {
         self.stream.stop(refusal.code());
@@ -127,6 +132,8 @@ impl FrameReader {
 pub(crate) struct FrameWriter {
     stream: Sender,
     version: u8,
+    /// The headers and payloads of frames that are not sent yet.
+    queued: Vec<Bytes>,
     ended: bool,
 }
 
@@ -135,6 +142,7 @@ impl FrameWriter {
         Self {
             stream: stream.into(),
             version,
+            queued: Vec::new(),
             ended: false,
         }
     }
@@ -164,6 +172,17 @@ impl FrameWriter {
         self.write(header, pieces).await
     }
 
+    /// Sends one frame together with the next one, which must follow at once. The peer is then woken only once.
+    pub(crate) fn send_with_next(
+        &mut self,
+        kind: FrameType,
+        payload: Bytes,
+    ) -> Result<(), StreamError> {
+        let header = FrameHeader::of(self.version, kind, [payload.as_ref()])?;
+        self.queue(header, vec![payload]);
+        Ok(())
+    }
+
     /// Sends one frame of cells. The peer verifies their own checksums.
     pub(crate) async fn send_cells(&mut self, pieces: Vec<Bytes>) -> Result<(), StreamError> {
         if self.version < CELLS_SINCE {
@@ -174,13 +193,15 @@ impl FrameWriter {
         self.write(header, pieces).await
     }
 
-    async fn write(
-        &mut self,
-        header: FrameHeader,
-        mut pieces: Vec<Bytes>,
-    ) -> Result<(), StreamError> {
-        pieces.retain(|piece| !piece.is_empty());
-        pieces.insert(0, Bytes::copy_from_slice(&header.to_bytes()));
+    fn queue(&mut self, header: FrameHeader, pieces: Vec<Bytes>) {
+        self.queued.reserve(1 + pieces.len());
+        self.queued.push(Bytes::copy_from_slice(&header.to_bytes()));
+        (self.queued).extend(pieces.into_iter().filter(|piece| !piece.is_empty()));
+    }
+
+    async fn write(&mut self, header: FrameHeader, pieces: Vec<Bytes>) -> Result<(), StreamError> {
+        self.queue(header, pieces);
+        let mut pieces = std::mem::take(&mut self.queued);
         self.stream.write_all(&mut pieces).await
     }
 
@@ -199,6 +220,11 @@ impl FrameWriter {
                 return Ok(());
             }
         }
+    }
+
+    /// Whether another call can follow on the stream.
+    pub(crate) fn is_reusable(&self) -> bool {
+        self.stream.is_reusable()
     }
 
     /// Ends the stream after the frames sent so far.

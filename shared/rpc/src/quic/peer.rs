@@ -7,7 +7,7 @@
 //!             └ try all addresses in turn ── HELLO ──────────> stream
 //! ```
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ use super::endpoint::{Dialer, Link, NotConnected};
 use super::error::{CallError, StreamError};
 use super::frames::{Frame, FrameReader, FrameWriter};
 use super::tcp::{self, TcpConnection};
-use super::tuning;
+use super::{socket, tuning};
 
 /// A client of one node.
 #[derive(Debug)]
@@ -34,6 +34,7 @@ pub struct RemotePeer {
     addresses: Arc<RwLock<Vec<String>>>,
     slot: Arc<Mutex<Slot>>,
     connections: Arc<AtomicU64>,
+    is_on_this_machine: Arc<AtomicBool>,
     uploads: Arc<()>,
 }
 
@@ -62,6 +63,7 @@ impl RemotePeer {
             addresses: Arc::new(RwLock::new(addresses)),
             slot: Arc::default(),
             connections: Arc::default(),
+            is_on_this_machine: Arc::default(),
             uploads: Arc::default(),
         }
     }
@@ -83,6 +85,11 @@ impl RemotePeer {
     /// The number of connections that were established so far.
     pub(crate) fn connections(&self) -> u64 {
         self.connections.load(Ordering::Acquire)
+    }
+
+    /// Whether the last connection went to an address of this machine.
+    pub(crate) fn is_on_this_machine(&self) -> bool {
+        self.is_on_this_machine.load(Ordering::Relaxed)
     }
 
     /// Counts one more upload to the node.
@@ -243,11 +250,16 @@ impl RemotePeer {
             .clone();
         let (dialer, node) = (self.dialer.clone(), self.node);
         let connections = Arc::clone(&self.connections);
+        let is_on_this_machine = Arc::clone(&self.is_on_this_machine);
         // The attempt has its own task, so that the next call can use its result if this one is
         // cancelled.
         let attempt = tokio::spawn(async move {
             let made = dial_any(&dialer, node, &addresses).await;
             connections.fetch_add(u64::from(made.is_ok()), Ordering::AcqRel);
+            if let Ok(link) = &made {
+                let is_own = socket::is_own_address(link.connection.remote_address());
+                is_on_this_machine.store(is_own, Ordering::Relaxed);
+            }
             let jitter = local.entropy.next_u64();
             slot.note(&made, local.clock.monotonic(), jitter);
             made

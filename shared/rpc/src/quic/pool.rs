@@ -111,6 +111,14 @@ impl Pool {
             .is_some_and(|connections| connections.last_answer().is_back_since(moment))
     }
 
+    /// Whether the last connection for pings went to an address of this machine.
+    #[must_use]
+    pub fn is_on_this_machine(&self, node: NodeId) -> bool {
+        let members = self.members.read().unwrap_or_else(PoisonError::into_inner);
+        let member = members.get(&node);
+        member.is_some_and(|(_, connections)| connections.commands.is_on_this_machine())
+    }
+
     /// Periodically pings the members that `watched` selects, for as long as the future is polled.
     pub async fn watch(&self, watched: impl Fn(NodeId) -> bool) {
         let mut number = 0;

@@ -1,30 +1,29 @@
 //! The stream of a call: a stream of a QUIC connection, or a TCP connection that the call has for itself.
 
-use std::io::{self, IoSlice};
+use std::io;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use quinn::{Connection, VarInt};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadHalf, WriteHalf};
 
 use super::error::StreamError;
-use super::tcp::Tls;
+use super::tcp::{RecordReader, RecordWriter};
 
 /// The receiving direction of a stream.
 #[derive(Debug)]
 pub(crate) enum Receiver {
     Quic(quinn::RecvStream),
-    Tcp(ReadHalf<Tls>, Lifeline),
+    Tcp(Box<RecordReader>, Lifeline),
 }
 
 /// The sending direction of a stream.
 #[derive(Debug)]
 pub(crate) enum Sender {
     Quic(quinn::SendStream),
-    Tcp(WriteHalf<Tls>, Lifeline),
+    Tcp(Box<RecordWriter>, Lifeline),
 }
 
 /// The QUIC connection to the process at the other end of a TCP connection. It has keep-alives, so it notices first if
-/// that process hangs. A server has none.
+/// that process hangs. A server has none, and asks [`Callers`](super::tcp::Callers) instead.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Lifeline(pub(crate) Option<Connection>);
 
@@ -64,17 +63,13 @@ impl Receiver {
                 let chunk = stream.read_chunk(wanted, true).await?;
                 Ok(chunk.map(|chunk| chunk.bytes))
             }
-            Self::Tcp(half, lifeline) => {
-                let mut bytes = BytesMut::with_capacity(wanted);
-                let mut half = half.take(u64::try_from(wanted).unwrap_or(u64::MAX));
-                let reading = async {
-                    while bytes.len() < wanted && half.read_buf(&mut bytes).await? > 0 {}
-                    Ok(())
-                };
-                lifeline.bound(reading).await?;
-                Ok((!bytes.is_empty()).then(|| bytes.freeze()))
-            }
+            Self::Tcp(records, lifeline) => lifeline.bound(records.read(wanted)).await,
         }
+    }
+
+    /// Whether another call can follow on this stream.
+    pub(crate) fn is_reusable(&self) -> bool {
+        matches!(self, Self::Tcp(records, _) if !records.is_worn())
     }
 
     /// Tells the sender to stop. A TCP connection is closed when the call is dropped.
@@ -91,23 +86,13 @@ impl Sender {
     pub(crate) async fn write_all(&mut self, pieces: &mut [Bytes]) -> Result<(), StreamError> {
         match self {
             Self::Quic(stream) => Ok(stream.write_all_chunks(pieces).await?),
-            Self::Tcp(half, lifeline) => {
-                let mut slices: Vec<IoSlice<'_>> =
-                    pieces.iter().map(|piece| IoSlice::new(piece)).collect();
-                let writing = async {
-                    let mut rest = slices.as_mut_slice();
-                    while !rest.is_empty() {
-                        let written = half.write_vectored(rest).await?;
-                        if written == 0 {
-                            return Err(io::ErrorKind::WriteZero.into());
-                        }
-                        IoSlice::advance_slices(&mut rest, written);
-                    }
-                    half.flush().await
-                };
-                lifeline.bound(writing).await
-            }
+            Self::Tcp(records, lifeline) => lifeline.bound(records.write_all(pieces)).await,
         }
+    }
+
+    /// Whether another call can follow on this stream.
+    pub(crate) fn is_reusable(&self) -> bool {
+        matches!(self, Self::Tcp(records, _) if !records.is_worn())
     }
 
     /// Ends the stream. The messages themselves tell where a call over TCP ends.

@@ -14,17 +14,19 @@
 //! The accepting side names its port in HELLO of the QUIC connection. If the port cannot be reached, for example because
 //! of a firewall, all calls use QUIC. They do so too with older processes, which name no port.
 
+mod callers;
+mod handshake;
 mod pool;
+mod records;
 mod server;
 
 use std::io;
 use std::net::SocketAddr;
 use std::num::NonZeroU16;
 
+use cairn_tls::records::Keys;
 use rustix::net::sockopt;
-use tokio::io::BufReader;
 use tokio::net::TcpStream;
-use tokio_rustls::TlsStream;
 
 use super::frames::{FrameReader, FrameWriter};
 use super::hello::HELLO_VERSION;
@@ -55,33 +57,28 @@ impl TcpPort {
     }
 }
 
+pub(crate) use callers::Callers;
 pub(crate) use pool::{Connections, TcpConnection};
+pub(crate) use records::{RecordReader, RecordWriter};
 pub(crate) use server::Listener;
-
-/// A TCP connection with TLS. rustls reads 4 KiB at a time, hence the buffer.
-pub(crate) type Tls = TlsStream<BufReader<TcpStream>>;
 
 /// Prepares a new connection. The kernel closes it if the other machine does not answer for
 /// [`tuning::IDLE_TIMEOUT`].
-fn prepared(tcp: TcpStream) -> io::Result<BufReader<TcpStream>> {
+fn prepared(tcp: TcpStream) -> io::Result<TcpStream> {
     tcp.set_nodelay(true)?;
     sockopt::set_socket_keepalive(&tcp, true)?;
     sockopt::set_tcp_keepidle(&tcp, tuning::TCP_KEEP_ALIVE)?;
     sockopt::set_tcp_keepintvl(&tcp, tuning::TCP_KEEP_ALIVE)?;
     let silence = u32::try_from(tuning::IDLE_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
     sockopt::set_tcp_user_timeout(&tcp, silence)?;
-    Ok(BufReader::with_capacity(tuning::TCP_BUFFER, tcp))
+    Ok(tcp)
 }
 
 /// Returns both directions of a connection, ready for HELLO.
-fn directions(mut tls: Tls, lifeline: Lifeline) -> (FrameReader, FrameWriter) {
-    // rustls encrypts as much as this before the kernel gets it.
-    let most = Some(tuning::TCP_SENT_AT_ONCE);
-    match &mut tls {
-        TlsStream::Client(tls) => tls.get_mut().1.set_buffer_limit(most),
-        TlsStream::Server(tls) => tls.get_mut().1.set_buffer_limit(most),
-    }
-    let (receiving, sending) = tokio::io::split(tls);
+fn directions(tcp: TcpStream, keys: Keys, lifeline: Lifeline) -> (FrameReader, FrameWriter) {
+    let (receiving, sending) = tcp.into_split();
+    let receiving = Box::new(RecordReader::new(receiving, keys.opener));
+    let sending = Box::new(RecordWriter::new(sending, keys.sealer));
     (
         FrameReader::new(Receiver::Tcp(receiving, lifeline.clone()), HELLO_VERSION),
         FrameWriter::new(Sender::Tcp(sending, lifeline), HELLO_VERSION),

@@ -10,7 +10,7 @@ mod older_gateways;
 mod pool;
 mod rebuild;
 mod restarts;
-mod rig;
+pub(super) mod rig;
 mod shards;
 mod store;
 mod tcp;

@@ -83,8 +83,11 @@ impl Identity {
                 .map_err(mismatch)
         };
         let tcp_verifier = strict.clone().build().map_err(mismatch)?;
-        let tcp_server = server(tcp_verifier, chain.clone(), key, &[ALPN_TCP])?;
-        let tcp_client = client(Arc::clone(&roots), chain.clone(), key, ALPN_TCP)?;
+        let mut tcp_server = server(tcp_verifier, chain.clone(), key, &[ALPN_TCP])?;
+        let mut tcp_client = client(Arc::clone(&roots), chain.clone(), key, ALPN_TCP)?;
+        // rustls makes the handshake, and `cairn_tls::records` continues with its keys.
+        tcp_server.enable_secret_extraction = true;
+        tcp_client.enable_secret_extraction = true;
         let server = serve(strict, &[alpn])?;
         let admitting = serve(lenient, &[alpn, ALPN_JOIN])?;
         let client = client(roots, chain, key, alpn)?;

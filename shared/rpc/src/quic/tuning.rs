@@ -63,10 +63,9 @@ pub(crate) const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
 pub(crate) const BACKOFF_FIRST: Duration = Duration::from_millis(100);
 /// The maximum delay between connection attempts.
 pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(5);
-/// The receive buffer of a TCP connection.
-pub(crate) const TCP_BUFFER: usize = 256 << 10;
-/// The bytes that are given to the kernel at once.
-pub(crate) const TCP_SENT_AT_ONCE: usize = 256 << 10;
+/// The most encrypted bytes that are received from a TCP connection at once: a frame of cells. They are still in the
+/// processor's cache when they are decrypted.
+pub(crate) const TCP_BUFFER: usize = 260 << 10;
 /// The interval of keep-alive packets on a TCP connection. The kernel counts whole seconds.
 pub(crate) const TCP_KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// How long an idle TCP connection is kept.

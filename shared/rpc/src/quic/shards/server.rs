@@ -105,8 +105,13 @@ impl ShardHandler {
             has_table: cell_table.is_some(),
             cell_table: cell_table.map_or_else(Vec::new, |table| table.to_vec()),
         };
-        answer(call, Ok(Outcome::Cells(head))).await?;
-        for frame in raw_frames(&cells, limits::DATA_FRAME_LEN) {
+        let frames = raw_frames(&cells, limits::DATA_FRAME_LEN);
+        let head = reply(Ok(Outcome::Cells(head)));
+        if frames.is_empty() {
+            return call.send(head).await;
+        }
+        call.send_with_next(head)?;
+        for frame in frames {
             call.send_cells(frame).await?;
         }
         Ok(())
@@ -176,9 +181,13 @@ pub(super) async fn answer(
     call: &mut ServerCall,
     outcome: Result<Outcome, ShardError>,
 ) -> Result<(), Abort> {
+    call.send(reply(outcome)).await
+}
+
+fn reply(outcome: Result<Outcome, ShardError>) -> Bytes {
     let outcome = outcome.unwrap_or_else(|error| Outcome::Failure(failure::to_wire(error)));
     let outcome = Some(outcome);
-    call.send(Reply { outcome }.encode_to_vec().into()).await
+    Reply { outcome }.encode_to_vec().into()
 }
 
 fn call_of(requested: &RequestCall) -> Call {

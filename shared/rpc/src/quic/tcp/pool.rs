@@ -5,20 +5,19 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use quinn::Connection;
+use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
-use tokio::io::BufReader;
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio_rustls::TlsConnector;
 
 use super::super::deadline::Deadline;
-use super::super::endpoint::{LocalNode, NotConnected, peer_of_chain};
+use super::super::endpoint::{LocalNode, NotConnected};
 use super::super::frames::{FrameReader, FrameWriter};
 use super::super::hello::{self, Agreed, Versions};
 use super::super::identity::{Peer, node_name};
 use super::super::streams::Lifeline;
 use super::super::tuning;
-use super::{beside, directions, prepared};
+use super::{beside, directions, handshake, prepared};
 
 /// The TCP connections to a process, for as long as the QUIC connection to it exists.
 #[derive(Debug)]
@@ -100,8 +99,11 @@ impl Connections {
         None
     }
 
-    /// Takes back a connection after a complete call.
+    /// Takes back a connection after a complete call. Closes it if its keys have encrypted enough.
     pub(crate) fn put(self: &Arc<Self>, connection: TcpConnection) {
+        if !connection.reader.is_reusable() || !connection.writer.is_reusable() {
+            return;
+        }
         let since = self.local.clock.monotonic();
         let mut state = self.state();
         state.idle.push(Idle { connection, since });
@@ -135,17 +137,18 @@ impl Connections {
     async fn connect(&self) -> Result<(FrameReader, FrameWriter), NotConnected> {
         let failed = |why: &dyn std::fmt::Display| NotConnected(why.to_string());
         let tcp = TcpStream::connect(self.address).await;
-        let tcp: BufReader<TcpStream> = tcp.and_then(prepared).map_err(|error| failed(&error))?;
+        let mut tcp = tcp.and_then(prepared).map_err(|error| failed(&error))?;
         let name = ServerName::try_from(node_name(self.peer.node, self.peer.cluster));
         let name = name.map_err(|error| failed(&error))?;
-        let connector = TlsConnector::from(self.local.identity.tcp_client());
-        let tls = connector.connect(name, tcp).await;
+        let tls = ClientConnection::new(self.local.identity.tcp_client(), name);
         let tls = tls.map_err(|error| failed(&error))?;
-        if peer_of_chain(tls.get_ref().1.peer_certificates()) != Some(self.peer) {
+        let shaken = handshake::complete(&mut tcp, tls.into()).await;
+        let (peer, keys) = shaken.map_err(|error| failed(&error))?;
+        if peer != Some(self.peer) {
             return Err(failed(&"another process answers at this port"));
         }
         let lifeline = Lifeline(Some(self.quic.clone()));
-        let (reader, mut writer) = directions(tls.into(), lifeline);
+        let (reader, mut writer) = directions(tcp, keys, lifeline);
         // Both sides have negotiated on the QUIC connection.
         let Agreed {
             version,

@@ -5,17 +5,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use cairn_model::limits;
+use rustls::ServerConnection;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
-use tokio_rustls::TlsAcceptor;
 
 use super::super::deadline::Deadline;
 use super::super::dispatch::Server;
-use super::super::endpoint::{LocalNode, NotConnected, peer_of_chain};
+use super::super::endpoint::{LocalNode, NotConnected};
 use super::super::streams::Lifeline;
 use super::super::{hello, tuning};
-use super::{TcpPort, beside, directions, prepared};
+use super::{TcpPort, beside, directions, handshake, prepared};
 
 /// The TCP port of an endpoint.
 #[derive(Debug)]
@@ -98,13 +98,15 @@ impl Listener {
 async fn serve(tcp: TcpStream, local: &LocalNode, server: &Server) -> Result<(), NotConnected> {
     let failed = |why: &dyn std::fmt::Display| NotConnected(why.to_string());
     let handshake = async {
-        let acceptor = TlsAcceptor::from(local.identity.tcp_server());
-        let tcp = prepared(tcp).map_err(|error| failed(&error))?;
-        let tls = acceptor.accept(tcp).await.map_err(|error| failed(&error))?;
-        let peer = peer_of_chain(tls.get_ref().1.peer_certificates())
+        let mut tcp = prepared(tcp).map_err(|error| failed(&error))?;
+        let tls = ServerConnection::new(local.identity.tcp_server());
+        let tls = tls.map_err(|error| failed(&error))?;
+        let shaken = handshake::complete(&mut tcp, tls.into()).await;
+        let (peer, keys) = shaken.map_err(|error| failed(&error))?;
+        let peer = peer
             .filter(|peer| local.members.admits(peer))
             .ok_or_else(|| failed(&"not a member of this cluster"))?;
-        let (mut reader, writer) = directions(tls.into(), Lifeline::default());
+        let (mut reader, writer) = directions(tcp, keys, Lifeline::default());
         let theirs = hello::hear(&mut reader).await;
         let theirs = theirs.map_err(|error| failed(&error))?;
         let cluster = local.identity.me().cluster;
@@ -117,10 +119,17 @@ async fn serve(tcp: TcpStream, local: &LocalNode, server: &Server) -> Result<(),
     let late = || Err(failed(&"the handshake timed out"));
     let (peer, agreed, reader, writer) = deadline.bound(handshake).await.unwrap_or_else(late)?;
     let is_member = || local.members.admits(&peer);
-    let mut connection = Some((reader, writer));
-    while let Some((reader, writer)) = connection {
-        let next = server.serve_next(&peer, &is_member, agreed.feature_level, reader, writer);
-        connection = next.await;
+    let calls = async {
+        let mut connection = Some((reader, writer));
+        while let Some((reader, writer)) = connection {
+            let next = server.serve_next(&peer, &is_member, agreed.feature_level, reader, writer);
+            connection = next.await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = calls => {}
+        () = server.callers.gone(peer.node) => {}
     }
     Ok(())
 }

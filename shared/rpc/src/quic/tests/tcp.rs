@@ -102,6 +102,19 @@ async fn a_dropped_upload_over_tcp_gives_its_space_back() {
     assert_eq!(scene.store.stored(), []);
 }
 
+/// The kernel keeps the TCP connections of a frozen process open. Only its QUIC connections end.
+#[tokio::test]
+async fn an_upload_over_tcp_gives_its_space_back_when_the_quic_connections_end() {
+    let scene = scene_with_tcp();
+    connected(&scene).await;
+    let header = header(Coding::new(1, 0).unwrap(), 1 << 20);
+    let _upload = scene.client.prepare(header).await.unwrap();
+    let link = scene.peer.link(&scene.peer.deadline(LONG)).await.unwrap();
+    let dropped = scene.store.dropped.notified();
+    link.connection.close(0_u8.into(), b"");
+    timeout(LONG, dropped).await.unwrap();
+}
+
 #[tokio::test]
 async fn calls_beyond_the_limit_of_connections_use_quic() {
     let scene = scene_with_tcp();
