@@ -8,6 +8,7 @@ mod load;
 mod majority_lost;
 mod memory;
 mod missing_shards;
+mod near_shards;
 mod network_cut;
 mod one_winner_two_gateways;
 mod pairs_lost;

@@ -108,6 +108,11 @@ impl PeerNetwork for SimulatedNetwork {
         answer.is_some_and(|answer| answer.is_back_since(moment))
     }
 
+    /// Some nodes count as near, so that readers choose parity shards in a healthy cluster too.
+    fn is_on_this_machine(&self, node: NodeId) -> bool {
+        node.0.is_multiple_of(3)
+    }
+
     async fn watch(&self, watched: &(dyn Fn(NodeId) -> bool + Send + Sync)) {
         loop {
             let members: Vec<NodeId> = self.answers.lock().unwrap().keys().copied().collect();

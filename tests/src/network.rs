@@ -111,6 +111,20 @@ impl Network {
         format!("/run/netns/{}", self.namespace(host))
     }
 
+    /// The number of bytes that a host has sent to the others.
+    ///
+    /// # Panics
+    /// The counters of its network device cannot be read.
+    #[must_use]
+    pub fn sent_by(&self, host: u8) -> u64 {
+        let counter = "/sys/class/net/eth0/statistics/tx_bytes";
+        let mut read = Command::new("ip");
+        read.args(["netns", "exec", &self.namespace(host), "cat", counter]);
+        let output = read.output().expect("ip runs");
+        let text = String::from_utf8_lossy(&output.stdout);
+        text.trim().parse().expect("the counter is a number")
+    }
+
     /// Drops all packets from one of `from` to one of `to`. The other direction stays open.
     ///
     /// # Panics

@@ -1,7 +1,7 @@
 //! Restores the bytes of a chunk from any k of its shards, and checks every cell against the cell table.
 //!
 //! ```text
-//!   first wave    the data shards that hold the range          enough if all arrive and match: nothing to decode
+//!   first wave    the shards that hold the range, or k others  enough if all arrive and match, see `choice`
 //!   second wave   every other shard that is not listed         if a shard is unreachable, missing, damaged or slow
 //!   third wave    the shards that the row lists as missing     if the others are fewer than k, or slow
 //! ```
@@ -12,6 +12,7 @@
 //! If a shard is absent or fails a check, the chunk is marked suspect, once. The absence of a shard that the row lists
 //! as missing is expected, and its repair is already ordered.
 
+mod choice;
 mod gather;
 mod waves;
 

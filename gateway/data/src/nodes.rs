@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cairn_model::{DiskId, limits};
-use cairn_rpc::{ShardError, ShardRoutes, ShardService};
+use cairn_rpc::{Distance, ShardError, ShardRoutes, ShardService};
 use cairn_world::{Clock, buggify};
 use futures_util::future::poll_immediate;
 
@@ -139,6 +139,11 @@ impl Nodes {
     /// Returns whether the node of the disk answers.
     pub fn is_reachable(&self, disk: DiskId) -> bool {
         self.routes.is_reachable(disk)
+    }
+
+    /// Returns how far the disk is from this gateway.
+    pub(crate) fn distance(&self, disk: DiskId) -> Distance {
+        self.routes.distance(disk)
     }
 
     /// Returns whether the disk can be read: its node answers, and no recent failure affects reads.

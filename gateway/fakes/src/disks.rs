@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_model::{DiskId, Incarnation};
 use cairn_rpc::{
-    DiskRoute, ShardCells, ShardDelete, ShardError, ShardHeader, ShardRead, ShardReceipt,
+    DiskRoute, Distance, ShardCells, ShardDelete, ShardError, ShardHeader, ShardRead, ShardReceipt,
     ShardRoutes, ShardService, ShardTrailer, ShardUpload,
 };
 use cairn_world::Clock as _;
@@ -71,6 +71,7 @@ struct State {
     faults: BTreeMap<DiskId, DiskFault>,
     /// The time at which the node of each disk became reachable again.
     back: BTreeMap<DiskId, Duration>,
+    distances: BTreeMap<DiskId, Distance>,
     prepared: usize,
     dropped: usize,
     reads: usize,
@@ -118,6 +119,12 @@ impl FakeDisks {
     pub fn came_back(&self, index: u8, at: Duration) {
         let mut state = self.state.lock().unwrap();
         state.back.insert(Self::id(index), at);
+    }
+
+    /// Sets how far a disk is from the gateway. At first all are far.
+    pub fn place(&self, index: u8, distance: Distance) {
+        let mut state = self.state.lock().unwrap();
+        state.distances.insert(Self::id(index), distance);
     }
 
     /// Sets the fault of a disk. It replaces the previous one.
@@ -234,6 +241,11 @@ impl ShardRoutes for FakeRoutes {
     fn is_back_since(&self, disk: DiskId, moment: Duration) -> bool {
         let state = self.disks.state.lock().unwrap();
         state.back.get(&disk).is_some_and(|back| *back > moment)
+    }
+
+    fn distance(&self, disk: DiskId) -> Distance {
+        let state = self.disks.state.lock().unwrap();
+        *state.distances.get(&disk).unwrap_or(&Distance::Far)
     }
 }
 

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use cairn_gateway::{MemberState, MemberWatch};
 use cairn_model::{DiskId, NodeId};
-use cairn_rpc::{DiskRoute, MetadataService, Replica, Replicas, ShardRoutes, ShardService};
+use cairn_rpc::{
+    DiskRoute, Distance, MetadataService, Replica, Replicas, ShardRoutes, ShardService,
+};
 use cairn_storage_node::{Rebuilder, StorageNode};
 
 use super::peers::Peers;
@@ -104,6 +106,19 @@ impl ShardRoutes for DiskClients {
         let holder = self.peers.members.holder(disk);
         holder.is_some_and(|holder| self.peers.network.is_back_since(holder, moment))
     }
+
+    fn distance(&self, disk: DiskId) -> Distance {
+        let Peers {
+            members, network, ..
+        } = &self.peers;
+        match members.holder(disk) {
+            Some(holder) if holder == members.me() || network.is_on_this_machine(holder) => {
+                Distance::Machine
+            }
+            Some(holder) if members.shares_zone(holder) => Distance::Zone,
+            _ => Distance::Far,
+        }
+    }
 }
 
 /// [`DiskClients`] for a service that starts before the process is on the network. Until then there are no disks.
@@ -131,5 +146,10 @@ impl ShardRoutes for LateDiskClients {
     fn is_back_since(&self, disk: DiskId, moment: Duration) -> bool {
         let clients = self.0.get();
         clients.is_some_and(|clients| clients.is_back_since(disk, moment))
+    }
+
+    fn distance(&self, disk: DiskId) -> Distance {
+        let clients = self.0.get();
+        clients.map_or(Distance::Far, |clients| clients.distance(disk))
     }
 }

@@ -137,6 +137,13 @@ impl Members {
         self.known().disks.get(&disk).copied()
     }
 
+    /// Whether `node` is in the zone of this process. A process without a zone shares it with nobody.
+    pub(crate) fn shares_zone(&self, node: NodeId) -> bool {
+        let known = self.known();
+        let zone = |node| known.nodes.get(&node).map(|node| node.zone.as_str());
+        zone(self.me).is_some_and(|own| !own.is_empty() && zone(node) == Some(own))
+    }
+
     /// All disks.
     pub(crate) fn disks(&self) -> Vec<DiskId> {
         self.known().disks.keys().copied().collect()
@@ -200,6 +207,25 @@ mod tests {
             assert_eq!(ids, named);
             known.learn(members);
         }
+    }
+
+    #[test]
+    fn only_nodes_that_name_the_same_zone_share_it() {
+        let nodes = (1..).zip(["east", "east", "west", "", ""]);
+        let nodes = nodes.map(|(id, zone)| Node {
+            zone: zone.to_owned(),
+            ..node(id, &[Role::StorageNode], "")
+        });
+        let members = MembersAnswer {
+            nodes: nodes.collect(),
+            disks: Vec::new(),
+        };
+        let shared = |me| {
+            let members = Members::new(NodeId(me), members.clone());
+            [2, 3, 5, 9].map(|node| members.shares_zone(NodeId(node)))
+        };
+        assert_eq!(shared(1), [true, false, false, false]);
+        assert_eq!(shared(4), [false; 4]);
     }
 
     fn peer(id: u64, key: u8, roles: &[Role]) -> Peer {

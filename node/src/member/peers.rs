@@ -36,6 +36,9 @@ pub trait PeerNetwork: Debug + Send + Sync {
     /// Whether `node` was away and has answered again since `moment` of the monotonic clock.
     fn is_back_since(&self, node: NodeId, moment: Duration) -> bool;
 
+    /// Whether `node` runs on the same machine as this process.
+    fn is_on_this_machine(&self, node: NodeId) -> bool;
+
     /// Sends heartbeats to the `watched` members for as long as the future is polled.
     async fn watch(&self, watched: &(dyn Fn(NodeId) -> bool + Send + Sync));
 

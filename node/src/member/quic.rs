@@ -36,6 +36,10 @@ impl PeerNetwork for QuicNetwork {
         self.0.is_back_since(node, moment)
     }
 
+    fn is_on_this_machine(&self, node: NodeId) -> bool {
+        self.0.is_on_this_machine(node)
+    }
+
     async fn watch(&self, watched: &(dyn Fn(NodeId) -> bool + Send + Sync)) {
         self.0.watch(watched).await;
     }

@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use cairn_fakes::{DiskFault, FakeDisks};
+use cairn_rpc::Distance;
 use cairn_wire::metadata::entry::Command;
 
 use super::*;
@@ -42,11 +43,16 @@ fn ranges() -> Vec<Range<usize>> {
     ]
 }
 
-/// Sets a fault on the disk that holds a shard of the only chunk.
-fn strike(rig: &Rig, shard: u8, fault: DiskFault) {
+/// Returns the index of the disk that holds a shard of the only chunk.
+fn holder(rig: &Rig, shard: u8) -> u8 {
     let sealed = rig.disks.sealed();
     let (disk, ..) = sealed.keys().find(|(.., held)| *held == shard).unwrap();
-    rig.disks.fault(disk.0[0] - 1, fault);
+    disk.0[0] - 1
+}
+
+/// Sets a fault on the disk that holds a shard of the only chunk.
+fn strike(rig: &Rig, shard: u8, fault: DiskFault) {
+    rig.disks.fault(holder(rig, shard), fault);
 }
 
 async fn suspects(rig: &Rig) -> Vec<wire::MarkSuspect> {
@@ -80,6 +86,34 @@ async fn a_small_range_reads_one_cell() {
     assert_eq!(rig.disks.reads().0, 1);
 }
 
+#[tokio::test]
+async fn whole_stripes_are_read_from_the_nearest_shards() {
+    let rig = rig(4, 2).await;
+    rig.disks.place(holder(&rig, 5), Distance::Machine);
+    rig.disks.place(holder(&rig, 4), Distance::Zone);
+    rig.disks.place(holder(&rig, 3), Distance::Zone);
+    assert_read(&rig, 0..524_288).await;
+    let reads = [0, 1, 2, 3, 4, 5].map(|shard| rig.disks.reads_of(holder(&rig, shard)));
+    assert_eq!(reads, [1, 0, 0, 1, 1, 1]);
+    assert_reads(&rig, &ranges()).await;
+    assert_eq!(suspects(&rig).await, []);
+}
+
+#[tokio::test]
+async fn a_near_parity_shard_with_wrong_bytes_is_read_around_and_reported() {
+    for near in [4..5, 4..6] {
+        let rig = rig(4, 2).await;
+        for shard in near {
+            rig.disks.place(holder(&rig, shard), Distance::Machine);
+        }
+        strike(&rig, 4, DiskFault::FlipsBits);
+        assert_reads(&rig, &ranges()).await;
+        let suspects = suspects(&rig).await;
+        assert_eq!(suspects.len(), 1);
+        assert_eq!(suspects[0].reason, "shard 4 has wrong cells");
+    }
+}
+
 /// Otherwise every piece would wait for the slow disk.
 #[tokio::test]
 async fn a_slow_disk_is_not_waited_for_unless_most_are_slow() {
@@ -102,7 +136,8 @@ async fn a_slow_disk_is_not_waited_for_unless_most_are_slow() {
     let holder = (0..6).find(|disk| rig.disks.reads_of(*disk) == 1);
     let holder = holder.expect("one was asked");
     slow_down(holder..holder + 1);
-    assert_eq!(asked().await, 6);
+    assert_eq!(asked().await, 4);
+    assert_eq!(rig.disks.reads_of(holder), 1);
     rig.clock.advance(tuning::SLOW_FOR);
     assert_eq!(asked().await, 1, "the slow disk is tried again");
     slow_down(0..6);

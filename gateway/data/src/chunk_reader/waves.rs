@@ -11,6 +11,7 @@ use cairn_world::buggify;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 
+use super::choice::{Candidate, Choice, Condition};
 use super::gather::Gather;
 use super::{ChunkRow, MissingShard};
 use crate::DataPath;
@@ -29,7 +30,7 @@ pub(super) struct Read {
 /// Which shards have been asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wave {
-    /// The data shards that hold the range.
+    /// As few shards as the range needs.
     Wanted,
     /// All shards that are not listed as missing.
     Expected,
@@ -92,56 +93,44 @@ impl<'a> Waves<'a> {
         0..u8::try_from(self.slots.len()).unwrap_or(u8::MAX)
     }
 
-    fn is_up(&self, shard: u8) -> bool {
-        let slot = self.slots.get(usize::from(shard));
-        slot.is_some_and(|slot| slot.read_disks().any(|disk| self.path.nodes.is_up(disk)))
-    }
-
-    /// Asks the data shards that hold the range, or the best one if the shards are copies. If one of them is missing or
-    /// on an unavailable disk, the second wave follows at once.
-    pub(super) fn send_first(&mut self, plan: &RangePlan) {
-        if self.row.coding.data() == 1 {
-            let slow = self.slow_shards();
-            let rank = |shard: &u8| {
-                let is_slow = slow.contains(*shard);
-                (
-                    self.known_missing.contains(*shard),
-                    !self.is_up(*shard),
-                    is_slow,
-                )
-            };
-            let best = self.shards().min_by_key(rank).unwrap_or_default();
-            return self.ask(best, plan.stripes());
-        }
-        let mut all_there = true;
-        for shard in self.shards() {
-            let stripes = plan.stripes_of(shard);
-            if stripes.is_empty() {
-                continue;
-            }
-            if self.known_missing.contains(shard) {
-                all_there = false;
-                continue;
-            }
-            all_there &= self.is_up(shard);
-            self.ask(shard, stripes);
-        }
-        // A slow disk would delay every piece, so the others are asked at once. If most disks are slow, that would only
-        // add to their load.
-        let slow = self.slow_shards();
-        let is_slow = self.asked.keys().any(|shard| slow.contains(*shard));
-        if !all_there || is_slow && slow.len() <= self.row.coding.parity() {
-            self.send_next(plan);
-        }
-    }
-
-    /// Returns the shards on disks that are too slow to wait for.
-    fn slow_shards(&self) -> ShardSet {
-        let is_slow = |shard: &u8| {
-            let slot = self.slots.get(usize::from(*shard));
-            slot.is_some_and(|slot| self.path.nodes.is_slow(slot.current))
+    fn candidate(&self, shard: u8, slot: &Slot) -> Candidate {
+        let nodes = &self.path.nodes;
+        let condition = if self.known_missing.contains(shard) {
+            Condition::Missing
+        } else if !slot.read_disks().any(|disk| nodes.is_up(disk)) {
+            Condition::Down
+        } else if nodes.is_slow(slot.current) {
+            Condition::Slow
+        } else {
+            Condition::Good
         };
-        self.shards().filter(is_slow).collect()
+        Candidate {
+            condition,
+            distance: nodes.distance(slot.current),
+            shard,
+        }
+    }
+
+    /// Sends the first wave, and the second one too if the first cannot be expected to suffice.
+    pub(super) fn send_first(&mut self, plan: &RangePlan) {
+        let candidates = (0..).zip(&self.slots);
+        let candidates = candidates.map(|(shard, slot)| self.candidate(shard, slot));
+        match Choice::new(plan, self.row.coding.data(), candidates.collect()) {
+            Choice::Holders => {
+                for shard in self.shards() {
+                    let stripes = plan.stripes_of(shard);
+                    if !stripes.is_empty() {
+                        self.ask(shard, stripes);
+                    }
+                }
+            }
+            Choice::Stripes(shards) => {
+                for shard in shards.iter() {
+                    self.ask(shard, plan.stripes());
+                }
+            }
+            Choice::All => self.send_next(plan),
+        }
     }
 
     /// Returns how many bytes of a shard these stripes have.

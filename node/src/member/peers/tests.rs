@@ -34,6 +34,10 @@ impl PeerNetwork for FakeNetwork {
         false
     }
 
+    fn is_on_this_machine(&self, _: NodeId) -> bool {
+        false
+    }
+
     async fn watch(&self, _: &(dyn Fn(NodeId) -> bool + Send + Sync)) {}
 
     fn metadata(&self, _: NodeId, _: bool) -> Option<Arc<dyn MetadataService>> {

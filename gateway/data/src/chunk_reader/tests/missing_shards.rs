@@ -32,13 +32,11 @@ fn list_as_missing(rig: &Rig, shards: &[u8], found: Option<DiskId>) {
 }
 
 fn disk_of(rig: &Rig, shard: u8) -> DiskId {
-    let sealed = rig.disks.sealed();
-    let (disk, ..) = sealed.keys().find(|(.., held)| *held == shard).unwrap();
-    *disk
+    FakeDisks::id(holder(rig, shard))
 }
 
 fn reads_of(rig: &Rig, shard: u8) -> usize {
-    rig.disks.reads_of(disk_of(rig, shard).0[0] - 1)
+    rig.disks.reads_of(holder(rig, shard))
 }
 
 #[tokio::test]
