@@ -21,7 +21,7 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
 
 /// The buffer size of hyper, as in the gateway.
-const BUFFER_LEN: usize = 128 << 10;
+const BUFFER_LEN: usize = 256 << 10;
 /// Bytes in one frame of a response.
 const PIECE: usize = 256 << 10;
 

@@ -39,8 +39,9 @@ use crate::gateway::Gateway;
 use crate::tls::Tls;
 use crate::tuning;
 
-/// The size of hyper's buffer, per connection and direction.
-pub(crate) const BUFFER_LEN: usize = 128 << 10;
+/// The size of hyper's buffer, per connection and direction. hyper writes this much at once, and each write wakes the
+/// client or its proxy.
+pub(crate) const BUFFER_LEN: usize = 256 << 10;
 
 /// A port that accepts connections.
 #[derive(Clone, Debug)]

@@ -10,6 +10,9 @@ pub(crate) const UNIT: usize = 4_096;
 pub(crate) const UNIT_U64: u64 = 4_096;
 /// Bytes per write of a large record.
 pub(crate) const RUN_LEN: usize = 256 << 10;
+/// Bytes per write of a record of several such writes, while the disk has few uploads. Every write wakes a thread twice,
+/// which takes more processor time than copying a run of [`RUN_LEN`] bytes.
+pub(crate) const LONG_RUN_LEN: usize = 1 << 20;
 /// Records up to this many units are small: they are written and read in one piece, and compaction
 /// frees their space.
 pub(crate) const SMALL_UNITS: u32 = 32;
@@ -105,7 +108,7 @@ pub(crate) const SCRUB_REST: Duration = Duration::from_secs(6 * 3_600);
 const _: () = {
     assert!(UNIT as u64 == UNIT_U64);
     assert!(RUN_LEN.is_multiple_of(UNIT) && SCAN_WINDOW.is_multiple_of(UNIT));
-    assert!(MERGED_LEN >= RUN_LEN);
+    assert!(MERGED_LEN >= LONG_RUN_LEN && LONG_RUN_LEN.is_multiple_of(RUN_LEN));
     assert!((TOMBSTONE_RESERVE as usize) < SEGMENT_UNITS_MIN as usize);
     assert!(FULL_DISK_SEGMENT_UNITS >= SEGMENT_UNITS_MIN);
     // A record of a small chunk fits into one write.

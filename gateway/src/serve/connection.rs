@@ -36,10 +36,11 @@ use super::framing::{Framing, FramingError};
 use super::takeover::Takeover;
 use crate::tuning;
 
-/// The maximum time for which a client may leave hyper's full write buffer unread.
-const WRITE_PATIENCE: Duration = Duration::from_secs(
-    limits::BODY_RATE_WINDOW_SECS + super::BUFFER_LEN as u64 / limits::BODY_RATE_MIN,
-);
+/// The bytes that a client may have to read before the socket accepts more.
+const UNREAD_LEN: u64 = 128 << 10;
+/// The maximum time for which a socket may accept nothing.
+const WRITE_PATIENCE: Duration =
+    Duration::from_secs(limits::BODY_RATE_WINDOW_SECS + UNREAD_LEN / limits::BODY_RATE_MIN);
 /// The size of the buffer for discarded data.
 const WASTE_LEN: usize = 16 << 10;
 /// The first bytes that an HTTP/2 client sends.

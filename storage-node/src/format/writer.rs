@@ -19,7 +19,7 @@ use super::cell;
 use super::checksum::{Crc32c, Salt};
 use super::record::{HEADER_LEN, Trailer, encode_header, encode_trailer};
 use super::shape::Shape;
-use crate::tuning::RUN_LEN;
+use crate::tuning::{LONG_RUN_LEN, RUN_LEN};
 
 /// Aligned bytes and their offset from the start of the record.
 #[derive(Debug)]
@@ -63,6 +63,13 @@ impl RecordWriter {
             cells_crc: Crc32c::new(),
             plain: Vec::new(),
         }
+    }
+
+    /// Chooses whether the following runs are long. Those of a short record never are, so that the disk works while it
+    /// arrives.
+    pub(crate) fn use_long_runs(&mut self, is_wanted: bool) {
+        let is_long = is_wanted && self.shape.padded_len() >= 2 * LONG_RUN_LEN;
+        self.runs.run_len = if is_long { LONG_RUN_LEN } else { RUN_LEN };
     }
 
     /// Adds bytes of the cells, split at any position. Returns the runs that became full.
@@ -197,6 +204,8 @@ impl Finished {
 struct Runs {
     /// Bytes of the record that no buffer covers yet.
     left: usize,
+    /// The length of the next buffer.
+    run_len: usize,
     offset: u64,
     buffer: AlignedBuf,
     filled: usize,
@@ -207,6 +216,7 @@ impl Runs {
         let first = padded_len.min(RUN_LEN);
         Self {
             left: padded_len - first,
+            run_len: RUN_LEN,
             offset: 0,
             buffer: AlignedBuf::unfilled(first),
             filled: 0,
@@ -238,7 +248,7 @@ impl Runs {
 
     /// Returns the full buffer and starts the next one.
     fn next_buffer(&mut self) -> Option<Run> {
-        let next = self.left.min(RUN_LEN);
+        let next = self.left.min(self.run_len);
         self.left -= next;
         let bytes = std::mem::replace(&mut self.buffer, AlignedBuf::unfilled(next));
         let run = Run {

@@ -93,6 +93,7 @@ impl Upload {
     }
 
     async fn add(&mut self, pieces: &[Bytes], checksums: &[u32]) -> Result<(), ShardError> {
+        self.writer.use_long_runs(self.disk.has_few_uploads());
         let checksums = checksums.iter().copied().map(Some);
         for (piece, checksum) in pieces.iter().zip(checksums.chain(std::iter::repeat(None))) {
             let runs = match checksum {

@@ -222,3 +222,22 @@ fn an_exchange_that_breaks_its_word_is_refused() {
     foreign[1] ^= 1;
     assert!(full().finish(chunk(), foreign.into()).is_ok());
 }
+
+#[test]
+fn long_runs_give_the_same_record_and_short_records_have_none() {
+    for (chunk_len, longest) in [(3 << 20, LONG_RUN_LEN), (3 << 19, RUN_LEN)] {
+        let shape = shape(1, 65_536, chunk_len, 0);
+        let mut writer = RecordWriter::new(shape, SALT, 1);
+        let mut runs = Vec::new();
+        for cell in 0..shape.cells() {
+            // More uploads begin while this one runs.
+            writer.use_long_runs(cell < 30);
+            runs.extend(writer.push(&cell_bytes(&shape, cell)).unwrap());
+        }
+        runs.extend(writer.finish(chunk(), table(&shape)).unwrap().seal(5));
+        let runs: Vec<&[u8]> = runs.iter().map(|run| run.bytes.as_slice()).collect();
+        assert_eq!(runs.iter().map(|run| run.len()).max(), Some(longest));
+        assert_eq!(runs[runs.len() - 2].len(), RUN_LEN);
+        assert!(runs.concat() == record(&shape, SALT, 1, 5));
+    }
+}
