@@ -4,7 +4,6 @@
 //! is part of the store's name, and a small file says which store is in use. A new store is written and synced first,
 //! then the file is changed, and then the old store is removed.
 
-use cairn_state::keyspace;
 use cairn_store::{CachedRows, OrderedStore, StoreError};
 use cairn_world::Disk;
 use std::io;
@@ -128,7 +127,7 @@ impl Generations {
 
     fn open_by_name(&self, name: &str) -> Result<Arc<dyn OrderedStore>, StoreError> {
         let engine = self.stores.open(name)?;
-        Ok(Arc::new(CachedRows::new(engine, keyspace::READ_BY_MANY)))
+        Ok(Arc::new(CachedRows::new(engine)))
     }
 
     /// Takes the next generation into use, which must be complete and synced. The change is durable when the function

@@ -36,7 +36,7 @@ pub mod user;
 pub mod version;
 
 /// Kinds of rows that nearly every request reads and few requests change.
-pub const READ_BY_MANY: &[u8] = &[
+pub(crate) const READ_BY_MANY: &[u8] = &[
     cluster::ClusterKey::PREFIX,
     session::SessionKey::PREFIX,
     bucket::BucketNameKey::PREFIX,

@@ -1,98 +1,121 @@
-//! Caches rows that are read often and rarely change. It works on top of any engine.
+//! Caches the rows that were read last. It works on top of any engine.
 //!
 //! ```text
-//!   changes   4      5 ─────────── 5      6          odd while a commit changes such rows
-//!             │      └── commit ───┘      │
-//!   view:   opened at 4: it uses the    opened at 6: the cached rows of 4 are dropped
-//!           rows cached for 4
-//!           (a view opened at 5 always reads from the engine)
+//!   key ── hash ──> slot:  the number of the last commit that has changed a key of this slot
+//!                          one row, as it is after that commit
 //! ```
 //!
-//! A view uses the cache only if `changes` had the same even number before and after the engine
-//! opened the view. Then no commit changed cached kinds of rows in between. All views with the same
-//! number therefore see the same rows, and one can use what another has read.
+//! A commit writes its number into the slots of its keys before the engine gets it. A view knows how many commits had
+//! ended before it was opened, and uses only slots whose last commit is among them. It sees that commit, and no later one
+//! has touched the slot, so the row in the slot is the one that the engine would return.
 
-use std::collections::BTreeMap;
+use std::hash::{DefaultHasher, Hasher as _};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
-use crate::{Batch, OldFiles, OrderedStore, Scan, See, StoreError, View};
+use crate::{Batch, Change, OldFiles, OrderedStore, Scan, See, StoreError, View};
 
-/// The largest size of all cached keys and values in bytes, and the assumed overhead of a row.
-const BYTES_MAX: usize = 8 << 20;
-const ROW_COST: usize = 128;
+/// The number of slots. Together they hold at most 40 MiB.
+const SLOTS: usize = 8_192;
+/// The longest key and value of a cached row. It suffices for the bytes of an object that are stored in the metadata.
+const ROW_LEN_MAX: usize = 5 << 10;
 
-/// An engine with a cache for rows of some kinds.
+/// An engine with a cache of rows.
 pub struct CachedRows {
     engine: Arc<dyn OrderedStore>,
-    cache: Arc<Cache>,
+    slots: Arc<Slots>,
+    /// The number of commits that have succeeded.
+    commits: AtomicU64,
+    /// Held during a commit, so that there is only one at a time.
+    committing: Mutex<()>,
 }
 
-struct Cache {
-    /// The first bytes of the keys that are cached.
-    kinds: &'static [u8],
-    /// The number of commits that changed rows of these kinds. Each is counted when it begins and
-    /// again when it has succeeded.
-    changes: AtomicU64,
-    /// Held during a commit that changes rows of these kinds, so that there is only one at a time.
-    changing: Mutex<()>,
-    rows: RwLock<Rows>,
-}
+struct Slots(Box<[Mutex<Slot>]>);
 
-/// The rows that views have read, present or absent. All belong to the same number of changes.
 #[derive(Default)]
-struct Rows {
-    changes: u64,
-    bytes: usize,
-    by_key: BTreeMap<Vec<u8>, Option<Bytes>>,
+struct Slot {
+    /// The number of the last commit that has changed a key of this slot, or is about to.
+    changed: u64,
+    row: Option<(Box<[u8]>, Bytes)>,
+}
+
+fn fits(key: &[u8], value: &[u8]) -> bool {
+    key.len() + value.len() <= ROW_LEN_MAX
+}
+
+impl Slots {
+    fn of(&self, key: &[u8]) -> Option<&Mutex<Slot>> {
+        let mut hasher = DefaultHasher::new();
+        hasher.write(key);
+        let index = hasher.finish().checked_rem(self.0.len() as u64)?;
+        self.0.get(usize::try_from(index).ok()?)
+    }
+
+    /// Notes that commit `number` changes a key. A cached row gets the new value, because it is likely to be read again.
+    fn change(&self, number: u64, key: &[u8], change: &Change) {
+        let Some(mut slot) = self.of(key).map(lock) else {
+            return;
+        };
+        slot.changed = number;
+        let Some((_, cached)) = slot.row.as_mut().filter(|(cached, _)| **cached == *key) else {
+            return;
+        };
+        match change {
+            Change::Put(value) if fits(key, value) => *cached = value.clone(),
+            Change::Put(_) | Change::Delete => slot.row = None,
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl CachedRows {
-    /// Caches rows with keys that begin with one of `kinds`.
+    /// Adds a cache to an engine. All commits must go through it.
     #[must_use]
-    pub fn new(engine: Arc<dyn OrderedStore>, kinds: &'static [u8]) -> Self {
-        let cache = Cache {
-            kinds,
-            changes: AtomicU64::new(0),
-            changing: Mutex::default(),
-            rows: RwLock::default(),
-        };
+    pub fn new(engine: Arc<dyn OrderedStore>) -> Self {
+        Self::with_slots(engine, SLOTS)
+    }
+
+    fn with_slots(engine: Arc<dyn OrderedStore>, slots: usize) -> Self {
         Self {
             engine,
-            cache: Arc::new(cache),
+            slots: Arc::new(Slots((0..slots).map(|_| Mutex::default()).collect())),
+            commits: AtomicU64::new(0),
+            committing: Mutex::default(),
         }
     }
 }
 
 impl OrderedStore for CachedRows {
     fn view(&self) -> Box<dyn View> {
-        let before = self.cache.changes.load(Ordering::Acquire);
-        let view = self.engine.view();
-        let after = self.cache.changes.load(Ordering::Acquire);
-        if before != after || !before.is_multiple_of(2) {
-            return view;
-        }
+        // The view of the engine must be opened afterwards, so that it sees these commits.
+        let commits = self.commits.load(Ordering::Acquire);
         Box::new(CachedView {
-            view,
-            changes: before,
-            cache: Arc::clone(&self.cache),
+            view: self.engine.view(),
+            commits,
+            slots: Arc::clone(&self.slots),
         })
     }
 
     fn commit(&self, batch: &Batch) -> Result<(), StoreError> {
-        if !self.cache.touched_by(batch) {
-            return self.engine.commit(batch);
+        let _alone = lock(&self.committing);
+        let number = self.commits.load(Ordering::Acquire) + 1;
+        for (key, change) in &batch.changes {
+            self.slots.change(number, key, change);
         }
-        let _guard = (self.cache.changing.lock()).unwrap_or_else(PoisonError::into_inner);
-        // The number is odd already if the last commit failed. The state of its rows is then
-        // unknown.
-        let begun = self.cache.changes.load(Ordering::Acquire) | 1;
-        self.cache.changes.store(begun, Ordering::Release);
-        self.engine.commit(batch)?;
-        self.cache.changes.store(begun + 1, Ordering::Release);
+        if let Err(error) = self.engine.commit(batch) {
+            // Only the engine knows which of the rows it has changed.
+            for key in batch.changes.keys() {
+                self.slots.change(number, key, &Change::Delete);
+            }
+            return Err(error);
+        }
+        self.commits.store(number, Ordering::Release);
         Ok(())
     }
 
@@ -109,65 +132,29 @@ impl OrderedStore for CachedRows {
     }
 }
 
-impl Cache {
-    fn caches(&self, key: &[u8]) -> bool {
-        key.first().is_some_and(|kind| self.kinds.contains(kind))
-    }
-
-    fn touched_by(&self, batch: &Batch) -> bool {
-        self.kinds.iter().any(|kind| {
-            let from = (
-                Bound::Included(std::slice::from_ref(kind)),
-                Bound::Unbounded,
-            );
-            let first = batch.changes.range::<[u8], _>(from).next();
-            first.is_some_and(|(key, _)| key.first() == Some(kind))
-        })
-    }
-
-    /// The cached value of `key` for a number of changes.
-    fn known(&self, changes: u64, key: &[u8]) -> Option<Option<Bytes>> {
-        let rows = self.rows.read().unwrap_or_else(PoisonError::into_inner);
-        (rows.changes == changes)
-            .then(|| rows.by_key.get(key).cloned())
-            .flatten()
-    }
-
-    fn insert(&self, changes: u64, key: &[u8], value: Option<&Bytes>) {
-        let cost = ROW_COST + key.len() + value.map_or(0, Bytes::len);
-        let mut rows = self.rows.write().unwrap_or_else(PoisonError::into_inner);
-        if rows.changes > changes || cost > BYTES_MAX {
-            return;
-        }
-        if rows.changes < changes || rows.bytes + cost > BYTES_MAX {
-            *rows = Rows {
-                changes,
-                ..Rows::default()
-            };
-        }
-        if rows.by_key.insert(key.to_vec(), value.cloned()).is_none() {
-            rows.bytes += cost;
-        }
-    }
-}
-
-/// The engine's view, and the number of changes that it belongs to.
+/// A view of the engine, and the number of commits that it sees at least.
 struct CachedView {
     view: Box<dyn View>,
-    changes: u64,
-    cache: Arc<Cache>,
+    commits: u64,
+    slots: Arc<Slots>,
 }
 
 impl View for CachedView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        if !self.cache.caches(key) {
-            return self.view.get(key);
-        }
-        if let Some(known) = self.cache.known(self.changes, key) {
-            return Ok(known);
+        let slot = self.slots.of(key);
+        let usable = || slot.map(lock).filter(|slot| slot.changed <= self.commits);
+        if let Some(slot) = usable()
+            && let Some((cached, value)) = &slot.row
+            && **cached == *key
+        {
+            return Ok(Some(value.clone()));
         }
         let value = self.view.get(key)?;
-        self.cache.insert(self.changes, key, value.as_ref());
+        if let Some(value) = value.as_ref().filter(|value| fits(key, value))
+            && let Some(mut slot) = usable()
+        {
+            slot.row = Some((key.into(), value.clone()));
+        }
         Ok(value)
     }
 

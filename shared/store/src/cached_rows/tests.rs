@@ -6,9 +6,6 @@ use super::*;
 use crate::MemoryStore;
 use crate::suite::{Reopen, check_engine};
 
-/// Two of the letters in the suite's keys are cached.
-const KINDS: &[u8] = &[0, b'a'];
-
 struct CachedMemory {
     engine: MemoryStore,
     store: CachedRows,
@@ -16,7 +13,8 @@ struct CachedMemory {
 
 fn over(engine: MemoryStore) -> CachedMemory {
     CachedMemory {
-        store: CachedRows::new(Arc::new(engine.clone()), KINDS),
+        // With so few slots, keys share them all the time.
+        store: CachedRows::with_slots(Arc::new(engine.clone()), 3),
         engine,
     }
 }
@@ -40,11 +38,12 @@ fn put(store: &dyn OrderedStore, key: &[u8], value: &[u8]) -> Result<(), StoreEr
     store.commit(&batch)
 }
 
-/// An engine that counts its reads and can fail after a commit.
+/// An engine that counts its reads and can fail before or after a commit.
 #[derive(Default)]
 struct Watched {
     engine: MemoryStore,
     asked: Arc<AtomicU64>,
+    refuses: AtomicBool,
     fails: AtomicBool,
 }
 
@@ -56,6 +55,9 @@ impl OrderedStore for Watched {
     }
 
     fn commit(&self, batch: &Batch) -> Result<(), StoreError> {
+        if self.refuses.load(Ordering::Relaxed) {
+            return Err(StoreError::Failed("told to".into()));
+        }
         self.engine.commit(batch)?;
         if self.fails.load(Ordering::Relaxed) {
             return Err(StoreError::Failed("told to".into()));
@@ -85,7 +87,7 @@ impl View for WatchedView {
 
 fn watched() -> (Arc<Watched>, CachedRows) {
     let engine = Arc::new(Watched::default());
-    let store = CachedRows::new(Arc::clone(&engine) as Arc<dyn OrderedStore>, KINDS);
+    let store = CachedRows::new(Arc::clone(&engine) as Arc<dyn OrderedStore>);
     (engine, store)
 }
 
@@ -94,25 +96,22 @@ fn read(store: &dyn OrderedStore, key: &[u8]) -> Option<Bytes> {
 }
 
 #[test]
-fn the_engine_is_asked_once_until_such_a_row_changes() {
+fn the_engine_is_asked_once_until_a_row_is_deleted() {
     let (engine, store) = watched();
     let asked = || engine.asked.load(Ordering::Relaxed);
-    put(&store, b"a1", b"old").unwrap();
+    put(&store, b"a", b"old").unwrap();
     for _ in 0..3 {
-        assert_eq!(read(&store, b"a1").unwrap(), "old");
-        assert_eq!(read(&store, b"a2"), None, "absence is cached too");
+        assert_eq!(read(&store, b"a").unwrap(), "old");
+        put(&store, b"b", b"another row").unwrap();
     }
+    put(&store, b"a", b"new").unwrap();
+    assert_eq!(read(&store, b"a").unwrap(), "new");
+    assert_eq!(asked(), 1);
+    let mut batch = Batch::default();
+    batch.delete(*b"a");
+    store.commit(&batch).unwrap();
+    assert_eq!(read(&store, b"a"), None);
     assert_eq!(asked(), 2);
-    put(&store, b"b", b"no such row").unwrap();
-    assert_eq!(read(&store, b"a1").unwrap(), "old");
-    assert_eq!(asked(), 2);
-    put(&store, b"a2", b"new").unwrap();
-    assert_eq!(read(&store, b"a2").unwrap(), "new");
-    assert_eq!(asked(), 3);
-    for _ in 0..2 {
-        assert_eq!(read(&store, b"b").unwrap(), "no such row");
-    }
-    assert_eq!(asked(), 5, "rows of other kinds are the engine's");
 }
 
 #[test]
@@ -144,28 +143,37 @@ fn a_commit_that_failed_half_way_is_not_taken_for_undone() {
 }
 
 #[test]
-fn the_cache_is_bounded() {
+fn a_commit_that_was_refused_is_not_taken_for_done() {
+    let (engine, store) = watched();
+    put(&store, b"a", b"old").unwrap();
+    assert_eq!(read(&store, b"a").unwrap(), "old");
+    engine.refuses.store(true, Ordering::Relaxed);
+    put(&store, b"a", b"never").unwrap_err();
+    engine.refuses.store(false, Ordering::Relaxed);
+    put(&store, b"b", b"the next commit").unwrap();
+    assert_eq!(read(&store, b"a").unwrap(), "old");
+}
+
+#[test]
+fn long_rows_are_not_cached() {
     let (_, store) = watched();
-    let value = vec![7; BYTES_MAX / 4];
-    let held = || store.cache.rows.read().unwrap().bytes;
-    for number in 0..16_u8 {
-        let key = [b'a', number];
-        assert_eq!(read(&store, &key), None);
-        put(&store, &key, &value).unwrap();
+    let is_cached = || lock(store.slots.of(b"a").unwrap()).row.is_some();
+    for (len, expected) in [(ROW_LEN_MAX - 1, true), (ROW_LEN_MAX, false)] {
+        put(&store, b"a", &vec![7; len]).unwrap();
+        assert_eq!(read(&store, b"a").unwrap().len(), len);
+        assert_eq!(is_cached(), expected);
     }
-    for number in 0..16_u8 {
-        assert_eq!(read(&store, &[b'a', number]).unwrap(), value);
-        assert!((1..=BYTES_MAX).contains(&held()), "{}", held());
-    }
-    put(&store, b"a", &vec![7; BYTES_MAX]).unwrap();
-    assert_eq!(read(&store, b"a").unwrap().len(), BYTES_MAX);
-    assert!(held() <= BYTES_MAX);
 }
 
 /// Two rows change together again and again. No reader may see them differ, whatever is cached.
 #[test]
 fn readers_beside_a_writer_see_rows_of_one_moment() {
-    let (_, store) = watched();
+    for slots in [1, SLOTS] {
+        read_beside_a_writer(CachedRows::with_slots(Arc::new(MemoryStore::new()), slots));
+    }
+}
+
+fn read_beside_a_writer(store: CachedRows) {
     put(&store, b"a1", &0_u32.to_be_bytes()).unwrap();
     put(&store, b"b1", &0_u32.to_be_bytes()).unwrap();
     let done = AtomicBool::new(false);
