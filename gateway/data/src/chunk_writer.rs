@@ -84,6 +84,19 @@ pub(crate) enum ChunkSha256 {
     Pending(BodyDigest<sha256::Rounds>),
 }
 
+impl ChunkSha256 {
+    /// Waits for the SHA-256 of a chunk of `length` bytes.
+    ///
+    /// # Errors
+    /// `Internal` if it does not cover them all.
+    pub(crate) async fn finish(self, length: u64) -> Result<Sha256, WriteError> {
+        match self {
+            Self::Known(sha256) => Ok(sha256),
+            Self::Pending(digest) => named(digest.finish().await, length),
+        }
+    }
+}
+
 impl ChunkWriter {
     /// Reserves shards for a chunk of `length` bytes in `domain`, for an object with this coding.
     ///
@@ -199,10 +212,7 @@ impl ChunkWriter {
     /// `NotEnoughDisks` if the ack rule is not met.
     pub(crate) async fn seal(self, digests: ChunkDigests) -> Result<wire::ExtentWrite, WriteError> {
         let ChunkDigests { sha256, crc64nvme } = digests;
-        let sha256 = match sha256 {
-            ChunkSha256::Known(sha256) => sha256,
-            ChunkSha256::Pending(digest) => named(digest.finish().await, self.length)?,
-        };
+        let sha256 = sha256.finish(self.length).await?;
         let table = self.encoder.finish().map_err(internal)?;
         let trailer = ShardTrailer {
             chunk: ChunkId {

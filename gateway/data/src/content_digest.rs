@@ -12,19 +12,11 @@
 use bytes::Bytes;
 use cairn_digest::Sha256;
 
-/// Returns the digest of bytes that are stored in the metadata.
-pub(crate) fn of_bytes(bytes: &[u8]) -> Bytes {
-    let mut hash = Sha256::new();
-    hash.update(bytes);
-    let digest: [u8; 32] = hash.finish();
-    Bytes::copy_from_slice(&digest)
-}
-
 /// Returns the digest of a content that consists of whole chunks with these SHA-256s.
 #[must_use]
 pub fn of_chunks<'a>(mut chunks: impl Iterator<Item = &'a [u8]>) -> Bytes {
     let Some(first) = chunks.next() else {
-        return of_bytes(b"");
+        return Bytes::copy_from_slice(&Sha256::of(b""));
     };
     let mut hash: Option<Sha256> = None;
     for chunk in chunks {
@@ -53,7 +45,7 @@ mod tests {
         let (one, other) = ([1; 32], [2; 32]);
         assert_eq!(of_chunks([one.as_slice()].into_iter()), one.as_slice());
         let both = of_chunks([one.as_slice(), &other].into_iter());
-        assert_eq!(both, of_bytes(&[one, other].concat()));
-        assert_eq!(of_chunks([].into_iter()), of_bytes(b""));
+        assert_eq!(both, Sha256::of([one, other].concat())[..]);
+        assert_eq!(of_chunks([].into_iter()), Sha256::of(b"")[..]);
     }
 }

@@ -14,8 +14,10 @@
 //! neither cancels the command nor lets the session end early. Operation numbers and stamps come from counters of the
 //! session and are never reused.
 
+use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -27,8 +29,10 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 use cairn_world::{Clock, Entropy, buggify};
+use futures_util::FutureExt as _;
 use tokio::sync::{Notify, oneshot};
 
+use self::unstoppable::Unstoppable;
 use crate::metadata::{Backoff, CommitError, Metadata};
 use crate::origin::Origins;
 use crate::tuning;
@@ -36,6 +40,7 @@ use crate::tuning;
 mod lease;
 mod moves;
 mod occupied;
+mod unstoppable;
 
 pub use lease::Lease;
 pub use occupied::Occupied;
@@ -220,15 +225,22 @@ impl Entered {
             self.name_origin(command);
         }
         let operation = self.session.operations.fetch_add(1, Ordering::Relaxed) + 1;
-        let (waiter, outcome) = oneshot::channel();
+        let (waiter, mut outcome) = oneshot::channel();
         let under_way = Lease::count_command();
         let resolving = self.clone().resolve(operation, command, patience, waiter);
-        // Boxed, because the future is large, and spawning it moves it several times.
-        tokio::spawn(trace::keep(Box::pin(async move {
+        let mut resolving = Unstoppable::new(trace::keep(async move {
             resolving.await;
             drop(under_way);
-        })));
-        outcome.await.unwrap_or(Err(CommitError::Unknown))
+        }));
+        // The outcome is only sent while this task polls, so waiting for it needs no waker.
+        poll_fn(|context| {
+            let ended = resolving.poll_unpin(context);
+            match outcome.try_recv() {
+                Ok(outcome) => Poll::Ready(outcome),
+                Err(_) => ended.map(|()| Err(CommitError::Unknown)),
+            }
+        })
+        .await
     }
 
     /// Sends a command under the same operation number until its outcome is known or the attempts are used up.

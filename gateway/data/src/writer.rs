@@ -174,7 +174,9 @@ pub async fn write<S: Source>(
         coding: path.views.get().await?.coding_of(class),
         form: form.clone(),
     };
-    let (sealed, crc64nvme, proof) = chunks(path, session, destination, source).await?;
+    // Boxed, so that the futures of small requests have no room for it. They are moved several times.
+    let chunks = Box::pin(chunks(path, session, destination, source));
+    let (sealed, crc64nvme, proof) = chunks.await?;
     let (session, written) = sealed.gather(&form, crc64nvme);
     Ok((session, written, proof))
 }
@@ -256,16 +258,18 @@ async fn inline<S: Source>(
     let length = source.length();
     let body = form.body_id();
     let stored_len = form.stored_len(length);
+    // The digest of the content is computed in one loop with the MD5, which takes hardly longer than that alone.
+    let hash = form.is_plain() && !source.makes_sha256();
     let mut intake = Intake::new(path, form, length);
+    intake.begin_chunk(hash);
     let step = intake.read(&mut source, length, stored_len).await?;
     let stored = step.stored.clone();
     intake.hash(&mut source, step).await;
-    let (proof, sha256) = source.finish().await.map_err(WriteError::Body)?;
-    let digest = match sha256 {
-        Some(sha256) => Bytes::copy_from_slice(&sha256.0),
-        None if body.is_empty() => content_digest::of_bytes(&stored),
-        None => Bytes::new(),
-    };
+    let (proof, mut sha256) = source.finish().await.map_err(WriteError::Body)?;
+    if hash {
+        sha256 = Some(intake.end_chunk(None)?.sha256.finish(stored_len).await?);
+    }
+    let digest = sha256.map_or_else(Bytes::new, |sha256| Bytes::copy_from_slice(&sha256.0));
     let written = Written {
         digest,
         body,

@@ -99,9 +99,6 @@ fn is_label(label: &str) -> bool {
 }
 
 fn is_ipv4(name: &str) -> bool {
-    let labels: Vec<&str> = name.split('.').collect();
-    labels.len() == 4
-        && labels
-            .iter()
-            .all(|label| label.len() <= 3 && label.bytes().all(|b| b.is_ascii_digit()))
+    let is_number = |label: &str| label.len() <= 3 && label.bytes().all(|b| b.is_ascii_digit());
+    name.split('.').all(is_number) && name.split('.').count() == 4
 }

@@ -212,10 +212,16 @@ impl Head {
         let mut left = bytes;
         while let Some(length) = memchr::memchr(b'\n', left) {
             let (line, after) = left.split_at(length);
-            self.keep(line);
-            self.bare_lf |= !self.was_cr;
-            self.was_cr = false;
-            self.end_line();
+            // Only a line that has begun in earlier bytes is copied.
+            if self.line.is_empty() {
+                self.bare_lf |= !line.ends_with(b"\r");
+                self.end_line(line.get(..Self::LINE_KEPT).unwrap_or(line));
+            } else {
+                self.keep(line);
+                self.bare_lf |= !mem::take(&mut self.was_cr);
+                let kept = mem::take(&mut self.line);
+                self.end_line(&kept);
+            }
             left = after.get(1..).unwrap_or_default();
             if self.done {
                 return bytes.len() - left.len();
@@ -234,9 +240,9 @@ impl Head {
         }
     }
 
-    fn end_line(&mut self) {
-        let mut kept = mem::take(&mut self.line);
-        let line = kept.strip_suffix(b"\r").unwrap_or(&kept);
+    /// Ends the line that begins with these bytes, which are at most [`Head::LINE_KEPT`].
+    fn end_line(&mut self, kept: &[u8]) {
+        let line = kept.strip_suffix(b"\r").unwrap_or(kept);
         if line.is_empty() {
             // Empty lines before the request line are skipped, as in hyper.
             self.done = self.started;
@@ -244,8 +250,6 @@ impl Head {
             self.header(line);
         }
         self.started |= !line.is_empty();
-        kept.clear();
-        self.line = kept;
     }
 
     fn header(&mut self, line: &[u8]) {

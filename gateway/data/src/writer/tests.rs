@@ -45,6 +45,19 @@ async fn small_bodies_lie_inline_and_touch_no_disk() {
 }
 
 #[tokio::test]
+async fn the_digest_of_a_small_body_is_its_sha256_whoever_computes_it() {
+    let rig = Rig::new(2, 1, 3).await;
+    for (length, makes_sha256) in [(0, false), (100, false), (4096, false), (4096, true)] {
+        let body = Script {
+            makes_sha256,
+            ..Script::new(pattern(length))
+        };
+        let digest = rig.write(body).await.unwrap().digest;
+        assert_eq!(digest, cairn_digest::Sha256::of(pattern(length))[..]);
+    }
+}
+
+#[tokio::test]
 async fn short_chunks_are_copies_and_longer_ones_are_coded() {
     let rig = Rig::new(2, 1, 3).await;
     let copies = rig.write(Script::new(pattern(4097))).await.unwrap();
