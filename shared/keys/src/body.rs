@@ -111,7 +111,6 @@ pub fn part_digest(object: &DataKey, md5: [u8; 16]) -> [u8; 16] {
 mod tests {
     use super::*;
     use aws_lc_rs::aead::{Aad, Nonce};
-    use cairn_tls::aes_gcm::{self, AesGcm};
     use cairn_world::sim::SimEntropy;
 
     const BODY: [u8; BODY_ID_LEN] = [3; BODY_ID_LEN];
