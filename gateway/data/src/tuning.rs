@@ -74,7 +74,7 @@ pub(crate) const CHUNK_ROWS_AHEAD: usize = 64;
 /// Fewest stripes that one step of a reader reads, unless many readers are active.
 pub(crate) const READ_STRIPES: u64 = 2;
 /// The same for the first few readers of long ranges, from their second step on.
-pub(crate) const READ_STRIPES_FAR: u64 = 8 * READ_STRIPES;
+pub(crate) const READ_STRIPES_FAR: u64 = 4 * READ_STRIPES;
 /// Chunks of which a gateway remembers that their cell tables are proven. They take 3 MiB.
 pub(crate) const PROVEN_TABLES: usize = 1 << 16;
 /// Attempts at one piece, each with a newer view or a newer chunk row.

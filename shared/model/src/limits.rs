@@ -391,7 +391,7 @@ pub const CHANGES_WAIT_SECS: u64 = 60;
 /// [`STRIPES_PER_REQUEST`] in addition to what is being sent. All other responses buffer one stripe
 /// at a time, or the same amount in short ones.
 pub const READING_AHEAD_MAX: usize = 512;
-/// Responses among them that buffer eight times as much. Each call then moves more, which takes less processor time.
+/// Responses among them that buffer four times as much. Each call then moves more, which takes less processor time.
 pub const READING_FAR_AHEAD_MAX: usize = 8;
 /// Stripes that one request may buffer. An upload may hold as many again until they are hashed.
 /// Stripes shorter than [`DATA_FRAME_LEN`] count together as one of that length.

@@ -348,21 +348,21 @@ async fn with_very_many_readers_each_holds_one_stripe() {
 #[tokio::test]
 async fn the_first_readers_of_long_ranges_take_long_steps() {
     let rig = Rig::new(1, 0, 1).await;
-    let body = pattern(5 << 20);
+    let body = pattern(3 << 20);
     rig.put("key", Script::new(body.clone())).await.unwrap();
     let steps = async || {
-        let reader = rig.reader("key", 0..5 << 20).await;
+        let reader = rig.reader("key", 0..3 << 20).await;
         let before = rig.disks.reads().0;
-        let read = ReadBody::open(&rig.path, reader, 5 << 20).await.unwrap();
+        let read = ReadBody::open(&rig.path, reader, 3 << 20).await.unwrap();
         let sent: Vec<Bytes> = read.try_collect().await.unwrap();
         assert!(sent.concat() == body);
         rig.disks.reads().0 - before
     };
-    assert_eq!(steps().await, 3, "512 KiB, up to 4 MiB, and the rest");
+    assert_eq!(steps().await, 3, "512 KiB, 2 MiB and the rest");
     let places = &rig.path.reading_far_ahead;
     let all = u32::try_from(places.available_permits()).unwrap();
     let others = places.try_acquire_many(all).unwrap();
-    assert_eq!(steps().await, 10, "each of 512 KiB");
+    assert_eq!(steps().await, 6, "each of 512 KiB");
     drop(others);
 }
 
