@@ -10,8 +10,8 @@ pub(crate) const UNIT: usize = 4_096;
 pub(crate) const UNIT_U64: u64 = 4_096;
 /// Bytes per write of a large record.
 pub(crate) const RUN_LEN: usize = 256 << 10;
-/// Bytes per write of a record of several such writes, while the disk has few uploads. Every write wakes a thread twice,
-/// which takes more processor time than copying a run of [`RUN_LEN`] bytes.
+/// Bytes per write of a record of several such writes, while the disk has few uploads. Every write wakes two threads,
+/// so fewer writes take less processor time.
 pub(crate) const LONG_RUN_LEN: usize = 1 << 20;
 /// Records up to this many units are small: they are written and read in one piece, and compaction
 /// frees their space.
