@@ -99,6 +99,12 @@ impl Connections {
         None
     }
 
+    /// Returns the number of idle connections, and establishes none.
+    #[cfg(test)]
+    pub(crate) fn idle(&self) -> usize {
+        self.state().idle.len()
+    }
+
     /// Takes back a connection after a complete call. Closes it if its keys have encrypted enough.
     pub(crate) fn put(self: &Arc<Self>, connection: TcpConnection) {
         if !connection.reader.is_reusable() || !connection.writer.is_reusable() {

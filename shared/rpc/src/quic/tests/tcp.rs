@@ -21,11 +21,12 @@ use crate::ShardService as _;
 async fn connected(scene: &Scene) -> Arc<Connections> {
     let link = scene.peer.link(&scene.peer.deadline(LONG)).await.unwrap();
     let tcp = link.tcp.expect("the server names its port");
+    // Each attempt to take a connection would establish one more.
+    if let Some(connection) = tcp.take() {
+        tcp.put(connection);
+    }
     let idle = async {
-        loop {
-            if let Some(connection) = tcp.take() {
-                return tcp.put(connection);
-            }
+        while tcp.idle() == 0 {
             sleep(Duration::from_millis(2)).await;
         }
     };
@@ -38,9 +39,7 @@ async fn cells_move_over_tcp_once_a_connection_exists() {
     let scene = scene_with_tcp();
     let tcp = connected(&scene).await;
     round_trips(&scene).await;
-    let connection = tcp.take().expect("the connection is idle again");
-    assert!(tcp.take().is_none(), "one connection was enough");
-    tcp.put(connection);
+    assert_eq!(tcp.idle(), 1, "one connection was enough");
     let link = scene.peer.link(&scene.peer.deadline(LONG)).await.unwrap();
     let over_quic = link.connection.stats().udp_tx.bytes;
     assert!(over_quic < 1 << 20, "{over_quic}");
