@@ -11,7 +11,9 @@ mod import_iam;
 mod jobs;
 mod kms_keys;
 mod limits;
+mod replication;
 mod storage_classes;
+mod targets;
 mod usage;
 mod users;
 
@@ -81,6 +83,8 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::Job(command) => jobs::run(&client, command),
         AdminCommand::Import(args) => import::run(&client, &args),
         AdminCommand::ImportIam(args) => import_iam::run(&client, &args),
+        AdminCommand::Target(command) => targets::run(&client, &command),
+        AdminCommand::Replication(args) => replication::run(&client, args.command),
         AdminCommand::StorageClass(command) => storage_classes::run(&client, command),
         AdminCommand::ChangeLog(command) => change_log::run(&client, &command),
         AdminCommand::Backup { file } => backup::run(&client, &file),

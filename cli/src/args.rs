@@ -8,6 +8,7 @@ mod import;
 mod import_all;
 mod jobs;
 mod parse;
+mod replication;
 mod setting;
 mod usage;
 
@@ -41,6 +42,9 @@ pub(crate) use bench::{BenchArgs, Work};
 pub(crate) use console::ConsoleArgs;
 pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};
 pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
+pub(crate) use replication::{
+    NewTargetArgs, ReplicatingKeyCommand, ReplicationCommand, TargetCommand,
+};
 use setting::Setting;
 pub(crate) use usage::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs};
 
@@ -238,6 +242,14 @@ pub(crate) struct ServeArgs {
         value_parser = Setting(typed::switch)
     )]
     pub(crate) import_private_addresses: bool,
+    /// Allow targets of replication on this machine and in private networks
+    #[arg(
+        long,
+        env = "CAIRN_REPLICATION_PRIVATE_ADDRESSES",
+        action = ArgAction::SetTrue,
+        value_parser = Setting(typed::switch)
+    )]
+    pub(crate) replication_private_addresses: bool,
 }
 
 impl ServeArgs {
@@ -265,6 +277,7 @@ impl ServeArgs {
                 notification_targets: self.notify.into_iter().flat_map(|one| one.0).collect(),
                 notify_private_addresses: self.notify_private_addresses,
                 import_private_addresses: self.import_private_addresses,
+                replication_private_addresses: self.replication_private_addresses,
                 hash_threads: hash_threads(),
                 ..Settings::default()
             },

@@ -7,7 +7,7 @@ use clap::CommandFactory as _;
 use crate::args::Args;
 
 /// The variables that no option has: those of the log, and secrets, which other users would see on a command line.
-const WITHOUT_OPTION: [&str; 14] = [
+const WITHOUT_OPTION: [&str; 16] = [
     "CAIRN_CONSOLE_OIDC_SECRET",
     "CAIRN_LOG",
     "CAIRN_LOG_FORMAT",
@@ -21,6 +21,8 @@ const WITHOUT_OPTION: [&str; 14] = [
     "CAIRN_ROOT_SECRET_KEY_FILE",
     "CAIRN_SOURCE_ACCESS_KEY",
     "CAIRN_SOURCE_SECRET_KEY",
+    "CAIRN_TARGET_ACCESS_KEY",
+    "CAIRN_TARGET_SECRET_KEY",
     "CAIRN_VAULT_CREDENTIALS",
 ];
 

@@ -18,6 +18,8 @@ mod keys;
 mod limits;
 mod load;
 mod nodes;
+mod replication;
+mod replication_targets;
 mod restore;
 mod routes;
 mod storage_classes;

@@ -281,7 +281,10 @@ fn region(inner: &AppState, asked: &Asked) -> String {
 }
 
 /// Handles an S3 request.
-async fn s3(State(inner): State<Arc<AppState>>, request: Request<Body>) -> Response<Body> {
+pub(crate) async fn s3(
+    State(inner): State<Arc<AppState>>,
+    request: Request<Body>,
+) -> Response<Body> {
     let begun = inner.clock.monotonic();
     let (asked, cross_origin, request) = note(&inner, request);
     let mut lines = Lines::default();

@@ -13,6 +13,7 @@ use cairn_jobs::{Compare, Import, ImportSettings, Jobs, Kind, Notifications};
 use cairn_remote::Vault;
 use cairn_remote::identity_providers::Issuers;
 use cairn_remote::identity_providers::fetch::Network;
+use cairn_replication::Replicator;
 use cairn_rpc::trace::Recorder;
 use cairn_rpc::{MetadataService, ShardRoutes};
 use cairn_s3::sigv4::Verifier;
@@ -33,13 +34,34 @@ use crate::console::{Console, ConsoleSettings};
 use crate::metrics::Metrics;
 use crate::settings::Settings;
 use crate::state::AppState;
-use crate::{app, tuning};
+use crate::{app, loopback, tuning};
 
 /// A gateway. Clones are cheap and share the same state.
 #[derive(Clone, Debug)]
 pub struct Gateway {
     pub(crate) inner: Arc<AppState>,
     router: axum::Router,
+}
+
+/// Prepares the notifications and the imports of a gateway.
+fn other_servers(
+    settings: &Settings,
+    clock: &Arc<dyn Clock>,
+    registry: &Registry,
+) -> (Arc<Notifications>, Arc<Import>) {
+    let notifications = Arc::new(Notifications::new(
+        &settings.notification_targets,
+        &settings.region,
+        settings.notify_private_addresses,
+        clock,
+        registry,
+    ));
+    let imports = ImportSettings {
+        allows_private: settings.import_private_addresses,
+        serves_websites: !settings.website_domains.is_empty(),
+    };
+    let import = Arc::new(Import::new(imports, clock, &notifications));
+    (notifications, import)
 }
 
 impl Gateway {
@@ -59,18 +81,7 @@ impl Gateway {
         let registry = Arc::new(Registry::new());
         let vault = settings.vault.clone();
         let vault = vault.map(|vault| Arc::new(Vault::new(vault, Arc::clone(&clock))));
-        let notifications = Arc::new(Notifications::new(
-            &settings.notification_targets,
-            &settings.region,
-            settings.notify_private_addresses,
-            &clock,
-            &registry,
-        ));
-        let imports = ImportSettings {
-            allows_private: settings.import_private_addresses,
-            serves_websites: !settings.website_domains.is_empty(),
-        };
-        let import = Arc::new(Import::new(imports, &clock, &notifications));
+        let (notifications, import) = other_servers(&settings, &clock, &registry);
         let parts = Parts {
             region: settings.region.clone(),
             name: settings.name.clone(),
@@ -93,6 +104,10 @@ impl Gateway {
             hosts,
             sites: Sites::new(&settings.website_domains, &settings.domains),
             jobs: Jobs::new(Arc::clone(&service), kinds, &registry),
+            replicator: Arc::new(Replicator::new(
+                Arc::clone(&service),
+                settings.replication_private_addresses,
+            )),
             service,
             anonymous: Arc::new(User::anonymous()),
             issuers: Issuers::new(Box::new(Network(Arc::clone(&clock))), Arc::clone(&clock)),
@@ -157,8 +172,8 @@ impl Gateway {
     }
 
     /// Replaces and ends sessions, refreshes the view of the cluster, records the use of access keys, delivers
-    /// notifications, stays logged in to Vault, works on jobs, updates metrics, and writes the audit log and the access
-    /// logs of buckets, for as long as the future is polled.
+    /// notifications, stays logged in to Vault, works on jobs, replicates, updates metrics, and writes the audit log and
+    /// the access logs of buckets, for as long as the future is polled.
     pub async fn keep(&self) {
         tokio::join!(
             self.inner.service.sessions.keep(),
@@ -166,6 +181,7 @@ impl Gateway {
             self.inner.service.identities.keep_uses(),
             self.inner.service.identities.keep_limits(),
             self.keep_jobs(),
+            self.keep_replication(),
             self.keep_audit_log(),
             self.inner.notifications.keep(&self.inner.service),
             self.inner.access_logs.keep(&self.inner.service),
@@ -182,6 +198,12 @@ impl Gateway {
         tasks.spawn(async move { inner.jobs.keep().await });
         // The task is aborted when this future is dropped.
         tasks.join_next().await;
+    }
+
+    async fn keep_replication(&self) {
+        let registry = self.inner.metrics.registry();
+        let replicator = &self.inner.replicator;
+        replicator.keep(loopback::of(&self.inner), registry).await;
     }
 
     async fn keep_vault(&self) {
@@ -261,10 +283,11 @@ impl Gateway {
         }
     }
 
-    /// Stops notifications and jobs, writes the access logs of buckets, refuses new uploads and reads, and ends each
+    /// Stops notifications, replication and jobs, writes the access logs of buckets, refuses new uploads and reads, and ends each
     /// session after its last request. It waits as long as these requests take, so the caller must limit the time.
     pub async fn close(&self) {
         self.inner.notifications.stop().await;
+        self.inner.replicator.stop().await;
         self.inner.jobs.stop().await;
         tokio::select! {
             () = self.inner.access_logs.finish(&self.inner.service) => {}

@@ -33,6 +33,7 @@ mod gateway;
 mod health;
 mod iam;
 mod json;
+mod loopback;
 mod members;
 mod metrics;
 mod minio_admin;

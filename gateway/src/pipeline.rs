@@ -16,7 +16,7 @@
 use std::sync::Arc;
 
 use axum::body::Body;
-use cairn_identity::{Origin, User};
+use cairn_identity::{Identity, Origin, User};
 use cairn_policy::Resource;
 use cairn_s3::api::acl;
 use cairn_s3::{BucketName, Code, Head, Kind, Op, S3Error, Target, form, headers, minio};
@@ -33,6 +33,7 @@ use crate::audit::trail;
 use crate::body::Incoming;
 use crate::call::Call;
 use crate::conditions::HttpConditions;
+use crate::loopback::OwnUser;
 use crate::state::{AppState, Client};
 use crate::{cors, s3_api, version};
 
@@ -118,6 +119,7 @@ async fn admit(
     let id = extensions.get::<RequestId>().copied();
     let identified = gateway.identify_caller(&head).await;
     let (authenticated, user) = identified.inspect_err(|_| note_refused(gateway, &head))?;
+    let user = own_user(&extensions, user);
     *signer = Some(Arc::clone(&user));
     let target = Target::parse(head.host(), head.path(), &gateway.hosts)?;
     if let Some(refused) = minio::refusal(&target)
@@ -180,6 +182,13 @@ async fn admit(
         access,
     };
     Ok((call, found))
+}
+
+/// Returns the user for which the gateway has sent a request to itself, or else the caller. Such a request has no signature.
+fn own_user(extensions: &Extensions, caller: Arc<User>) -> Arc<User> {
+    let is_unsigned = matches!(caller.identity, Identity::Anonymous);
+    let own = is_unsigned.then(|| extensions.get::<OwnUser>()).flatten();
+    own.map_or(caller, |own| Arc::clone(&own.0))
 }
 
 /// Returns the IAM actions that a request needs on its target.

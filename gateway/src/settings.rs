@@ -41,6 +41,8 @@ pub struct Settings {
     pub notify_private_addresses: bool,
     /// Whether imports may read from stores with private addresses, or on this machine.
     pub import_private_addresses: bool,
+    /// Whether targets of replication may have private addresses, or addresses of this machine.
+    pub replication_private_addresses: bool,
     /// The token with which `/metrics` shows the names of buckets and accounts to clients on other machines.
     pub metrics_token: Option<MetricsToken>,
     /// The threads that compute the MD5 and the SHA-256 of long bodies. With 0, each upload hashes its body itself, as
@@ -65,6 +67,7 @@ impl Default for Settings {
             notification_targets: Vec::new(),
             notify_private_addresses: false,
             import_private_addresses: false,
+            replication_private_addresses: false,
             metrics_token: None,
             hash_threads: 0,
         }

@@ -9,6 +9,7 @@ use cairn_identity::User;
 use cairn_jobs::{Import, Jobs, Notifications};
 use cairn_remote::Vault;
 use cairn_remote::identity_providers::Issuers;
+use cairn_replication::Replicator;
 use cairn_rpc::trace::Recorder;
 use cairn_s3::Hosts;
 use cairn_s3::sigv4::Verifier;
@@ -46,6 +47,8 @@ pub(crate) struct AppState {
     pub(crate) metrics: Metrics,
     /// The targets of notifications.
     pub(crate) notifications: Arc<Notifications>,
+    /// The replication of buckets.
+    pub(crate) replicator: Arc<Replicator>,
     /// The access logs of buckets.
     pub(crate) access_logs: AccessLogs,
     /// The connection to Vault, if there is one.

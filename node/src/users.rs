@@ -181,6 +181,7 @@ fn is_same(stored: User, user: &User) -> bool {
         domain: 0,
         used_ms: 0,
         revision: Bytes::new(),
+        replica_of: None,
         ..stored
     };
     if stored.root && typed::trim(&stored.secret_key) == typed::trim(&user.secret_key) {

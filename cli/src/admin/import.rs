@@ -85,7 +85,7 @@ pub(super) fn submit(
     submit(MissingKeys::Create.name())
 }
 
-fn key(variable: &str) -> Result<String, Fatal> {
+pub(super) fn key(variable: &str) -> Result<String, Fatal> {
     let value = text::setting(variable)?.filter(|value| !value.is_empty());
     value.ok_or_else(|| Fatal::new(variable, "it is not set: it is a key for the other store"))
 }

@@ -69,7 +69,7 @@ pub(super) fn limit_account(client: &Client, args: AccountQuotaArgs) -> Result<(
     limit(client, "accounts", &args.account, args.quota)
 }
 
-fn encoded(name: &str) -> String {
+pub(super) fn encoded(name: &str) -> String {
     utf8_percent_encode(name, NON_ALPHANUMERIC).to_string()
 }
 
@@ -97,7 +97,7 @@ fn limit(client: &Client, holders: &str, name: &str, args: QuotaArgs) -> Result<
     print(&client.call("PUT", &path, body)?)
 }
 
-fn read<'a, T: Deserialize<'a>>(answer: &'a str) -> Result<T, Fatal> {
+pub(super) fn read<'a, T: Deserialize<'a>>(answer: &'a str) -> Result<T, Fatal> {
     serde_json::from_str(answer).map_err(|error| Fatal::new("the answer", error))
 }
 

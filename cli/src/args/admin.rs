@@ -8,6 +8,7 @@ use clap::{ArgGroup, Parser, Subcommand};
 use super::accounts::{GroupCommand, KeyCommand, KmsKeysCommand, PolicyCommand, RoleCommand};
 use super::import::{ImportArgs, ImportIamArgs};
 use super::jobs::JobCommand;
+use super::replication::{ReplicationArgs, TargetCommand};
 use super::usage::{AccountQuotaArgs, BucketQuotaArgs};
 use super::{parse, setting};
 
@@ -68,6 +69,11 @@ pub(crate) enum AdminCommand {
     Import(Box<ImportArgs>),
     /// Create the users, groups, policies and access keys of a MinIO deployment in an account
     ImportIam(ImportIamArgs),
+    /// Manage the other S3 stores to which buckets can be replicated
+    #[command(subcommand)]
+    Target(TargetCommand),
+    /// Show how far replication rules are, and deal with their failures
+    Replication(ReplicationArgs),
     /// Give storage classes an erasure coding of their own
     #[command(subcommand)]
     StorageClass(StorageClassCommand),

@@ -257,6 +257,14 @@ queries! {
     configured(ListConfigured) -> Configured: wire::ConfiguredAnswer;
     /// Returns versions whose chunks may have another coding than their storage class.
     recodings(ListRecodings) -> Recodings: wire::RecodingsAnswer;
+    /// Returns the targets of replication.
+    targets(ListTargets) -> Targets: wire::TargetsAnswer;
+    /// Returns the destinations of a bucket, or a page of all destinations.
+    destinations(ListDestinations) -> Destinations: wire::DestinationsAnswer;
+    /// Returns what a destination has of the versions of a key, or a page of its failures.
+    replicas(ListReplicas) -> Replicas: wire::ReplicasAnswer;
+    /// Returns what each destination of a bucket has of a version.
+    find_replicas(FindReplicas) -> FoundReplicas: wire::FoundReplicas;
     /// Returns what a bucket or an account contains, and its quota.
     usage(GetUsage) -> Usage: wire::UsageAnswer;
     /// Returns a page of all buckets or accounts with their usage and quotas.

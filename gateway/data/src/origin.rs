@@ -21,6 +21,11 @@ const ANONYMOUS: &str = "anonymous";
 pub trait Principal: Send + Sync {
     /// Returns the ARN of the identity.
     fn arn(&self) -> String;
+
+    /// Returns the store that replicates as this identity, if one does. Its name is empty if it is not known.
+    fn replica_of(&self) -> Option<String> {
+        None
+    }
 }
 
 /// The cause of the commands of a task. It is shared, so that the futures of all requests stay small.
@@ -115,6 +120,7 @@ impl Origins {
             wire::Origin {
                 principal: caller.map_or_else(|| ANONYMOUS.to_owned(), |caller| caller.arn()),
                 request: cause.name(),
+                replica_of: caller.and_then(|caller| caller.replica_of()),
                 salt: Bytes::copy_from_slice(&self.0.next::<{ limits::SALT_LEN }>()),
             }
         });
@@ -151,6 +157,9 @@ fn field(command: &mut Command) -> Option<&mut Option<wire::Origin>> {
         Command::PutSettings(command) => &mut command.origin,
         Command::PutStorageClass(command) => &mut command.origin,
         Command::AcceptClock(command) => &mut command.origin,
+        Command::PutTarget(command) => &mut command.origin,
+        Command::MarkReplicating(command) => &mut command.origin,
+        Command::PutReplication(command) => &mut command.origin,
         _ => return None,
     })
 }

@@ -108,6 +108,7 @@ impl User {
             identity: Identity::Anonymous,
             session_began: None,
             limits: RateLimits::default(),
+            replica_of: None,
         }
     }
 
@@ -208,6 +209,10 @@ impl User {
 impl Principal for User {
     fn arn(&self) -> String {
         Self::arn(self)
+    }
+
+    fn replica_of(&self) -> Option<String> {
+        self.replica_of.clone()
     }
 }
 

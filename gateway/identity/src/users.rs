@@ -54,6 +54,8 @@ pub struct User {
     pub session_began: Option<Timestamp>,
     /// The rate limits of the account and the access key.
     pub limits: RateLimits,
+    /// The store that replicates with this access key, if one does. Its name is empty if it is not known.
+    pub replica_of: Option<String>,
 }
 
 impl From<wire::User> for User {
@@ -76,6 +78,7 @@ impl From<wire::User> for User {
             identity: Identity::Root,
             session_began: None,
             limits: RateLimits::default(),
+            replica_of: row.replica_of,
         }
     }
 }
@@ -85,6 +88,11 @@ impl Identities {
     #[must_use]
     pub fn cached_user(&self, access_key: &str) -> Option<Arc<User>> {
         self.users.get(access_key, self.clock.monotonic())
+    }
+
+    /// Forgets the cached user of an access key that this gateway has changed.
+    pub fn forget_user(&self, access_key: &str) {
+        self.users.remove(access_key);
     }
 
     /// Reads the user with this access key from the metadata.

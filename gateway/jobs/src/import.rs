@@ -38,7 +38,7 @@ use crate::{Failure, Kind, Prepared, Step, Submission, Tally, Work};
 use async_trait::async_trait;
 use cairn_identity::{Origin, check_operator};
 use cairn_model::limits::LIST_KEYS_MAX;
-use cairn_remote::s3::{Address, Keys, Listing, Store};
+use cairn_remote::s3::{Address, Keys, Listing, Store, thumbprint};
 use cairn_s3::client::StoredVersion;
 use cairn_s3::sigv4::SecretKey;
 use cairn_s3::{BucketName, Code, S3Error, Timestamp};
@@ -65,8 +65,6 @@ const TRIES: u32 = 5;
 /// For how many tries one counts after which the other store has asked to wait. MinIO asks for a minute, also if it has
 /// lost an object for good.
 const TRIES_OF_WAIT: u32 = 2;
-/// The digits of a SHA-1.
-const THUMBPRINT_LEN: usize = 40;
 /// When a live import tries the objects again that could not be transferred.
 const AGAIN_AFTER_MS: u64 = 3_600 * 1_000;
 
@@ -139,19 +137,6 @@ impl Specification {
             let message = format!("the specification of an import cannot be read: {error}");
             S3Error::because(Code::InternalError, message)
         })
-    }
-}
-
-/// Returns a fingerprint as certificates are compared with it. OpenSSL writes it with colons.
-fn thumbprint(text: &str) -> Result<String, S3Error> {
-    let digits = text.trim().replace(':', "");
-    match digits.len() == THUMBPRINT_LEN && digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        true => Ok(digits),
-        false => {
-            let message =
-                format!("thumbprint {text:?}: a SHA-1 has {THUMBPRINT_LEN} hexadecimal digits");
-            Err(S3Error::because(Code::InvalidArgument, message))
-        }
     }
 }
 

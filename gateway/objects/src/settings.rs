@@ -19,6 +19,7 @@ mod notification;
 mod ownership_controls;
 mod policy;
 mod public_access_block;
+mod replication;
 mod tagging;
 mod website;
 
@@ -39,6 +40,7 @@ pub use notification::{Notification, NotificationRule, ObjectEvent, encoded_key}
 pub use ownership_controls::{OwnershipControls, OwnershipRule};
 pub use policy::BucketPolicy;
 pub use public_access_block::PublicAccessBlock;
+pub use replication::{Candidate, DestinationBucket, Replication, ReplicationRule};
 pub(crate) use tagging::check_tags;
 pub use tagging::{Tag, TagSet, Tagging};
 pub use website::{Destination, Website};
@@ -182,6 +184,7 @@ settings! {
     12 Inventories inventories "inventory" "ListInventoryConfigurationsResult" NoSuchConfiguration;
     13 BucketLogging logging "logging" "BucketLoggingStatus" InternalError;
     14 ImportSource import_source "import-source" "ImportSource" InternalError;
+    15 Replication replication "replication" "ReplicationConfiguration" ReplicationConfigurationNotFoundError;
 }
 
 /// A stored setting that this build cannot read.

@@ -6,8 +6,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use bytes::Bytes;
-use http_body_util::Full;
+use http_body::Body;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -87,8 +86,9 @@ pub(crate) async fn secure(
 }
 
 /// Begins HTTP/1.1 on a connection. A task of its own drives it until the sending side is dropped.
-pub(crate) async fn begin_http<S>(socket: S) -> Result<SendRequest<Full<Bytes>>, String>
+pub(crate) async fn begin_http<S, B>(socket: S) -> Result<SendRequest<B>, String>
 where
+    B: Body<Data: Send, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let begun = http1::handshake(TokioIo::new(socket)).await;

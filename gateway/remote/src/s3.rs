@@ -14,7 +14,7 @@ use cairn_s3::{Code, S3Error, Timestamp};
 use cairn_world::Clock;
 use http::header::{HOST, RETRY_AFTER, SERVER, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
-use http_body_util::{BodyExt as _, Full, Limited};
+use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::SendRequest;
 use tokio::sync::OnceCell;
@@ -25,11 +25,13 @@ mod listing;
 mod part_numbers;
 mod versions;
 mod walk;
+mod writes;
 
 pub use hyper::body::Incoming as AnswerBody;
 pub use listing::Listing;
 pub use part_numbers::{Numbered, numbered};
 pub use versions::Keys;
+pub use writes::{Answer, Call, Outgoing, Payload};
 
 use crate::outbound::{self, OUT_OF_REACH, may_reach};
 use crate::trust;
@@ -41,11 +43,14 @@ const DOCUMENT_LEN_MAX: usize = 8 << 20;
 /// The maximum length of the document of an error.
 const ERROR_LEN_MAX: usize = 64 << 10;
 
+/// The digits of a SHA-1.
+const THUMBPRINT_LEN: usize = 40;
+
 /// The longest time for which an import waits because the other store asks for it. MinIO asks for a minute.
 const WAIT_MAX: Duration = Duration::from_secs(600);
 
 /// The sending side of a connection.
-type Sender = SendRequest<Full<Bytes>>;
+type Sender = SendRequest<Outgoing>;
 
 /// The address of the other store, and the credentials for it.
 #[derive(Clone, Copy, Debug)]
@@ -371,7 +376,7 @@ impl Store {
             .push(sender);
     }
 
-    fn request(&self, ask: Ask<'_>) -> Result<Request<Full<Bytes>>, String> {
+    fn request(&self, ask: Ask<'_>) -> Result<Request<Outgoing>, String> {
         let method = if ask.is_head {
             Method::HEAD
         } else {
@@ -398,7 +403,7 @@ impl Store {
             .credentials
             .sign(&method, &uri, &mut headers, Some(b""), now);
         signed.map_err(|error| error.to_string())?;
-        let mut request = Request::new(Full::default());
+        let mut request = Request::new(Outgoing::default());
         *request.method_mut() = method;
         *request.uri_mut() = uri;
         *request.headers_mut() = headers;
@@ -408,6 +413,10 @@ impl Store {
     async fn open(&self) -> Result<Sender, String> {
         let allowed = |address| may_reach(address, self.allows_private);
         let socket = outbound::connect(&self.host, self.port, allowed).await?;
+        // A body that follows its head must not wait for the acknowledgement of the head.
+        socket
+            .set_nodelay(true)
+            .map_err(|error| error.to_string())?;
         if !self.is_secure {
             return outbound::begin_http(socket).await;
         }
@@ -424,6 +433,20 @@ impl Store {
             )),
             false => unavailable(why),
         }
+    }
+}
+
+/// Returns a fingerprint as certificates are compared with it. OpenSSL writes it with colons.
+///
+/// # Errors
+/// `InvalidArgument` for anything but a SHA-1.
+pub fn thumbprint(text: &str) -> Result<String, S3Error> {
+    let digits = text.trim().replace(':', "");
+    match digits.len() == THUMBPRINT_LEN && digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        true => Ok(digits),
+        false => Err(invalid(format!(
+            "thumbprint {text:?}: a SHA-1 has {THUMBPRINT_LEN} hexadecimal digits"
+        ))),
     }
 }
 

@@ -1,7 +1,8 @@
-//! What the gateway needs as a client of another S3 store: paths, queries, listings and errors.
+//! What the gateway needs as a client of another S3 store: paths, queries, listings, writes and errors.
 
 mod details;
 mod listing;
+pub mod writes;
 
 use crate::uri;
 

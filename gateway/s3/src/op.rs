@@ -21,7 +21,7 @@ use std::sync::LazyLock;
 
 use cairn_model::limits::{
     XML_COMPLETE_LEN_MAX, XML_CORS_LEN_MAX, XML_DELETE_LEN_MAX, XML_LEN_MAX,
-    XML_NOTIFICATION_LEN_MAX, XML_WEBSITE_LEN_MAX,
+    XML_NOTIFICATION_LEN_MAX, XML_REPLICATION_LEN_MAX, XML_WEBSITE_LEN_MAX,
 };
 use http::{HeaderMap, Method};
 
@@ -222,6 +222,7 @@ impl Op {
             Self::PutBucketCors => XML_CORS_LEN_MAX,
             Self::PutBucketWebsite => XML_WEBSITE_LEN_MAX,
             Self::PutBucketNotificationConfiguration => XML_NOTIFICATION_LEN_MAX,
+            Self::PutBucketReplication => XML_REPLICATION_LEN_MAX,
             Self::PutObjectAcl
             | Self::PutObjectTagging
             | Self::PutObjectRetention

@@ -96,7 +96,8 @@ pub fn tags(row: &wire::Attributes) -> ObjectTags {
 }
 
 /// Returns the headers in the attributes of a row, without those that this version does not know.
-pub(crate) fn to_headers(row: &wire::Attributes) -> ObjectHeaders {
+#[must_use]
+pub fn to_headers(row: &wire::Attributes) -> ObjectHeaders {
     let mut headers = ObjectHeaders {
         metadata: (row.user_metadata.iter())
             .map(|header| (header.name.clone(), header.value.clone()))
@@ -147,7 +148,8 @@ pub(crate) fn checksum(row: &wire::Checksum) -> Option<Checksum> {
 }
 
 /// Returns the checksum of an object that responses contain.
-pub(crate) fn shown(row: &wire::Attributes) -> Option<ObjectChecksum> {
+#[must_use]
+pub fn shown(row: &wire::Attributes) -> Option<ObjectChecksum> {
     let first = row.checksums.first()?;
     Some(ObjectChecksum {
         checksum: checksum(first)?,

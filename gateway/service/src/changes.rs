@@ -70,6 +70,12 @@ pub struct ChangeReader {
 }
 
 impl ChangeReader {
+    /// Creates the reader of a bucket for work of the cluster itself, which needs no permission.
+    #[must_use]
+    pub fn of_bucket(bucket: u64, position: Bytes) -> Self {
+        Self { bucket, position }
+    }
+
     /// Returns the position at which the reader continues.
     #[must_use]
     pub fn position(&self) -> Position {
@@ -132,6 +138,7 @@ pub fn event_name(event: ChangeEvent) -> &'static str {
         ChangeEvent::GenerationBegun => "ClusterRestored",
         ChangeEvent::SettingsChanged => "SettingsChanged",
         ChangeEvent::StorageClassChanged => "StorageClassChanged",
+        ChangeEvent::TargetChanged => "TargetChanged",
         _ => "Unknown",
     }
 }

@@ -13,6 +13,7 @@
 //!        ├── notifications            the events that targets are notified of
 //!        ├── access_logs              the logs of requests that buckets get
 //!        ├── inventories              regular reports that list the objects of a bucket
+//!        ├── replication              replication rules, and the status of versions
 //!        ├── old_store                objects that are not imported yet
 //!        └── chunks, usage, cluster   the operations of the chunk API and the admin API
 //!                │
@@ -52,6 +53,7 @@ mod locks;
 pub mod notifications;
 pub mod objects;
 pub mod old_store;
+pub mod replication;
 pub mod settings;
 mod settings_in_part;
 #[cfg(debug_assertions)]

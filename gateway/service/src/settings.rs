@@ -260,6 +260,7 @@ impl Service {
         match setting {
             Setting::OwnershipControls(controls) => ownership::check_controls(access, controls)?,
             Setting::BucketPolicy(policy) => check_policy(access, &policy.text)?,
+            Setting::Replication(rules) => return self.put_replication(access, Some(rules)).await,
             Setting::Notification(_) => self.require_notifications().await?,
             Setting::Lifecycle(lifecycle) => self.check_lifecycle(lifecycle).await?,
             Setting::DefaultStorageClass(default) => self.check_default_class(default).await?,
@@ -313,6 +314,9 @@ impl Service {
         // Without a revision there is nothing to delete, and the cluster may not know the command.
         if access.bucket().settings.is_empty() {
             return Ok(());
+        }
+        if kind == Kind::Replication {
+            return self.put_replication(access, None).await;
         }
         let command = Command::DeleteBucketSetting(wire::DeleteBucketSetting {
             bucket: access.bucket().id,
@@ -419,7 +423,7 @@ fn check_policy(access: &BucketAccess, text: &str) -> Result<(), S3Error> {
 }
 
 /// The settings that have no part in decisions on access.
-const DECIDE_NOTHING: [Kind; 7] = [
+const DECIDE_NOTHING: [Kind; 8] = [
     Kind::BucketLogging,
     Kind::Cors,
     Kind::Inventories,
@@ -427,6 +431,7 @@ const DECIDE_NOTHING: [Kind; 7] = [
     Kind::Lifecycle,
     Kind::DefaultStorageClass,
     Kind::ImportSource,
+    Kind::Replication,
 ];
 
 /// Reads stored settings. If one cannot be read, everything is denied, but the root user can replace

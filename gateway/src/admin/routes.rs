@@ -7,7 +7,8 @@ use axum::routing::{MethodRouter, any, delete, get, post, put};
 
 use super::{
     accounts, backup, caller, change_log, clock, cluster, description, disks, imports, jobs, keys,
-    limits, load, nodes, restore, storage_classes, targets, usage, users,
+    limits, load, nodes, replication, replication_targets, restore, storage_classes, targets,
+    usage, users,
 };
 use crate::changes;
 use crate::state::AppState;
@@ -55,6 +56,17 @@ routes! {
     get "/v1/buckets/{bucket}/notification-targets" targets::list;
     put "/v1/buckets/{bucket}/quota" usage::limit_bucket;
     post "/v1/buckets/{bucket}/restore" restore::restore;
+    get "/v1/buckets/{bucket}/replication" replication::bucket;
+    get "/v1/buckets/{bucket}/replication/failures" replication::failures;
+    post "/v1/buckets/{bucket}/replication/retry" replication::retry;
+    post "/v1/buckets/{bucket}/replication/existing" replication::copy_existing;
+    get "/v1/replication" replication::all;
+    get "/v1/replication/targets" replication_targets::list;
+    put "/v1/replication/targets/{name}" replication_targets::put;
+    delete "/v1/replication/targets/{name}" replication_targets::remove;
+    get "/v1/replication/keys" replication_targets::keys;
+    put "/v1/replication/keys/{access_key}" replication_targets::mark;
+    delete "/v1/replication/keys/{access_key}" replication_targets::unmark;
     get "/v1/accounts" usage::accounts;
     get "/v1/accounts/{account}/usage" usage::account;
     put "/v1/accounts/{account}/quota" usage::limit_account;

@@ -5,6 +5,7 @@ use cairn_s3::settings::{Kind, Setting};
 use cairn_s3::{Code, S3Error};
 
 use crate::call::Call;
+use crate::loopback;
 
 pub(super) async fn answer(call: &Call, kind: Kind, document: &[u8]) -> Result<Response, S3Error> {
     let (service, access) = (call.service(), call.access()?);
@@ -15,6 +16,7 @@ pub(super) async fn answer(call: &Call, kind: Kind, document: &[u8]) -> Result<R
             Err(S3Error::because(Code::NotImplemented, message))
         }
         "PUT" if kind == Kind::Notification => put_notification(call, document).await,
+        "PUT" if kind == Kind::Replication => Box::pin(put_replication(call, document)).await,
         "PUT" => {
             let setting = bucket_setting::parse(kind, &call.head, document)?;
             let deletes = match &setting {
@@ -35,6 +37,18 @@ pub(super) async fn answer(call: &Call, kind: Kind, document: &[u8]) -> Result<R
         }
         _ => bucket_setting::render(&service.setting(access, kind).await?),
     }
+}
+
+/// Stores the replication rules of a bucket after a test object has arrived in each destination.
+async fn put_replication(call: &Call, document: &[u8]) -> Result<Response, S3Error> {
+    let setting = bucket_setting::parse(Kind::Replication, &call.head, document)?;
+    let response = bucket_setting::stored(&setting);
+    let Setting::Replication(rules) = setting else {
+        return Err(S3Error::new(Code::InternalError));
+    };
+    let (replicator, own) = (&call.gateway.replicator, loopback::of(&call.gateway));
+    replicator.put_rules(&own, call.access()?, rules).await?;
+    Ok(response)
 }
 
 /// Stores the notifications of a bucket after their targets have been checked. A configuration without any

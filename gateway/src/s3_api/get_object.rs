@@ -7,7 +7,8 @@ use cairn_s3::object_headers::Overrides;
 use cairn_s3::sigv4::is_unsigned;
 use cairn_s3::{Code, Head, S3Error, encryption};
 use cairn_service::objects::{Found, ObjectInfo, ReadObject};
-use http::Response;
+use cairn_service::replication::ReplicationStatus;
+use http::{HeaderValue, Response};
 
 use super::passed_on;
 use crate::call::Call;
@@ -28,11 +29,28 @@ pub(super) async fn get(call: &Call, found: Found) -> Result<Response<Body>, S3E
         return Ok(output(info, shown).map(|()| body));
     }
     let service = call.service();
+    let status = service
+        .replication_status(call.access()?, found.row())
+        .await?;
     let read = service.get_object(call.access()?, call.key()?, found, read);
     let (info, body) = read.await?;
     let (limits, clock) = (&call.origin.user.limits, &call.gateway.clock);
     let body = ResponseBody::send(body, limits, clock);
-    Ok(output(info, shown).map(|()| body))
+    Ok(with_status(output(info, shown), status).map(|()| body))
+}
+
+/// Adds the replication status of a version to a response.
+pub(super) fn with_status(
+    mut response: Response<()>,
+    status: Option<ReplicationStatus>,
+) -> Response<()> {
+    if let Some(status) = status {
+        let value = HeaderValue::from_static(status.name());
+        response
+            .headers_mut()
+            .insert("x-amz-replication-status", value);
+    }
+    response
 }
 
 /// Parses the GET or HEAD of a call.

@@ -5,7 +5,7 @@ use cairn_s3::S3Error;
 use cairn_s3::api::Response;
 use cairn_service::objects::Found;
 
-use super::get_object::{input_of, output};
+use super::get_object::{input_of, output, with_status};
 use super::passed_on;
 use crate::call::Call;
 
@@ -17,6 +17,9 @@ pub(super) async fn head(call: &Call, found: Found) -> Result<Response, S3Error>
         return Ok(output(info, shown).map(|()| Bytes::new()));
     }
     let service = call.service();
+    let status = service
+        .replication_status(call.access()?, found.row())
+        .await?;
     let info = service.head_object(call.access()?, call.key()?, found, read);
-    Ok(output(info.await?, shown).map(|()| Bytes::new()))
+    Ok(with_status(output(info.await?, shown), status).map(|()| Bytes::new()))
 }

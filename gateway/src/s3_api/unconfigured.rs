@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   Get…      the default value, or the error for a setting that does not exist
-//!   Delete…   204, because there is nothing to delete; 404 for a configuration with an ID
+//!   Delete…   404, because there is no configuration with this ID
 //!   Put…      200 if the request contains the current value, otherwise 501
 //! ```
 //!
@@ -12,7 +12,6 @@
 
 use cairn_s3::api::{Response, configuration};
 use cairn_s3::{Code, Op, S3Error};
-use cairn_service::BucketAccess;
 
 use crate::call::Call;
 
@@ -28,13 +27,11 @@ enum Answer {
     Document(fn() -> Response),
     /// Whether the bucket policy or the access control list gives access to the public.
     PolicyStatus,
-    /// With 204, because the setting does not exist.
-    Removed,
     /// With 200 if the request contains the default value.
     Unchanged,
 }
 
-use Answer::{Document, Empty, EmptyList, Missing, PolicyStatus, Removed, Unchanged};
+use Answer::{Document, Empty, EmptyList, Missing, PolicyStatus, Unchanged};
 
 const TABLE: &[(Op, Answer)] = &[
     (
@@ -57,10 +54,6 @@ const TABLE: &[(Op, Answer)] = &[
     (
         Op::GetBucketMetricsConfiguration,
         Missing(Code::NoSuchConfiguration),
-    ),
-    (
-        Op::GetBucketReplication,
-        Missing(Code::ReplicationConfigurationNotFoundError),
     ),
     (
         Op::ListBucketAnalyticsConfigurations,
@@ -86,7 +79,6 @@ const TABLE: &[(Op, Answer)] = &[
         Op::DeleteBucketMetricsConfiguration,
         Missing(Code::NoSuchConfiguration),
     ),
-    (Op::DeleteBucketReplication, Removed),
     (Op::PutBucketRequestPayment, Unchanged),
 ];
 
@@ -101,20 +93,14 @@ pub(super) async fn answer(call: &Call, document: &[u8]) -> Result<Response, S3E
     };
     let (service, access) = (call.service(), call.access()?);
     Ok(match answer {
-        Missing(Code::NoSuchConfiguration) => return Err(S3Error::new(Code::NoSuchConfiguration)),
-        Missing(code) => return Err(of_bucket(access, S3Error::new(*code))),
+        Missing(code) => return Err(S3Error::new(*code)),
         Empty(root) => configuration::empty(root),
         EmptyList(root) => configuration::empty_list(root),
         Document(document) => document(),
         PolicyStatus => configuration::policy_status(service.is_public(access).await?),
-        Removed => configuration::removed(),
         Unchanged => {
             configuration::check_unchanged(*op, document)?;
             configuration::stored()
         }
     })
-}
-
-fn of_bucket(access: &BucketAccess, error: S3Error) -> S3Error {
-    error.with("BucketName", access.bucket().name.as_str())
 }

@@ -9,7 +9,7 @@
 //!                                                  ├── manifests ── chunks <── leases
 //!                                                  ├── garbage    Condemned ──> Deleting ──> gone
 //!                                                  ├── nodes  moves  repairs  generation
-//!                                                  └── jobs
+//!                                                  └── jobs  replication  targets
 //! ```
 //!
 //! The only time that an entry knows is the one that the leader stamped into it. A refused entry
@@ -62,11 +62,13 @@ mod objects;
 mod pins;
 mod recodings;
 mod repairs;
+mod replication;
 mod secrets;
 mod sessions;
 mod settings;
 mod shard_locations;
 mod stamps;
+mod targets;
 mod transaction;
 mod uploads;
 mod usage;
@@ -340,6 +342,12 @@ fn carry_out(
         Command::LiftFreeze(command) => generation::lift(txn, context, &command),
         Command::PutStorageClass(command) => recodings::put_class(txn, context, command),
         Command::RecodeChunk(command) => recodings::recode(txn, context, &command),
+        Command::PutTarget(command) => targets::put(txn, context, command),
+        Command::MarkReplicating(command) => targets::mark(txn, context, command),
+        Command::PutReplication(command) => replication::put(txn, context, command),
+        Command::StepReplication(command) => replication::step(txn, context, command),
+        Command::AskReplication(command) => replication::ask(txn, &command),
+        Command::ForgetDestination(command) => replication::forget(txn, &command),
     }
 }
 

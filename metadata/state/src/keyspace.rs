@@ -29,6 +29,7 @@ pub mod object;
 pub mod partition;
 pub mod pin;
 pub mod recoding;
+pub mod replication;
 pub mod session;
 pub mod upload;
 pub mod usage;

@@ -36,6 +36,7 @@ mod moment;
 mod objects;
 mod past;
 mod recodings;
+mod replication;
 mod uploads;
 mod usage;
 mod users;
@@ -85,6 +86,12 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         Asked::FindDue(query) => Kind::Due(due::find(&rows, &query)?),
         Asked::ListConfigured(query) => Kind::Configured(due::configured(&rows, &query)?),
         Asked::ListRecodings(query) => Kind::Recodings(recodings::list(&rows, &query)?),
+        Asked::ListTargets(query) => Kind::Targets(replication::targets(&rows, query)?),
+        Asked::ListDestinations(query) => {
+            Kind::Destinations(replication::destinations(&rows, query)?)
+        }
+        Asked::ListReplicas(query) => Kind::Replicas(replication::replicas(&rows, &query)?),
+        Asked::FindReplicas(query) => Kind::FoundReplicas(replication::find(&rows, &query)?),
         Asked::GetUsage(query) => Kind::Usage(usage::get(&rows, query)?),
         Asked::ListUsage(query) => Kind::UsagePage(usage::list(&rows, &query)?),
         Asked::ListObjects(query) => Kind::List(match query.as_of_ms {

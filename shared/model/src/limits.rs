@@ -268,6 +268,28 @@ pub const JOB_PAGES_MAX: u32 = 128;
 pub const JOB_PAGE_LEN_MAX: usize = 64 << 10;
 /// Pages in one answer.
 pub const JOB_PAGES_PER_ANSWER: u32 = 16;
+/// Maximum number of targets of replication.
+pub const TARGETS_MAX: usize = 100;
+/// Maximum length of the name of a target.
+pub const TARGET_NAME_LEN_MAX: usize = 63;
+/// Maximum length of the stored description of a target.
+pub const TARGET_LEN_MAX: usize = 16 << 10;
+/// Maximum number of replication rules of a bucket, as on AWS.
+pub const REPLICATION_RULES_MAX: usize = 1_000;
+/// Maximum number of characters in the ID of a replication rule, as on AWS.
+pub const REPLICATION_ID_LEN_MAX: usize = 255;
+/// Maximum number of buckets to which one bucket is replicated.
+pub const DESTINATIONS_MAX: usize = 32;
+/// Maximum number of destinations of a bucket, including those whose rows are still being deleted.
+pub const DESTINATION_ROWS_MAX: usize = 64;
+/// Number of destinations after which a page of all of them ends with the next bucket.
+pub const DESTINATIONS_PER_ANSWER: usize = 32;
+/// Maximum length of the stored progress of a destination.
+pub const REPLICATION_PROGRESS_LEN_MAX: usize = 32 << 10;
+/// Maximum number of replica rows that one entry writes or deletes.
+pub const REPLICAS_PER_ENTRY: usize = 1_024;
+/// Maximum length of a replica row with its key.
+pub const REPLICA_LEN_MAX: usize = 8 << 10;
 /// Versions of a key that an import keeps in memory.
 pub const IMPORTED_VERSIONS_MAX: usize = 100_000;
 /// How often the store from which a bucket is imported is asked for one page of a listing.
@@ -296,6 +318,8 @@ pub const FILTER_VALUE_LEN_MAX: usize = 1_024;
 pub const TARGET_ARN_LEN_MAX: usize = 512;
 /// Maximum XML body of PutBucketNotificationConfiguration.
 pub const XML_NOTIFICATION_LEN_MAX: u64 = 64 * KIB;
+/// Maximum length of a replication configuration. Its stored form has the limit of all settings.
+pub const XML_REPLICATION_LEN_MAX: u64 = 256 * KIB;
 /// Rules of a lifecycle configuration.
 pub const LIFECYCLE_RULES_MAX: usize = 1_000;
 /// Maximum length of the ID of such a rule in characters.

@@ -125,6 +125,14 @@ bugs! {
     /// A job moves to newer sessions without leaving the old ones.
     JobKeepsSession = "job-keeps-session",
 
+    // Replication.
+    /// The position of a destination moves past changes whose versions have not arrived there yet.
+    PositionBeforeReplica = "position-before-replica",
+    /// A delete marker is sent although somebody else has written the current version in the destination.
+    MarkerOverForeignObject = "marker-over-foreign-object",
+    /// After an interruption, versions are sent again without looking whether they have arrived.
+    ReplicaSentTwice = "replica-sent-twice",
+
     // Restoring from a backup.
     /// Garbage is deleted although the restore has suspended deletion.
     FreezeIgnored = "freeze-ignored",

@@ -138,6 +138,12 @@ commands! {
     RecordMissing        0  Deletes  Voter    Bucket
     LiftFreeze           0  Deletes  Voter    Cluster
     PutStorageClass      7  Rows     Gateway  Cluster
+    PutTarget            9  Deletes  Gateway  Cluster
+    MarkReplicating      9  Deletes  Gateway  Cluster
+    PutReplication       9  Deletes  Gateway  Bucket
+    StepReplication      9  Rows     Gateway  Bucket
+    AskReplication       9  Deletes  Gateway  Bucket
+    ForgetDestination    9  Deletes  Gateway  Bucket
 }
 
 /// Returns the disk space that a command needs with these fields.

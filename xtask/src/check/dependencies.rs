@@ -24,6 +24,7 @@ const ONLY: [(&str, &[&str]); 15] = [
             "cairn-gateway",
             "cairn-jobs",
             "cairn-remote",
+            "cairn-replication",
             "cairn-s3",
         ],
     ),

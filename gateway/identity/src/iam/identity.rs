@@ -187,6 +187,7 @@ impl Identities {
             access_key: String::new(),
             secret: SecretKey::new(""),
             trimmed_secret: None,
+            replica_of: None,
             ..User::from(row)
         }))
     }

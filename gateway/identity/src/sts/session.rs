@@ -200,6 +200,7 @@ impl Identities {
             trimmed_secret: None,
             session_began: Some(Timestamp::from_millis(token.issued_ms)),
             manages_policies: false,
+            replica_of: None,
             ..user
         }))
     }

@@ -28,12 +28,14 @@ const ACTIONS: [&str; 4] = [
     "s3:PutBucketCORS",
 ];
 
-/// The settings that belong to one store: access control lists and inventories name its accounts.
-const LEFT: [Kind; 4] = [
+/// The settings that belong to one store: access control lists and inventories name its accounts, and replication rules
+/// its targets.
+const LEFT: [Kind; 5] = [
     Kind::BucketAcl,
     Kind::DefaultStorageClass,
     Kind::Inventories,
     Kind::ImportSource,
+    Kind::Replication,
 ];
 
 /// The bucket of an import.

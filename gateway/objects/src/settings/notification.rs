@@ -22,7 +22,7 @@ const OTHER_EVENTS: [&str; 4] = [
     "IntelligentTiering",
     "ObjectRestore:",
     "ReducedRedundancyLostObject",
-    "Replication:",
+    "Replication:OperationNotTracked",
 ];
 
 /// The maximum number of characters of an event in a message.
@@ -59,11 +59,17 @@ pub enum ObjectEvent {
     ExpiredMarker,
     /// A lifecycle rule has given a version another storage class.
     Moved,
+    /// A version could not be replicated.
+    ReplicationFailed,
+    /// A version has waited for its replication for more than 15 minutes.
+    ReplicationDelayed,
+    /// Such a version was replicated.
+    ReplicatedLate,
 }
 
 impl ObjectEvent {
     /// Every event.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 17] = [
         Self::Put,
         Self::Post,
         Self::Copied,
@@ -78,6 +84,9 @@ impl ObjectEvent {
         Self::Expired,
         Self::ExpiredMarker,
         Self::Moved,
+        Self::ReplicationFailed,
+        Self::ReplicationDelayed,
+        Self::ReplicatedLate,
     ];
 
     /// Returns the name in messages. Configurations put `s3:` before it.
@@ -98,11 +107,14 @@ impl ObjectEvent {
             Self::Expired => "LifecycleExpiration:Delete",
             Self::ExpiredMarker => "LifecycleExpiration:DeleteMarkerCreated",
             Self::Moved => "LifecycleTransition",
+            Self::ReplicationFailed => "Replication:OperationFailedReplication",
+            Self::ReplicationDelayed => "Replication:OperationMissedThreshold",
+            Self::ReplicatedLate => "Replication:OperationReplicatedAfterThreshold",
         }
     }
 
-    fn bit(self) -> u16 {
-        1 << (self as u16)
+    fn bit(self) -> u32 {
+        1 << (self as u32)
     }
 }
 
@@ -113,7 +125,7 @@ struct Events {
     /// The names in the configuration.
     names: Vec<String>,
     /// What the names select, as a set of bits.
-    selected: u16,
+    selected: u32,
 }
 
 impl From<Vec<String>> for Events {
@@ -134,7 +146,7 @@ impl From<Events> for Vec<String> {
 }
 
 /// Returns the events that a name such as `s3:ObjectCreated:*` selects, as a set of bits.
-fn events_of(name: &str) -> u16 {
+fn events_of(name: &str) -> u32 {
     let Some(name) = name.strip_prefix("s3:") else {
         return 0;
     };
@@ -384,7 +396,7 @@ impl Notification {
 
 /// What a rule selects.
 struct Selected<'r> {
-    events: u16,
+    events: u32,
     prefix: &'r str,
     suffix: &'r str,
 }

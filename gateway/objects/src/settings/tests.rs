@@ -85,6 +85,7 @@ fn example(kind: Kind) -> serde_json::Value {
         }
         Kind::Inventories => inventories(),
         Kind::BucketLogging => logging(),
+        Kind::Replication => replication::tests::complete(),
         Kind::ImportSource => serde_json::json!({"Job": "import-1", "Versioning": "None"}),
         Kind::BucketEncryption => serde_json::json!({"Rule": {
             "ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": "a"},

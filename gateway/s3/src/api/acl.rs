@@ -30,7 +30,7 @@ const EMAIL: &str =
     "xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\" xsi:type=\"AmazonCustomerByEmail\"";
 
 /// Returns the attributes of a grantee of this type.
-pub(super) fn attributes_of(kind: &str) -> &'static str {
+pub(crate) fn attributes_of(kind: &str) -> &'static str {
     match kind {
         "Group" => GROUP,
         "AmazonCustomerByEmail" => EMAIL,

@@ -151,7 +151,7 @@ ops! {
     PutBucketNotificationConfiguration: PUT Bucket &["notification"], &[], None, &["s3:PutBucketNotification"], &[], built;
     PutBucketOwnershipControls: PUT Bucket &["ownershipControls"], &[], None, &["s3:PutBucketOwnershipControls"], &[], built;
     PutBucketPolicy: PUT Bucket &["policy"], &[], None, &["s3:PutBucketPolicy"], &[], built;
-    PutBucketReplication: PUT Bucket &["replication"], &[], None, &["s3:PutReplicationConfiguration"], &[], absent;
+    PutBucketReplication: PUT Bucket &["replication"], &[], None, &["s3:PutReplicationConfiguration"], &[], built;
     PutBucketRequestPayment: PUT Bucket &["requestPayment"], &[], None, &["s3:PutBucketRequestPayment"], &[], built;
     PutBucketTagging: PUT Bucket &["tagging"], &[], None, &["s3:PutBucketTagging"], &[], built;
     PutBucketVersioning: PUT Bucket &["versioning"], &[], None, &["s3:PutBucketVersioning"], &[], built;

@@ -127,7 +127,7 @@ fn an_unknown_sub_resource_never_becomes_a_plain_write() {
             assert!(known, "{method} {target}: {error}");
         }
     }
-    for target in ["/bkt/k?renameObject", "/bkt?replication"] {
+    for target in ["/bkt/k?renameObject", "/bkt?accelerate"] {
         assert_eq!(code("PUT", target), Code::NotImplemented, "{target}");
     }
     let error = resolve("PUT", "/bkt/k?invented", None).unwrap_err();

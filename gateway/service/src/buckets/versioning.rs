@@ -18,7 +18,7 @@ impl Service {
     /// # Errors
     /// - `NotImplemented` while the cluster is below the feature level of versions.
     /// - `ServiceUnavailable` with the reason while the objects are being counted.
-    /// - `InvalidBucketState` if object lock prevents the suspension.
+    /// - `InvalidBucketState` if object lock or a replication rule prevents the suspension.
     /// - `NoSuchBucket`, `ServiceUnavailable`.
     pub async fn put_versioning(
         &self,
@@ -64,6 +64,11 @@ fn is_refused(error: &CommitError, reason: Refusal) -> bool {
 fn explain(refused: CommitError) -> S3Error {
     if is_refused(&refused, Refusal::TooSoon) {
         return error::still_counting();
+    }
+    if is_refused(&refused, Refusal::InUse) {
+        let message = "A replication configuration is present on this bucket, so you cannot change the versioning \
+                       state. To change the versioning state, first delete the replication configuration.";
+        return S3Error::because(Code::InvalidBucketState, message);
     }
     if is_refused(&refused, Refusal::BucketState) {
         let message = "An Object Lock configuration is present on this bucket, so the versioning state cannot be \

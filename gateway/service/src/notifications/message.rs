@@ -14,6 +14,7 @@ impl Notice {
     fn version(&self) -> &'static str {
         match self.event.name().split_once(':') {
             Some(("ObjectTagging" | "ObjectAcl", _)) => "2.3",
+            Some(("Replication", _)) => "2.2",
             _ => "2.1",
         }
     }
@@ -62,6 +63,12 @@ impl Notice {
             record
                 .as_object_mut()
                 .map(|record| record.insert("lifecycleEventData".to_owned(), data));
+        }
+        if self.event.name().starts_with("Replication:") {
+            let data = json!({"replicationRuleId": change.name});
+            record
+                .as_object_mut()
+                .map(|record| record.insert("replicationEventData".to_owned(), data));
         }
         record
     }

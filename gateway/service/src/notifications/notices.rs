@@ -193,6 +193,9 @@ pub(crate) fn event_of(event: ChangeEvent) -> Option<ObjectEvent> {
         ChangeEvent::LifecycleDeleted => Some(ObjectEvent::Expired),
         ChangeEvent::LifecycleMarked => Some(ObjectEvent::ExpiredMarker),
         ChangeEvent::LifecycleMoved => Some(ObjectEvent::Moved),
+        ChangeEvent::ReplicationFailed => Some(ObjectEvent::ReplicationFailed),
+        ChangeEvent::ReplicationMissedThreshold => Some(ObjectEvent::ReplicationDelayed),
+        ChangeEvent::ReplicatedAfterThreshold => Some(ObjectEvent::ReplicatedLate),
         _ => None,
     }
 }

@@ -104,6 +104,12 @@ pub struct Found {
 }
 
 impl Found {
+    /// Returns the row of the version, which can be that of a delete marker.
+    #[must_use]
+    pub fn row(&self) -> Option<&wire::Object> {
+        self.object.as_deref()
+    }
+
     /// Returns whether only the store from which the bucket is being imported has the object.
     #[must_use]
     pub fn is_elsewhere(&self) -> bool {

@@ -217,7 +217,11 @@ async fn unbuilt_operations_answer_501_with_their_name() {
     for (method, target, name) in [
         (Method::PUT, "/bucket/key?renameObject=", "RenameObject"),
         (Method::PUT, "/bucket/key?invented=", "invented"),
-        (Method::PUT, "/bucket?replication=", "PutBucketReplication"),
+        (
+            Method::PUT,
+            "/bucket?accelerate=",
+            "PutBucketAccelerateConfiguration",
+        ),
     ] {
         let got = site.call(method.clone(), target, "").await;
         assert_eq!(

@@ -182,7 +182,8 @@ fn put_key(
         user: user.user,
         status: user.status,
         sealed_secret: user.sealed_secret,
-        used_ms: known.map_or(0, |row| row.used_ms),
+        used_ms: known.as_ref().map_or(0, |row| row.used_ms),
+        replica_of: known.and_then(|row| row.replica_of),
         stamp: stamps::stored(stamp),
         ..User::default()
     };

@@ -7,7 +7,8 @@ use cairn_wire::metadata::{
 };
 
 use super::{
-    Context, Stop, Transaction, changes, malformed, refuse, settings, stamps, usage, versions,
+    Context, Stop, Transaction, changes, malformed, refuse, replication, settings, stamps, usage,
+    versions,
 };
 use crate::keyspace::bucket::{BucketKey, BucketNameKey, BucketNameRow, DeadBucketKey};
 use crate::keyspace::object::ObjectKey;
@@ -103,6 +104,7 @@ pub(super) fn delete(
         txn.put(&DeadBucketKey(id), &Present {});
     }
     settings::delete_all(txn, id)?;
+    replication::remove_all(txn, id)?;
     txn.delete(&name);
     if versions::exist(context) {
         let bucket = require(txn, id)?;

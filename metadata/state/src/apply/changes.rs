@@ -13,7 +13,7 @@ use cairn_wire::metadata::{
     Bucket, ChangeEvent, ChangeRecord, Origin, PutReader, Refusal, Reply, TrimChanges,
 };
 
-use super::{Context, Stop, Transaction, malformed, refuse, versions};
+use super::{Context, Stop, Transaction, malformed, refuse, targets, versions};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::{ChangeKey, ReaderKey, ReaderRow, TrimmedKey, TrimmedRow};
 use crate::keyspace::object::ObjectRow;
@@ -128,6 +128,7 @@ pub(super) fn log_at(
     }
     let mut row = ChangeRecord {
         time_ms: position.timed().map_or(context.now_ms, |one| one.time_ms),
+        replica_of: targets::replica_of(context, origin),
         ..record
     };
     if let Some(origin) = origin {

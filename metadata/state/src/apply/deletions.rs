@@ -3,15 +3,15 @@
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_wire::metadata::{
-    Bucket, ChangeEvent, DeleteItem, DeleteObjects, DeleteOutcome, DeleteVersion, DeleteVersions,
-    Origin, Refusal, Reply, Versioning,
+    Attributes, Bucket, ChangeEvent, DeleteItem, DeleteObjects, DeleteOutcome, DeleteVersion,
+    DeleteVersions, Origin, Refusal, Reply, Versioning,
 };
 
 use super::usage::Delta;
 use super::versions::{Deletion, Found};
 use super::{
     Context, Stop, Transaction, buckets, changes, conditions, imports, locks, malformed, objects,
-    usage, versions,
+    targets, usage, versions,
 };
 
 /// Deletes keys. Deleting a missing key succeeds.
@@ -54,6 +54,16 @@ pub(super) struct Cause<'a> {
 }
 
 impl<'a> Cause<'a> {
+    /// The attributes of a new delete marker.
+    fn of_marker(&self, context: &Context) -> Attributes {
+        Attributes {
+            original_ms: self.original_ms,
+            replica_of: targets::replica_of(context, self.origin),
+            by_lifecycle: self.marked == ChangeEvent::LifecycleMarked && targets::exist(context),
+            ..Attributes::default()
+        }
+    }
+
     fn of_client(origin: Option<&'a Origin>) -> Self {
         Self {
             origin,
@@ -99,8 +109,8 @@ pub(super) fn delete_one(
         ..DeleteOutcome::default()
     };
     if !is_unversioned {
-        let written =
-            versions::put_marker(txn, context, bucket, key, cause.original_ms, &mut usage);
+        let attributes = cause.of_marker(context);
+        let written = versions::put_marker(txn, context, bucket, key, attributes, &mut usage);
         let (version, marker) = written?;
         let record = changes::of_object(cause.marked, bucket, key, &marker);
         changes::log_at(txn, context, version, record, cause.origin)?;

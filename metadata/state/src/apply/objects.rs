@@ -15,7 +15,7 @@ use super::usage::Delta;
 use super::versions::Change;
 use super::{
     ApplyError, Context, Stop, Transaction, accounts, annotations, buckets, changes, conditions,
-    encryption_keys, imports, locks, malformed, manifests, refuse, usage, versions,
+    encryption_keys, imports, locks, malformed, manifests, refuse, targets, usage, versions,
 };
 use crate::keyspace::object::{InlineKey, InlineRow, ObjectKey, ObjectRow};
 
@@ -131,6 +131,8 @@ pub(super) fn attributes(
         encryption,
         original_ms,
         awaits_newer: attributes.awaits_newer && original_ms != 0,
+        replica_of: None,
+        by_lifecycle: false,
         ..attributes
     }))
 }
@@ -279,10 +281,14 @@ pub(super) fn replace(
         }
         elsewhere => elsewhere,
     };
+    let mut attributes = locks::begin_with(context, bucket, row.attributes)?;
+    if let Some(attributes) = &mut attributes {
+        attributes.replica_of = targets::replica_of(context, write.origin);
+    }
     let row = ObjectRow {
         version: version.clone(),
         versioned: bucket.versioning() == Versioning::Enabled,
-        attributes: locks::begin_with(context, bucket, row.attributes)?,
+        attributes,
         content,
         ..row
     };

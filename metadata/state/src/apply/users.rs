@@ -32,6 +32,7 @@ pub(super) fn put(
     if replaced.as_ref().is_some_and(is_taken) {
         return refuse(Refusal::UserConflict);
     }
+    user.replica_of = replaced.as_ref().and_then(|row| row.replica_of.clone());
     let account_key = AccountKey(user.id.clone());
     let mut known = txn.get(&account_key)?;
     let stamp = changes::stamp(txn, context);
@@ -174,6 +175,7 @@ pub(super) fn put_sealed(txn: &mut Transaction<'_>, user: User, known: AccountRo
         status: user.status,
         used_ms: user.used_ms,
         stamp: user.stamp,
+        replica_of: user.replica_of,
         ..User::default()
     };
     txn.put(&key, &row);

@@ -26,7 +26,7 @@ use super::stamps::Part;
 use super::usage::Delta;
 use super::{
     ApplyError, Context, Stop, Transaction, buckets, changes, locks, malformed, objects, refuse,
-    settings, stamps, usage,
+    replication, settings, stamps, usage,
 };
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::object::ObjectRow;
@@ -52,6 +52,9 @@ pub(super) fn put_versioning(
         Ok(Versioning::Enabled) if bucket.versioning() == Versioning::Enabled => {}
         Ok(Versioning::Enabled) => bucket.versioned_since_ms = context.now_ms,
         Ok(Versioning::Suspended) if bucket.object_lock => return refuse(Refusal::BucketState),
+        Ok(Versioning::Suspended) if replication::has_rules(txn, bucket.id)? => {
+            return refuse(Refusal::InUse);
+        }
         Ok(Versioning::Suspended) => bucket.versioned_since_ms = 0,
         Ok(Versioning::None) | Err(_) => return malformed("versioning"),
     }
@@ -274,23 +277,20 @@ impl Succession {
     }
 }
 
-/// Writes a delete marker as the newest version. `original_ms` is the time at which another store wrote it, or 0.
-/// Returns its version and its row.
+/// Writes a delete marker as the newest version. `attributes` say who else wrote it, if not a client. Returns its
+/// version and its row.
 pub(super) fn put_marker(
     txn: &mut Transaction<'_>,
     context: &Context,
     bucket: &Bucket,
     key: &[u8],
-    original_ms: u64,
+    attributes: Attributes,
     usage: &mut Delta,
 ) -> Result<(RowVersion, ObjectRow), Stop> {
     let version = txn.next_version();
     let row = ObjectRow {
         modified_ms: context.now_ms,
-        attributes: (original_ms != 0).then(|| Attributes {
-            original_ms,
-            ..Attributes::default()
-        }),
+        attributes: Some(attributes).filter(|attributes| *attributes != Attributes::default()),
         owner: bucket.owner.clone(),
         version: Bytes::copy_from_slice(&version.to_bytes()),
         versioned: bucket.versioning() == Versioning::Enabled,

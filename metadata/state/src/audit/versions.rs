@@ -13,6 +13,7 @@ use crate::keyspace::cluster::CountersKey;
 use crate::keyspace::job::{JobKey, JobPageKey};
 use crate::keyspace::object::{ObjectKey, ObjectRow};
 use crate::keyspace::recoding::RecodingKey;
+use crate::keyspace::replication::{DestinationKey, FailedKey, ReplicaKey, TargetKey};
 use crate::keyspace::version::{NullVersionKey, VersionKey};
 
 impl Audit {
@@ -72,6 +73,10 @@ impl Audit {
             JobKey::PREFIX => drop(decode::<JobKey>(key, value)?),
             JobPageKey::PREFIX => drop(decode::<JobPageKey>(key, value)?),
             RecodingKey::PREFIX => drop(decode::<RecodingKey>(key, value)?),
+            DestinationKey::PREFIX => drop(decode::<DestinationKey>(key, value)?),
+            ReplicaKey::PREFIX => drop(decode::<ReplicaKey>(key, value)?),
+            FailedKey::PREFIX => drop(decode::<FailedKey>(key, value)?),
+            TargetKey::PREFIX => drop(decode::<TargetKey>(key, value)?),
             _ => {}
         }
         Ok(())

@@ -21,6 +21,7 @@ use super::object::{InlineKey, ObjectKey};
 use super::partition::PartitionKey;
 use super::pin::{PinKey, PinTarget, SessionPinKey};
 use super::recoding::RecodingKey;
+use super::replication::{DestinationKey, FailedKey, ReplicaKey, TargetKey};
 use super::session::{OutcomeKey, SessionKey, StagedKey};
 use super::upload::{DeadUploadKey, PartKey, UploadKey};
 use super::usage::{AccountUsageKey, BucketUsageKey};
@@ -255,6 +256,10 @@ fn no_two_kinds_share_a_prefix() {
         JobPageKey::PREFIX,
         AnnotationKey::PREFIX,
         RecodingKey::PREFIX,
+        DestinationKey::PREFIX,
+        ReplicaKey::PREFIX,
+        FailedKey::PREFIX,
+        TargetKey::PREFIX,
     ];
     let count = prefixes.len();
     prefixes.sort_unstable();

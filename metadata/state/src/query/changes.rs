@@ -14,6 +14,7 @@ use crate::apply::ApplyError;
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::{ChangeKey, ReaderKey, TrimmedKey, TrimmedRow};
 use crate::keyspace::cluster::{CountersKey, SettingsKey};
+use crate::keyspace::replication::DestinationKey;
 
 /// The position of a reader that has seen everything before the first change of a new cluster.
 const START: RowVersion = RowVersion {
@@ -156,15 +157,20 @@ pub(super) fn to_trim(rows: &Rows<'_>) -> Result<Option<Bytes>, ApplyError> {
 fn slowest_reader(rows: &Rows<'_>, age_ms: u64) -> Result<Option<Bytes>, ApplyError> {
     let now_ms = rows.get(&CountersKey)?.unwrap_or_default().time_ms;
     let begin = to_bytes(before_oldest(&trimmed(rows)?));
+    let readers = rows.scan::<ReaderKey>(&[ReaderKey::PREFIX]);
+    let readers = readers.map(|row| row.map(|(_, reader)| (reader.revision, reader.position)));
+    let destinations = rows.scan::<DestinationKey>(&[DestinationKey::PREFIX]);
+    let destinations = destinations
+        .map(|row| row.map(|(_, one)| (one.revision, one.reading.unwrap_or_default().position)));
     let mut slowest: Option<Bytes> = None;
-    for row in rows.scan::<ReaderKey>(&[ReaderKey::PREFIX]) {
-        let (_, reader) = row?;
-        let renewed = RowVersion::from_bytes(&reader.revision).and_then(RowVersion::timed);
+    for row in readers.chain(destinations) {
+        let (revision, position) = row?;
+        let renewed = RowVersion::from_bytes(&revision).and_then(RowVersion::timed);
         let is_alive = renewed.is_some_and(|renewed| renewed.time_ms + age_ms >= now_ms);
-        if is_alive && !reader.position.is_empty() && reader.position >= begin {
+        if is_alive && !position.is_empty() && position >= begin {
             slowest = Some(match slowest {
-                Some(slowest) => slowest.min(reader.position),
-                None => reader.position,
+                Some(slowest) => slowest.min(position),
+                None => position,
             });
         }
     }
@@ -207,7 +213,7 @@ fn overdue(rows: &Rows<'_>, kept: Kept) -> Result<Option<Bytes>, ApplyError> {
 }
 
 /// The position of the newest change.
-fn end(rows: &Rows<'_>) -> Result<Bytes, ApplyError> {
+pub(super) fn end(rows: &Rows<'_>) -> Result<Bytes, ApplyError> {
     let (from, to) = ([ChangeKey::PREFIX], prefix_end(&[ChangeKey::PREFIX]));
     let last = rows
         .0

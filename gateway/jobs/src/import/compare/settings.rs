@@ -12,14 +12,15 @@ use http::HeaderMap;
 use super::{Comparison, bucket};
 use crate::import::plan;
 
-/// The settings that name accounts of one store, or that other stores do not have.
-const LEFT: [Kind; 4] = [
+/// The settings that name accounts or targets of one store, or that other stores do not have.
+const LEFT: [Kind; 5] = [
     Kind::BucketAcl,
     Kind::DefaultStorageClass,
     Kind::Inventories,
     Kind::ImportSource,
+    Kind::Replication,
 ];
-/// A setting that Cairn does not have.
+/// A setting that is compared only by whether it exists.
 const REPLICATION: &str = "replication";
 
 impl Comparison<'_> {
@@ -71,8 +72,10 @@ impl Comparison<'_> {
             let text = String::from_utf8_lossy(&document);
             text.contains("<ReplicationConfiguration") && text.contains("<Rule>")
         });
-        let by_hand = "The other store copies this bucket to another one. Cairn does not.";
-        let difference = replicates.then(|| S3Error::because(Code::NotImplemented, by_hand));
+        let by_hand = "The other store copies this bucket to another one. Add the target with `cairn admin target add`, \
+                       and give the bucket replication rules.";
+        let is_missing = replicates && self.access.settings().replication.is_none();
+        let difference = is_missing.then(|| S3Error::because(Code::NotImplemented, by_hand));
         note(REPLICATION, difference);
         Ok(failures)
     }

@@ -122,7 +122,7 @@ fn rules_without_effect_are_refused() {
             Code::InvalidArgument,
         ),
         (
-            with("Event", json!(["s3:Replication:*"])),
+            with("Event", json!(["s3:Replication:OperationNotTracked"])),
             Code::NotImplemented,
         ),
         (with("Topic", json!("arn")), Code::MalformedXML),

@@ -66,7 +66,7 @@ fn settings_with_an_effect_are_not_implemented() {
             Op::PutBucketRequestPayment,
             "<RequestPaymentConfiguration><Payer>Requester</Payer></RequestPaymentConfiguration>",
         ),
-        (Op::PutBucketReplication, ""),
+        (Op::PutBucketAccelerateConfiguration, ""),
     ] {
         let refused = unchanged(op, document);
         assert_eq!(refused, Err(Code::NotImplemented), "{}", op.name());

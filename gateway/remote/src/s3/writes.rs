@@ -1,0 +1,183 @@
+//! Requests with any method and a body, as replication sends them.
+//!
+//! A request is sent once and has no time limit. Only the caller knows whether it may be repeated, and whether a long body
+//! still moves.
+
+use std::fmt;
+
+use bytes::Bytes;
+use cairn_s3::{Timestamp, client};
+use futures_util::TryStreamExt as _;
+use futures_util::stream::BoxStream;
+use http::header::{CONTENT_LENGTH, HOST, USER_AGENT};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri};
+use http_body::{Body, Frame};
+use http_body_util::combinators::UnsyncBoxBody;
+use http_body_util::{BodyExt as _, Full, Limited, StreamBody};
+
+use super::{DOCUMENT_LEN_MAX, Store};
+use crate::outbound::OUT_OF_REACH;
+
+/// The body of a request to another store.
+pub type Outgoing = UnsyncBoxBody<Bytes, std::io::Error>;
+
+/// What a request carries.
+pub enum Payload {
+    /// Bytes in memory. The signature protects them.
+    Whole(Bytes),
+    /// This many bytes, which are read while they are sent.
+    Stream(u64, BoxStream<'static, std::io::Result<Bytes>>),
+}
+
+impl Default for Payload {
+    fn default() -> Self {
+        Self::Whole(Bytes::new())
+    }
+}
+
+impl fmt::Debug for Payload {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} bytes", self.length())
+    }
+}
+
+impl Payload {
+    /// Returns the number of bytes.
+    #[must_use]
+    pub fn length(&self) -> u64 {
+        match self {
+            Self::Whole(bytes) => bytes.len() as u64,
+            Self::Stream(length, _) => *length,
+        }
+    }
+
+    /// Converts the payload for an HTTP request.
+    #[must_use]
+    pub fn into_body(self) -> Outgoing {
+        match self {
+            Self::Whole(bytes) => Full::new(bytes)
+                .map_err(|never| match never {})
+                .boxed_unsync(),
+            Self::Stream(_, pieces) => StreamBody::new(pieces.map_ok(Frame::data)).boxed_unsync(),
+        }
+    }
+}
+
+/// A request for a bucket, or for an object in it.
+#[derive(Debug, Default)]
+pub struct Call {
+    /// The method.
+    pub method: Method,
+    /// The bucket.
+    pub bucket: String,
+    /// The key of an object.
+    pub key: Option<String>,
+    /// The parameters of the query. One without a value has an empty text.
+    pub query: Vec<(&'static str, String)>,
+    /// The headers, without the host, the length and the signature.
+    pub headers: HeaderMap,
+    /// The body.
+    pub payload: Payload,
+}
+
+impl Call {
+    /// Returns the request without a signature. `base` is the path of the store.
+    ///
+    /// # Errors
+    /// The reason why no request can have this host or this path.
+    pub fn into_request(self, host: &str, base: &str) -> Result<Request<Payload>, String> {
+        let path = client::path(base, &self.bucket, self.key.as_deref());
+        let query: Vec<_> = self
+            .query
+            .iter()
+            .map(|(name, value)| (*name, value.as_str()))
+            .collect();
+        let uri = match query.is_empty() {
+            true => Uri::try_from(path),
+            false => Uri::try_from(format!("{path}?{}", client::query(&query))),
+        };
+        let mut headers = self.headers;
+        let host = HeaderValue::try_from(host).map_err(|error| error.to_string())?;
+        headers.insert(HOST, host);
+        headers.insert(USER_AGENT, HeaderValue::from_static("Cairn"));
+        if matches!(self.method, Method::PUT | Method::POST) {
+            headers.insert(CONTENT_LENGTH, self.payload.length().into());
+        }
+        let mut request = Request::new(self.payload);
+        *request.method_mut() = self.method;
+        *request.uri_mut() = uri.map_err(|error| error.to_string())?;
+        *request.headers_mut() = headers;
+        Ok(request)
+    }
+}
+
+/// The whole answer to a [`Call`], which can be a refusal.
+#[derive(Clone, Debug, Default)]
+pub struct Answer {
+    /// The status.
+    pub status: StatusCode,
+    /// The headers.
+    pub headers: HeaderMap,
+    /// The document, if there is one.
+    pub body: Bytes,
+}
+
+impl Answer {
+    /// Reads a response.
+    ///
+    /// # Errors
+    /// The reason why its body cannot be read, or that it is too long for a document.
+    pub async fn read<B>(response: Response<B>) -> Result<Self, String>
+    where
+        B: Body<Error: Into<Box<dyn std::error::Error + Send + Sync>>>,
+    {
+        let (parts, body) = response.into_parts();
+        let body = Limited::new(body, DOCUMENT_LEN_MAX).collect().await;
+        let body = body.map_err(|error| format!("its answer cannot be read: {error}"))?;
+        Ok(Self {
+            status: parts.status,
+            headers: parts.headers,
+            body: body.to_bytes(),
+        })
+    }
+
+    /// Returns the value of a header.
+    #[must_use]
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+}
+
+impl Store {
+    /// Sends a request once.
+    ///
+    /// # Errors
+    /// The reason why there is no answer. The store may have carried out the request.
+    pub async fn call(&self, call: Call) -> Result<Answer, String> {
+        let (mut head, payload) = call.into_request(&self.authority, &self.base)?.into_parts();
+        let mut sender = match self.idle() {
+            Some(sender) => sender,
+            None => self.open().await.map_err(|why| self.advise(why))?,
+        };
+        let body = match &payload {
+            Payload::Whole(bytes) => Some(bytes.as_ref()),
+            Payload::Stream(..) => None,
+        };
+        let now = Timestamp::from_millis(self.clock.wall());
+        let signed = (self.credentials).sign(&head.method, &head.uri, &mut head.headers, body, now);
+        signed.map_err(|error| error.to_string())?;
+        let request = Request::from_parts(head, payload.into_body());
+        let response = sender.send_request(request).await;
+        let response = response.map_err(|error| format!("HTTP failed: {error}"))?;
+        let answer = Answer::read(response).await?;
+        self.keep(sender);
+        Ok(answer)
+    }
+
+    fn advise(&self, why: String) -> String {
+        match why == OUT_OF_REACH && !self.allows_private {
+            true => format!("{why}: private addresses need --replication-private-addresses"),
+            false => why,
+        }
+    }
+}

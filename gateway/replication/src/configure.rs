@@ -1,0 +1,256 @@
+//! Accepts replication rules. A test object must arrive in each destination first.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_digest::Md5;
+use cairn_model::limits::KEY_LEN_MAX;
+use cairn_objects::settings::{DestinationBucket, Replication, ReplicationRule, Setting};
+use cairn_objects::{BucketName, Code, ObjectKey, S3Error, VersionId};
+use cairn_remote::s3::{Call, Payload};
+use cairn_s3::client::writes::element;
+use cairn_service::BucketAccess;
+use cairn_service::access::{ObjectState, Request};
+use cairn_service::replication::needs_versioning;
+use cairn_wire::metadata::Versioning;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use http::{HeaderMap, Method};
+
+use crate::fault::Fault;
+use crate::key::rule_headers;
+use crate::line::{Line, Loopback};
+use crate::remote::{self, Permit, Remote};
+use crate::{Replicator, tuning};
+
+/// The name of the test object, after the prefix of its rule.
+const TEST_NAME: &str = "cairn-replication-test";
+/// Its content.
+const TEST_TEXT: &[u8] =
+    b"Cairn has written this object to test a replication rule. It can be deleted.\n";
+/// The destinations that are tested at the same time.
+const TESTS_AT_ONCE: usize = 8;
+
+/// Returns the key of the test object of a rule. The key of the target may be limited to the prefix.
+pub(crate) fn test_key(rule: &ReplicationRule) -> String {
+    let mut key = format!("{}{TEST_NAME}", rule.prefix());
+    key.truncate(KEY_LEN_MAX.max(rule.prefix().len()));
+    key
+}
+
+/// Returns the error for a destination that does not work.
+fn refused(rule: &ReplicationRule, why: impl std::fmt::Display) -> S3Error {
+    let message = format!(
+        "Rule '{}' cannot replicate to {}. {why}",
+        rule.id(),
+        rule.arn()
+    );
+    S3Error::because(Code::InvalidRequest, message)
+}
+
+/// Checks the settings of a destination, and sends, finds and deletes a test object.
+async fn test(
+    remote: &Remote<'_>,
+    rule: &ReplicationRule,
+    needs_lock: bool,
+) -> Result<(), S3Error> {
+    let failed = |step: &'static str| {
+        move |fault: Fault| refused(rule, format_args!("{step} has failed with {fault}"))
+    };
+    let versioning = remote
+        .setting("versioning")
+        .await
+        .map_err(failed("Reading its versioning"))?;
+    if element(&versioning, "Status").as_deref() != Some("Enabled") {
+        return Err(refused(
+            rule,
+            "Destination bucket must have versioning enabled.",
+        ));
+    }
+    if needs_lock {
+        let lock = match remote.setting("object-lock").await {
+            Err(fault) if fault.status == 404 => Bytes::new(),
+            read => read.map_err(failed("Reading its object lock configuration"))?,
+        };
+        if element(&lock, "ObjectLockEnabled").as_deref() != Some("Enabled") {
+            return Err(refused(
+                rule,
+                "The source bucket has object lock, so the destination needs it too.",
+            ));
+        }
+    }
+    let (key, mut headers) = (test_key(rule), HeaderMap::new());
+    rule_headers(&mut headers, rule, true);
+    remote::set_md5(&mut headers, &Md5::of(TEST_TEXT));
+    let put = remote.send(Call {
+        headers,
+        payload: Payload::Whole(Bytes::from_static(TEST_TEXT)),
+        ..remote::call(Method::PUT, &key, &[])
+    });
+    let id = remote::version_id(&put.await.map_err(failed("Writing a test object"))?);
+    let described = remote.head(&key, Some(&id)).await;
+    let listed = remote.versions(&key, None, 1).await;
+    let deleted = remote
+        .send(remote::call(Method::DELETE, &key, &[("versionId", &id)]))
+        .await;
+    // A retention or a missing permission can keep the version. Then it is hidden at least.
+    if deleted.is_err() && remote.mark_deleted(&key, None).await.is_err() {
+        tracing::info!(
+            destination = rule.arn(),
+            key,
+            "the test object of a replication rule could not be deleted"
+        );
+    }
+    let described = described.map_err(failed("Reading the test object"))?;
+    listed.map_err(failed("Listing the versions of the test object"))?;
+    match described.is_some() && id != VersionId::NULL {
+        true => Ok(()),
+        false => Err(refused(
+            rule,
+            "The test object has not arrived there as a version.",
+        )),
+    }
+}
+
+impl Replicator {
+    /// Stores the replication rules of a bucket after testing their destinations.
+    ///
+    /// # Errors
+    /// `InvalidRequest` that names the rule and what has failed. `AccessDenied` if the caller may not read the objects or
+    /// use the destination. `NotImplemented` below the feature level of replication, and `ServiceUnavailable`.
+    pub async fn put_rules(
+        &self,
+        gateway: &Arc<dyn Loopback>,
+        access: &BucketAccess,
+        rules: Replication,
+    ) -> Result<(), S3Error> {
+        self.service
+            .require_replication("PutBucketReplication")
+            .await?;
+        if access.bucket().versioning() != Versioning::Enabled {
+            return Err(needs_versioning());
+        }
+        let mut lines = BTreeMap::new();
+        let mut tested = BTreeMap::new();
+        for rule in rules.rules() {
+            let line = match lines.get(rule.arn()) {
+                Some(line) => Arc::clone(line),
+                None => self.authorized_line(gateway, access, rule).await?,
+            };
+            lines.insert(rule.arn(), Arc::clone(&line));
+            self.authorize_objects(access, rule).await?;
+            if rule.is_enabled() {
+                let kind = (
+                    rule.arn(),
+                    rule.storage_class(),
+                    rule.kms_key(),
+                    rule.account(),
+                    rule.changes_owner(),
+                );
+                tested.entry(kind).or_insert((rule, line));
+            }
+        }
+        let needs_lock = access.bucket().object_lock;
+        let tests: Vec<_> = tested
+            .into_values()
+            .map(|(rule, line)| self.test_rule(rule, line, needs_lock))
+            .collect();
+        stream::iter(tests)
+            .buffered(TESTS_AT_ONCE)
+            .try_collect::<()>()
+            .await?;
+        drop(lines);
+        self.service
+            .put_setting(access, &Setting::Replication(rules))
+            .await?;
+        self.news.send_replace(());
+        Ok(())
+    }
+
+    /// Checks that the caller could copy the objects of a rule by hand.
+    async fn authorize_objects(
+        &self,
+        access: &BucketAccess,
+        rule: &ReplicationRule,
+    ) -> Result<(), S3Error> {
+        let key = ObjectKey::parse(test_key(rule))?;
+        let read = self.service.check(
+            access,
+            &["s3:GetObjectVersion"],
+            Some(&key),
+            ObjectState::NotRead,
+        );
+        read.await?;
+        let named = DestinationBucket::parse(rule.arn());
+        let Some(named) = named.filter(|named| named.target.is_none()) else {
+            return Ok(());
+        };
+        let request = Request {
+            origin: access.origin(),
+            actions: &["s3:PutObject"],
+            bucket: &BucketName::parse(named.bucket)
+                .map_err(|error| refused(rule, error.message()))?,
+            key: Some(&key),
+            expected_owner: None,
+        };
+        match self.service.authorize(&request).await {
+            Err(error) if error.code() == Code::NoSuchBucket => {
+                Err(refused(rule, "Destination bucket must exist."))
+            }
+            authorized => authorized.map(drop),
+        }
+    }
+
+    /// Returns the way to the destination of a rule, if the caller may use it.
+    async fn authorized_line(
+        &self,
+        gateway: &Arc<dyn Loopback>,
+        access: &BucketAccess,
+        rule: &ReplicationRule,
+    ) -> Result<Arc<Line>, S3Error> {
+        let Some(name) = DestinationBucket::parse(rule.arn()).and_then(|named| named.target) else {
+            if rule.arn() == DestinationBucket::arn_of(&access.bucket().name) {
+                return Err(refused(
+                    rule,
+                    "Destination bucket cannot be the same as the source bucket.",
+                ));
+            }
+            return self.line_within(gateway, access.bucket()).await;
+        };
+        let (line, target) = self.line_to(name).await?;
+        let user = access.user();
+        if !user.is_operator() && !target.accounts.contains(&user.id) {
+            let message = format!(
+                "This account may not use the target {name}. The operator allows it with `cairn admin target add --account`."
+            );
+            return Err(S3Error::because(Code::AccessDenied, message));
+        }
+        Ok(line)
+    }
+
+    async fn test_rule(
+        &self,
+        rule: &ReplicationRule,
+        line: Arc<Line>,
+        needs_lock: bool,
+    ) -> Result<(), S3Error> {
+        let clock = &self.service.clock;
+        let permit = Permit {
+            clock: Arc::clone(clock),
+            until: Mutex::new(Duration::MAX),
+            moved: Arc::default(),
+        };
+        let remote = Remote {
+            line,
+            permit: &permit,
+            bucket: DestinationBucket::parse(rule.arn()).map_or("", |named| named.bucket),
+            account: rule.account(),
+        };
+        tokio::select! {
+            biased;
+            tested = test(&remote, rule, needs_lock) => tested,
+            () = clock.sleep(tuning::TEST_PATIENCE) => Err(refused(rule, "The destination does not answer.")),
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Watches a destination, and begins a turn when it has work that no other gateway does.
+//!
+//! A gateway takes over if the session of the last holder has ended, or if the row has not changed for a while by its own
+//! clock. The clocks of machines need not agree.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_objects::S3Error;
+use cairn_service::changes::ChangeReader;
+use cairn_wire::metadata as wire;
+
+use crate::progress::Progress;
+use crate::replicator::Runner;
+use crate::rows::{self, Look};
+use crate::tuning;
+use crate::turn::{End, Mark, Turn};
+
+struct Follower<'a> {
+    runner: &'a Runner,
+    /// The revision of the row, and when it was first seen.
+    seen: (Bytes, Duration),
+    /// The end of the log when the destination last had nothing to do.
+    quiet: Mark,
+}
+
+/// Follows a destination until its rows are gone or the gateway stops.
+pub(crate) async fn follow(runner: Arc<Runner>, row: wire::Destination) {
+    let mut follower = Follower {
+        runner: &runner,
+        seen: Default::default(),
+        quiet: Mark::default(),
+    };
+    while !runner.is_stopping() {
+        match follower.step(&row).await {
+            Ok(true) => {}
+            Ok(false) => return,
+            Err(error) => {
+                let (bucket, destination) = (row.bucket_name.as_str(), row.arn.as_str());
+                tracing::warn!(bucket, destination, %error, "replication was interrupted and begins again");
+                runner.rest(tuning::RENEW).await;
+            }
+        }
+    }
+}
+
+impl Follower<'_> {
+    /// Does a turn, or waits. Returns whether the destination still exists.
+    async fn step(&mut self, row: &wire::Destination) -> Result<bool, S3Error> {
+        let (runner, service) = (self.runner, &self.runner.replicator.service);
+        let mut news = runner.replicator.news.subscribe();
+        let Some(look) = rows::one(service, row.bucket, &row.id).await? else {
+            return Ok(false);
+        };
+        if look.row.removed {
+            return rows::forget(service, row).await.map(|()| false);
+        }
+        let now = service.clock.monotonic();
+        if look.row.revision != self.seen.0 {
+            self.seen = (look.row.revision.clone(), now);
+        }
+        let unchanged = now.saturating_sub(self.seen.1);
+        if look.row.session != 0 && unchanged < tuning::LAPSE {
+            runner.rest(tuning::RENEW).await;
+            return Ok(true);
+        }
+        if look.end.changes == look.reading.changes {
+            self.quiet = Mark::of(&look.end);
+        }
+        if !self.has_work(&look, unchanged).await? {
+            let mut reader = ChangeReader::of_bucket(row.bucket, look.end.position);
+            tokio::select! {
+                biased;
+                () = runner.rest(tuning::IDLE) => {}
+                _ = news.changed() => {}
+                changes = service.next_changes(&mut reader, 1) => drop(changes?),
+            }
+            return Ok(true);
+        }
+        let begin = self.begin(&look);
+        let end = match Turn::new(runner, look, begin).await? {
+            Some(turn) => turn.run().await?,
+            None => End::Lost,
+        };
+        match end {
+            End::Idle => {}
+            End::Stuck => runner.rest(tuning::YIELD).await,
+            End::Lost => runner.rest(tuning::PAUSE).await,
+        }
+        Ok(true)
+    }
+
+    async fn has_work(&self, look: &Look, unchanged: Duration) -> Result<bool, S3Error> {
+        let service = &self.runner.replicator.service;
+        let mut progress = Progress::of(look);
+        let is_stale =
+            unchanged >= tuning::STORE_EVERY && look.end.position != look.reading.position;
+        if look.end.changes != look.reading.changes
+            || look.row.session != 0
+            || is_stale
+            || progress.open_pass().is_some()
+            || progress.wants_retry(look, service.clock.wall())
+        {
+            return Ok(true);
+        }
+        let rules = rows::rules(service, &look.row).await?;
+        Ok(
+            rules
+                .is_some_and(|(_, rules)| progress.plan_pass(look, &rules, &look.reading.position)),
+        )
+    }
+
+    /// Returns where a turn begins to read. It need not read the changes of other buckets that it has seen go by.
+    fn begin(&self, look: &Look) -> Mark {
+        let stored = Mark::of(&look.reading);
+        let is_later = (&stored.position..=&look.end.position).contains(&&self.quiet.position);
+        match is_later && self.quiet.changes == stored.changes {
+            true => self.quiet.clone(),
+            false => stored,
+        }
+    }
+}

@@ -1,0 +1,290 @@
+//! Brings one key of a destination up to date. The change log, a pass and the list of failures all lead here.
+//!
+//! ```text
+//!   look at each version   deleted ──> drop its row;   copied ──> send changed details;   else it is missing
+//!   adopt                  missing versions that the destination may have already
+//!   send                   the others, from the oldest to the newest
+//!   restore                the current version, if an older one was sent after it
+//! ```
+//!
+//! Doing this twice has the same result as doing it once.
+
+mod adopt;
+mod details;
+mod history;
+mod markers;
+mod matching;
+mod source;
+mod upload;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cairn_objects::ObjectKey;
+use cairn_objects::settings::{Replication, ReplicationRule};
+use cairn_service::replication::{self, replica_of};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::{ChangeEvent, EncryptionMode};
+
+use self::history::History;
+use self::source::Source;
+use crate::fault::{Fault, Kind};
+use crate::link::{Link, Report};
+use crate::progress::Existing;
+use crate::tuning;
+
+pub(crate) use self::upload::rule_headers;
+
+/// What is to be done for a key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Order {
+    pub(crate) key: Bytes,
+    /// The versions that changes or failures name. If another store has made all of these changes, it is named too.
+    pub(crate) named: BTreeMap<Bytes, Option<String>>,
+    /// All versions after this position are copied too.
+    pub(crate) after: Option<Bytes>,
+    /// Which older ones are.
+    pub(crate) existing: Existing,
+    /// Whether versions that have a replica are compared with it even if nothing names them.
+    pub(crate) is_thorough: bool,
+    /// No newer version may be sent.
+    pub(crate) limit: Bytes,
+}
+
+/// The work on a key.
+struct Task<'a> {
+    link: &'a Link,
+    key: ObjectKey,
+    order: Order,
+    history: History,
+    /// The versions that are not dealt with yet, once they are known.
+    open: Option<BTreeSet<Bytes>>,
+    /// The number of attempts that have failed.
+    interruptions: u32,
+    /// How often the current version has failed while the destination worked.
+    strikes: u32,
+}
+
+/// Works on a key until each version has arrived or is listed as failed.
+pub(crate) async fn update(link: Arc<Link>, order: Order) {
+    let name = order.key.clone();
+    let key = String::from_utf8(name.to_vec()).ok();
+    if let Some(key) = key.and_then(|key| ObjectKey::parse(key).ok()) {
+        let mut task = Task {
+            link: &link,
+            key,
+            history: History::new(name.clone()),
+            order,
+            open: None,
+            interruptions: 0,
+            strikes: 0,
+        };
+        let mut pause = tuning::PAUSE;
+        while let Err(fault) = task.attempt().await {
+            link.report(Report::Trouble(name.clone(), fault.to_string()));
+            task.interruptions += 1;
+            link.service.clock.sleep(pause).await;
+            pause = (2 * pause).min(tuning::PAUSE_MAX);
+        }
+    }
+    link.report(Report::Done(name));
+}
+
+impl Task<'_> {
+    async fn attempt(&mut self) -> Result<(), Fault> {
+        let line = self.link.line();
+        let _lane = line.lane().await;
+        let rules = self.link.rules();
+        if self.open.is_none() {
+            self.open = Some(self.load().await?);
+        }
+        let mut missing = Vec::new();
+        for version in self.open.clone().unwrap_or_default() {
+            // One version keeps what is needed to read it. Most keys have no more.
+            match self.look_at(&rules, &version, missing.is_empty()).await? {
+                Some(source) => missing.push(source),
+                None => self.close(&version),
+            }
+        }
+        self.adopt(&rules, &missing).await?;
+        for mut source in missing {
+            let sent = match self.history.replica(source.version()) {
+                Some(_) => self.follow(&source).await,
+                None => self.send(&mut source).await,
+            };
+            self.settle(&source, sent).await?;
+        }
+        self.restore_current(&rules).await?;
+        self.publish();
+        Ok(())
+    }
+
+    /// Notes that a version is dealt with.
+    fn close(&mut self, version: &Bytes) {
+        self.open.get_or_insert_default().remove(version);
+        if !self.history.is_out_of_order() {
+            self.publish();
+        }
+    }
+
+    /// Hands the changed rows to the turn. While an older version hides the current one, they are held back, so that a
+    /// successor would finish the work.
+    fn publish(&mut self) {
+        for change in self.history.take_changes() {
+            self.link.report(Report::Replica(Box::new(change)));
+        }
+    }
+
+    /// Deals with a version unless it has to be sent. Then it is returned.
+    async fn look_at<'r>(
+        &mut self,
+        rules: &'r Replication,
+        version: &Bytes,
+        keeps: bool,
+    ) -> Result<Option<Source<'r>>, Fault> {
+        let (access, found) = self.link.find(&self.key, version).await?;
+        let Some(row) = found.row() else {
+            self.forget(version).await?;
+            return Ok(None);
+        };
+        let rule = replication::rule_for(rules, &self.link.row.arn, row);
+        let Some(rule) = rule.filter(|rule| self.is_wanted(version, rule)) else {
+            self.give_up(version).await;
+            return Ok(None);
+        };
+        let mut source = Source::new(row, rule);
+        if self.history.replica(version).is_some() {
+            let followed = self.follow(&source).await;
+            return self.settle(&source, followed).await.map(|()| None);
+        }
+        if source
+            .encryption()
+            .is_some_and(|one| one.mode() == EncryptionMode::Customer)
+        {
+            let message = "The version is encrypted with a key of the client (SSE-C), which Cairn does not have.";
+            self.fail(
+                &source,
+                &Fault::new(Kind::Permanent, "SSECNotReplicable", message),
+            );
+            return Ok(None);
+        }
+        source.found = keeps.then_some((access, found));
+        Ok(Some(source))
+    }
+
+    /// Returns whether a version that a rule selects is new enough for it.
+    fn is_wanted(&self, version: &Bytes, rule: &ReplicationRule) -> bool {
+        let order = &self.order;
+        self.history.row(version).is_some()
+            || order.named.contains_key(version) && *version > self.link.row.id
+            || order.after.as_ref().is_some_and(|after| version > after)
+            || order.existing == Existing::All
+            || order.existing == Existing::ByRule && rule.copies_existing()
+    }
+
+    /// Drops the failure and the upload of a version that no rule selects any more, or that was deleted.
+    async fn give_up(&mut self, version: &Bytes) {
+        let upload = self.history.row(version).map(|row| row.upload.clone());
+        if let Some(upload) = upload.filter(|upload| !upload.is_empty()) {
+            self.link
+                .remote(None)
+                .abort(self.key.as_str(), &upload)
+                .await;
+        }
+        self.history.give_up(version);
+    }
+
+    async fn send(&mut self, source: &mut Source<'_>) -> Result<(), Fault> {
+        if let Some(origin) = replica_of(&source.row) {
+            let is_origin = self.link.is_origin(origin);
+            if self.adopt_original(source).await? {
+                return self.follow(source).await;
+            }
+            if is_origin {
+                self.give_up(source.version()).await;
+                return Ok(());
+            }
+        }
+        if source.row.delete_marker {
+            return self.send_marker(source).await;
+        }
+        let Some(id) = self.upload(source).await? else {
+            return self.forget(source.version()).await;
+        };
+        self.note_arrival(source, id, details::of_upload(source));
+        self.follow(source).await
+    }
+
+    /// Notes that a replica is the current version in the destination now.
+    fn note_arrival(&mut self, source: &Source<'_>, id: String, details: wire::ReplicaDetails) {
+        let copied = (source.rule.id(), source.row.length);
+        let is_first = self.history.arrived(source.version(), id, details, copied);
+        let waited = self
+            .link
+            .service
+            .clock
+            .wall()
+            .saturating_sub(source.row.modified_ms);
+        let is_late = waited > tuning::THRESHOLD_MS && *source.version() > self.link.row.id;
+        if is_first && is_late && source.rule.reports_delays() && !source.row.delete_marker {
+            self.link
+                .report(source.event(ChangeEvent::ReplicatedAfterThreshold));
+        }
+    }
+
+    /// Closes a version, after listing it if it has failed. Returns the fault if the version has to be tried again.
+    async fn settle(
+        &mut self,
+        source: &Source<'_>,
+        outcome: Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        if let Err(fault) = outcome {
+            let is_final = match fault.kind {
+                Kind::Busy => false,
+                Kind::Permanent => true,
+                Kind::Refused => self.link.works(source.rule).await,
+                Kind::Passing => {
+                    self.strikes += u32::from(self.link.works(source.rule).await);
+                    self.strikes >= tuning::STRIKES
+                }
+            };
+            if !is_final {
+                return Err(fault);
+            }
+            self.fail(source, &fault);
+        }
+        self.strikes = 0;
+        self.close(source.version());
+        Ok(())
+    }
+
+    fn fail(&mut self, source: &Source<'_>, fault: &Fault) {
+        let failure = wire::ReplicaFailure {
+            rule: source.rule.id().to_owned(),
+            code: fault.code.clone(),
+            message: fault.message.clone(),
+            time_ms: self.link.service.clock.wall(),
+            is_permanent: fault.kind == Kind::Permanent,
+        };
+        if self.history.fail(source.version(), failure) && source.rule.reports_failures() {
+            self.link
+                .report(source.event(ChangeEvent::ReplicationFailed));
+        }
+    }
+
+    /// Sends the newest version once more if an older one was sent after it. S3 cannot put a version below another one.
+    async fn restore_current(&mut self, rules: &Replication) -> Result<(), Fault> {
+        while let Some(version) = self.history.take_hidden() {
+            self.open.get_or_insert_default().insert(version.clone());
+            match self.look_at(rules, &version, true).await? {
+                Some(mut source) => {
+                    let sent = self.send(&mut source).await;
+                    self.settle(&source, sent).await?;
+                }
+                None => self.close(&version),
+            }
+        }
+        Ok(())
+    }
+}

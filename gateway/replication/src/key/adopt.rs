@@ -1,0 +1,205 @@
+//! Finds versions that the destination has although they have no row, so that they are not sent twice.
+
+use bytes::Bytes;
+use cairn_model::limits::LIST_KEYS_MAX;
+use cairn_model::planted::{Bug, planted};
+use cairn_objects::settings::Replication;
+use cairn_remote::s3::Answer;
+use cairn_s3::client::{StoredVersion, writes};
+use cairn_service::attributes;
+use cairn_service::replication::{self, replica_of};
+use cairn_wire::metadata::ReplicaDetails;
+
+use super::matching::{self, Outline};
+use super::source::Source;
+use super::{Task, details};
+use crate::fault::{Fault, Kind};
+use crate::remote;
+
+/// The versions of the destination that are described in the search for the original of a replica.
+const ORIGINALS_TRIED: usize = 8;
+
+fn outline<'a>(source: &'a Source<'_>) -> Outline<'a> {
+    Outline {
+        is_delete_marker: source.row.delete_marker,
+        length: source.row.length,
+        etag: source.etag(),
+    }
+}
+
+fn listed(version: &StoredVersion) -> Outline<'_> {
+    Outline {
+        is_delete_marker: version.is_delete_marker,
+        length: version.length,
+        etag: &version.etag,
+    }
+}
+
+/// Returns whether an object has the bytes and the metadata of a source, or `None` if neither an ETag nor a checksum tells
+/// about the bytes.
+fn is_same(source: &Source<'_>, there: &Answer) -> Option<bool> {
+    let row = source.row.attributes.as_ref()?;
+    let stored = attributes::to_headers(row);
+    let is_kept = |name: &str| {
+        name.starts_with("x-amz-meta-") || name == "content-type" && stored.content_type.is_some()
+    };
+    let headers = writes::object_headers(&stored);
+    let mut kept = headers.iter().filter(|(name, _)| is_kept(name.as_str()));
+    if !kept.all(|(name, value)| there.headers.get(name) == Some(value)) {
+        return Some(false);
+    }
+    if remote::etag(there) == row.etag {
+        return Some(true);
+    }
+    let checksum = attributes::shown(row)?.checksum;
+    let told = there.header(checksum.algorithm().header())?;
+    Some(told.split('-').next() == Some(&checksum.to_base64()))
+}
+
+impl Task<'_> {
+    /// Gives rows to the missing versions that are the newest ones in the destination already.
+    pub(super) async fn adopt(
+        &mut self,
+        rules: &Replication,
+        missing: &[Source<'_>],
+    ) -> Result<(), Fault> {
+        let own = missing.iter().filter(|one| replica_of(&one.row).is_none());
+        let mut sources: Vec<&Source<'_>> = own.collect();
+        let is_doubtful = |one: &&Source<'_>| {
+            self.interruptions > 0
+                || *one.version() <= self.link.doubt
+                || self.history.row(one.version()).is_some()
+        };
+        if !sources.iter().any(is_doubtful) || planted(Bug::ReplicaSentTwice) {
+            return Ok(());
+        }
+        // If an older version was sent late, the newest one may have followed it.
+        let last = self.history.last().map(|last| last.version.clone());
+        let hidden =
+            last.filter(|last| sources.first().is_some_and(|first| first.version() < last));
+        let hidden = match hidden {
+            Some(version) => self.source(rules, &version).await?,
+            None => None,
+        };
+        sources.extend(&hidden);
+        sources.sort_by_key(|source| source.version());
+        let found = match self.newest_replicas(&sources).await {
+            Ok(found) => found,
+            // The upload will be refused too, and listed with its own reason.
+            Err(fault) if fault.kind == Kind::Refused => Vec::new(),
+            Err(fault) => return self.settle_first(&sources, fault).await,
+        };
+        for (source, id, details) in found.into_iter().rev() {
+            self.note_arrival(source, id, details);
+        }
+        Ok(())
+    }
+
+    /// Returns the fault of a search, unless it has occurred so often that the versions are sent without one.
+    async fn settle_first(&mut self, sources: &[&Source<'_>], fault: Fault) -> Result<(), Fault> {
+        if let Some(first) = sources.first().filter(|_| fault.kind == Kind::Passing) {
+            self.strikes += u32::from(self.link.works(first.rule).await);
+        }
+        match self.strikes >= crate::tuning::STRIKES {
+            true => Ok(()),
+            false => Err(fault),
+        }
+    }
+
+    async fn source<'r>(
+        &self,
+        rules: &'r Replication,
+        version: &Bytes,
+    ) -> Result<Option<Source<'r>>, Fault> {
+        let (_, found) = self.link.find(&self.key, version).await?;
+        let source = |row| {
+            Some(Source::new(
+                row,
+                replication::rule_for(rules, &self.link.row.arn, row)?,
+            ))
+        };
+        Ok(found.row().and_then(source))
+    }
+
+    /// Returns the sources that the newest versions of the destination are, with their IDs and details, the newest first.
+    async fn newest_replicas<'s, 'r>(
+        &self,
+        sources: &[&'s Source<'r>],
+    ) -> Result<Vec<(&'s Source<'r>, String, ReplicaDetails)>, Fault> {
+        let (remote, key) = (self.link.remote(None), self.key.as_str());
+        let known = self
+            .history
+            .written_last()
+            .map(|row| row.target_version.as_str());
+        // A listing costs some stores much more than a description, and usually there is nothing to find.
+        let has_news = match remote.head(key, None).await? {
+            Some(current) => Some(remote::version_id(&current).as_str()) != known,
+            None => sources.iter().any(|source| source.row.delete_marker),
+        };
+        if !has_news {
+            return Ok(Vec::new());
+        }
+        let there = remote.versions(key, known, sources.len()).await?;
+        let outlines: Vec<_> = sources.iter().map(|source| outline(source)).collect();
+        let places = matching::newest(&outlines, &there.iter().map(listed).collect::<Vec<_>>());
+        let mut found = Vec::new();
+        for (place, version) in places.into_iter().zip(&there) {
+            let (Some(source), Some(id)) = (sources.get(place), &version.version_id) else {
+                break;
+            };
+            let details = match source.row.delete_marker {
+                true => ReplicaDetails::default(),
+                false => match remote.head(key, Some(id)).await? {
+                    Some(described) if is_same(source, &described) == Some(true) => {
+                        details::without_foreign_lock(details::of_answer(&described), source)
+                    }
+                    _ => break,
+                },
+            };
+            found.push((*source, id.clone(), details));
+        }
+        Ok(found)
+    }
+
+    /// Looks for a version in the destination that a replica can have come from. Sending it there again could begin a loop.
+    /// Returns whether there is one.
+    pub(super) async fn adopt_original(&mut self, source: &Source<'_>) -> Result<bool, Fault> {
+        self.load_rows(&Bytes::new()).await?;
+        let (remote, key) = (self.link.remote(Some(source.rule)), self.key.as_str());
+        let mut there = remote.versions(key, None, LIST_KEYS_MAX as usize).await?;
+        let own = outline(source);
+        there.retain(|version| {
+            let is_free = !version
+                .version_id
+                .as_ref()
+                .is_some_and(|id| self.history.claims(id));
+            is_free && own.may_be(&listed(version), &[])
+        });
+        there.reverse();
+        there.sort_by_key(|version| version.etag != own.etag);
+        for id in there
+            .into_iter()
+            .filter_map(|one| one.version_id)
+            .take(ORIGINALS_TRIED)
+        {
+            let mut details = ReplicaDetails::default();
+            if !own.is_delete_marker {
+                let Some(described) = remote.head(key, Some(&id)).await? else {
+                    continue;
+                };
+                // With ETags that are the MD5 on both sides, another ETag means other bytes.
+                let may_differ = source.encryption().is_some()
+                    || described.header("x-amz-server-side-encryption").is_some()
+                    || own.etag.contains('-')
+                    || remote::etag(&described).contains('-');
+                if !is_same(source, &described).unwrap_or(may_differ) {
+                    continue;
+                }
+                details = details::of_answer(&described);
+            }
+            self.history.found_original(source.version(), id, details);
+            return Ok(true);
+        }
+        Ok(false)
+    }
+}

@@ -1,0 +1,429 @@
+//! Sends the bytes of a version, with the parts that it was uploaded in, so that it keeps its ETag and its checksum.
+
+use std::ops::Range;
+
+use base64::Engine as _;
+use bytes::BytesMut;
+use cairn_digest::Md5;
+use cairn_model::limits::{LIST_KEYS_MAX, PARTS_MAX, PUT_LEN_MAX};
+use cairn_objects::digest::{Algorithm, Checksum, ChecksumType, ObjectChecksum};
+use cairn_objects::parts::CompletedPart;
+use cairn_objects::range::ByteRange;
+use cairn_objects::settings::ReplicationRule;
+use cairn_objects::{Code, S3Error, VersionId};
+use cairn_remote::s3::{Answer, Call, Payload};
+use cairn_s3::client::writes::{self, StoredPart, element};
+use cairn_service::objects::{Found, PartRange, ReadAttributes, ReadObject, Version};
+use cairn_service::{BucketAccess, attributes};
+use cairn_wire::metadata::EncryptionMode;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use http::{HeaderMap, Method};
+
+use super::Task;
+use super::source::Source;
+use crate::fault::{Fault, Kind};
+use crate::link::Report;
+use crate::remote::{self, set, set_md5};
+use crate::tuning;
+
+const STORAGE_CLASS: &str = "x-amz-storage-class";
+const ENCRYPTION: &str = "x-amz-server-side-encryption";
+
+/// A part of an upload.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Part {
+    number: u32,
+    range: Range<u64>,
+    checksum: Option<Checksum>,
+}
+
+/// Cuts an object without parts into some.
+fn cut(length: u64) -> Vec<Part> {
+    let each = tuning::PART_LEN.max(length.div_ceil(PARTS_MAX.into()));
+    let part = |number: u32| Part {
+        number,
+        range: u64::from(number - 1) * each..length.min(u64::from(number) * each),
+        checksum: None,
+    };
+    (1..)
+        .map(part)
+        .take_while(|part| !part.range.is_empty())
+        .collect()
+}
+
+/// Adds the headers that a rule asks for. `has_kms_key` tells whether the source is encrypted with a KMS key.
+pub(crate) fn rule_headers(headers: &mut HeaderMap, rule: &ReplicationRule, has_kms_key: bool) {
+    if let Some(class) = rule.storage_class() {
+        set(headers, STORAGE_CLASS, class);
+    }
+    if let Some(key) = rule.kms_key().filter(|_| has_kms_key) {
+        set(headers, ENCRYPTION, "aws:kms");
+        set(headers, "x-amz-server-side-encryption-aws-kms-key-id", key);
+    }
+    if rule.changes_owner() {
+        set(headers, "x-amz-acl", "bucket-owner-full-control");
+    }
+}
+
+/// Returns the headers that describe the replica of a source.
+fn headers(source: &Source<'_>, now_ms: u64) -> HeaderMap {
+    let stored = source.row.attributes.as_ref().map(attributes::to_headers);
+    let mut stored = stored.unwrap_or_default();
+    // A retention that has ended protects nothing, and no new object can have it.
+    stored
+        .lock
+        .retention
+        .take_if(|one| one.until.millis() <= now_ms);
+    let mut headers = writes::object_headers(&stored);
+    let encryption = source.encryption();
+    match encryption.filter(|one| !one.context.is_empty() || one.mode() == EncryptionMode::S3) {
+        Some(one) if one.mode() == EncryptionMode::S3 => set(&mut headers, ENCRYPTION, "AES256"),
+        Some(one) => {
+            let context = base64::engine::general_purpose::STANDARD.encode(&one.context);
+            set(
+                &mut headers,
+                "x-amz-server-side-encryption-context",
+                &context,
+            );
+        }
+        None => {}
+    }
+    let has_kms_key = encryption.is_some_and(|one| one.mode() == EncryptionMode::Kms);
+    rule_headers(&mut headers, source.rule, has_kms_key);
+    headers
+}
+
+fn set_checksum(headers: &mut HeaderMap, checksum: &Checksum) {
+    set(
+        headers,
+        checksum.algorithm().header(),
+        &checksum.to_base64(),
+    );
+}
+
+fn checksum(source: &Source<'_>) -> Option<ObjectChecksum> {
+    source.row.attributes.as_ref().and_then(attributes::shown)
+}
+
+impl Task<'_> {
+    /// Sends a version. Returns the ID of its replica, or `None` if it was deleted in the meantime.
+    pub(super) async fn upload(
+        &mut self,
+        source: &mut Source<'_>,
+    ) -> Result<Option<String>, Fault> {
+        let mut headers = headers(source, self.link.service.clock.wall());
+        let mut sent = self.upload_with(source, headers.clone()).await;
+        let lacks_class = sent
+            .as_ref()
+            .is_err_and(|fault| fault.code == "InvalidStorageClass");
+        if lacks_class
+            && source.rule.storage_class().is_none()
+            && headers.remove(STORAGE_CLASS).is_some()
+        {
+            sent = self.upload_with(source, headers).await;
+        }
+        match sent {
+            Ok(answer) => Ok(Some(remote::version_id(&answer))),
+            Err(fault) if fault.status == 0 && fault.code == Code::NoSuchVersion.as_str() => {
+                Ok(None)
+            }
+            Err(fault) => Err(fault),
+        }
+    }
+
+    async fn upload_with(
+        &mut self,
+        source: &mut Source<'_>,
+        headers: HeaderMap,
+    ) -> Result<Answer, Fault> {
+        let length = source.row.length;
+        let is_begun = self
+            .history
+            .row(source.version())
+            .is_some_and(|row| !row.upload.is_empty());
+        let is_hard = is_begun || self.interruptions >= tuning::INTERRUPTIONS && self.strikes > 0;
+        let has_parts = source
+            .row
+            .attributes
+            .as_ref()
+            .is_some_and(|row| row.parts > 0);
+        let mut parts = match has_parts {
+            true => self.parts_of(source).await?,
+            false => Vec::new(),
+        };
+        // The replica gets another ETag, but an interruption costs only a part.
+        if parts.is_empty() && (length > PUT_LEN_MAX || is_hard && length > 2 * tuning::PART_LEN) {
+            parts = cut(length);
+        }
+        match parts.is_empty() {
+            true => self.upload_whole(source, headers).await,
+            false => {
+                source.found = None;
+                self.upload_parts(source, headers, &parts).await
+            }
+        }
+    }
+
+    async fn upload_whole(
+        &self,
+        source: &mut Source<'_>,
+        mut headers: HeaderMap,
+    ) -> Result<Answer, Fault> {
+        let checksum = checksum(source).filter(|one| one.kind == ChecksumType::FullObject);
+        if let Some(checksum) = checksum {
+            set_checksum(&mut headers, &checksum.checksum);
+        }
+        // The ETag of an object with a KMS key is not its MD5.
+        let has_md5 = source
+            .encryption()
+            .is_none_or(|one| one.mode() == EncryptionMode::S3);
+        if let Some(md5) = hex::decode(source.etag())
+            .ok()
+            .filter(|md5| has_md5 && md5.len() == 16)
+        {
+            set_md5(&mut headers, &md5);
+        }
+        let put = Call {
+            headers,
+            ..remote::call(Method::PUT, self.key.as_str(), &[])
+        };
+        let found = source.found.take();
+        self.send_range(source, found, 0..source.row.length, put)
+            .await
+    }
+
+    /// Sends a request with some bytes of a version as its body.
+    async fn send_range(
+        &self,
+        source: &Source<'_>,
+        found: Option<(BucketAccess, Found)>,
+        range: Range<u64>,
+        mut call: Call,
+    ) -> Result<Answer, Fault> {
+        let (remote, length) = (self.link.remote(Some(source.rule)), range.end - range.start);
+        let is_long = length > tuning::WHOLE_LEN_MAX;
+        // What was found holds a session, which must not wait for long.
+        let found = found.filter(|_| !is_long);
+        let _place = match is_long {
+            true => remote.line.stream().await,
+            false => None,
+        };
+        let mut whole = BytesMut::new();
+        if length != 0 {
+            let (access, found) = match found {
+                Some(found) => found,
+                None => self.link.find(&self.key, source.version()).await?,
+            };
+            let read = ReadObject {
+                range: Some(ByteRange::FromTo(range.start, range.end - 1)),
+                ..ReadObject::default()
+            };
+            let (_, body) = self
+                .link
+                .service
+                .get_object(&access, &self.key, found, read)
+                .await?;
+            let mut body = body.ok_or_else(|| S3Error::new(Code::InternalError))?;
+            if is_long {
+                call.payload = Payload::Stream(length, body.map_err(std::io::Error::other).boxed());
+                return remote.send(call).await;
+            }
+            while let Some(piece) = body.next().await {
+                let unread = |why: &dyn ToString| {
+                    Fault::new(Kind::Passing, "InternalError", &why.to_string())
+                };
+                whole.extend_from_slice(&piece.map_err(|why| unread(&why))?);
+            }
+        }
+        let is_locked = call
+            .headers
+            .keys()
+            .any(|name| name.as_str().starts_with("x-amz-object-lock-"));
+        if is_locked && !call.headers.contains_key("content-md5") {
+            set_md5(&mut call.headers, &Md5::of(&whole));
+        }
+        call.payload = Payload::Whole(whole.freeze());
+        remote.send(call).await
+    }
+
+    /// Returns the parts that a version was uploaded in.
+    async fn parts_of(&self, source: &Source<'_>) -> Result<Vec<Part>, Fault> {
+        let (access, _) = self.link.find(&self.key, source.version()).await?;
+        let mut parts: Vec<Part> = Vec::new();
+        loop {
+            let read = ReadAttributes {
+                key: &self.key,
+                version: Version::Id(VersionId::of_row(true, source.version())),
+                parts: Some(PartRange {
+                    after: parts.last().map_or(0, |last| last.number),
+                    limit: LIST_KEYS_MAX,
+                }),
+                customer_key: None,
+            };
+            let Some(page) = self
+                .link
+                .service
+                .object_attributes(&access, read)
+                .await?
+                .parts
+            else {
+                return Ok(parts);
+            };
+            for part in page.parts {
+                let begin = parts.last().map_or(0, |last| last.range.end);
+                parts.push(Part {
+                    number: part.number,
+                    range: begin..begin + part.size,
+                    checksum: part.checksum,
+                });
+            }
+            if !page.is_truncated {
+                return Ok(parts);
+            }
+        }
+    }
+
+    /// Stores the ID of the upload of a version, or that it has none.
+    fn note_upload(&mut self, source: &Source<'_>, upload: &str) {
+        let change = self.history.uploads(source.version(), upload);
+        self.link.report(Report::Replica(Box::new(change)));
+    }
+
+    /// Returns the ID of the upload of a version, and the parts that it has. It is created unless an earlier attempt has one.
+    async fn begin_upload(
+        &mut self,
+        source: &Source<'_>,
+        headers: HeaderMap,
+    ) -> Result<(String, Vec<StoredPart>), Fault> {
+        let (remote, key) = (self.link.remote(Some(source.rule)), self.key.as_str());
+        let begun = self
+            .history
+            .row(source.version())
+            .map(|row| row.upload.clone());
+        if let Some(upload) = begun.filter(|upload| !upload.is_empty()) {
+            match remote.parts(key, &upload).await {
+                Err(fault) if fault.status == 404 => {}
+                parts => return Ok((upload, parts?)),
+            }
+        }
+        let upload = remote.create_upload(key, headers).await?;
+        self.note_upload(source, &upload);
+        Ok((upload, Vec::new()))
+    }
+
+    async fn upload_parts(
+        &mut self,
+        source: &Source<'_>,
+        mut headers: HeaderMap,
+        parts: &[Part],
+    ) -> Result<Answer, Fault> {
+        let has_checksums = parts.iter().all(|part| part.checksum.is_some());
+        // An upload without an algorithm gets a CRC-64/NVME of the whole object.
+        let is_usual = |one: &ObjectChecksum| one.checksum.algorithm() == Algorithm::Crc64Nvme;
+        let checksum = checksum(source).filter(|one| has_checksums || is_usual(one));
+        if let Some(checksum) = checksum.as_ref().filter(|_| has_checksums) {
+            set(
+                &mut headers,
+                "x-amz-checksum-algorithm",
+                checksum.checksum.algorithm().name(),
+            );
+            set(&mut headers, "x-amz-checksum-type", checksum.kind.name());
+        }
+        let (upload, there) = self.begin_upload(source, headers).await?;
+        let sent: Vec<_> = parts
+            .iter()
+            .map(|part| self.upload_part(source, &upload, part, &there))
+            .collect();
+        let sent: Vec<CompletedPart> = stream::iter(sent)
+            .buffered(tuning::PARTS_AT_ONCE)
+            .try_collect()
+            .await?;
+        let mut completion =
+            remote::call(Method::POST, self.key.as_str(), &[("uploadId", &upload)]);
+        completion.payload = Payload::Whole(writes::completion(&sent));
+        if let Some(checksum) = checksum.filter(|one| one.kind == ChecksumType::FullObject) {
+            set_checksum(&mut completion.headers, &checksum.checksum);
+            set(
+                &mut completion.headers,
+                "x-amz-checksum-type",
+                checksum.kind.name(),
+            );
+        }
+        let remote = self.link.remote(Some(source.rule));
+        let fault = match remote.send(completion).await {
+            Ok(answer) if element(&answer.body, "Code").is_none() => return Ok(answer),
+            Ok(answer) => Fault::of_answer(&answer),
+            Err(fault) => fault,
+        };
+        if fault.status == 400 {
+            // These parts will never be accepted.
+            remote.abort(self.key.as_str(), &upload).await;
+            self.note_upload(source, "");
+        }
+        Err(fault)
+    }
+
+    /// Sends a part unless the upload has it.
+    async fn upload_part(
+        &self,
+        source: &Source<'_>,
+        upload: &str,
+        part: &Part,
+        there: &[StoredPart],
+    ) -> Result<CompletedPart, Fault> {
+        let length = part.range.end - part.range.start;
+        let stored = there
+            .iter()
+            .find(|one| one.number == part.number && one.length == length);
+        let etag = match stored {
+            Some(stored) => stored.etag.clone(),
+            None => {
+                let query = [
+                    ("uploadId", upload),
+                    ("partNumber", &part.number.to_string()),
+                ];
+                let mut put = remote::call(Method::PUT, self.key.as_str(), &query);
+                if let Some(checksum) = &part.checksum {
+                    set_checksum(&mut put.headers, checksum);
+                }
+                let answer = self
+                    .send_range(source, None, part.range.clone(), put)
+                    .await?;
+                remote::etag(&answer).to_owned()
+            }
+        };
+        Ok(CompletedPart {
+            number: part.number,
+            etag,
+            checksum: part.checksum.clone(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_model::limits::OBJECT_LEN_MAX;
+
+    use super::*;
+
+    #[test]
+    fn parts_cover_an_object_of_any_length() {
+        for length in [
+            2 * tuning::PART_LEN,
+            2 * tuning::PART_LEN + 1,
+            OBJECT_LEN_MAX,
+        ] {
+            let parts = cut(length);
+            assert!(parts.len() <= PARTS_MAX as usize);
+            assert!(
+                parts
+                    .windows(2)
+                    .all(|pair| pair[0].range.end == pair[1].range.start)
+            );
+            assert_eq!(
+                (parts[0].range.start, parts[parts.len() - 1].range.end),
+                (0, length)
+            );
+        }
+    }
+}

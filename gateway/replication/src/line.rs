@@ -1,0 +1,213 @@
+//! The way to a store: its connections, its bandwidth limit, and the time limit of a request.
+
+use std::fmt::Debug;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cairn_identity::User;
+use cairn_remote::s3::{Answer, Call, Payload, Store};
+use cairn_world::Clock;
+use futures_util::stream::{self, BoxStream, StreamExt as _};
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use crate::{lock, tuning};
+
+/// The S3 API of this gateway, for destinations in the same cluster.
+#[async_trait]
+pub trait Loopback: Debug + Send + Sync {
+    /// Answers a request of a user, which needs no signature.
+    ///
+    /// # Errors
+    /// The reason why there is no answer.
+    async fn call(&self, user: &Arc<User>, call: Call) -> Result<Answer, String>;
+}
+
+/// Who answers the requests.
+#[derive(Debug)]
+pub(crate) enum Endpoint {
+    Target(Box<Store>),
+    Cluster(Arc<dyn Loopback>, Arc<User>),
+}
+
+/// Spreads bytes over time.
+#[derive(Debug, Default)]
+struct Bandwidth {
+    /// The bytes per second of this gateway, or 0 without a limit.
+    rate: AtomicU64,
+    /// When everything that was admitted so far has had its time, by the monotonic clock.
+    free_at: Mutex<Duration>,
+}
+
+impl Bandwidth {
+    /// Returns how long to wait before this many bytes are sent.
+    fn admit(&self, bytes: u64, now: Duration) -> Duration {
+        let nanos = bytes.saturating_mul(1_000_000_000);
+        let Some(nanos) = nanos.checked_div(self.rate.load(Ordering::Relaxed)) else {
+            return Duration::ZERO;
+        };
+        let mut free_at = lock(&self.free_at);
+        // A timer wakes a sender a little late. Without this credit the line would stay below its limit.
+        let begin = now.saturating_sub(tuning::TICK).max(*free_at);
+        *free_at = begin + Duration::from_nanos(nanos);
+        begin.saturating_sub(now)
+    }
+
+    async fn wait(&self, bytes: u64, clock: &dyn Clock) {
+        let wait = self.admit(bytes, clock.monotonic());
+        if !wait.is_zero() {
+            clock.sleep(wait).await;
+        }
+    }
+}
+
+/// The way to a store.
+#[derive(Debug)]
+pub(crate) struct Line {
+    endpoint: Endpoint,
+    clock: Arc<dyn Clock>,
+    /// The bytes per second of the whole cluster, or 0 without a limit.
+    limit: u64,
+    bandwidth: Arc<Bandwidth>,
+    lanes: Semaphore,
+    streams: Semaphore,
+}
+
+impl Line {
+    pub(crate) fn new(endpoint: Endpoint, limit: Option<u64>, clock: &Arc<dyn Clock>) -> Self {
+        // Stores close the connections of slow senders, so a narrow line is shared by fewer of them.
+        let places = |most: usize, each: usize| {
+            let fitting = limit.and_then(|limit| usize::try_from(limit).ok());
+            Semaphore::new(fitting.map_or(most, |limit| (limit / each).clamp(1, most)))
+        };
+        let line = Self {
+            endpoint,
+            clock: Arc::clone(clock),
+            limit: limit.unwrap_or(0),
+            bandwidth: Arc::default(),
+            lanes: places(tuning::LANES, tuning::PIECE_LEN),
+            streams: places(tuning::STREAMS, 4 * tuning::PIECE_LEN),
+        };
+        line.share(1, 1);
+        line
+    }
+
+    /// Divides the limit: this gateway works on `own` of the `all` destinations in the store that have work.
+    pub(crate) fn share(&self, own: u64, all: u64) {
+        let own = own.max(1);
+        let rate = self.limit.saturating_mul(own).div_ceil(all.max(own));
+        self.bandwidth.rate.store(rate, Ordering::Relaxed);
+    }
+
+    /// Waits until another key may be copied.
+    pub(crate) async fn lane(&self) -> Option<SemaphorePermit<'_>> {
+        self.lanes.acquire().await.ok()
+    }
+
+    /// Waits until another long body may be read and sent.
+    pub(crate) async fn stream(&self) -> Option<SemaphorePermit<'_>> {
+        self.streams.acquire().await.ok()
+    }
+
+    /// Returns how long a request has to wait for the limit. A long body waits while it is sent.
+    pub(crate) fn admit(&self, call: &Call) -> Duration {
+        let headers = call.headers.iter();
+        let headers = headers.map(|(name, value)| name.as_str().len() + value.len());
+        let head = headers.sum::<usize>() + call.key.as_ref().map_or(0, String::len);
+        let body = match &call.payload {
+            Payload::Whole(bytes) => bytes.len(),
+            Payload::Stream(..) => 0,
+        };
+        let bytes = tuning::HEAD_LEN + (head + body) as u64;
+        self.bandwidth.admit(bytes, self.clock.monotonic())
+    }
+
+    /// Sends a request. `moved` counts the pieces of long bodies.
+    ///
+    /// # Errors
+    /// The reason why there is no answer.
+    pub(crate) async fn call(
+        &self,
+        mut call: Call,
+        moved: &Arc<AtomicU64>,
+    ) -> Result<Answer, String> {
+        let pieces = Arc::new(AtomicU64::new(0));
+        if let Payload::Stream(length, body) = call.payload {
+            let counters = [Arc::clone(&pieces), Arc::clone(moved)];
+            call.payload = Payload::Stream(length, self.paced(body, counters));
+        }
+        let answer = async {
+            match &self.endpoint {
+                Endpoint::Target(store) => store.call(call).await,
+                Endpoint::Cluster(gateway, user) => gateway.call(user, call).await,
+            }
+        };
+        tokio::select! {
+            biased;
+            answer = answer => answer,
+            () = self.stands_still(&pieces) => Err("it does not answer".to_owned()),
+        }
+    }
+
+    async fn stands_still(&self, pieces: &AtomicU64) {
+        loop {
+            let before = pieces.load(Ordering::Relaxed);
+            self.clock.sleep(tuning::PATIENCE).await;
+            if pieces.load(Ordering::Relaxed) == before {
+                return;
+            }
+        }
+    }
+
+    /// Returns a body that keeps to the limit and counts its pieces.
+    fn paced(
+        &self,
+        body: BoxStream<'static, std::io::Result<Bytes>>,
+        counters: [Arc<AtomicU64>; 2],
+    ) -> BoxStream<'static, std::io::Result<Bytes>> {
+        let longest = match self.limit {
+            0 => usize::MAX,
+            _ => tuning::PIECE_LEN,
+        };
+        let cut = body.flat_map(move |piece| {
+            stream::iter(match piece {
+                Ok(bytes) => bytes
+                    .chunks(longest)
+                    .map(|one| Ok(bytes.slice_ref(one)))
+                    .collect(),
+                Err(error) => vec![Err(error)],
+            })
+        });
+        let (bandwidth, clock) = (Arc::clone(&self.bandwidth), Arc::clone(&self.clock));
+        let paced = cut.then(move |piece| {
+            for counter in &counters {
+                counter.fetch_add(1, Ordering::Relaxed);
+            }
+            let (bandwidth, clock) = (Arc::clone(&bandwidth), Arc::clone(&clock));
+            let length = piece.as_ref().map_or(0, Bytes::len) as u64;
+            async move {
+                bandwidth.wait(length, clock.as_ref()).await;
+                piece
+            }
+        });
+        paced.boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bytes_wait_for_those_before_them_and_an_idle_line_saves_little_time() {
+        let bandwidth = Bandwidth::default();
+        let at = Duration::from_secs;
+        assert_eq!(bandwidth.admit(1 << 30, at(5)), Duration::ZERO, "no limit");
+        bandwidth.rate.store(1_000, Ordering::Relaxed);
+        let waits = [(); 3].map(|()| bandwidth.admit(2_000, at(100)));
+        assert_eq!(waits, [at(0), at(2) - tuning::TICK, at(4) - tuning::TICK]);
+        assert_eq!(bandwidth.admit(1, at(200)), Duration::ZERO);
+    }
+}

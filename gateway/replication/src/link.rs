@@ -1,0 +1,166 @@
+//! What the tasks of a turn share: the source, the destination, and the way back for their results.
+
+use std::borrow::Cow;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_identity::{Origin, User};
+use cairn_model::RowVersion;
+use cairn_objects::settings::{DestinationBucket, Replication, ReplicationRule};
+use cairn_objects::{BucketName, Code, ObjectKey, S3Error, VersionId};
+use cairn_policy::{Context, Key};
+use cairn_service::access::Request;
+use cairn_service::objects::{Found, FoundFor, Version};
+use cairn_service::{BucketAccess, Service};
+use cairn_wire::metadata as wire;
+use http::HeaderMap;
+use tokio::sync::mpsc;
+
+use crate::configure::test_key;
+use crate::fault::Fault;
+use crate::line::Line;
+use crate::remote::{Permit, Remote};
+use crate::{lock, tuning};
+
+/// What a task tells its turn. The turn stores them in this order.
+#[derive(Debug)]
+pub(crate) enum Report {
+    /// A replica row has changed.
+    Replica(Box<wire::ReplicaChange>),
+    /// An event for the change log.
+    Event(Box<wire::ChangeRecord>),
+    /// The key waits for another attempt, for this reason.
+    Trouble(Bytes, String),
+    /// All reports about the key were sent.
+    Done(Bytes),
+}
+
+/// Work of the cluster itself has no circumstances.
+#[derive(Debug)]
+struct NoConditions;
+
+impl Context for NoConditions {
+    fn value(&self, _key: &Key, _index: usize) -> Option<Cow<'_, str>> {
+        None
+    }
+}
+
+/// A destination while this gateway works on it.
+#[derive(Debug)]
+pub(crate) struct Link {
+    pub(crate) service: Arc<Service>,
+    /// The row of the destination when the turn began.
+    pub(crate) row: wire::Destination,
+    /// An earlier turn may have sent versions up to this one without storing their rows.
+    pub(crate) doubt: Bytes,
+    pub(crate) permit: Permit,
+    source: BucketName,
+    origin: Origin,
+    current: Mutex<(Arc<Replication>, Arc<Line>)>,
+    reports: mpsc::UnboundedSender<Report>,
+    /// When it was last tested whether the destination works, and the result.
+    health: tokio::sync::Mutex<Option<(Duration, bool)>>,
+}
+
+impl Link {
+    pub(crate) fn new(
+        service: &Arc<Service>,
+        row: &wire::Destination,
+        doubt: &Bytes,
+        current: (Arc<Replication>, Arc<Line>),
+        reports: mpsc::UnboundedSender<Report>,
+    ) -> Result<Self, S3Error> {
+        Ok(Self {
+            service: Arc::clone(service),
+            source: BucketName::parse(&row.bucket_name)?,
+            row: row.clone(),
+            doubt: doubt.max(&row.id).clone(),
+            permit: Permit {
+                clock: Arc::clone(&service.clock),
+                until: Mutex::default(),
+                moved: Arc::default(),
+            },
+            origin: Origin {
+                user: Arc::new(User::cluster()),
+                conditions: Arc::new(NoConditions),
+            },
+            current: Mutex::new(current),
+            reports,
+            health: tokio::sync::Mutex::default(),
+        })
+    }
+
+    pub(crate) fn rules(&self) -> Arc<Replication> {
+        Arc::clone(&lock(&self.current).0)
+    }
+
+    pub(crate) fn line(&self) -> Arc<Line> {
+        Arc::clone(&lock(&self.current).1)
+    }
+
+    /// Replaces the rules and the line for all attempts that begin from now on.
+    pub(crate) fn update(&self, rules: Arc<Replication>, line: Arc<Line>) {
+        *lock(&self.current) = (rules, line);
+    }
+
+    /// Returns the destination as a rule addresses it.
+    pub(crate) fn remote<'a>(&'a self, rule: Option<&'a ReplicationRule>) -> Remote<'a> {
+        Remote {
+            line: self.line(),
+            permit: &self.permit,
+            bucket: DestinationBucket::parse(&self.row.arn).map_or("", |named| named.bucket),
+            account: rule.and_then(ReplicationRule::account),
+        }
+    }
+
+    /// Returns whether the destination is the store or the bucket that a replica names as its origin.
+    pub(crate) fn is_origin(&self, origin: &str) -> bool {
+        !origin.is_empty() && (origin == self.row.target || origin == self.row.arn)
+    }
+
+    pub(crate) fn report(&self, report: Report) {
+        // Without a receiver the turn has ended, and this task is about to be aborted.
+        self.reports.send(report).ok();
+    }
+
+    /// Finds a version of the source, ready to be read.
+    pub(crate) async fn find(
+        &self,
+        key: &ObjectKey,
+        version: &[u8],
+    ) -> Result<(BucketAccess, Found), Fault> {
+        let version = RowVersion::from_bytes(version);
+        let version = version.ok_or_else(|| S3Error::new(Code::InternalError))?;
+        let request = Request {
+            origin: &self.origin,
+            actions: &[],
+            bucket: &self.source,
+            key: Some(key),
+            expected_owner: None,
+        };
+        let version = Version::Id(VersionId::Id(version));
+        Ok(self
+            .service
+            .find_object(&request, version, FoundFor::Bytes)
+            .await?)
+    }
+
+    /// Returns whether the destination accepts uploads. The test leaves nothing behind.
+    pub(crate) async fn works(&self, rule: &ReplicationRule) -> bool {
+        let mut health = self.health.lock().await;
+        let clock = &self.service.clock;
+        if let Some((tested, works)) = *health
+            && clock.monotonic().saturating_sub(tested) < tuning::HEALTH_KNOWN
+        {
+            return works;
+        }
+        let (remote, key) = (self.remote(Some(rule)), test_key(rule));
+        let created = remote.create_upload(&key, HeaderMap::new()).await;
+        if let Ok(upload) = &created {
+            remote.abort(&key, upload).await;
+        }
+        *health = Some((clock.monotonic(), created.is_ok()));
+        created.is_ok()
+    }
+}

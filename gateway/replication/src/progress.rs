@@ -1,0 +1,246 @@
+//! The document in the row of a destination: what its gateway is doing besides reading the change log.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use cairn_digest::Sha256;
+use cairn_objects::settings::Replication;
+use serde::{Deserialize, Serialize};
+
+use crate::rows::Look;
+use crate::tuning;
+
+/// A position in the change log, or a version. The document contains it in hexadecimal.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub(crate) struct Position(pub(crate) Bytes);
+
+impl TryFrom<String> for Position {
+    type Error = hex::FromHexError;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        hex::decode(text).map(|bytes| Self(bytes.into()))
+    }
+}
+
+impl From<Position> for String {
+    fn from(position: Position) -> Self {
+        hex::encode(position.0)
+    }
+}
+
+/// Which of the versions from before a pass it copies.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Existing {
+    /// None of them.
+    #[default]
+    No,
+    /// Those of rules with `ExistingObjectReplication`.
+    ByRule,
+    /// Those of all rules.
+    All,
+}
+
+/// A walk over all keys of the bucket, which copies existing objects or replaces a lost part of the change log.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Pass {
+    /// All versions after this position are copied.
+    pub(crate) since: Position,
+    /// Which older ones are.
+    pub(crate) existing: Existing,
+    /// Whether the changes after `since` are missing in the log.
+    pub(crate) is_comparison: bool,
+    /// The versions up to this position count as progress.
+    pub(crate) until: Position,
+    /// All keys up to this one are done.
+    pub(crate) after: String,
+    /// The versions that are done, with delete markers, and their length.
+    pub(crate) versions: u64,
+    pub(crate) bytes: u64,
+    /// What the bucket contained when the pass began.
+    pub(crate) total_versions: u64,
+    pub(crate) total_bytes: u64,
+    /// For how long gateways have worked on it.
+    pub(crate) worked_ms: u64,
+    /// When it ended, or 0.
+    pub(crate) ended_ms: u64,
+}
+
+impl Pass {
+    /// Returns how long the rest takes at the speed so far, by versions or by bytes, whichever is longer.
+    pub(crate) fn remaining_ms(&self) -> Option<u64> {
+        let by = |done: u64, total: u64| {
+            let rest = u128::from(total.saturating_sub(done)) * u128::from(self.worked_ms);
+            u64::try_from(rest.checked_div(done.into())?).ok()
+        };
+        let by_bytes = by(self.bytes, self.total_bytes).unwrap_or(0);
+        Some(by(self.versions, self.total_versions)?.max(by_bytes))
+    }
+}
+
+/// What a rule copies in a second.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Rate {
+    pub(crate) versions: u64,
+    pub(crate) bytes: u64,
+}
+
+/// The document.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Progress {
+    /// The last pass.
+    pub(crate) pass: Option<Pass>,
+    /// Identifies the rules with `ExistingObjectReplication` for which a pass was begun.
+    existing_rules: String,
+    /// The requests to copy existing objects for which a pass was begun.
+    copies: u64,
+    /// The requests to repeat the failures that were served.
+    pub(crate) retries: u64,
+    /// When the failures were last repeated, or when there were none.
+    pub(crate) retried_ms: u64,
+    /// Changes up to this position have had their event if they waited for too long.
+    pub(crate) reported: Position,
+    /// Why versions wait.
+    pub(crate) problem: Option<String>,
+    /// The rates of the rules at work, by their IDs.
+    pub(crate) rates: BTreeMap<String, Rate>,
+}
+
+/// Identifies the rules of a destination that copy existing objects. Without such rules, the text is empty.
+fn existing_rules(rules: &Replication, arn: &str) -> String {
+    let rules = rules.enabled(arn).filter(|rule| rule.copies_existing());
+    let filters: Vec<_> = rules
+        .map(|rule| {
+            (
+                rule.prefix(),
+                rule.tags().collect::<Vec<_>>(),
+                rule.kms_key(),
+            )
+        })
+        .collect();
+    match filters.is_empty() {
+        true => String::new(),
+        false => hex::encode(Sha256::of(serde_json::to_vec(&filters).unwrap_or_default())),
+    }
+}
+
+impl Progress {
+    /// Reads the document of a destination. A new one has none.
+    pub(crate) fn of(look: &Look) -> Self {
+        serde_json::from_slice(&look.reading.progress).unwrap_or_default()
+    }
+
+    pub(crate) fn to_bytes(&self) -> Bytes {
+        serde_json::to_vec(self).unwrap_or_default().into()
+    }
+
+    /// Returns the pass that is under way.
+    pub(crate) fn open_pass(&self) -> Option<&Pass> {
+        self.pass.as_ref().filter(|pass| pass.ended_ms == 0)
+    }
+
+    /// Begins a pass. It takes over the work of one that is under way.
+    pub(crate) fn begin_pass(
+        &mut self,
+        look: &Look,
+        since: &Bytes,
+        existing: Existing,
+        is_comparison: bool,
+    ) {
+        let mut pass = Pass {
+            since: Position(since.clone()),
+            existing,
+            is_comparison,
+            until: Position(look.end.position.clone()),
+            total_versions: look.usage.versions + look.usage.delete_markers,
+            total_bytes: look.usage.bytes,
+            ..Pass::default()
+        };
+        if let Some(open) = self.open_pass() {
+            pass.since = pass.since.min(open.since.clone());
+            pass.existing = pass.existing.max(open.existing);
+            pass.is_comparison |= open.is_comparison;
+        }
+        self.pass = Some(pass);
+    }
+
+    /// Begins a pass if the rules or an operator ask for existing objects that no pass has looked for. Returns whether it
+    /// has.
+    pub(crate) fn plan_pass(&mut self, look: &Look, rules: &Replication, position: &Bytes) -> bool {
+        let wanted = existing_rules(rules, &look.row.arn);
+        let existing = match look.row.copies > self.copies {
+            true => Existing::All,
+            false if !wanted.is_empty() && wanted != self.existing_rules => Existing::ByRule,
+            false => Existing::No,
+        };
+        (self.existing_rules, self.copies) = (wanted, look.row.copies);
+        if existing != Existing::No {
+            self.begin_pass(look, position, existing, false);
+        }
+        existing != Existing::No
+    }
+
+    /// Returns whether the failures are to be repeated now.
+    pub(crate) fn wants_retry(&self, look: &Look, now_ms: u64) -> bool {
+        let is_due = now_ms >= self.retried_ms.saturating_add(tuning::RETRY_EVERY_MS);
+        look.row.retries > self.retries || is_due && look.failures() != 0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rules(prefix: &str, existing: &str) -> Replication {
+        let rule = serde_json::json!({
+            "Status": "Enabled", "Prefix": prefix, "Destination": {"Bucket": ""},
+            "ExistingObjectReplication": {"Status": existing},
+        });
+        serde_json::from_value(serde_json::json!({"Rule": [rule]})).unwrap()
+    }
+
+    #[test]
+    fn existing_objects_are_copied_once_for_each_filter_and_request() {
+        let (mut progress, mut look) = (Progress::default(), Look::default());
+        let at = Bytes::from_static(b"5");
+        assert!(!progress.plan_pass(&look, &rules("a", "Disabled"), &at));
+        assert!(progress.plan_pass(&look, &rules("a", "Enabled"), &at));
+        look.reading.progress = progress.to_bytes();
+        let mut progress = Progress::of(&look);
+        assert!(!progress.plan_pass(&look, &rules("a", "Enabled"), &at));
+        assert!(progress.plan_pass(&look, &rules("b", "Enabled"), &at));
+        look.row.copies = 1;
+        assert!(progress.plan_pass(&look, &rules("b", "Enabled"), &at));
+        assert_eq!(progress.open_pass().unwrap().existing, Existing::All);
+    }
+
+    #[test]
+    fn a_new_pass_takes_over_the_work_of_an_open_one() {
+        let (mut progress, look) = (Progress::default(), Look::default());
+        progress.begin_pass(&look, &Bytes::from_static(b"3"), Existing::No, true);
+        progress.begin_pass(&look, &Bytes::from_static(b"7"), Existing::ByRule, false);
+        let pass = progress.open_pass().unwrap();
+        assert_eq!(
+            (&pass.since.0[..], pass.existing, pass.is_comparison),
+            (&b"3"[..], Existing::ByRule, true)
+        );
+    }
+
+    #[test]
+    fn the_end_is_estimated_by_versions_or_bytes_whichever_is_later() {
+        let mut pass = Pass {
+            total_versions: 100,
+            total_bytes: 1_000,
+            worked_ms: 10,
+            ..Pass::default()
+        };
+        assert_eq!(pass.remaining_ms(), None);
+        (pass.versions, pass.bytes) = (50, 100);
+        assert_eq!(pass.remaining_ms(), Some(90));
+        pass.bytes = 900;
+        assert_eq!(pass.remaining_ms(), Some(10));
+    }
+}

@@ -1,0 +1,258 @@
+//! The S3 operations on a destination.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use cairn_digest::Md5;
+use cairn_objects::VersionId;
+use cairn_remote::s3::{Answer, Call, Payload};
+use cairn_s3::client::writes::{self, StoredPart, element};
+use cairn_s3::client::{StoredVersion, parse_page};
+use cairn_world::Clock;
+use http::{HeaderMap, HeaderValue, Method};
+
+use crate::fault::{Fault, Kind};
+use crate::line::Line;
+use crate::lock;
+
+/// The versions in the first page of a listing. Most keys have fewer, and the rest of a page belongs to other keys.
+const FIRST_PAGE: usize = 8;
+/// The versions in later pages.
+const PAGE: usize = 1_000;
+
+/// What the requests for a destination have in common.
+#[derive(Debug)]
+pub(crate) struct Permit {
+    pub(crate) clock: Arc<dyn Clock>,
+    /// Until when requests may be sent, by the monotonic clock.
+    pub(crate) until: Mutex<Duration>,
+    /// Rises whenever the destination takes data.
+    pub(crate) moved: Arc<AtomicU64>,
+}
+
+/// A destination.
+#[derive(Clone, Debug)]
+pub(crate) struct Remote<'a> {
+    pub(crate) line: Arc<Line>,
+    pub(crate) permit: &'a Permit,
+    pub(crate) bucket: &'a str,
+    /// The account that must own the bucket.
+    pub(crate) account: Option<&'a str>,
+}
+
+/// Adds a header, unless no header can have this value.
+pub(crate) fn set(headers: &mut HeaderMap, name: &'static str, value: &str) {
+    if let Ok(value) = HeaderValue::try_from(value) {
+        headers.insert(name, value);
+    }
+}
+
+/// Adds the header `Content-MD5`.
+pub(crate) fn set_md5(headers: &mut HeaderMap, md5: &[u8]) {
+    set(headers, "content-md5", &STANDARD.encode(md5));
+}
+
+/// Returns the ID of the version that an answer is about. A bucket whose versioning is suspended names none.
+pub(crate) fn version_id(answer: &Answer) -> String {
+    let named = answer.header("x-amz-version-id");
+    let named = named.filter(|id| (1..=cairn_model::limits::KEY_LEN_MAX).contains(&id.len()));
+    named.unwrap_or(VersionId::NULL).to_owned()
+}
+
+/// Returns the ETag of an answer, without quotes.
+pub(crate) fn etag(answer: &Answer) -> &str {
+    answer.header("etag").unwrap_or_default().trim_matches('"')
+}
+
+/// Returns a request for an object.
+pub(crate) fn call(method: Method, key: &str, query: &[(&'static str, &str)]) -> Call {
+    let query = query
+        .iter()
+        .map(|(name, value)| (*name, (*value).to_owned()));
+    Call {
+        method,
+        key: Some(key.to_owned()),
+        query: query.collect(),
+        ..Call::default()
+    }
+}
+
+impl Remote<'_> {
+    /// Sends a request. A refusal is an error.
+    pub(crate) async fn send(&self, mut call: Call) -> Result<Answer, Fault> {
+        self.bucket.clone_into(&mut call.bucket);
+        if let Some(account) = self.account {
+            set(&mut call.headers, "x-amz-expected-bucket-owner", account);
+        }
+        let wait = self.line.admit(&call);
+        if !wait.is_zero() {
+            self.permit.clock.sleep(wait).await;
+        }
+        if self.permit.clock.monotonic() > *lock(&self.permit.until) {
+            let message = "The gateway has not stored its position for too long.";
+            return Err(Fault::new(Kind::Busy, "ServiceUnavailable", message));
+        }
+        let is_write = call.method == Method::PUT;
+        let answer = self.line.call(call, &self.permit.moved).await;
+        let answer = answer.map_err(|why| Fault::unanswered(&why))?;
+        if !answer.status.is_success() {
+            return Err(Fault::of_answer(&answer));
+        }
+        self.permit
+            .moved
+            .fetch_add(is_write.into(), Ordering::Relaxed);
+        Ok(answer)
+    }
+
+    /// Reads a setting of the bucket.
+    pub(crate) async fn setting(&self, parameter: &'static str) -> Result<Bytes, Fault> {
+        let read = self.send(Call {
+            query: vec![(parameter, String::new())],
+            ..Call::default()
+        });
+        Ok(read.await?.body)
+    }
+
+    /// Describes a version, or the current object. Returns `None` if there is none.
+    pub(crate) async fn head(
+        &self,
+        key: &str,
+        version: Option<&str>,
+    ) -> Result<Option<Answer>, Fault> {
+        let version = version.map(|id| ("versionId", id));
+        let mut head = call(Method::HEAD, key, version.as_slice());
+        set(&mut head.headers, "x-amz-checksum-mode", "ENABLED");
+        match self.send(head).await {
+            Ok(answer) => Ok(Some(answer)),
+            Err(fault) if matches!(fault.status, 404 | 405) => Ok(None),
+            Err(fault) => Err(fault),
+        }
+    }
+
+    /// Lists the versions of a key from the newest on: at most `most`, and only those that are newer than `until`.
+    pub(crate) async fn versions(
+        &self,
+        key: &str,
+        until: Option<&str>,
+        most: usize,
+    ) -> Result<Vec<StoredVersion>, Fault> {
+        let mut versions: Vec<StoredVersion> = Vec::new();
+        loop {
+            let after = versions.last().and_then(|last| last.version_id.clone());
+            let length = if after.is_some() { PAGE } else { FIRST_PAGE };
+            let mut query = vec![
+                ("versions", String::new()),
+                ("prefix", key.to_owned()),
+                ("encoding-type", "url".to_owned()),
+                ("max-keys", length.to_string()),
+            ];
+            if let Some(after) = after {
+                query.extend([("key-marker", key.to_owned()), ("version-id-marker", after)]);
+            }
+            let listed = self.send(Call {
+                query,
+                ..Call::default()
+            });
+            let page = parse_page(&listed.await?.body);
+            let page = page.map_err(|error| Fault::unanswered(error.message()))?;
+            let goes_on =
+                page.is_truncated && page.versions.last().is_some_and(|last| last.key == key);
+            for mut version in page.versions.into_iter().filter(|one| one.key == key) {
+                let id = version
+                    .version_id
+                    .get_or_insert_with(|| VersionId::NULL.to_owned());
+                if until == Some(id.as_str()) || versions.len() >= most {
+                    return Ok(versions);
+                }
+                versions.push(version);
+            }
+            if !goes_on {
+                return Ok(versions);
+            }
+        }
+    }
+
+    /// Writes a delete marker if the current object has this ETag. Returns its ID, or `None` if there is another object.
+    pub(crate) async fn mark_deleted(
+        &self,
+        key: &str,
+        etag: Option<&str>,
+    ) -> Result<Option<String>, Fault> {
+        let mut deletion = call(Method::DELETE, key, &[]);
+        if let Some(etag) = etag {
+            set(&mut deletion.headers, "if-match", &format!("\"{etag}\""));
+        }
+        let answer = match self.send(deletion).await {
+            Err(fault) if fault.status == 412 || fault.code == "NoSuchKey" => return Ok(None),
+            // The store has no conditional deletions.
+            Err(fault) if fault.status == 501 => self.send(call(Method::DELETE, key, &[])).await?,
+            answer => answer?,
+        };
+        Ok(Some(version_id(&answer)))
+    }
+
+    /// Replaces the tags, the lock or the access control list of a version.
+    pub(crate) async fn put_document(
+        &self,
+        (key, version): (&str, &str),
+        parameter: &'static str,
+        document: Bytes,
+        mut headers: HeaderMap,
+    ) -> Result<(), Fault> {
+        set_md5(&mut headers, &Md5::of(&document));
+        let put = self.send(Call {
+            headers,
+            payload: Payload::Whole(document),
+            ..call(Method::PUT, key, &[(parameter, ""), ("versionId", version)])
+        });
+        put.await.map(drop)
+    }
+
+    /// Creates a multipart upload, and returns its ID.
+    pub(crate) async fn create_upload(
+        &self,
+        key: &str,
+        headers: HeaderMap,
+    ) -> Result<String, Fault> {
+        let created = self.send(Call {
+            headers,
+            ..call(Method::POST, key, &[("uploads", "")])
+        });
+        let id = element(&created.await?.body, "UploadId");
+        let id = id.filter(|id| (1..=cairn_model::limits::KEY_LEN_MAX).contains(&id.len()));
+        id.ok_or_else(|| Fault::unanswered("its answer has no upload ID"))
+    }
+
+    /// Lists the parts of an upload.
+    pub(crate) async fn parts(&self, key: &str, upload: &str) -> Result<Vec<StoredPart>, Fault> {
+        let mut parts: Vec<StoredPart> = Vec::new();
+        loop {
+            let after = parts.last().map_or(0, |last| last.number);
+            let query = [
+                ("uploadId", upload),
+                ("part-number-marker", &after.to_string()),
+            ];
+            let page = self.send(call(Method::GET, key, &query)).await?.body;
+            let is_new = |part: &StoredPart| {
+                (after + 1..=cairn_model::limits::PARTS_MAX).contains(&part.number)
+            };
+            parts.extend(writes::stored_parts(&page).into_iter().filter(is_new));
+            let has_moved = parts.last().is_some_and(|last| last.number > after);
+            if !has_moved || element(&page, "IsTruncated").as_deref() != Some("true") {
+                return Ok(parts);
+            }
+        }
+    }
+
+    /// Aborts an upload. If that fails, the upload is left to the lifecycle rules of the destination.
+    pub(crate) async fn abort(&self, key: &str, upload: &str) {
+        let aborted = self.send(call(Method::DELETE, key, &[("uploadId", upload)]));
+        if let Err(fault) = aborted.await {
+            tracing::debug!(%fault, "an upload in a destination could not be aborted");
+        }
+    }
+}

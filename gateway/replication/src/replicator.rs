@@ -1,0 +1,211 @@
+//! Finds the destinations of all buckets, and gives each a follower.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_identity::User;
+use cairn_model::format_version::LEVEL_OF_REPLICATION;
+use cairn_objects::settings::DestinationBucket;
+use cairn_objects::{Code, S3Error};
+use cairn_service::Service;
+use cairn_telemetry::Registry;
+use cairn_wire::metadata as wire;
+use tokio::sync::watch;
+use tokio::task::{AbortHandle, JoinSet};
+
+use crate::line::{Endpoint, Line, Loopback};
+use crate::{follower, lock, metrics, rows, tuning};
+
+/// The replication of a gateway.
+#[derive(Debug)]
+pub struct Replicator {
+    pub(crate) service: Arc<Service>,
+    /// Whether targets may have private addresses, or addresses of this machine.
+    pub(crate) allows_private: bool,
+    /// The lines to targets by name, each with the row that it was made of.
+    pub(crate) lines: Mutex<BTreeMap<String, (wire::Target, Arc<Line>)>>,
+    /// Changes when this gateway has stored rules or a request.
+    pub(crate) news: watch::Sender<()>,
+    /// Becomes true when the gateway stops.
+    stop: watch::Sender<bool>,
+    /// Held while the gateway replicates.
+    running: tokio::sync::Mutex<()>,
+}
+
+/// What the followers of a gateway share.
+#[derive(Debug)]
+pub(crate) struct Runner {
+    pub(crate) replicator: Arc<Replicator>,
+    gateway: Arc<dyn Loopback>,
+    /// The IDs of the destinations on which this gateway works.
+    held: Mutex<BTreeSet<Bytes>>,
+}
+
+/// Counts a destination as one of this gateway until it is dropped.
+pub(crate) struct Held<'a>(&'a Runner, Bytes);
+
+impl Drop for Held<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.held).remove(&self.1);
+    }
+}
+
+impl Replicator {
+    /// Prepares the replication of a gateway. `allows_private` is whether targets may have private addresses.
+    #[must_use]
+    pub fn new(service: Arc<Service>, allows_private: bool) -> Self {
+        Self {
+            service,
+            allows_private,
+            lines: Mutex::default(),
+            news: watch::Sender::new(()),
+            stop: watch::Sender::new(false),
+            running: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Replicates and updates the metrics until [`Replicator::stop`] is called.
+    pub async fn keep(self: &Arc<Self>, gateway: Arc<dyn Loopback>, registry: &Registry) {
+        let _running = self.running.lock().await;
+        let runner = Arc::new(Runner {
+            replicator: Arc::clone(self),
+            gateway,
+            held: Mutex::default(),
+        });
+        let mut followers = JoinSet::new();
+        let mut stop = self.stop.subscribe();
+        let working =
+            async { tokio::join!(runner.find(&mut followers), metrics::keep(self, registry)) };
+        tokio::select! {
+            biased;
+            _ = stop.wait_for(|stops| *stops) => {}
+            _ = working => {}
+        }
+        tokio::select! {
+            biased;
+            _ = followers.join_all() => {}
+            () = self.service.clock.sleep(tuning::STOP) => {}
+        }
+    }
+
+    /// Stores the positions of this gateway and releases its destinations.
+    pub async fn stop(&self) {
+        self.stop.send_replace(true);
+        drop(self.running.lock().await);
+    }
+
+    /// Returns the destinations of all buckets. A cluster below the feature level of replication has none.
+    pub(crate) async fn destinations(&self) -> Result<Vec<wire::Destination>, S3Error> {
+        let view = self.service.path.views.has_level(LEVEL_OF_REPLICATION);
+        match view.await? {
+            true => rows::all(&self.service).await,
+            false => Ok(Vec::new()),
+        }
+    }
+
+    /// Returns the way to the destinations of a bucket in the same cluster. The root user of its account writes there.
+    pub(crate) async fn line_within(
+        &self,
+        gateway: &Arc<dyn Loopback>,
+        source: &wire::Bucket,
+    ) -> Result<Arc<Line>, S3Error> {
+        let owner = self
+            .service
+            .identities
+            .present_user(&source.owner, "")
+            .await?;
+        let closed = || {
+            S3Error::because(
+                Code::AccessDenied,
+                "The account that owns the bucket is closed.",
+            )
+        };
+        let user = User {
+            replica_of: Some(DestinationBucket::arn_of(&source.name)),
+            ..owner.ok_or_else(closed)?
+        };
+        let endpoint = Endpoint::Cluster(Arc::clone(gateway), Arc::new(user));
+        Ok(Arc::new(Line::new(endpoint, None, &self.service.clock)))
+    }
+}
+
+impl Runner {
+    pub(crate) fn is_stopping(&self) -> bool {
+        *self.replicator.stop.borrow()
+    }
+
+    /// Waits, but not longer than until the gateway stops.
+    pub(crate) async fn rest(&self, pause: Duration) {
+        let mut stop = self.replicator.stop.subscribe();
+        tokio::select! {
+            biased;
+            _ = stop.wait_for(|stops| *stops) => {}
+            () = self.replicator.service.clock.sleep(pause) => {}
+        }
+    }
+
+    pub(crate) fn hold(&self, id: &Bytes) -> Held<'_> {
+        lock(&self.held).insert(id.clone());
+        Held(self, id.clone())
+    }
+
+    /// Returns the way from a bucket to a target. Without a name, it leads into the same cluster.
+    pub(crate) async fn line(
+        &self,
+        source: &wire::Bucket,
+        target: &str,
+    ) -> Result<Arc<Line>, S3Error> {
+        match target {
+            "" => self.replicator.line_within(&self.gateway, source).await,
+            _ => self.replicator.line_to(target).await.map(|(line, _)| line),
+        }
+    }
+
+    /// Starts a follower for each new destination.
+    async fn find(self: &Arc<Self>, followers: &mut JoinSet<()>) {
+        let mut followed: BTreeMap<Bytes, AbortHandle> = BTreeMap::new();
+        let mut news = self.replicator.news.subscribe();
+        loop {
+            while followers.try_join_next().is_some() {}
+            followed.retain(|_, follower| !follower.is_finished());
+            match self.replicator.destinations().await {
+                Ok(all) => {
+                    self.share_bandwidth(&all);
+                    for row in all {
+                        let place = followed.entry(row.id.clone());
+                        place.or_insert_with(|| {
+                            followers.spawn(follower::follow(Arc::clone(self), row))
+                        });
+                    }
+                }
+                Err(error) => {
+                    tracing::debug!(%error, "the destinations of replication cannot be read now")
+                }
+            }
+            let pause = match followed.is_empty() {
+                true => tuning::LOOK_RARELY,
+                false => tuning::LOOK_EVERY,
+            };
+            tokio::select! {
+                biased;
+                _ = news.changed() => {}
+                () = self.replicator.service.clock.sleep(pause) => {}
+            }
+        }
+    }
+
+    /// Gives this gateway its part of each bandwidth limit, by the destinations on which gateways work.
+    fn share_bandwidth(&self, all: &[wire::Destination]) {
+        let held = lock(&self.held).clone();
+        for (name, (_, line)) in lock(&self.replicator.lines).iter() {
+            let at_work = || {
+                all.iter()
+                    .filter(|row| row.target == *name && row.session != 0)
+            };
+            let own = at_work().filter(|row| held.contains(&row.id)).count();
+            line.share(own as u64, at_work().count() as u64);
+        }
+    }
+}

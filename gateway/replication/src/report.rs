@@ -1,0 +1,407 @@
+//! What operators see of replication: the numbers of each rule, and the versions that have failed.
+//!
+//! The numbers come from the rows and the change log, so every gateway has the same ones.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cairn_data::error;
+use cairn_model::format_version::LEVEL_OF_REPLICATION;
+use cairn_model::limits;
+use cairn_objects::settings::{Replication, ReplicationRule};
+use cairn_objects::{Code, S3Error, Timestamp};
+use cairn_service::changes::ChangeReader;
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::entry::Command;
+use serde::Serialize;
+
+use crate::Replicator;
+use crate::progress::{Pass, Progress};
+use crate::rows::{self, Look};
+use crate::turn::is_sent;
+
+/// The numbers of a rule.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct RuleReport {
+    /// The source.
+    pub bucket: String,
+    /// The ID of the rule.
+    pub rule: String,
+    /// The ARN of the destination.
+    pub destination: String,
+    /// Whether the rule is enabled.
+    pub enabled: bool,
+    /// The changes that wait. It is not known while a comparison replaces the change log.
+    pub pending_changes: Option<u64>,
+    /// The bytes that these changes have written.
+    pub pending_bytes: Option<u64>,
+    /// The age of the oldest change that waits, or 0.
+    pub lag_seconds: u64,
+    /// The versions that are listed as failed.
+    pub failures: u64,
+    /// The versions and delete markers that were copied.
+    pub copied_versions: u64,
+    /// Their length.
+    pub copied_bytes: u64,
+    /// The versions that are copied in a second now.
+    pub versions_per_second: u64,
+    /// Their length.
+    pub bytes_per_second: u64,
+    /// Why changes wait.
+    pub problem: Option<String>,
+    /// The last pass over all objects for the destination.
+    pub pass: Option<PassReport>,
+}
+
+/// A pass over all objects of a bucket.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct PassReport {
+    /// `existing` if it copies existing objects, `comparison` if it replaces a lost part of the change log.
+    pub purpose: &'static str,
+    /// The versions and delete markers that it has dealt with.
+    pub versions: u64,
+    /// Their length.
+    pub bytes: u64,
+    /// The versions and delete markers that it will have dealt with.
+    pub total_versions: u64,
+    /// Their length.
+    pub total_bytes: u64,
+    /// When it will probably end.
+    pub estimated_end: Option<String>,
+    /// When it has ended.
+    pub ended: Option<String>,
+}
+
+/// A version that could not be copied.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct FailedVersion {
+    /// The ARN of the destination.
+    pub destination: String,
+    /// The ID of the rule.
+    pub rule: String,
+    /// The key.
+    pub key: String,
+    /// The ID of the version.
+    pub version_id: String,
+    /// The code of the error.
+    pub code: String,
+    /// The reason.
+    pub message: String,
+    /// When it failed last.
+    pub time: String,
+}
+
+/// A page of the failures of a bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct FailurePage {
+    /// The failures, by destination and key.
+    pub failures: Vec<FailedVersion>,
+    /// Where the next page begins, if there is one.
+    pub next: Option<String>,
+}
+
+/// What somebody can ask the destinations of a bucket for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ask {
+    /// To repeat the failures.
+    Retry,
+    /// To copy the objects that are older than their rules.
+    CopyExisting,
+}
+
+fn time(millis: u64) -> String {
+    Timestamp::from_millis(millis).to_iso8601()
+}
+
+fn pass_report(pass: &Pass, now_ms: u64) -> PassReport {
+    let is_open = pass.ended_ms == 0;
+    let remaining_ms = pass.remaining_ms().filter(|_| is_open);
+    PassReport {
+        purpose: if pass.is_comparison {
+            "comparison"
+        } else {
+            "existing"
+        },
+        versions: pass.versions,
+        bytes: pass.bytes,
+        total_versions: pass.total_versions.max(pass.versions),
+        total_bytes: pass.total_bytes.max(pass.bytes),
+        estimated_end: remaining_ms.map(|rest| time(now_ms.saturating_add(rest))),
+        ended: (!is_open).then(|| time(pass.ended_ms)),
+    }
+}
+
+/// What waits for a rule.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Pending {
+    changes: u64,
+    bytes: u64,
+    oldest_ms: Option<u64>,
+}
+
+/// Returns what waits for each rule, by its ID. `next` are the first changes after the position. Those beyond them count for
+/// every rule.
+fn pending<'r>(
+    look: &Look,
+    rules: &'r Replication,
+    next: &[Arc<wire::ChangeRecord>],
+) -> BTreeMap<&'r str, Pending> {
+    let mut pending: BTreeMap<&str, Pending> = BTreeMap::new();
+    let mut written = look.reading.written;
+    for change in next {
+        let rule = rules.rule_for_key(&look.row.arn, &change.key);
+        if let Some(rule) = rule.filter(|_| is_sent(change)) {
+            let pending = pending.entry(rule.id()).or_default();
+            pending.changes += 1;
+            pending.bytes += change.written.saturating_sub(written);
+            pending.oldest_ms.get_or_insert(change.time_ms);
+        }
+        written = change.written;
+    }
+    if let Some(last) = next.last().filter(|last| last.changes < look.end.changes) {
+        for rule in rules.enabled(&look.row.arn) {
+            let pending = pending.entry(rule.id()).or_default();
+            pending.changes += look.end.changes - last.changes;
+            pending.bytes += look.end.written.saturating_sub(last.written);
+            pending.oldest_ms.get_or_insert(last.time_ms);
+        }
+    }
+    pending
+}
+
+impl Replicator {
+    /// Returns the numbers of the rules of all buckets.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn report_all(&self) -> Result<Vec<RuleReport>, S3Error> {
+        let all = self.destinations().await?.into_iter();
+        let mut buckets: Vec<u64> = all
+            .filter(|row| !row.removed)
+            .map(|row| row.bucket)
+            .collect();
+        buckets.dedup();
+        let mut reports = Vec::new();
+        for bucket in buckets {
+            reports.extend(self.report(bucket).await?);
+        }
+        reports.sort_by(|one, other| one.bucket.cmp(&other.bucket));
+        Ok(reports)
+    }
+
+    /// Returns the destinations that the rules of a bucket name.
+    async fn named(&self, bucket: u64) -> Result<Vec<Look>, S3Error> {
+        if !self
+            .service
+            .path
+            .views
+            .has_level(LEVEL_OF_REPLICATION)
+            .await?
+        {
+            return Ok(Vec::new());
+        }
+        let mut looks = rows::of_bucket(&self.service, bucket).await?;
+        looks.retain(|look| !look.row.removed);
+        Ok(looks)
+    }
+
+    /// Returns the numbers of the rules of the bucket with this ID.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn report(&self, bucket: u64) -> Result<Vec<RuleReport>, S3Error> {
+        let mut reports = Vec::new();
+        for look in self.named(bucket).await? {
+            if let Some((_, rules)) = rows::rules(&self.service, &look.row).await? {
+                reports.extend(self.report_destination(&look, &rules).await?);
+            }
+        }
+        Ok(reports)
+    }
+
+    async fn report_destination(
+        &self,
+        look: &Look,
+        rules: &Replication,
+    ) -> Result<Vec<RuleReport>, S3Error> {
+        let mut missed = Some(&look.reading.compared_after).filter(|after| !after.is_empty());
+        let mut waiting = BTreeMap::new();
+        if missed.is_none() && look.end.changes != look.reading.changes {
+            let mut reader =
+                ChangeReader::of_bucket(look.row.bucket, look.reading.position.clone());
+            let next = self
+                .service
+                .read_changes(&mut reader, limits::CHANGES_PER_ANSWER)
+                .await?;
+            missed = next.is_gap.then_some(&look.reading.position);
+            waiting = pending(look, rules, &next.changes);
+        }
+        let (progress, now_ms) = (Progress::of(look), self.service.clock.wall());
+        let report = |rule: &ReplicationRule| {
+            let pending = waiting.get(rule.id()).copied().unwrap_or_default();
+            let oldest_ms = missed
+                .map(|position| rows::time_ms(position))
+                .or(pending.oldest_ms);
+            let counts = look
+                .row
+                .rules
+                .iter()
+                .find(|counts| counts.rule == rule.id());
+            let counts = counts.cloned().unwrap_or_default();
+            let rate = progress
+                .rates
+                .get(rule.id())
+                .filter(|_| look.row.session != 0);
+            let rate = rate.copied().unwrap_or_default();
+            RuleReport {
+                bucket: look.row.bucket_name.clone(),
+                rule: rule.id().to_owned(),
+                destination: look.row.arn.clone(),
+                enabled: rule.is_enabled(),
+                pending_changes: missed.is_none().then_some(pending.changes),
+                pending_bytes: missed.is_none().then_some(pending.bytes),
+                lag_seconds: oldest_ms.map_or(0, |oldest| now_ms.saturating_sub(oldest) / 1_000),
+                failures: counts.failures,
+                copied_versions: counts.versions,
+                copied_bytes: counts.bytes,
+                versions_per_second: rate.versions,
+                bytes_per_second: rate.bytes,
+                problem: progress.problem.clone(),
+                pass: progress.pass.as_ref().map(|pass| pass_report(pass, now_ms)),
+            }
+        };
+        let own = rules
+            .rules()
+            .iter()
+            .filter(|rule| rule.arn() == look.row.arn);
+        let mut reports: Vec<RuleReport> = own.map(report).collect();
+        // The failures of a rule that was replaced stay until they are repeated.
+        let of_others = look.failures() - reports.iter().map(|report| report.failures).sum::<u64>();
+        if let Some(first) = reports.first_mut() {
+            first.failures += of_others;
+        }
+        Ok(reports)
+    }
+
+    /// Returns a page of the failures of the bucket with this ID. `after` is the `next` of the previous page.
+    ///
+    /// # Errors
+    /// `InvalidArgument` for any other text, and `ServiceUnavailable`.
+    pub async fn failures(&self, bucket: u64, after: Option<&str>) -> Result<FailurePage, S3Error> {
+        let (destination, version, key) = after
+            .map_or(Some(Default::default()), read_token)
+            .ok_or_else(|| {
+                S3Error::because(
+                    Code::InvalidArgument,
+                    "after: this is not the `next` of a page of failures",
+                )
+            })?;
+        let mut page = FailurePage::default();
+        for look in self
+            .named(bucket)
+            .await?
+            .iter()
+            .filter(|look| look.row.id >= destination)
+        {
+            let goes_on = look.row.id == destination;
+            let query = wire::ListReplicas {
+                destination: look.row.id.clone(),
+                key: key.clone(),
+                after: if goes_on {
+                    version.clone()
+                } else {
+                    Bytes::new()
+                },
+                failed: true,
+                limit: limits::LIST_KEYS_MAX,
+            };
+            let answer = self.service.path.metadata.replicas(query).await;
+            let answer = answer.map_err(error::of_query)?;
+            page.failures
+                .extend(answer.replicas.iter().map(|row| failed(&look.row.arn, row)));
+            let is_full = answer.truncated || page.failures.len() >= limits::LIST_KEYS_MAX as usize;
+            if let Some(last) = answer.replicas.last().filter(|_| is_full) {
+                page.next = Some(hex::encode(
+                    [&look.row.id[..], &last.version, &last.key].concat(),
+                ));
+                break;
+            }
+        }
+        Ok(page)
+    }
+
+    /// Asks all destinations of the bucket with this ID for more work.
+    ///
+    /// # Errors
+    /// `ReplicationConfigurationNotFoundError` for a bucket without rules, and `ServiceUnavailable`.
+    pub async fn ask(&self, bucket: u64, ask: Ask) -> Result<(), S3Error> {
+        if self.named(bucket).await?.is_empty() {
+            return Err(S3Error::new(Code::ReplicationConfigurationNotFoundError));
+        }
+        let command = Command::AskReplication(wire::AskReplication {
+            bucket,
+            retry: ask == Ask::Retry,
+            copy: ask == Ask::CopyExisting,
+        });
+        let asked = self.service.enter().await?.propose(command).await;
+        self.news.send_replace(());
+        asked.map(drop).map_err(error::of_commit)
+    }
+}
+
+/// Reads the destination, the version and the key in the token of a page.
+fn read_token(token: &str) -> Option<(Bytes, Bytes, Bytes)> {
+    const LEN: usize = cairn_model::RowVersion::LEN;
+    let mut bytes = Bytes::from(hex::decode(token).ok()?);
+    (bytes.len() > 2 * LEN).then(|| (bytes.split_to(LEN), bytes.split_to(LEN), bytes))
+}
+
+fn failed(destination: &str, row: &wire::Replica) -> FailedVersion {
+    let failure = row.failure.clone().unwrap_or_default();
+    FailedVersion {
+        destination: destination.to_owned(),
+        rule: failure.rule,
+        key: String::from_utf8_lossy(&row.key).into_owned(),
+        version_id: hex::encode(&row.version),
+        code: failure.code,
+        message: failure.message,
+        time: time(failure.time_ms),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn changes_count_for_their_rule_and_unread_ones_for_all() {
+        let rule = |id: &str| json!({"ID": id, "Prefix": id, "Status": "Enabled", "Destination": {"Bucket": ""}});
+        let rules: Replication =
+            serde_json::from_value(json!({"Rule": [rule("a"), rule("b")]})).unwrap();
+        let change = |number: u64, key: &'static str| {
+            Arc::new(wire::ChangeRecord {
+                event: wire::ChangeEvent::ObjectPut.into(),
+                key: key.into(),
+                changes: number,
+                written: 10 * number,
+                time_ms: number,
+                ..wire::ChangeRecord::default()
+            })
+        };
+        let next = [change(1, "other"), change(2, "a1"), change(3, "a2")];
+        let mut look = Look::default();
+        (look.end.changes, look.end.written) = (3, 30);
+        let of = |changes, bytes, oldest| Pending {
+            changes,
+            bytes,
+            oldest_ms: Some(oldest),
+        };
+        assert_eq!(pending(&look, &rules, &next), [("a", of(2, 20, 2))].into());
+        (look.end.changes, look.end.written) = (8, 80);
+        let expected = [("a", of(7, 70, 2)), ("b", of(5, 50, 3))];
+        assert_eq!(pending(&look, &rules, &next), expected.into());
+    }
+}

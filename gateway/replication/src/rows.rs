@@ -1,0 +1,112 @@
+//! Reads and writes the rows of replication.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cairn_data::error;
+use cairn_model::RowVersion;
+use cairn_objects::settings::Replication;
+use cairn_objects::{BucketName, S3Error};
+use cairn_service::Service;
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::entry::Command;
+
+/// A destination and its bucket at one moment.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Look {
+    pub(crate) row: wire::Destination,
+    /// Where the reader of the destination is.
+    pub(crate) reading: wire::Reading,
+    /// The end of the change log, with the totals of the bucket.
+    pub(crate) end: wire::Reading,
+    /// What the bucket contains.
+    pub(crate) usage: wire::Usage,
+}
+
+impl Look {
+    /// Returns the number of versions that are listed as failed.
+    pub(crate) fn failures(&self) -> u64 {
+        self.row.rules.iter().map(|counts| counts.failures).sum()
+    }
+}
+
+/// Returns the destinations of a bucket, including removed ones.
+pub(crate) async fn of_bucket(service: &Service, bucket: u64) -> Result<Vec<Look>, S3Error> {
+    let query = wire::ListDestinations { bucket, after: 0 };
+    let answer = service.path.metadata.destinations(query).await;
+    let answer = answer.map_err(error::of_query)?;
+    let look = |mut row: wire::Destination| Look {
+        reading: row.reading.take().unwrap_or_default(),
+        row,
+        end: answer.end.clone().unwrap_or_default(),
+        usage: answer.usage.unwrap_or_default(),
+    };
+    Ok(answer.destinations.iter().cloned().map(look).collect())
+}
+
+/// Returns a destination, unless its rows are gone.
+pub(crate) async fn one(
+    service: &Service,
+    bucket: u64,
+    id: &Bytes,
+) -> Result<Option<Look>, S3Error> {
+    let all = of_bucket(service, bucket).await?;
+    Ok(all.into_iter().find(|look| look.row.id == id))
+}
+
+/// Returns the destinations of all buckets, without their progress.
+pub(crate) async fn all(service: &Service) -> Result<Vec<wire::Destination>, S3Error> {
+    let mut all: Vec<wire::Destination> = Vec::new();
+    loop {
+        let query = wire::ListDestinations {
+            bucket: 0,
+            after: all.last().map_or(0, |last| last.bucket),
+        };
+        let page = service.path.metadata.destinations(query).await;
+        let page = page.map_err(error::of_query)?;
+        all.extend(page.destinations.into_iter().map(|row| wire::Destination {
+            reading: None,
+            rules: Vec::new(),
+            ..row
+        }));
+        if !page.truncated {
+            return Ok(all);
+        }
+    }
+}
+
+/// Returns the source bucket of a destination with its rules, unless it was deleted or has none any more.
+pub(crate) async fn rules(
+    service: &Service,
+    row: &wire::Destination,
+) -> Result<Option<(wire::Bucket, Arc<Replication>)>, S3Error> {
+    let bucket = service
+        .bucket(&BucketName::parse(&row.bucket_name)?)
+        .await?;
+    let Some(bucket) = bucket.filter(|bucket| bucket.id == row.bucket) else {
+        return Ok(None);
+    };
+    let rules = service.settings(&bucket).await?.replication.clone();
+    Ok(rules.map(|rules| (bucket, Arc::new(rules))))
+}
+
+/// Deletes the rows of a removed destination.
+pub(crate) async fn forget(service: &Service, row: &wire::Destination) -> Result<(), S3Error> {
+    let command = Command::ForgetDestination(wire::ForgetDestination {
+        bucket: row.bucket,
+        destination: row.id.clone(),
+    });
+    loop {
+        let reply = service.enter().await?.propose(command.clone()).await;
+        if reply.map_err(error::of_commit)?.number == 0 {
+            return Ok(());
+        }
+        service.clock.sleep(crate::tuning::TICK).await;
+    }
+}
+
+/// Returns the time in a position or a revision, or 0 for one from before feature level 8.
+pub(crate) fn time_ms(position: &[u8]) -> u64 {
+    let timed = RowVersion::from_bytes(position).and_then(RowVersion::timed);
+    timed.map_or(0, |timed| timed.time_ms)
+}

@@ -1,0 +1,363 @@
+//! The targets of replication, and the access keys with which other stores replicate to this one. Only the operator of the
+//! cluster manages them.
+
+use std::sync::Arc;
+
+use cairn_data::error;
+use cairn_data::metadata::CommitError;
+use cairn_model::limits;
+use cairn_objects::{Code, S3Error, SecretKey};
+use cairn_remote::s3::{Address, Call, Store, thumbprint};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::Refusal;
+use cairn_wire::metadata::entry::Command;
+use serde::{Deserialize, Serialize};
+
+use crate::fault::Fault;
+use crate::line::{Endpoint, Line};
+use crate::{Replicator, lock, tuning};
+
+/// The lowest bandwidth limit. Stores close the connections of slower senders.
+const BANDWIDTH_MIN: u64 = 16 << 10;
+/// The refusals that show wrong credentials. Any other one is about a permission that replication does not need.
+const WRONG_KEYS: [&str; 4] = [
+    "AuthorizationHeaderMalformed",
+    "InvalidAccessKeyId",
+    "RequestTimeTooSkewed",
+    "SignatureDoesNotMatch",
+];
+
+/// A target without its secret key. This is also its stored form.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TargetInfo {
+    /// The name in the ARNs of rules.
+    pub name: String,
+    /// The URL.
+    pub url: String,
+    /// The region for which requests are signed.
+    pub region: String,
+    /// The access key.
+    pub access_key: String,
+    /// The SHA-1 fingerprints of certificates that are trusted besides those of public authorities.
+    pub thumbprints: Vec<String>,
+    /// The most bytes per second that the cluster sends there.
+    pub bandwidth: Option<u64>,
+    /// The accounts whose users may name the target in rules.
+    pub accounts: Vec<String>,
+    /// The number of destinations there.
+    pub destinations: u64,
+}
+
+/// A target that is being added.
+#[derive(Clone, Debug)]
+pub struct NewTarget {
+    /// Everything but the secret key.
+    pub info: TargetInfo,
+    /// The secret key.
+    pub secret_key: String,
+}
+
+/// An access key with which another store replicates.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct MarkedKey {
+    /// The access key.
+    pub access_key: String,
+    /// The ID of its account.
+    pub account: String,
+    /// The name of that store as a target, if it is known.
+    pub from: Option<String>,
+}
+
+/// Why a target or a mark was not changed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TargetError {
+    /// The request is not valid, or the store does not accept it, for this reason.
+    Invalid(String),
+    /// There is no target with this name.
+    NoSuchTarget,
+    /// There is no such access key.
+    NoSuchKey,
+    /// The rules of these buckets name the target.
+    InUse(Vec<String>),
+    /// An error that is not specific to targets.
+    Other(S3Error),
+}
+
+impl From<S3Error> for TargetError {
+    fn from(error: S3Error) -> Self {
+        Self::Other(error)
+    }
+}
+
+fn check_name(name: &str) -> Result<(), TargetError> {
+    let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    let most = limits::TARGET_NAME_LEN_MAX;
+    match (1..=most).contains(&name.len()) && name.bytes().all(is_allowed) {
+        true => Ok(()),
+        false => Err(TargetError::Invalid(format!(
+            "the name of a target has 1 to {most} lower-case letters, digits and hyphens"
+        ))),
+    }
+}
+
+impl NewTarget {
+    fn check(&mut self) -> Result<(), TargetError> {
+        let invalid = |message: String| Err(TargetError::Invalid(message));
+        check_name(&self.info.name)?;
+        let (least, most) = (limits::SECRET_KEY_LEN_MIN, limits::SECRET_KEY_LEN_MAX);
+        if !(least..=most).contains(&self.secret_key.len()) {
+            return invalid(format!(
+                "the secret key of a target has {least} to {most} bytes"
+            ));
+        }
+        for (what, text) in [
+            ("access key", &self.info.access_key),
+            ("region", &self.info.region),
+        ] {
+            if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_graphic()) {
+                return invalid(format!(
+                    "the {what} of a target consists of ASCII without blanks"
+                ));
+            }
+        }
+        if self
+            .info
+            .bandwidth
+            .is_some_and(|limit| limit < BANDWIDTH_MIN)
+        {
+            return invalid(format!(
+                "a bandwidth limit is at least {BANDWIDTH_MIN} bytes per second"
+            ));
+        }
+        for text in &mut self.info.thumbprints {
+            *text = thumbprint(text)
+                .map_err(|error| TargetError::Invalid(error.message().to_owned()))?;
+        }
+        Ok(())
+    }
+}
+
+fn info(row: &wire::Target) -> Result<TargetInfo, S3Error> {
+    let stored: TargetInfo = serde_json::from_slice(&row.document).map_err(|error| {
+        tracing::error!(target_name = row.name, %error, "a target cannot be read: add it again");
+        S3Error::new(Code::InternalError)
+    })?;
+    Ok(TargetInfo {
+        destinations: row.destinations,
+        ..stored
+    })
+}
+
+impl Replicator {
+    async fn target_rows(&self, keys: bool) -> Result<wire::TargetsAnswer, S3Error> {
+        self.service.require_replication("using targets").await?;
+        let answer = self
+            .service
+            .path
+            .metadata
+            .targets(wire::ListTargets { keys });
+        answer.await.map_err(error::of_query)
+    }
+
+    fn connect(&self, target: &TargetInfo, secret: SecretKey) -> Result<Line, S3Error> {
+        let address = Address {
+            url: &target.url,
+            region: &target.region,
+            access_key: &target.access_key,
+            thumbprints: &target.thumbprints,
+        };
+        let clock = &self.service.clock;
+        let store = Store::new(address, secret, self.allows_private, Arc::clone(clock))?;
+        Ok(Line::new(
+            Endpoint::Target(Box::new(store)),
+            target.bandwidth,
+            clock,
+        ))
+    }
+
+    /// Returns the way to a target, and its description. All destinations there share the line.
+    pub(crate) async fn line_to(&self, name: &str) -> Result<(Arc<Line>, TargetInfo), S3Error> {
+        let rows = self.target_rows(false).await?.targets;
+        let Some(row) = rows.into_iter().find(|row| row.name == name) else {
+            let message = format!(
+                "There is no target {name}. The operator adds one with `cairn admin target add`."
+            );
+            return Err(S3Error::because(Code::InvalidRequest, message));
+        };
+        let target = info(&row)?;
+        let known = |known: &(wire::Target, Arc<Line>)| {
+            let is_same =
+                known.0.document == row.document && known.0.sealed_secret == row.sealed_secret;
+            is_same.then(|| Arc::clone(&known.1))
+        };
+        if let Some(line) = lock(&self.lines).get(name).and_then(known) {
+            return Ok((line, target));
+        }
+        let secret = self
+            .service
+            .identities
+            .open_foreign(&target.access_key, row.sealed_secret.clone());
+        let made = Arc::new(self.connect(&target, secret.await?)?);
+        let mut lines = lock(&self.lines);
+        let line = lines.get(name).and_then(known).unwrap_or(made);
+        lines.insert(name.to_owned(), (row, Arc::clone(&line)));
+        Ok((line, target))
+    }
+
+    /// Returns all targets.
+    ///
+    /// # Errors
+    /// `NotImplemented` below the feature level of replication, and `ServiceUnavailable`.
+    pub async fn targets(&self) -> Result<Vec<TargetInfo>, S3Error> {
+        self.target_rows(false)
+            .await?
+            .targets
+            .iter()
+            .map(info)
+            .collect()
+    }
+
+    /// Adds a target, or replaces the one with its name, after checking that the store answers and knows the keys.
+    ///
+    /// # Errors
+    /// `Invalid` with what is wrong, and as [`Replicator::targets`].
+    pub async fn put_target(&self, mut new: NewTarget) -> Result<TargetInfo, TargetError> {
+        self.service.require_replication("adding targets").await?;
+        new.check()?;
+        let line = self.connect(&new.info, SecretKey::new(new.secret_key.as_str()));
+        let line = line.map_err(|_| {
+            TargetError::Invalid(
+                "this is not the URL of a store, such as https://s3.example:9000".to_owned(),
+            )
+        })?;
+        let moved = Arc::default();
+        let answer = tokio::select! {
+            biased;
+            answer = line.call(Call::default(), &moved) => answer,
+            () = self.service.clock.sleep(tuning::TEST_PATIENCE) => Err("it does not answer".to_owned()),
+        };
+        let answer = answer
+            .map_err(|why| TargetError::Invalid(format!("the store cannot be reached: {why}")))?;
+        let refusal = Fault::of_answer(&answer);
+        if WRONG_KEYS.contains(&refusal.code.as_str()) {
+            return Err(TargetError::Invalid(format!(
+                "the store does not accept the keys. {refusal}"
+            )));
+        }
+        let sealed = self
+            .service
+            .identities
+            .seal_foreign(&new.info.access_key, &new.secret_key);
+        let target = wire::Target {
+            name: new.info.name.clone(),
+            document: serde_json::to_vec(&new.info).unwrap_or_default().into(),
+            sealed_secret: sealed.await?,
+            destinations: 0,
+        };
+        self.change_target(target).await?;
+        Ok(self.line_to(&new.info.name).await?.1)
+    }
+
+    /// Removes a target that no rule names.
+    ///
+    /// # Errors
+    /// `NoSuchTarget`, `InUse`, and as [`Replicator::targets`].
+    pub async fn remove_target(&self, name: &str) -> Result<(), TargetError> {
+        self.service.require_replication("removing targets").await?;
+        check_name(name).map_err(|_| TargetError::NoSuchTarget)?;
+        let target = wire::Target {
+            name: name.to_owned(),
+            ..wire::Target::default()
+        };
+        self.change_target(target).await?;
+        lock(&self.lines).remove(name);
+        Ok(())
+    }
+
+    async fn change_target(&self, target: wire::Target) -> Result<(), TargetError> {
+        let name = target.name.clone();
+        let command = Command::PutTarget(wire::PutTarget {
+            target: Some(target),
+            origin: None,
+        });
+        let Err(refused) = self.service.enter().await?.propose(command).await else {
+            return Ok(());
+        };
+        let CommitError::Refused { refusal, .. } = &refused else {
+            return Err(error::of_commit(refused).into());
+        };
+        Err(match refusal {
+            Refusal::NoSuchKey => TargetError::NoSuchTarget,
+            Refusal::TooMany => TargetError::Invalid(format!(
+                "a cluster has at most {} targets",
+                limits::TARGETS_MAX
+            )),
+            Refusal::TooLarge => TargetError::Invalid(format!(
+                "the description of a target has at most {} bytes",
+                limits::TARGET_LEN_MAX
+            )),
+            Refusal::InUse => {
+                let users = self.destinations().await?.into_iter();
+                let users = users.filter(|row| row.target == name && !row.removed);
+                let mut buckets: Vec<String> = users.map(|row| row.bucket_name).collect();
+                buckets.dedup();
+                TargetError::InUse(buckets)
+            }
+            _ => error::of_commit(refused).into(),
+        })
+    }
+
+    /// Returns the access keys that are marked as replicating.
+    ///
+    /// # Errors
+    /// As [`Replicator::targets`].
+    pub async fn marked_keys(&self) -> Result<Vec<MarkedKey>, S3Error> {
+        let key = |row: wire::User| MarkedKey {
+            access_key: row.access_key,
+            account: row.id,
+            from: row.replica_of.filter(|name| !name.is_empty()),
+        };
+        Ok(self
+            .target_rows(true)
+            .await?
+            .keys
+            .into_iter()
+            .map(key)
+            .collect())
+    }
+
+    /// Marks an access key as one with which a store replicates. `from` is the name of that store as a target, or empty if it
+    /// is not known. `None` removes the mark.
+    ///
+    /// # Errors
+    /// `NoSuchKey`, `Invalid` for a name that no target can have, and as [`Replicator::targets`].
+    pub async fn mark_key(
+        &self,
+        access_key: &str,
+        from: Option<String>,
+    ) -> Result<(), TargetError> {
+        self.service
+            .require_replication("marking access keys")
+            .await?;
+        from.as_deref()
+            .filter(|name| !name.is_empty())
+            .map(check_name)
+            .transpose()?;
+        let command = Command::MarkReplicating(wire::MarkReplicating {
+            access_key: access_key.to_owned(),
+            replica_of: from,
+            origin: None,
+        });
+        let outcome = self.service.enter().await?.propose(command).await;
+        self.service.identities.forget_user(access_key);
+        match outcome {
+            Ok(_) => Ok(()),
+            Err(CommitError::Refused {
+                refusal: Refusal::NoSuchUser,
+                ..
+            }) => Err(TargetError::NoSuchKey),
+            Err(refused) => Err(error::of_commit(refused).into()),
+        }
+    }
+}

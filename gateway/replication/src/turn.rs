@@ -1,0 +1,454 @@
+//! The work of this gateway on a destination, from taking it to releasing it.
+//!
+//! ```text
+//!   every tick   feed the window ──> one entry: results, position, how far requests may go ──> start tasks
+//! ```
+//!
+//! The entry comes before the tasks. A successor therefore knows which versions may have been sent without a row.
+
+mod feed;
+mod walk;
+mod window;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_data::error;
+use cairn_data::metadata::CommitError;
+use cairn_data::session::Entered;
+use cairn_model::limits;
+use cairn_objects::S3Error;
+use cairn_service::changes::{ChangePage, ChangeReader};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::Refusal;
+use cairn_wire::metadata::entry::Command;
+use prost::Message as _;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinSet;
+
+use self::feed::Retry;
+use self::walk::Walk;
+use self::window::{Window, Work};
+use crate::key::{self, Order};
+use crate::link::{Link, Report};
+use crate::progress::{Existing, Progress, Rate};
+use crate::replicator::Runner;
+use crate::rows::{self, Look};
+use crate::{lock, tuning};
+
+pub(crate) use self::window::{Mark, is_sent};
+
+/// The rules whose rates are stored.
+const RATES_MAX: usize = 16;
+
+/// Why a turn has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum End {
+    /// There is nothing to do, or the gateway stops.
+    Idle,
+    /// Nothing has arrived in the destination for a long time.
+    Stuck,
+    /// Another gateway has the destination, or no rule names it any more.
+    Lost,
+}
+
+pub(crate) struct Turn<'a> {
+    runner: &'a Runner,
+    link: Arc<Link>,
+    /// What was last read of the destination, and when.
+    look: (Duration, Look),
+    /// The position at which the turn began.
+    begin: Bytes,
+    revision: Bytes,
+    /// What was last stored, and when.
+    stored: (Duration, wire::Reading),
+    /// Keeps the session of the last entry open. If it ends, another gateway takes over at once.
+    session: Option<Entered>,
+    progress: Progress,
+    window: Window,
+    walk: Option<Walk>,
+    retry: Option<Retry>,
+    pages: mpsc::Receiver<ChangePage>,
+    reports: mpsc::UnboundedReceiver<Report>,
+    /// The reports that are not stored yet.
+    unsaved: VecDeque<Report>,
+    /// The reader of the log and the tasks of keys. They are aborted with the turn.
+    tasks: JoinSet<()>,
+    /// The places for keys, and those that passes and repetitions need in addition.
+    lanes: [Arc<Semaphore>; 2],
+    /// When there last was work, and when work last got on.
+    busy: Duration,
+    moved: (Duration, u64),
+}
+
+impl<'a> Turn<'a> {
+    /// Prepares a turn that reads the log after `begin`. Returns `None` if the bucket has no rules any more.
+    pub(crate) async fn new(
+        runner: &'a Runner,
+        look: Look,
+        begin: Mark,
+    ) -> Result<Option<Self>, S3Error> {
+        let service = &runner.replicator.service;
+        let Some((bucket, rules)) = rows::rules(service, &look.row).await? else {
+            return Ok(None);
+        };
+        let line = runner.line(&bucket, &look.row.target).await?;
+        let (sender, reports) = mpsc::unbounded_channel();
+        let link = Link::new(
+            service,
+            &look.row,
+            &look.reading.attempted,
+            (rules, line),
+            sender,
+        )?;
+        let (sender, pages) = mpsc::channel(2);
+        let reader = ChangeReader::of_bucket(bucket.id, begin.position.clone());
+        let mut tasks = JoinSet::new();
+        tasks.spawn(feed::read_log(Arc::clone(service), reader, sender));
+        let (now, progress) = (service.clock.monotonic(), Progress::of(&look));
+        Ok(Some(Self {
+            runner,
+            link: Arc::new(link),
+            begin: begin.position.clone(),
+            revision: look.row.revision.clone(),
+            stored: (now, look.reading.clone()),
+            session: None,
+            walk: progress.open_pass().map(|pass| Walk::new(bucket.id, pass)),
+            progress,
+            window: Window::at(begin),
+            retry: None,
+            look: (now, look),
+            pages,
+            reports,
+            unsaved: VecDeque::new(),
+            tasks,
+            lanes: [tuning::LANES, tuning::WALK_LANES]
+                .map(|places| Arc::new(Semaphore::new(places))),
+            busy: now,
+            moved: (now, 0),
+        }))
+    }
+
+    fn now(&self) -> Duration {
+        self.link.service.clock.monotonic()
+    }
+
+    fn since(&self, time: Duration) -> Duration {
+        self.now().saturating_sub(time)
+    }
+
+    /// Takes the destination, works, and releases it.
+    pub(crate) async fn run(mut self) -> Result<End, S3Error> {
+        let reading = &self.look.1.reading;
+        let is_interrupted = reading.attempted > reading.position
+            || self.walk.is_some()
+            || self.look.1.row.session != 0;
+        self.plan();
+        if !self.store(true).await? {
+            return Ok(End::Lost);
+        }
+        let _held = self.runner.hold(&self.link.row.id);
+        if is_interrupted {
+            self.runner.rest(tuning::SETTLE).await;
+        }
+        let end = self.work().await?;
+        self.tasks.shutdown().await;
+        self.progress.rates.clear();
+        self.collect();
+        while end != End::Lost && !self.unsaved.is_empty() && self.store(true).await? {}
+        if end != End::Lost {
+            self.store(false).await?;
+        }
+        Ok(end)
+    }
+
+    async fn work(&mut self) -> Result<End, S3Error> {
+        while !self.runner.is_stopping() {
+            if self.since(self.look.0) >= tuning::RENEW {
+                self.refresh().await?;
+            }
+            if self.feed_changes().await? {
+                return self.begin_comparison().await;
+            }
+            self.feed_pass().await?;
+            self.feed_failures().await?;
+            self.report_delays();
+            self.collect();
+            if !self.store(true).await? {
+                return Ok(End::Lost);
+            }
+            self.start_tasks();
+            if let Some(end) = self.end() {
+                return Ok(end);
+            }
+            if self.unsaved.is_empty() {
+                self.runner.rest(tuning::TICK).await;
+            }
+        }
+        Ok(End::Idle)
+    }
+
+    /// Returns why the turn ends now, if it does.
+    fn end(&mut self) -> Option<End> {
+        let moved = self.link.permit.moved.load(Ordering::Relaxed);
+        if moved != self.moved.1 || !self.window.has_trouble() {
+            self.moved = (self.now(), moved);
+        }
+        let (looked, Look { end, .. }) = &self.look;
+        let has_read_all = end.changes <= self.window.read().changes;
+        if !self.window.is_empty() || self.walk.is_some() || self.retry.is_some() || !has_read_all {
+            self.busy = self.now();
+        }
+        if self.since(self.busy) < tuning::LINGER || *looked < self.busy {
+            return (self.since(self.moved.0) >= tuning::STUCK).then_some(End::Stuck);
+        }
+        if end.changes == self.window.read().changes && end.position > self.window.read().position {
+            self.window = Window::at(Mark::of(end));
+        }
+        self.progress.problem = None;
+        Some(End::Idle)
+    }
+
+    /// Reads the destination, its rules and its target again.
+    async fn refresh(&mut self) -> Result<(), S3Error> {
+        let (service, row) = (&self.link.service, &self.link.row);
+        if let Some((bucket, rules)) = rows::rules(service, row).await? {
+            self.link
+                .update(rules, self.runner.line(&bucket, &row.target).await?);
+        }
+        // If the destination is gone, the next entry is refused.
+        let look = rows::one(service, row.bucket, &row.id).await?;
+        let Some(look) = look.filter(|look| !look.row.removed) else {
+            return Ok(());
+        };
+        let passed = self.since(self.look.0);
+        let passed_ms = u64::try_from(passed.as_millis()).unwrap_or(u64::MAX);
+        if passed >= tuning::RENEW {
+            self.progress.rates = rates(&self.look.1.row.rules, &look.row.rules, passed_ms);
+        }
+        if let Some(pass) = self
+            .progress
+            .pass
+            .as_mut()
+            .filter(|pass| pass.ended_ms == 0)
+        {
+            pass.worked_ms += passed_ms;
+        }
+        self.look = (self.now(), look);
+        self.plan();
+        Ok(())
+    }
+
+    /// Begins a pass or a repetition of the failures, if one is due.
+    fn plan(&mut self) {
+        let (look, now_ms) = (&self.look.1, self.link.service.clock.wall());
+        if self
+            .progress
+            .plan_pass(look, &self.link.rules(), &self.window.done().position)
+        {
+            self.walk = self
+                .progress
+                .open_pass()
+                .map(|pass| Walk::new(look.row.bucket, pass));
+            // Tasks of an earlier pass have other orders, so they do not count for this one.
+            self.window.forget_walk();
+        }
+        if self.retry.is_none() && self.progress.wants_retry(look, now_ms) {
+            self.retry = Some(Retry {
+                serves: look.row.retries,
+                next: Some(Default::default()),
+            });
+        } else if look.failures() == 0 {
+            self.progress.retried_ms = now_ms;
+        }
+    }
+
+    /// Continues at the end of the log, and begins a pass for what was missed. The next turn does the work.
+    async fn begin_comparison(&mut self) -> Result<End, S3Error> {
+        self.tasks.shutdown().await;
+        self.refresh().await?;
+        let look = &self.look.1;
+        let (bucket, destination) = (look.row.bucket_name.as_str(), look.row.arn.as_str());
+        tracing::warn!(
+            bucket,
+            destination,
+            "the change log no longer reaches back, so the whole bucket is compared"
+        );
+        self.progress
+            .begin_pass(look, &self.window.done().position, Existing::No, true);
+        self.window = Window::at(Mark::of(&look.end));
+        self.walk = None;
+        Ok(End::Idle)
+    }
+
+    /// Takes the reports of the tasks.
+    fn collect(&mut self) {
+        while let Ok(report) = self.reports.try_recv() {
+            self.unsaved.push_back(report);
+        }
+        while let Some(ended) = self.tasks.try_join_next() {
+            if let Err(error) = ended {
+                tracing::error!(%error, "a task of replication has failed");
+            }
+        }
+    }
+
+    /// Moves as many reports into a command as an entry has room for.
+    fn pack(&mut self) -> wire::StepReplication {
+        let (mut step, mut length) = (wire::StepReplication::default(), 0);
+        while length < tuning::ENTRY_LEN
+            && step.replicas.len() + step.events.len() < limits::REPLICAS_PER_ENTRY
+            && let Some(report) = self.unsaved.pop_front()
+        {
+            match report {
+                Report::Replica(change) => {
+                    length += change.encoded_len() + 4;
+                    step.replicas.push(*change);
+                }
+                Report::Event(event) => {
+                    length += event.encoded_len() + 4;
+                    step.events.push(*event);
+                }
+                Report::Trouble(key, why) => self.note_trouble(key, why),
+                Report::Done(key) => self.finish(&key),
+            }
+        }
+        step
+    }
+
+    fn note_trouble(&mut self, key: Bytes, why: String) {
+        if self.progress.problem.is_none() {
+            let (bucket, destination) = (
+                self.link.row.bucket_name.as_str(),
+                self.link.row.arn.as_str(),
+            );
+            tracing::warn!(
+                bucket,
+                destination,
+                why,
+                "replication waits and tries again"
+            );
+        }
+        self.progress.problem = Some(why);
+        self.window.trouble(key);
+    }
+
+    fn finish(&mut self, key: &Bytes) {
+        let work = self.window.finish(key);
+        if let (true, Some(walk), Some(pass)) =
+            (work.is_walked, &mut self.walk, &mut self.progress.pass)
+        {
+            walk.finish(key, pass);
+        }
+        if !self.window.has_trouble() {
+            self.progress.problem = None;
+        }
+    }
+
+    /// Stores the next reports and the position, unless nothing has changed. Returns whether the turn may go on.
+    async fn store(&mut self, held: bool) -> Result<bool, S3Error> {
+        let step = self.pack();
+        let done = self.window.done();
+        let comparison = self.progress.open_pass().filter(|pass| pass.is_comparison);
+        let reading = wire::Reading {
+            position: done.position.clone(),
+            changes: done.changes,
+            written: done.written,
+            attempted: (&self.window.read().position)
+                .max(&self.stored.1.attempted)
+                .clone(),
+            compared_after: comparison
+                .map(|pass| pass.since.0.clone())
+                .unwrap_or_default(),
+            progress: self.progress.to_bytes(),
+        };
+        let is_same = reading == self.stored.1 && step == wire::StepReplication::default();
+        if is_same && held && self.session.is_some() && self.since(self.stored.0) < tuning::RENEW {
+            return Ok(true);
+        }
+        let command = Command::StepReplication(wire::StepReplication {
+            bucket: self.link.row.bucket,
+            destination: self.link.row.id.clone(),
+            revision: self.revision.clone(),
+            reading: Some(reading.clone()),
+            held,
+            ..step
+        });
+        let (begun, session) = (self.now(), self.link.service.enter().await?);
+        self.revision = match session.persist(command).await {
+            Ok(reply) => reply.version,
+            Err(CommitError::Refused {
+                refusal: Refusal::RowChanged | Refusal::NoSuchKey,
+                ..
+            }) => return Ok(false),
+            Err(refused) => return Err(error::of_commit(refused)),
+        };
+        (self.stored, self.session) = ((begun, reading), Some(session));
+        *lock(&self.link.permit.until) = begun + tuning::HOLDS;
+        Ok(true)
+    }
+
+    fn start_tasks(&mut self) {
+        for (key, work) in self.window.start() {
+            let [lanes, walk_lanes] = self.lanes.clone();
+            let walk_lanes = work.changes.is_empty().then_some(walk_lanes);
+            let (link, order) = (Arc::clone(&self.link), self.order(key, work));
+            self.tasks.spawn(async move {
+                let _walks = match &walk_lanes {
+                    Some(places) => places.acquire().await.ok(),
+                    None => None,
+                };
+                let _lane = lanes.acquire().await;
+                // Boxed, so that a task that waits takes little memory.
+                Box::pin(key::update(link, order)).await;
+            });
+        }
+    }
+
+    fn order(&self, key: Bytes, work: Work) -> Order {
+        // An earlier turn may have sent versions that follow those which these changes name.
+        let is_doubtful = work
+            .changes
+            .first()
+            .is_some_and(|first| *first <= self.link.doubt);
+        // Older versions go first, so a change does the work of the pass for its key.
+        let pass = self
+            .progress
+            .open_pass()
+            .filter(|pass| key > pass.after.as_bytes());
+        let after = [
+            is_doubtful.then_some(&self.begin),
+            pass.map(|pass| &pass.since.0),
+        ];
+        Order {
+            key,
+            named: work.named,
+            after: after.into_iter().flatten().min().cloned(),
+            existing: pass.map_or(Existing::No, |pass| pass.existing),
+            is_thorough: work.is_walked,
+            limit: self.stored.1.attempted.clone(),
+        }
+    }
+}
+
+/// Returns what the rules have copied in a second between two looks.
+fn rates(
+    before: &[wire::RuleCounts],
+    now: &[wire::RuleCounts],
+    passed_ms: u64,
+) -> BTreeMap<String, Rate> {
+    let rate = |counts: &wire::RuleCounts| {
+        let earlier = before.iter().find(|earlier| earlier.rule == counts.rule);
+        let (versions, bytes) = earlier.map_or((0, 0), |earlier| (earlier.versions, earlier.bytes));
+        let per_second = |more: u64| more.saturating_mul(1_000).div_ceil(passed_ms.max(1));
+        let rate = Rate {
+            versions: per_second(counts.versions.saturating_sub(versions)),
+            bytes: per_second(counts.bytes.saturating_sub(bytes)),
+        };
+        (rate != Rate::default()).then(|| (counts.rule.clone(), rate))
+    };
+    now.iter().filter_map(rate).take(RATES_MAX).collect()
+}

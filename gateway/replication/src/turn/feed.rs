@@ -1,0 +1,163 @@
+//! Fills the window of a turn from the change log, a pass and the list of failures.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cairn_data::error;
+use cairn_model::limits;
+use cairn_objects::S3Error;
+use cairn_service::Service;
+use cairn_service::changes::{ChangePage, ChangeReader};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::ChangeEvent;
+use tokio::sync::mpsc;
+
+use super::Turn;
+use super::window::is_write;
+use crate::link::Report;
+use crate::progress::Position;
+use crate::tuning;
+
+/// A repetition of all failures.
+#[derive(Debug)]
+pub(super) struct Retry {
+    /// The requests that it serves.
+    pub(super) serves: u64,
+    /// The key and the version after which the next page begins, unless the last one was read.
+    pub(super) next: Option<(Bytes, Bytes)>,
+}
+
+/// Reads the changes of a bucket until there is a gap, or nobody wants them any more.
+pub(super) async fn read_log(
+    service: Arc<Service>,
+    mut reader: ChangeReader,
+    pages: mpsc::Sender<ChangePage>,
+) {
+    loop {
+        match service
+            .next_changes(&mut reader, limits::CHANGES_PER_ANSWER)
+            .await
+        {
+            Ok(page) => {
+                let is_gap = page.is_gap;
+                if pages.send(page).await.is_err() || is_gap {
+                    return;
+                }
+            }
+            Err(error) => {
+                tracing::debug!(%error, "replication waits until the change log can be read");
+                service.clock.sleep(tuning::PAUSE).await;
+            }
+        }
+    }
+}
+
+impl Turn<'_> {
+    /// Adds the changes that were read. Returns whether the log has a gap.
+    pub(super) async fn feed_changes(&mut self) -> Result<bool, S3Error> {
+        while self.window.open_changes() < tuning::WINDOW
+            && let Ok(page) = self.pages.try_recv()
+        {
+            if page.is_gap {
+                return Ok(true);
+            }
+            if page
+                .changes
+                .iter()
+                .any(|one| one.event() == ChangeEvent::BucketChanged)
+            {
+                self.refresh().await?;
+            }
+            let rules = self.link.rules();
+            for change in page.changes {
+                let is_selected = rules
+                    .rule_for_key(&self.link.row.arn, &change.key)
+                    .is_some();
+                self.window.add(change, is_selected);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Adds the next keys of the pass, and ends it after the last one.
+    pub(super) async fn feed_pass(&mut self) -> Result<(), S3Error> {
+        let (Some(walk), Some(pass)) = (&mut self.walk, &mut self.progress.pass) else {
+            return Ok(());
+        };
+        let service = &self.link.service;
+        if let Some(query) = walk.next_page() {
+            let page = service.path.metadata.versions(query).await;
+            let rules = self.link.rules();
+            for key in walk.add_page(page.map_err(error::of_query)?, pass) {
+                match rules.rule_for_key(&self.link.row.arn, &key) {
+                    Some(_) => self.window.walk(&key),
+                    None => walk.finish(&key, pass),
+                }
+            }
+        }
+        if walk.is_done() {
+            // Clients may have deleted versions since the pass began.
+            (pass.total_versions, pass.total_bytes) = (pass.versions, pass.bytes);
+            pass.ended_ms = service.clock.wall();
+            self.walk = None;
+        }
+        Ok(())
+    }
+
+    /// Adds the next failures, and ends their repetition after the last one.
+    pub(super) async fn feed_failures(&mut self) -> Result<(), S3Error> {
+        let Some(retry) = &mut self.retry else {
+            return Ok(());
+        };
+        let open = self.window.retries();
+        match retry.next.clone() {
+            Some((key, after)) if open < tuning::WALKED => {
+                let query = wire::ListReplicas {
+                    destination: self.link.row.id.clone(),
+                    key,
+                    after,
+                    failed: true,
+                    limit: limits::LIST_KEYS_MAX,
+                };
+                let page = self.link.service.path.metadata.replicas(query).await;
+                let page = page.map_err(error::of_query)?;
+                let last = page.replicas.last().filter(|_| page.truncated);
+                retry.next = last.map(|last| (last.key.clone(), last.version.clone()));
+                for failed in &page.replicas {
+                    self.window.retry(&failed.key, &failed.version);
+                }
+            }
+            None if open == 0 => {
+                self.progress.retries = retry.serves;
+                self.progress.retried_ms = self.link.service.clock.wall();
+                self.retry = None;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Adds an event for each new object that has waited for too long.
+    pub(super) fn report_delays(&mut self) {
+        let before_ms = self
+            .link
+            .service
+            .clock
+            .wall()
+            .saturating_sub(tuning::THRESHOLD_MS);
+        let (rules, reported) = (self.link.rules(), self.progress.reported.0.clone());
+        for change in self.window.overdue(&reported, before_ms) {
+            let rule = rules.rule_for_key(&self.link.row.arn, &change.key);
+            let rule = rule.filter(|_| is_write(change) && change.replica_of.is_none());
+            if let Some(rule) = rule.filter(|rule| rule.reports_delays()) {
+                self.unsaved
+                    .push_back(Report::Event(Box::new(wire::ChangeRecord {
+                        event: ChangeEvent::ReplicationMissedThreshold.into(),
+                        name: rule.id().to_owned(),
+                        ..change.clone()
+                    })));
+            }
+            self.progress.reported = Position(change.position.clone());
+        }
+    }
+}

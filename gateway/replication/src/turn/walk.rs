@@ -1,0 +1,141 @@
+//! The keys of a pass that were listed and are not done yet.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use cairn_model::limits::LIST_KEYS_MAX;
+use cairn_wire::metadata::{ListVersions, VersionsAnswer};
+
+use crate::progress::Pass;
+use crate::tuning;
+
+/// What a key adds to the progress.
+#[derive(Clone, Copy, Debug, Default)]
+struct Listed {
+    versions: u64,
+    bytes: u64,
+    is_done: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Walk {
+    /// The query for the next page, unless the last one was read.
+    next: Option<ListVersions>,
+    /// A key whose versions may go on in the next page.
+    begun: Option<(Bytes, Listed)>,
+    open: BTreeMap<Bytes, Listed>,
+}
+
+impl Walk {
+    pub(super) fn new(bucket: u64, pass: &Pass) -> Self {
+        Self {
+            next: Some(ListVersions {
+                bucket,
+                after_key: pass.after.clone().into(),
+                limit: LIST_KEYS_MAX,
+                ..ListVersions::default()
+            }),
+            begun: None,
+            open: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the query for the next page, if there is room for it.
+    pub(super) fn next_page(&self) -> Option<ListVersions> {
+        self.next
+            .clone()
+            .filter(|_| self.open.len() < tuning::WALKED)
+    }
+
+    /// Adds a page. Returns the keys whose versions are all listed now.
+    pub(super) fn add_page(&mut self, page: VersionsAnswer, pass: &Pass) -> Vec<Bytes> {
+        let mut complete = Vec::new();
+        for version in page.versions {
+            complete.extend(self.begun.take_if(|(key, _)| *key != version.key));
+            let (_, listed) = self.begun.get_or_insert((version.key, Listed::default()));
+            if version.version <= pass.until.0 {
+                listed.versions += 1;
+                listed.bytes += version.length;
+            }
+        }
+        self.next = self
+            .next
+            .take()
+            .filter(|_| page.truncated)
+            .map(|query| ListVersions {
+                after_key: page.next_key,
+                after_version: Some(page.next_version),
+                ..query
+            });
+        complete.extend(self.begun.take_if(|_| !page.truncated));
+        let keys = complete.iter().map(|(key, _)| key.clone()).collect();
+        self.open.extend(complete);
+        keys
+    }
+
+    /// Notes that a key is done, and moves the pass over all keys that are done without a gap.
+    pub(super) fn finish(&mut self, key: &Bytes, pass: &mut Pass) {
+        if let Some(listed) = self.open.get_mut(key) {
+            listed.is_done = true;
+        }
+        while let Some(first) = self.open.first_entry().filter(|first| first.get().is_done) {
+            let (key, listed) = first.remove_entry();
+            pass.after = String::from_utf8_lossy(&key).into_owned();
+            pass.versions += listed.versions;
+            pass.bytes += listed.bytes;
+        }
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.next.is_none() && self.open.is_empty()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_wire::metadata::ListedVersion;
+
+    use super::*;
+    use crate::progress::Position;
+
+    fn page(versions: &[(&'static str, u8)], truncated: bool) -> VersionsAnswer {
+        let listed = |(key, version): &(&'static str, u8)| ListedVersion {
+            key: (*key).into(),
+            version: vec![*version].into(),
+            length: 10,
+            ..ListedVersion::default()
+        };
+        VersionsAnswer {
+            versions: versions.iter().map(listed).collect(),
+            truncated,
+            ..VersionsAnswer::default()
+        }
+    }
+
+    #[test]
+    fn each_version_from_before_the_pass_is_counted_once_when_all_keys_up_to_its_own_are_done() {
+        let mut pass = Pass {
+            until: Position(vec![5].into()),
+            ..Pass::default()
+        };
+        let mut walk = Walk::new(1, &pass);
+        assert_eq!(
+            walk.add_page(page(&[("a", 1), ("b", 9), ("b", 3)], true), &pass),
+            ["a"]
+        );
+        assert_eq!(
+            walk.add_page(page(&[("b", 2), ("c", 4)], false), &pass),
+            ["b", "c"]
+        );
+        walk.finish(&"b".into(), &mut pass);
+        assert_eq!((pass.after.as_str(), pass.versions), ("", 0));
+        walk.finish(&"a".into(), &mut pass);
+        assert_eq!(
+            (pass.after.as_str(), pass.versions, pass.bytes),
+            ("b", 3, 30)
+        );
+        assert!(!walk.is_done() && walk.next_page().is_none());
+        walk.finish(&"c".into(), &mut pass);
+        assert!(walk.is_done());
+    }
+}

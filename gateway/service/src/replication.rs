@@ -1,0 +1,246 @@
+//! Stores replication rules, and computes the replication status of versions. `cairn_replication` copies them.
+//!
+//! | the version | status |
+//! |---|---|
+//! | was written with an access key that is marked as replicating | `REPLICA` |
+//! | is listed as failed for a destination | `FAILED` |
+//! | is selected by a rule whose reader has not reached it, or was changed since it was copied | `PENDING` |
+//! | has a replica | `COMPLETED` |
+//!
+//! The first line that holds decides. Nothing of this is written into the row of a source.
+
+use cairn_data::error;
+use cairn_data::metadata::CommitError;
+use cairn_digest::Sha256;
+use cairn_model::format_version::LEVEL_OF_REPLICATION;
+use cairn_objects::settings::{
+    Candidate, DestinationBucket, Kind, Replication, ReplicationRule, Setting,
+};
+use cairn_objects::{Code, S3Error};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::{EncryptionMode, Refusal};
+use prost::Message as _;
+
+use crate::settings::to_row;
+use crate::{BucketAccess, Service, attributes};
+
+/// The replication status of a version. With several destinations, the highest one counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ReplicationStatus {
+    /// The destination has the version as it is now.
+    Completed,
+    /// The version or a change of it is still to be sent.
+    Pending,
+    /// The version or a change of it could not be sent.
+    Failed,
+    /// Another store has replicated the version to this one.
+    Replica,
+}
+
+impl ReplicationStatus {
+    /// Returns the value of `x-amz-replication-status`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Completed => "COMPLETED",
+            Self::Pending => "PENDING",
+            Self::Failed => "FAILED",
+            Self::Replica => "REPLICA",
+        }
+    }
+}
+
+/// Returns the store that has replicated a version to this one. Its name is empty if it is not known.
+#[must_use]
+pub fn replica_of(version: &wire::Object) -> Option<&str> {
+    version.attributes.as_ref()?.replica_of.as_deref()
+}
+
+/// Returns the rule that copies a version to a destination. As on AWS, none copies what lifecycle rules have written.
+#[must_use]
+pub fn rule_for<'r>(
+    rules: &'r Replication,
+    arn: &str,
+    version: &wire::Object,
+) -> Option<&'r ReplicationRule> {
+    let row = version.attributes.as_ref();
+    if row.is_some_and(|row| row.by_lifecycle) {
+        return None;
+    }
+    let encryption = row.and_then(|row| row.encryption.as_ref());
+    let candidate = Candidate {
+        key: std::str::from_utf8(&version.key).ok()?,
+        tags: &row.map(attributes::tags).unwrap_or_default(),
+        is_delete_marker: version.delete_marker,
+        has_kms_key: encryption.is_some_and(|one| one.mode() == EncryptionMode::Kms),
+        is_replica: replica_of(version).is_some(),
+    };
+    rules.rule_for(arn, &candidate)
+}
+
+/// Returns the first 64 bits of the SHA-256 of some messages, or 0 if there are none.
+fn digest(encoded: impl Iterator<Item = Vec<u8>>) -> u64 {
+    let encoded: Vec<u8> = encoded.flatten().collect();
+    if encoded.is_empty() {
+        return 0;
+    }
+    let digest: [u8; 32] = Sha256::of(&encoded);
+    digest.first_chunk().copied().map_or(0, u64::from_be_bytes)
+}
+
+/// Returns the attributes of a version that can change, in the form of replica rows.
+#[must_use]
+pub fn details(version: &wire::Object) -> wire::ReplicaDetails {
+    let Some(row) = &version.attributes else {
+        return wire::ReplicaDetails::default();
+    };
+    let grants = row
+        .acl
+        .iter()
+        .map(|acl| acl.encode_length_delimited_to_vec());
+    wire::ReplicaDetails {
+        tags: digest(
+            row.tags
+                .iter()
+                .map(|tag| tag.encode_length_delimited_to_vec()),
+        ),
+        acl: digest(grants),
+        lock: row.lock.filter(|lock| *lock != wire::ObjectLock::default()),
+    }
+}
+
+/// Returns the status of a version for one destination.
+fn status(
+    rules: &Replication,
+    version: &wire::Object,
+    found: &wire::FoundReplica,
+) -> Option<ReplicationStatus> {
+    let is_selected = rule_for(rules, &found.arn, version).is_some();
+    match &found.replica {
+        Some(replica) if replica.failure.is_some() => Some(ReplicationStatus::Failed),
+        Some(replica) if !replica.target_version.is_empty() => {
+            let is_changed = replica.details.unwrap_or_default() != details(version);
+            Some(match is_changed && is_selected {
+                true => ReplicationStatus::Pending,
+                false => ReplicationStatus::Completed,
+            })
+        }
+        // A row without a replica belongs to an upload that is under way.
+        replica => (is_selected && (found.is_ahead || replica.is_some()))
+            .then_some(ReplicationStatus::Pending),
+    }
+}
+
+/// Returns the error for rules that cannot be stored.
+fn refusal(refused: CommitError) -> S3Error {
+    let CommitError::Refused { refusal, detail } = &refused else {
+        return error::of_commit(refused);
+    };
+    match refusal {
+        Refusal::BucketState => needs_versioning(),
+        Refusal::NoSuchKey => {
+            let message = format!("The target {detail} was removed.");
+            S3Error::because(Code::InvalidRequest, message)
+        }
+        Refusal::TooMany => {
+            let message = "The rows of earlier destinations are still being deleted. Please try again in a moment.";
+            S3Error::because(Code::ServiceUnavailable, message)
+        }
+        _ => error::of_commit(refused),
+    }
+}
+
+/// Returns the error for rules of a bucket without versioning.
+#[must_use]
+pub fn needs_versioning() -> S3Error {
+    let message = "Versioning must be 'Enabled' on the bucket to apply a replication configuration";
+    S3Error::because(Code::InvalidRequest, message)
+}
+
+impl Service {
+    /// Checks that the cluster has reached the feature level of replication.
+    ///
+    /// # Errors
+    /// `NotImplemented` with the reason, and `ServiceUnavailable`.
+    pub async fn require_replication(&self, refused: &str) -> Result<(), S3Error> {
+        let views = &self.path.views;
+        let required = views.require_level(LEVEL_OF_REPLICATION, "Replication rules", refused);
+        required.await
+    }
+
+    /// Stores or deletes the replication rules of a bucket. The caller has checked their destinations.
+    ///
+    /// # Errors
+    /// `InvalidRequest` without versioning, `NoSuchBucket`, `ServiceUnavailable`.
+    pub(crate) async fn put_replication(
+        &self,
+        access: &BucketAccess,
+        rules: Option<&Replication>,
+    ) -> Result<(), S3Error> {
+        let mut command = wire::PutReplication {
+            bucket: access.bucket().id,
+            setting: Some(wire::BucketSetting {
+                kind: Kind::Replication.number(),
+                document: bytes::Bytes::new(),
+            }),
+            ..Default::default()
+        };
+        if let Some(rules) = rules {
+            let destination = |arn: &str| wire::Destination {
+                arn: arn.to_owned(),
+                target: DestinationBucket::parse(arn)
+                    .and_then(|named| named.target)
+                    .unwrap_or_default()
+                    .to_owned(),
+                ..Default::default()
+            };
+            command.setting = Some(to_row(&Setting::Replication(rules.clone()))?);
+            command.destinations = rules.destinations().into_iter().map(destination).collect();
+            command.rules = rules
+                .rules()
+                .iter()
+                .map(|rule| rule.id().to_owned())
+                .collect();
+        } else if !self.path.views.has_level(LEVEL_OF_REPLICATION).await? {
+            return Ok(());
+        }
+        let session = self.enter().await?;
+        let outcome = session.propose(Command::PutReplication(command)).await;
+        // The cached row has the old revision.
+        self.buckets.remove(&access.bucket().name);
+        outcome.map(drop).map_err(refusal)
+    }
+
+    /// Returns the replication status of a version, if it has one. Only a bucket with rules needs a query for this.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn replication_status(
+        &self,
+        access: &BucketAccess,
+        version: Option<&wire::Object>,
+    ) -> Result<Option<ReplicationStatus>, S3Error> {
+        let Some(version) = version else {
+            return Ok(None);
+        };
+        if replica_of(version).is_some() {
+            return Ok(Some(ReplicationStatus::Replica));
+        }
+        let Some(rules) = &access.settings().replication else {
+            return Ok(None);
+        };
+        let query = wire::FindReplicas {
+            bucket: access.bucket().id,
+            key: version.key.clone(),
+            version: version.version.clone(),
+        };
+        // Boxed, because reads rarely take this path and would all reserve the memory for it.
+        let found = Box::pin(self.path.metadata.find_replicas(query)).await;
+        let found = found.map_err(error::of_query)?.destinations;
+        Ok(found
+            .iter()
+            .filter_map(|one| status(rules, version, one))
+            .max())
+    }
+}

@@ -1,0 +1,1 @@
+//! Tests of replication within one gateway.

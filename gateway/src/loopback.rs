@@ -1,0 +1,52 @@
+//! Answers the requests with which replication writes to buckets of the same cluster.
+//!
+//! They take the same steps as the requests of clients, with the same permissions and logs. Only the signature is missing.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use axum::body::Body;
+use cairn_data::origin::{self, Cause};
+use cairn_identity::User;
+use cairn_remote::s3::{Answer, Call};
+use cairn_replication::Loopback;
+
+use crate::app;
+use crate::state::{AppState, Client};
+
+/// A host that names no bucket.
+const HOST: &str = "127.0.0.1";
+
+/// The user of a request that the gateway sends to itself. A request from a socket cannot have this extension.
+#[derive(Clone, Debug)]
+pub(crate) struct OwnUser(pub(crate) Arc<User>);
+
+#[derive(Debug)]
+struct OwnApi(Arc<AppState>);
+
+/// Returns the S3 API of a gateway.
+pub(crate) fn of(gateway: &Arc<AppState>) -> Arc<dyn Loopback> {
+    Arc::new(OwnApi(Arc::clone(gateway)))
+}
+
+#[async_trait]
+impl Loopback for OwnApi {
+    async fn call(&self, user: &Arc<User>, call: Call) -> Result<Answer, String> {
+        let request = call.into_request(HOST, "")?;
+        let mut request = request.map(|payload| Body::new(payload.into_body()));
+        let cause = Cause::new(self.0.ids.draw());
+        let extensions = request.extensions_mut();
+        extensions.insert(cause.request());
+        extensions.insert(OwnUser(Arc::clone(user)));
+        // No network is involved, so the connection counts as secure.
+        extensions.insert(Client {
+            is_secure: true,
+            ..Client::default()
+        });
+        let answered = async {
+            origin::note_caller(user);
+            Answer::read(app::s3(axum::extract::State(Arc::clone(&self.0)), request).await).await
+        };
+        origin::follow(&cause, answered).await
+    }
+}

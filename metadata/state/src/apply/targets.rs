@@ -1,0 +1,115 @@
+//! The other stores of replication: the targets to which buckets are copied, and the access keys with which other stores
+//! copy theirs to this one.
+
+use cairn_model::format_version::LEVEL_OF_REPLICATION;
+use cairn_model::limits;
+use cairn_wire::metadata::{
+    ChangeEvent, ChangeRecord, MarkReplicating, Origin, PutTarget, Refusal, Reply, Target, User,
+};
+
+use super::{Context, Stop, Transaction, changes, malformed, refuse, stamps, users};
+use crate::keyspace::KeyKind as _;
+use crate::keyspace::replication::TargetKey;
+use crate::keyspace::user::UserKey;
+
+/// Whether the cluster has reached the level of replication.
+pub(super) fn exist(context: &Context) -> bool {
+    let cluster = context.cluster.as_ref();
+    cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_REPLICATION))
+}
+
+/// The store that replicates with the access key of a change, as versions and change records name it.
+pub(super) fn replica_of(context: &Context, origin: Option<&Origin>) -> Option<String> {
+    let store = origin?.replica_of.as_ref().filter(|_| exist(context))?;
+    Some(store.chars().take(limits::TARGET_ARN_LEN_MAX).collect())
+}
+
+/// Creates, replaces or removes a target.
+pub(super) fn put(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: PutTarget,
+) -> Result<Reply, Stop> {
+    let target = command.target.unwrap_or_default();
+    if !(1..=limits::TARGET_NAME_LEN_MAX).contains(&target.name.len()) {
+        return malformed("the name of a target has a wrong length");
+    }
+    if target.document.len() > limits::TARGET_LEN_MAX {
+        return refuse(Refusal::TooLarge);
+    }
+    let key = TargetKey(target.name.clone());
+    let destinations = txn.get(&key)?.map(|known| known.destinations);
+    if target.document.is_empty() {
+        match destinations {
+            None => return refuse(Refusal::NoSuchKey),
+            Some(0) => txn.delete(&key),
+            Some(_) => return refuse(Refusal::InUse),
+        }
+    } else {
+        if !users::is_sealed_secret(&target.sealed_secret) {
+            return malformed("the encrypted secret key of a target has a wrong length");
+        }
+        let all = txn.scan::<TargetKey>(&[TargetKey::PREFIX], limits::TARGETS_MAX)?;
+        if destinations.is_none() && all.len() >= limits::TARGETS_MAX {
+            return refuse(Refusal::TooMany);
+        }
+        let destinations = destinations.unwrap_or_default();
+        let row = Target {
+            destinations,
+            ..target
+        };
+        txn.put(&key, &row);
+    }
+    let record = ChangeRecord {
+        event: ChangeEvent::TargetChanged.into(),
+        name: key.0,
+        ..ChangeRecord::default()
+    };
+    changes::log(txn, context, record, command.origin.as_ref())?;
+    Ok(Reply::default())
+}
+
+/// Counts a destination that is added to a target, or removed from it. One in the same cluster has no target.
+pub(super) fn count(txn: &mut Transaction<'_>, name: &str, change: i64) -> Result<(), Stop> {
+    if name.is_empty() {
+        return Ok(());
+    }
+    let key = TargetKey(name.to_owned());
+    let Some(mut target) = txn.get(&key)? else {
+        return Err(Stop::Refused(Refusal::NoSuchKey, key.0));
+    };
+    target.destinations = target.destinations.saturating_add_signed(change);
+    txn.put(&key, &target);
+    Ok(())
+}
+
+/// Marks an access key as replicating, or removes the mark.
+pub(super) fn mark(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: MarkReplicating,
+) -> Result<Reply, Stop> {
+    let store = command.replica_of.as_deref().unwrap_or_default();
+    if store.len() > limits::TARGET_NAME_LEN_MAX {
+        return malformed("the name of a target has a wrong length");
+    }
+    let key = UserKey(command.access_key);
+    let Some(known) = txn.get(&key)? else {
+        return refuse(Refusal::NoSuchUser);
+    };
+    let stamp = changes::stamp(txn, context);
+    let row = User {
+        replica_of: command.replica_of,
+        stamp: stamps::stored(stamp),
+        ..known
+    };
+    txn.put(&key, &row);
+    let record = ChangeRecord {
+        event: ChangeEvent::AccessKeyPut.into(),
+        account: row.id,
+        name: key.0,
+        ..ChangeRecord::default()
+    };
+    changes::log_stamped(txn, context, stamp, record, command.origin.as_ref())?;
+    Ok(Reply::default())
+}
