@@ -211,3 +211,30 @@ tests:
             exp_annotations:
               summary: The audit log of gateway1 lacks lines.
               description: Its file cannot be written, or not fast enough.
+
+  - name: replication falls behind, fails for some versions, and recovers
+    interval: 1m
+    input_series:
+      - {series: 'cairn_replication_highest_lag_seconds{job="cairn",instance="gateway1"}', values: 0+60x60 0x30}
+      - {series: 'cairn_replication_highest_lag_seconds{job="cairn",instance="gateway2"}', values: 0+60x60 0x30}
+      - {series: 'cairn_replication_all_failures{job="cairn",instance="gateway1"}', values: 0x20 3x39 0x30}
+      - {series: 'cairn_replication_all_failures{job="cairn",instance="gateway2"}', values: 0x20 3x39 0x30}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: CairnReplicationLate, exp_alerts: []}
+      - {eval_time: 20m, alertname: CairnReplicationFailures, exp_alerts: []}
+      - eval_time: 30m
+        alertname: CairnReplicationLate
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn}
+            exp_annotations:
+              summary: A change has been waiting for its replication for 30m 0s.
+              description: The destination is away or too slow. `cairn admin replication` names the rule and the problem.
+      - eval_time: 30m
+        alertname: CairnReplicationFailures
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn}
+            exp_annotations:
+              summary: Replication could not copy 3 versions.
+              description: "`cairn admin replication` names the buckets, and `cairn admin replication failures BUCKET` the versions and the reasons."
+      - {eval_time: 70m, alertname: CairnReplicationLate, exp_alerts: []}
+      - {eval_time: 70m, alertname: CairnReplicationFailures, exp_alerts: []}

@@ -124,6 +124,22 @@ groups:
           summary: Notifications reach {{ $labels.target }} with a delay of {{ $value | humanizeDuration }}.
           description: The target is away or too slow. Notifications are lost once the change log no longer has them.
 
+      - alert: CairnReplicationLate
+        expr: max by (job) (cairn_replication_highest_lag_seconds) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A change has been waiting for its replication for {{ $value | humanizeDuration }}.
+          description: The destination is away or too slow. `cairn admin replication` names the rule and the problem.
+
+      - alert: CairnReplicationFailures
+        expr: max by (job) (cairn_replication_all_failures) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Replication could not copy {{ $value }} versions.
+          description: "`cairn admin replication` names the buckets, and `cairn admin replication failures BUCKET` the versions and the reasons."
+
       - alert: CairnJobFailures
         expr: sum by (job, kind) (increase(cairn_job_failures_total[1h])) > 0
         labels: {severity: warning}

@@ -10,6 +10,7 @@ import lock from './settings/lock.js'
 import notifications from './settings/notifications.js'
 import policy from './settings/policy.js'
 import quota from './settings/quota.js'
+import replication from './settings/replication.js'
 import tags from './settings/tags.js'
 import versioning from './settings/versioning.js'
 
@@ -25,7 +26,10 @@ const ENDING = ['s3:DeleteBucket', 's3:DeleteObjectVersion', 's3:ListBucketVersi
 //   parse(text)           returns what the form shows, or undefined if the form cannot show all of it
 //   form(model, context)  returns the element of the form, and `source()` for its source text
 //   format                of the source text
-const SECTIONS = [versioning, lock, lifecycle, policy, cors, encryption, notifications, tags, quota]
+//
+// A section that only reports has `open(place, bucket, context)` instead of the members from `load` on, and names further
+// actions that it asks about in `others`.
+const SECTIONS = [versioning, lock, lifecycle, policy, cors, encryption, notifications, replication, tags, quota]
 
 class Editor {
   constructor(section, bucket, context) {
@@ -100,6 +104,15 @@ class Editor {
   }
 }
 
+// Takes the place of the editor for a section that only reports.
+const report = (section, bucket, context) => {
+  const place = h('div', { class: 'stack', tabindex: '-1' })
+  const element = h('section', { class: 'stack', 'aria-labelledby': 'section' },
+    h('div', { class: 'head' }, h('div', {}, h('h2', { id: 'section' }, section.title), h('p', { class: 'quiet' }, section.about))),
+    place)
+  return { element, load: () => section.open(place, bucket, context) }
+}
+
 // The buttons that empty and delete the bucket.
 const ending = (bucket, context) => {
   const { may } = context
@@ -111,8 +124,8 @@ const ending = (bucket, context) => {
 
 export const open = async ({ main, session, signal, parameters }) => {
   const bucket = parameters.get('bucket')
-  const actions = SECTIONS.flatMap((section) => [section.read, section.write]).filter(Boolean)
-  const may = await allowed([...actions, ...ENDING], { bucket })
+  const actions = SECTIONS.flatMap((section) => [section.read, section.write, ...section.others ?? []]).filter(Boolean)
+  const may = await allowed([...new Set([...actions, ...ENDING])], { bucket })
   const { operator } = session.caller
   const sections = SECTIONS.filter((section) => may.has(section.read))
   const section = sections.find(({ name }) => name === parameters.get('part')) ?? sections[0]
@@ -129,7 +142,7 @@ export const open = async ({ main, session, signal, parameters }) => {
     return
   }
   const canWrite = section.write ? may.has(section.write) : operator
-  const editor = new Editor(section, bucket, { canWrite, operator })
+  const editor = section.open ? report(section, bucket, { canWrite, may, signal }) : new Editor(section, bucket, { canWrite, operator })
   main.append(h('div', { class: 'split' }, h('nav', { class: 'sections', 'aria-label': 'Settings' }, links), editor.element))
   // On narrow screens, the sections are in a row that can be longer than the screen.
   main.querySelector('.sections [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' })

@@ -80,6 +80,7 @@ files! {
     "/settings/notifications.js"
     "/settings/policy.js"
     "/settings/quota.js"
+    "/settings/replication.js"
     "/settings/rules.js"
     "/settings/tags.js"
     "/settings/versioning.js"

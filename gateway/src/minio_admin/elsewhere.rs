@@ -58,7 +58,8 @@ const INSTEAD: [(&[&str], &str); 24] = [
             "list-remote-targets",
             "remove-remote-target",
         ],
-        "cairn admin import copies buckets from another store",
+        "cairn admin target add names another store, aws s3api put-bucket-replication replicates a bucket to it, and \
+         cairn admin replication shows the progress",
     ),
     (
         &["tier"],

@@ -79,7 +79,9 @@ fn expected(operation: &Value) -> u16 {
     match operation["operationId"].as_str().unwrap() {
         "stream" => 426,
         // Without an example, no other store is asked.
-        "otherBuckets" => 400,
+        "otherBuckets" | "putReplicationTarget" => 400,
+        // Therefore there is no target, and the bucket has no rules.
+        "removeReplicationTarget" | "retryReplication" | "replicateExisting" => 404,
         "removeDisk" | "removeNode" => 409,
         _ => {
             let mut statuses = operation["responses"].as_object().unwrap().keys();

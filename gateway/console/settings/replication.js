@@ -1,0 +1,107 @@
+// The numbers of the replication rules of a bucket, and the versions that could not be copied.
+
+import { json, unless } from '../api.js'
+import { ask, button, empty, h, refresh, show, sure, table, tell } from '../dom.js'
+import { bytes, duration, moment, number, plural } from '../format.js'
+
+const EVERY = 2_000
+// The failures name keys and versions.
+const LIST = 's3:ListBucketVersions'
+const PASSES = { existing: 'Existing objects', comparison: 'Comparison' }
+
+const state = ({ enabled, problem, failures }) => {
+  const [kind, text] = !enabled ? ['', 'disabled'] : problem ? ['warn', 'waiting'] : failures > 0 ? ['bad', 'with failures'] : ['good', 'enabled']
+  return h('span', { class: `badge ${kind}` }, text)
+}
+
+const progress = (pass) => {
+  const count = `${number(pass.versions)} of ${plural(pass.total_versions, 'version')}`
+  const end = pass.ended ? `ended ${moment(pass.ended)}` : `estimated end ${pass.estimated_end ? moment(pass.estimated_end) : 'unknown'}`
+  return h('div', { class: 'usage' }, h('span', {}, [count, `${bytes(pass.bytes)} of ${bytes(pass.total_bytes)}`, end].join(' · ')),
+    !pass.ended && pass.total_versions > 0 && h('progress', { max: pass.total_versions, value: String(pass.versions), 'aria-label': count }))
+}
+
+const card = (rule) => {
+  const facts = [
+    ['Destination', rule.destination],
+    ['Pending changes', rule.pending_changes === null ? 'unknown' : number(rule.pending_changes)],
+    ['Pending bytes', rule.pending_bytes === null ? 'unknown' : bytes(rule.pending_bytes)],
+    ['Lag', duration(rule.lag_seconds)],
+    ['Failures', number(rule.failures)],
+    ['Throughput', `${plural(rule.versions_per_second, 'version')} and ${bytes(rule.bytes_per_second)} per second`],
+    ['Copied', `${plural(rule.copied_versions, 'version')}, ${bytes(rule.copied_bytes)}`],
+    rule.pass && [PASSES[rule.pass.purpose] ?? rule.pass.purpose, progress(rule.pass)],
+  ]
+  return h('div', { class: 'card rule' },
+    h('div', { class: 'rule-head' }, h('h3', { class: 'wrap' }, rule.rule), state(rule)),
+    rule.problem && h('p', { class: 'note warn' }, rule.problem),
+    h('dl', { class: 'facts' }, facts.filter(Boolean).map(([name, value]) => [h('dt', {}, name), h('dd', {}, value)])))
+}
+
+const COLUMNS = [
+  ['Object', (one) => [one.key, h('p', { class: 'small quiet' }, one.version_id)], 'name'],
+  ['Rule', (one) => [one.rule, h('p', { class: 'small quiet' }, one.destination)], 'name'],
+  ['Reason', (one) => `${one.code}: ${one.message}`, 'wrap'],
+  ['Time', (one) => moment(one.time)],
+]
+
+// Shows the failures, a page at a time.
+const failures = async (path, signal) => {
+  const place = h('div', { class: 'stack', tabindex: '-1' })
+  const draw = async (after) => {
+    const page = await json('GET', `${path}/failures${after ? `?${new URLSearchParams({ after })}` : ''}`, undefined, signal)
+    show(place, page.failures.length ? table('Failures', COLUMNS, page.failures) : empty(after ? 'There are no more failures.' : 'There are no failures.'),
+      page.next && h('div', {}, button('Next page', () => draw(page.next))))
+  }
+  await draw()
+  await ask({ title: 'Versions that could not be copied', wide: true, confirm: '', content: place })
+}
+
+const open = async (place, bucket, { canWrite, may, signal }) => {
+  const path = `/v1/buckets/${encodeURIComponent(bucket)}/replication`
+  const [cards, actions] = [h('div', { class: 'stack' }), h('div', { class: 'actions' })]
+  const retry = async () => {
+    await json('POST', `${path}/retry`)
+    tell('The failures are repeated.')
+  }
+  const copy = () => sure('Copy the existing objects?', 'The rules then copy the versions that are older than they are. What is there already is not copied again.', 'Copy', async () => {
+    await json('POST', `${path}/existing`)
+    tell('The existing objects are copied.')
+  }, { danger: false })
+  // The buttons stay the same elements while the numbers change, so that no click is lost.
+  const list = may.has(LIST) && button('Show the failures', () => failures(path, signal))
+  const repeat = canWrite && button('Repeat the failures', retry)
+  const existing = canWrite && button('Copy existing objects', copy)
+  let last
+  const draw = async () => {
+    // Gateways of older versions do not have this route.
+    const { rules } = await unless(['NotFound'], json('GET', path, undefined, signal)) ?? { rules: [] }
+    const now = JSON.stringify(rules)
+    if (now === last) return
+    last = now
+    show(cards, rules.length ? rules.map(card) : h('div', { class: 'card' },
+      empty('The bucket has no replication rules.', h('p', { class: 'quiet' }, 'An S3 client sets them with PutBucketReplication.'))))
+    const hasFailures = rules.some((rule) => rule.failures > 0)
+    const offered = [hasFailures && list, hasFailures && repeat, rules.length > 0 && existing].filter(Boolean)
+    if (offered.length !== actions.children.length) refresh(actions, offered)
+  }
+  show(place, cards, actions)
+  await draw()
+  const follow = () => setTimeout(async () => {
+    if (signal.aborted) return
+    // A server that restarts is asked again.
+    await draw().catch(() => undefined)
+    follow()
+  }, EVERY)
+  follow()
+}
+
+export default {
+  name: 'replication',
+  title: 'Replication',
+  about: 'Rules copy new versions to other buckets, in this cluster or in other stores.',
+  read: 's3:GetReplicationConfiguration',
+  write: 's3:PutReplicationConfiguration',
+  others: [LIST],
+  open,
+}
