@@ -13,7 +13,6 @@ const OPERATIONS: &[(&str, &str, &str)] = &[
     ("PUT", "b", "intelligent-tiering&id"),
     ("GET", "b", "metadataTable"),
     ("PUT", "b", "metrics&id"),
-    ("PUT", "b", "replication"),
     ("PUT", "b/k", "renameObject"),
     ("POST", "b/k", "select&select-type"),
     ("GET", "b/k", "torrent"),

@@ -306,7 +306,7 @@ fn the_table_is_whole_and_unambiguous() {
             row.name
         );
     }
-    assert_eq!(Op::all().filter(|op| op.is_built()).count(), 96);
+    assert_eq!(Op::all().filter(|op| op.is_built()).count(), 97);
 }
 
 #[test]

@@ -48,6 +48,7 @@ fn a_change_says_what_happened_and_who_did_it() {
         principal: "arn:aws:iam::000000000001:user/ann".into(),
         request: "request".into(),
         salt: vec![7; 16].into(),
+        replica_of: None,
     };
     let reply = state.done(Command::PutObject(PutObject {
         origin: Some(origin.clone()),

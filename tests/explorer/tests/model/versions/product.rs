@@ -127,6 +127,7 @@ impl Product {
             principal: "arn:aws:iam::000000000001:root".to_owned(),
             request: "request".to_owned(),
             salt: Bytes::from_static(b"salt"),
+            replica_of: None,
         };
         let id = |number| self.id(number);
         let target = Target { bucket: 1, id: &id };
