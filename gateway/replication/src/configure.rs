@@ -9,6 +9,7 @@ use cairn_digest::Md5;
 use cairn_model::limits::KEY_LEN_MAX;
 use cairn_objects::settings::{DestinationBucket, Replication, ReplicationRule, Setting};
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error, VersionId};
+use cairn_policy::Resource;
 use cairn_remote::s3::{Call, Payload};
 use cairn_s3::client::writes::element;
 use cairn_service::BucketAccess;
@@ -131,6 +132,7 @@ impl Replicator {
         if access.bucket().versioning() != Versioning::Enabled {
             return Err(needs_versioning());
         }
+        self.authorize_as_root(access)?;
         let mut lines = BTreeMap::new();
         let mut tested = BTreeMap::new();
         for rule in rules.rules() {
@@ -166,6 +168,22 @@ impl Replicator {
             .await?;
         self.news.send_replace(());
         Ok(())
+    }
+
+    /// Checks that the caller may let the root user of the bucket's account work for it. Replication reads all objects, so
+    /// a rule would otherwise get around what policies deny the caller. AWS asks for the same action.
+    fn authorize_as_root(&self, access: &BucketAccess) -> Result<(), S3Error> {
+        let user = access.user();
+        if user.is_operator() {
+            return Ok(());
+        }
+        if user.id != access.bucket().owner {
+            let message = "Only the account that owns a bucket can give it replication rules.";
+            return Err(S3Error::because(Code::AccessDenied, message));
+        }
+        let root = format!("arn:aws:iam::{}:root", user.account());
+        let identities = &self.service.identities;
+        identities.check_own(access.origin(), "iam:PassRole", Resource::Other(&root))
     }
 
     /// Checks that the caller could copy the objects of a rule by hand.

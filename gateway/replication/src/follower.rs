@@ -23,6 +23,8 @@ struct Follower<'a> {
     seen: (Bytes, Duration),
     /// The end of the log when the destination last had nothing to do.
     quiet: Mark,
+    /// The session of the last turn. One that has ended with an error has not released the destination.
+    session: u64,
 }
 
 /// Follows a destination until its rows are gone or the gateway stops.
@@ -31,6 +33,7 @@ pub(crate) async fn follow(runner: Arc<Runner>, row: wire::Destination) {
         runner: &runner,
         seen: Default::default(),
         quiet: Mark::default(),
+        session: 0,
     };
     while !runner.is_stopping() {
         match follower.step(&row).await {
@@ -61,7 +64,7 @@ impl Follower<'_> {
             self.seen = (look.row.revision.clone(), now);
         }
         let unchanged = now.saturating_sub(self.seen.1);
-        if look.row.session != 0 && unchanged < tuning::LAPSE {
+        if ![0, self.session].contains(&look.row.session) && unchanged < tuning::LAPSE {
             runner.rest(tuning::RENEW).await;
             return Ok(true);
         }
@@ -80,7 +83,11 @@ impl Follower<'_> {
         }
         let begin = self.begin(&look);
         let end = match Turn::new(runner, look, begin).await? {
-            Some(turn) => turn.run().await?,
+            Some(mut turn) => {
+                let end = turn.run().await;
+                self.session = turn.session();
+                end?
+            }
             None => End::Lost,
         };
         match end {

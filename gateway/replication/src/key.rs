@@ -64,6 +64,8 @@ struct Task<'a> {
     interruptions: u32,
     /// How often the current version has failed while the destination worked.
     strikes: u32,
+    /// The parts that the upload of the current version had when it was last continued.
+    parts: usize,
 }
 
 /// Works on a key until each version has arrived or is listed as failed.
@@ -79,6 +81,7 @@ pub(crate) async fn update(link: Arc<Link>, order: Order) {
             open: None,
             interruptions: 0,
             strikes: 0,
+            parts: 0,
         };
         let mut pause = tuning::PAUSE;
         while let Err(fault) = task.attempt().await {

@@ -19,6 +19,7 @@ use tokio::sync::mpsc;
 
 use crate::configure::test_key;
 use crate::fault::Fault;
+use crate::key::rule_headers;
 use crate::line::Line;
 use crate::remote::{Permit, Remote};
 use crate::{lock, tuning};
@@ -156,7 +157,9 @@ impl Link {
             return works;
         }
         let (remote, key) = (self.remote(Some(rule)), test_key(rule));
-        let created = remote.create_upload(&key, HeaderMap::new()).await;
+        let mut headers = HeaderMap::new();
+        rule_headers(&mut headers, rule, true);
+        let created = remote.create_upload(&key, headers).await;
         if let Ok(upload) = &created {
             remote.abort(&key, upload).await;
         }

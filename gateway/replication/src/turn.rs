@@ -140,8 +140,13 @@ impl<'a> Turn<'a> {
         self.now().saturating_sub(time)
     }
 
+    /// Returns the session of the last entry, or 0.
+    pub(crate) fn session(&self) -> u64 {
+        self.session.as_ref().map_or(0, Entered::id)
+    }
+
     /// Takes the destination, works, and releases it.
-    pub(crate) async fn run(mut self) -> Result<End, S3Error> {
+    pub(crate) async fn run(&mut self) -> Result<End, S3Error> {
         let reading = &self.look.1.reading;
         let is_interrupted = reading.attempted > reading.position
             || self.walk.is_some()

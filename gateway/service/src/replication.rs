@@ -9,6 +9,7 @@
 //!
 //! The first line that holds decides. Nothing of this is written into the row of a source.
 
+use bytes::Bytes;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_digest::Sha256;
@@ -19,6 +20,7 @@ use cairn_objects::settings::{
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::{EncryptionMode, Refusal};
 use prost::Message as _;
 
@@ -182,7 +184,7 @@ impl Service {
             bucket: access.bucket().id,
             setting: Some(wire::BucketSetting {
                 kind: Kind::Replication.number(),
-                document: bytes::Bytes::new(),
+                document: Bytes::new(),
             }),
             ..Default::default()
         };
@@ -212,6 +214,50 @@ impl Service {
         outcome.map(drop).map_err(refusal)
     }
 
+    /// Returns whether a destination still needs a version. One that can never be copied does not count.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn awaits_replication(
+        &self,
+        bucket: &wire::Bucket,
+        rules: &Replication,
+        key: &Bytes,
+        version: &Bytes,
+    ) -> Result<bool, S3Error> {
+        let row = self.path.metadata.find_version(wire::FindVersion {
+            bucket: bucket.name.clone(),
+            key: key.clone(),
+            bare: true,
+            which: Some(Which::Version(version.clone())),
+            ..Default::default()
+        });
+        let Some(row) = row.await.map_err(error::of_query)?.object else {
+            return Ok(false);
+        };
+        let is_awaited = |found: &wire::FoundReplica| {
+            let failure = found.replica.as_ref().and_then(|one| one.failure.as_ref());
+            let is_open = status(rules, &row, found) > Some(ReplicationStatus::Completed);
+            is_open && !failure.is_some_and(|failure| failure.is_permanent)
+        };
+        Ok(self.replicas(bucket, &row).await?.iter().any(is_awaited))
+    }
+
+    /// Returns what each destination has of a version.
+    async fn replicas(
+        &self,
+        bucket: &wire::Bucket,
+        version: &wire::Object,
+    ) -> Result<Vec<wire::FoundReplica>, S3Error> {
+        let query = wire::FindReplicas {
+            bucket: bucket.id,
+            key: version.key.clone(),
+            version: version.version.clone(),
+        };
+        let found = self.path.metadata.find_replicas(query).await;
+        Ok(found.map_err(error::of_query)?.destinations)
+    }
+
     /// Returns the replication status of a version, if it has one. Only a bucket with rules needs a query for this.
     ///
     /// # Errors
@@ -230,14 +276,8 @@ impl Service {
         let Some(rules) = &access.settings().replication else {
             return Ok(None);
         };
-        let query = wire::FindReplicas {
-            bucket: access.bucket().id,
-            key: version.key.clone(),
-            version: version.version.clone(),
-        };
         // Boxed, because reads rarely take this path and would all reserve the memory for it.
-        let found = Box::pin(self.path.metadata.find_replicas(query)).await;
-        let found = found.map_err(error::of_query)?.destinations;
+        let found = Box::pin(self.replicas(access.bucket(), version)).await?;
         Ok(found
             .iter()
             .filter_map(|one| status(rules, version, one))

@@ -83,6 +83,32 @@ async fn get(site: &Site, signer: &Signer, target: &str) -> Got {
 }
 
 #[tokio::test]
+async fn a_replication_rule_does_not_get_around_what_a_user_is_denied() {
+    let site = Site::new(1, 0).with_bucket().await;
+    site.call(Method::PUT, "/copy", "").await;
+    let enabled = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+    for target in ["/bucket?versioning=", "/copy?versioning="] {
+        site.call(Method::PUT, target, enabled).await;
+    }
+    let user = ("UserName", "anna");
+    done(&site, "CreateUser", &[user]).await;
+    let rules = "<ReplicationConfiguration><Rule><Prefix></Prefix><Status>Enabled</Status>\
+                 <Destination><Bucket>arn:aws:s3:::copy</Bucket></Destination></Rule></ReplicationConfiguration>";
+    for (actions, expected) in [(r#""s3:*""#, 403), (r#"["s3:*", "iam:PassRole"]"#, 200)] {
+        let policy = format!(
+            r#"{{"Version": "2012-10-17", "Statement": [{{"Effect": "Allow", "Action": {actions}, "Resource": "*"}},
+            {{"Effect": "Deny", "Action": "s3:Get*", "Resource": "arn:aws:s3:::bucket/secret/*"}}]}}"#
+        );
+        let policy = [user, ("PolicyName", "own"), ("PolicyDocument", &policy)];
+        done(&site, "PutUserPolicy", &policy).await;
+        let anna = key_of(&site, "anna").await;
+        let request = anna.sign(&Method::PUT, "/bucket?replication=", &[], rules.as_bytes());
+        let got = site.send(request, Bytes::from(rules)).await;
+        assert_eq!(got.status, expected, "{}", got.text());
+    }
+}
+
+#[tokio::test]
 async fn a_user_may_do_what_its_policies_allow() {
     let site = Site::new(1, 0).with_bucket().await;
     site.call(Method::PUT, "/bucket/key", "content").await;

@@ -7,7 +7,7 @@ use cairn_data::metadata::CommitError;
 use cairn_data::view::View;
 use cairn_model::limits;
 use cairn_objects::lifecycle::{Action, Day, Deed, Rules, State, Subject, Terms, Version};
-use cairn_objects::settings::{Kind, Tag};
+use cairn_objects::settings::{Kind, Replication, Tag};
 use cairn_objects::{Code, S3Error, Timestamp, VersionId};
 use cairn_service::{Service, attributes, storage_classes};
 use cairn_wire::metadata as wire;
@@ -44,6 +44,7 @@ pub(super) struct Walk<'w> {
 struct Ruled<'r> {
     bucket: &'r wire::Bucket,
     rules: &'r Rules,
+    replication: Option<&'r Replication>,
 }
 
 impl<'w> Walk<'w> {
@@ -105,6 +106,7 @@ impl<'w> Walk<'w> {
         let ruled = Ruled {
             bucket,
             rules: &settings.rules,
+            replication: settings.replication.as_ref(),
         };
         if place.stage == Stage::Newest {
             if !self.versions(&ruled, place).await? {
@@ -176,6 +178,7 @@ impl<'w> Walk<'w> {
             item.map(|item| (version.length, item))
         });
         let items: Vec<_> = decided.flatten().collect();
+        let items = self.without_unreplicated(ruled, items).await?;
         let undecided = versions.len() - items.len();
         self.tally.skipped += u64::try_from(undecided).unwrap_or(u64::MAX);
         for batch in batches(items) {
@@ -207,6 +210,31 @@ impl<'w> Walk<'w> {
             }
         }
         Ok(true)
+    }
+
+    /// Leaves out the deletions of versions that still have to be replicated, as AWS does. A later pass finds them again.
+    async fn without_unreplicated(
+        &self,
+        ruled: &Ruled<'_>,
+        items: Vec<(u64, wire::LifecycleItem)>,
+    ) -> Result<Vec<(u64, wire::LifecycleItem)>, S3Error> {
+        let Some(rules) = ruled.replication else {
+            return Ok(items);
+        };
+        let mut kept = Vec::with_capacity(items.len());
+        for (length, item) in items {
+            // The deletion of a current version only adds a delete marker.
+            let is_lost = item.storage_class.is_empty() && item.state() != VersionState::Current;
+            let (service, key, version) = (self.work.service, &item.key, &item.version);
+            if !is_lost
+                || !service
+                    .awaits_replication(ruled.bucket, rules, key, version)
+                    .await?
+            {
+                kept.push((length, item));
+            }
+        }
+        Ok(kept)
     }
 
     fn count(

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use base64::Engine as _;
-use bytes::BytesMut;
+use bytes::Bytes;
 use cairn_digest::Md5;
 use cairn_model::limits::{LIST_KEYS_MAX, PARTS_MAX, PUT_LEN_MAX};
 use cairn_objects::digest::{Algorithm, Checksum, ChecksumType, ObjectChecksum};
@@ -16,6 +16,7 @@ use cairn_s3::client::writes::{self, StoredPart, element};
 use cairn_service::objects::{Found, PartRange, ReadAttributes, ReadObject, Version};
 use cairn_service::{BucketAccess, attributes};
 use cairn_wire::metadata::EncryptionMode;
+use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http::{HeaderMap, Method};
 
@@ -187,9 +188,40 @@ impl Task<'_> {
             headers,
             ..remote::call(Method::PUT, self.key.as_str(), &[])
         };
-        let found = source.found.take();
+        // What was found holds a session, which must not wait for a place.
+        let found = source
+            .found
+            .take()
+            .filter(|_| source.row.length <= tuning::WHOLE_LEN_MAX);
         self.send_range(source, found, 0..source.row.length, put)
             .await
+    }
+
+    /// Begins to read some bytes of a version.
+    async fn read(
+        &self,
+        source: &Source<'_>,
+        found: Option<(BucketAccess, Found)>,
+        range: &Range<u64>,
+    ) -> Result<BoxStream<'static, std::io::Result<Bytes>>, Fault> {
+        if range.is_empty() {
+            return Ok(stream::empty().boxed());
+        }
+        let (access, found) = match found {
+            Some(found) => found,
+            None => self.link.find(&self.key, source.version()).await?,
+        };
+        let read = ReadObject {
+            range: Some(ByteRange::FromTo(range.start, range.end - 1)),
+            ..ReadObject::default()
+        };
+        let (_, body) = self
+            .link
+            .service
+            .get_object(&access, &self.key, found, read)
+            .await?;
+        let body = body.ok_or_else(|| S3Error::new(Code::InternalError))?;
+        Ok(body.map_err(std::io::Error::other).boxed())
     }
 
     /// Sends a request with some bytes of a version as its body.
@@ -202,47 +234,30 @@ impl Task<'_> {
     ) -> Result<Answer, Fault> {
         let (remote, length) = (self.link.remote(Some(source.rule)), range.end - range.start);
         let is_long = length > tuning::WHOLE_LEN_MAX;
-        // What was found holds a session, which must not wait for long.
-        let found = found.filter(|_| !is_long);
         let _place = match is_long {
             true => remote.line.stream().await,
             false => None,
         };
-        let mut whole = BytesMut::new();
-        if length != 0 {
-            let (access, found) = match found {
-                Some(found) => found,
-                None => self.link.find(&self.key, source.version()).await?,
-            };
-            let read = ReadObject {
-                range: Some(ByteRange::FromTo(range.start, range.end - 1)),
-                ..ReadObject::default()
-            };
-            let (_, body) = self
-                .link
-                .service
-                .get_object(&access, &self.key, found, read)
-                .await?;
-            let mut body = body.ok_or_else(|| S3Error::new(Code::InternalError))?;
-            if is_long {
-                call.payload = Payload::Stream(length, body.map_err(std::io::Error::other).boxed());
-                return remote.send(call).await;
+        let unread =
+            |why: std::io::Error| Fault::new(Kind::Passing, "InternalError", &why.to_string());
+        let is_digest =
+            |name: &str| name == "content-md5" || Algorithm::from_header(name).is_some();
+        // Each body gets a digest: the signature does not protect a long one, and stores demand one for locked objects.
+        if !call.headers.keys().any(|name| is_digest(name.as_str())) {
+            let (mut body, mut md5) = (self.read(source, None, &range).await?, Md5::new());
+            while let Some(piece) = body.try_next().await.map_err(unread)? {
+                md5.update(&piece);
             }
-            while let Some(piece) = body.next().await {
-                let unread = |why: &dyn ToString| {
-                    Fault::new(Kind::Passing, "InternalError", &why.to_string())
-                };
-                whole.extend_from_slice(&piece.map_err(|why| unread(&why))?);
+            set_md5(&mut call.headers, &md5.finish());
+        }
+        let body = self.read(source, found, &range).await?;
+        call.payload = match is_long {
+            true => Payload::Stream(length, body),
+            false => {
+                let pieces: Vec<Bytes> = body.try_collect().await.map_err(unread)?;
+                Payload::Whole(pieces.concat().into())
             }
-        }
-        let is_locked = call
-            .headers
-            .keys()
-            .any(|name| name.as_str().starts_with("x-amz-object-lock-"));
-        if is_locked && !call.headers.contains_key("content-md5") {
-            set_md5(&mut call.headers, &Md5::of(&whole));
-        }
-        call.payload = Payload::Whole(whole.freeze());
+        };
         remote.send(call).await
     }
 
@@ -330,6 +345,10 @@ impl Task<'_> {
             set(&mut headers, "x-amz-checksum-type", checksum.kind.name());
         }
         let (upload, there) = self.begin_upload(source, headers).await?;
+        // An upload that gets on between its interruptions has not failed.
+        if there.len() > std::mem::replace(&mut self.parts, there.len()) {
+            self.strikes = 0;
+        }
         let sent: Vec<_> = parts
             .iter()
             .map(|part| self.upload_part(source, &upload, part, &there))

@@ -135,6 +135,32 @@ async fn old_versions_and_lone_markers_are_removed() {
 }
 
 #[tokio::test]
+async fn a_version_does_not_expire_before_it_is_replicated() {
+    let site = with_short_days().await;
+    call(&site, Method::PUT, "/copy", "").await;
+    for target in ["/bucket?versioning", "/copy?versioning"] {
+        call(&site, Method::PUT, target, ENABLED).await;
+    }
+    let rules = "<ReplicationConfiguration><Rule><Prefix>a</Prefix><Status>Enabled</Status>\
+                 <Destination><Bucket>arn:aws:s3:::copy</Bucket></Destination></Rule></ReplicationConfiguration>";
+    call(&site, Method::PUT, "/bucket?replication", rules).await;
+    let expire = "<NoncurrentVersionExpiration><NoncurrentDays>1</NoncurrentDays></NoncurrentVersionExpiration>";
+    put_rule(&site, "", expire).await;
+    // No gateway replicates, and the pass reaches the other key last.
+    for target in ["/bucket/a", "/bucket/a", "/bucket/b", "/bucket/b"] {
+        call(&site, Method::PUT, target, "1").await;
+    }
+    site.metadata.advance(3 * DAY);
+    let versions = |got: &Got, key: &str| got.text().matches(&format!("<Key>{key}</Key>")).count();
+    until(&site, Method::GET, "/bucket?versions", |got| {
+        versions(got, "b") == 1
+    })
+    .await;
+    let listed = call(&site, Method::GET, "/bucket?versions", "").await;
+    assert_eq!(versions(&listed, "a"), 2);
+}
+
+#[tokio::test]
 async fn forgotten_uploads_are_aborted() {
     let site = with_short_days().await;
     let abort = "<AbortIncompleteMultipartUpload><DaysAfterInitiation>1</DaysAfterInitiation>\
