@@ -27,6 +27,7 @@ mod objects;
 mod pins;
 mod recodings;
 mod repairs;
+mod replication;
 mod secrets;
 mod sessions;
 mod settings;
