@@ -13,6 +13,7 @@ mod cluster_upgrade;
 mod contents;
 mod offered;
 mod release;
+mod replication;
 mod row_versions;
 mod stored;
 mod versions;

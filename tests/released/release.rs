@@ -1,7 +1,9 @@
 //! Data and interfaces of releases, which every later build must support.
 //!
 //! `2e85582` is the first release. The feature levels 5 to 8 have been released too: what their entries do never changes,
-//! and the directories at these levels must open. A new row, field or command needs level 9 and a directory of its own.
+//! and the directories at these levels must open. A new row, field or command needs a later level with a directory of its own.
+//! [`row_versions`](crate::row_versions) describes the directory of level 8, and [`replication`](crate::replication) that
+//! of level 9.
 //!
 //! `level-5/one-directory.tar.gz` is the directory of `2e85582/one-directory-killed.tar.gz` after a server had raised it to
 //! feature level 5, replaced all files with secret keys in clear text, and stopped. It contains the master key. After

@@ -39,7 +39,7 @@ pub(crate) fn must_be_possible(client: &Client) {
     assert!(send(client, &older, 200).body == before, "{path} is lost");
 }
 
-fn versioning(bucket: &str, status: &str) -> Call {
+pub(crate) fn versioning(bucket: &str, status: &str) -> Call {
     let body =
         format!("<VersioningConfiguration><Status>{status}</Status></VersioningConfiguration>");
     Call::new("PUT", bucket).query("versioning", "").body(body)
