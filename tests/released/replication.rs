@@ -2,7 +2,8 @@
 //!
 //! `level-9/one-directory.tar.gz` is the directory that [`a_new_store_gets_replicas`] leaves. With an absolute
 //! path in `CAIRN_ARCHIVE`, the test packs it into this file. Its target was the server itself. No rule names the target,
-//! because its port may belong to another process now.
+//! because its port may belong to another process now. The file `cairn-directories`, with the path of the temporary
+//! folder, was emptied afterwards.
 
 use std::path::Path;
 use std::time::Duration;
