@@ -35,6 +35,7 @@ mod one_winner;
 mod ownership;
 mod packaged_settings;
 mod quota;
+mod replication;
 mod restore_bucket;
 mod rotten_metadata;
 mod start;
