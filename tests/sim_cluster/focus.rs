@@ -36,6 +36,8 @@ pub(crate) struct Focus {
     pub(crate) versions: bool,
     /// Jobs, in storms and in all rare situations. Runs without a planted bug always include those in storms.
     pub(crate) jobs: bool,
+    /// The test of replication, and nothing else.
+    pub(crate) replication: bool,
 }
 
 impl Focus {
@@ -54,6 +56,7 @@ impl Focus {
         outlived: false,
         versions: false,
         jobs: false,
+        replication: false,
     };
 
     const fn on(kinds: &'static [Kind], points: &'static [&'static str]) -> Self {
@@ -79,6 +82,7 @@ impl Focus {
             .or_else(|| Self::of_garbage(bug))
             .or_else(|| Self::of_versions(bug))
             .or_else(|| Self::of_jobs(bug))
+            .or_else(|| Self::of_replication(bug))
             .unwrap_or_else(|| Self::of_shards(bug))
     }
 
@@ -209,6 +213,19 @@ impl Focus {
                 jobs: true,
                 ..Self::NONE
             }),
+            _ => None,
+        }
+    }
+
+    /// Bugs in replication.
+    fn of_replication(bug: Bug) -> Option<Self> {
+        match bug {
+            Bug::PositionBeforeReplica | Bug::MarkerOverForeignObject | Bug::ReplicaSentTwice => {
+                Some(Self {
+                    replication: true,
+                    ..Self::NONE
+                })
+            }
             _ => None,
         }
     }

@@ -14,6 +14,7 @@
 //!        ├─ beside    what runs beside the S3 clients
 //!        │   ├─ versions  requests about versions, and a reader of the change log
 //!        │   └─ jobs      batch jobs and a lifecycle rule, also in situations that are rare in storms
+//!        ├─ replication  copies a bucket during faults of its own, at the end of some runs
 //!        └─ observe   reads the stored state for the checks
 //! ```
 //!
@@ -45,6 +46,7 @@ mod outlived;
 mod peers;
 mod points;
 mod process;
+mod replication;
 mod restore;
 mod ruin;
 mod run;

@@ -14,7 +14,7 @@ pub(crate) const USAGE: &str =
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
     pub(crate) seed: u64,
-    /// Number of storms. The cluster recovers and is checked after each.
+    /// Number of storms. The cluster recovers and is checked after each. Without any, only replication is tested.
     pub(crate) rounds: u64,
     /// Duration of a storm.
     pub(crate) storm: Duration,

@@ -22,7 +22,7 @@ use crate::focus::Focus;
 use crate::jobs::Rare;
 use crate::options::Options;
 use crate::trace::Trace;
-use crate::{late, look, observe, outlived, restore, ruin, seeded};
+use crate::{late, look, observe, outlived, replication, restore, ruin, seeded};
 
 /// Duration of a period without faults. Two slow reads fit into it.
 const CALM: Duration = Duration::from_secs(240);
@@ -136,6 +136,25 @@ async fn drive(
         gateways: Arc::clone(&cluster.gateways),
         time: cluster.time,
     });
+    let only_replicates = stage.focus.replication || options.rounds == 0;
+    if !only_replicates {
+        serve(cluster, faults, stage, &transport).await?;
+    }
+    let is_drawn = options.plant.is_none() && replication::is_drawn(options.seed);
+    if (only_replicates || is_drawn) && !stage.has_violations() {
+        stage.note(replication::phase(cluster, &transport, faults, options).await?);
+    }
+    Ok(())
+}
+
+/// Runs the storms and the quiet period, with their checks.
+async fn serve(
+    cluster: &mut Cluster,
+    faults: &mut Faults,
+    stage: &Stage<'_>,
+    transport: &Arc<dyn Transport>,
+) -> Result<(), String> {
+    let options = stage.options;
     let mut rng = SeededRng::new(options.seed ^ 0xC1);
     let mut restoring = SeededRng::new(options.seed ^ 0x4E);
     let asked = WorkloadOptions {
@@ -149,10 +168,10 @@ async fn drive(
     };
     let workload = Workload::draw(&mut rng, &asked);
     tracing::info!(%workload, faults = ?faults.kinds(), "drawn");
-    let work = Run::new(workload, Arc::clone(&transport), Arc::clone(&stage.history));
+    let work = Run::new(workload, Arc::clone(transport), Arc::clone(&stage.history));
     work.prepare().await;
     let focus = options.plant.is_some().then_some(&stage.focus);
-    let mut beside = Beside::begin(cluster, &transport, options.seed, focus).await?;
+    let mut beside = Beside::begin(cluster, transport, options.seed, focus).await?;
     rare_jobs(cluster, faults, stage, &mut rng, &mut beside).await?;
     if stage.has_violations() {
         return Ok(());
