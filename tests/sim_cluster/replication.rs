@@ -1,7 +1,7 @@
 //! Replicates a bucket to another one of the same cluster, and compares the two after faults.
 //!
 //! ```text
-//!   writers ── write, tag and delete ──> source ── rule ──> destination <── a stranger writes over some replicas
+//!   writers ── write, tag and delete ──> source ── rule ──> destination <── foreign objects
 //!
 //!   crashes of all gateways while they copy ─> compare ─> storm ─> heal ─> compare
 //! ```
