@@ -147,3 +147,50 @@ resource "aws_s3_bucket_object_lock_configuration" "records" {
     }
   }
 }
+
+# The bucket to which photos are replicated.
+resource "aws_s3_bucket" "copies" {
+  bucket        = "copies"
+  force_destroy = true
+}
+
+resource "aws_s3_bucket_versioning" "copies" {
+  bucket = aws_s3_bucket.copies.id
+  versioning_configuration {
+    status = "Enabled"
+  }
+}
+
+# No object has this prefix, so no replica arrives while the buckets are destroyed.
+resource "aws_s3_bucket_replication_configuration" "photos" {
+  bucket = aws_s3_bucket_versioning.photos.bucket
+  role   = "arn:aws:iam::${local.account}:role/replication"
+  rule {
+    id       = "originals"
+    status   = "Enabled"
+    priority = 2
+    filter {
+      prefix = "originals/"
+    }
+    delete_marker_replication {
+      status = "Enabled"
+    }
+    destination {
+      bucket        = aws_s3_bucket.copies.arn
+      storage_class = "STANDARD_IA"
+      metrics {
+        status = "Enabled"
+        event_threshold {
+          minutes = 15
+        }
+      }
+      replication_time {
+        status = "Enabled"
+        time {
+          minutes = 15
+        }
+      }
+    }
+  }
+  depends_on = [aws_s3_bucket_versioning.copies]
+}
