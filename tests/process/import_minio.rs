@@ -2,14 +2,13 @@
 //! takes over the users.
 
 mod archive;
-mod minio;
 
 use cairn_compat_suite::{Call, Client, Response};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
 
-use self::minio::Minio;
+use crate::minio::Minio;
 
 const ENABLED: &str = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
 const ENCRYPTED: &str = "<ServerSideEncryptionConfiguration><Rule><ApplyServerSideEncryptionByDefault>\

@@ -27,6 +27,7 @@ mod lock;
 mod lost_metadata;
 mod lost_shards;
 mod mc_admin;
+mod minio;
 mod missing_directories;
 mod monitoring;
 mod more_disks;

@@ -12,13 +12,6 @@ mod bucket;
 mod contents;
 mod failures;
 mod kills;
-#[path = "import_minio/minio.rs"]
-#[allow(
-    clippy::duplicate_mod,
-    dead_code,
-    reason = "the tests of imports start the same server, and use more of it"
-)]
-mod minio;
 mod outages;
 mod pair;
 mod relay;

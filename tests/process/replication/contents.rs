@@ -9,8 +9,8 @@ use super::bucket::{
     BUCKET, assert_equal, current, delete, delete_version, must, object, put, rule, versions,
     with_body, write,
 };
-use super::minio::Minio;
 use super::pair::{Pair, add_target, caught_up, site};
+use crate::minio::Minio;
 
 /// The shortest length of a part that is not the last one.
 pub(super) const PART_LEN: usize = 5 << 20;

@@ -96,6 +96,24 @@ fn a_request_whose_answer_is_lost_has_its_effect_once() {
     }
 }
 
+#[test]
+fn a_replica_whose_answer_was_lost_is_not_sent_again_over_a_foreign_object() {
+    let sites = [site(), site()];
+    let pair = Pair::with_rule(&sites);
+    pair.relay.set(Trap::Answer("PUT /photos/shared"));
+    put(pair.here(), "shared", "replica");
+    wait_until("the replica has arrived", || {
+        current(pair.there(), "shared").is_some()
+    });
+    // It has the length of the replica, so a listing cannot tell that it is foreign.
+    put(pair.there(), "shared", "foreign");
+    let before = versions(pair.there());
+    delete(pair.here(), "shared");
+    pair.relay.release();
+    caught_up(pair.here());
+    assert_eq!(versions(pair.there()), before);
+}
+
 /// Returns the number of parts that the open uploads of the key `film` have.
 fn uploaded_parts(client: &Client) -> usize {
     let read = |call: Call| xml::parse(&must(client, &call).text()).expect("a listing");

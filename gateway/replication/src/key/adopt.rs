@@ -19,11 +19,15 @@ use crate::remote;
 /// The versions of the destination that are described in the search for the original of a replica.
 const ORIGINALS_TRIED: usize = 8;
 
+/// The versions of other writers below which replicas are still looked for.
+const FOREIGN_VERSIONS_MAX: usize = 16;
+
 fn outline<'a>(source: &'a Source<'_>) -> Outline<'a> {
     Outline {
         is_delete_marker: source.row.delete_marker,
         length: source.row.length,
         etag: source.etag(),
+        modified_ms: source.row.modified_ms,
     }
 }
 
@@ -32,6 +36,7 @@ fn listed(version: &StoredVersion) -> Outline<'_> {
         is_delete_marker: version.is_delete_marker,
         length: version.length,
         etag: &version.etag,
+        modified_ms: version.modified.millis(),
     }
 }
 
@@ -57,7 +62,7 @@ fn is_same(source: &Source<'_>, there: &Answer) -> Option<bool> {
 }
 
 impl Task<'_> {
-    /// Gives rows to the missing versions that are the newest ones in the destination already.
+    /// Gives rows to the missing versions that the destination has already.
     pub(super) async fn adopt(
         &mut self,
         rules: &Replication,
@@ -121,7 +126,7 @@ impl Task<'_> {
         Ok(found.row().and_then(source))
     }
 
-    /// Returns the sources that the newest versions of the destination are, with their IDs and details, the newest first.
+    /// Returns the sources that the destination has, with their IDs and details, the newest first.
     async fn newest_replicas<'s, 'r>(
         &self,
         sources: &[&'s Source<'r>],
@@ -139,12 +144,32 @@ impl Task<'_> {
         if !has_news {
             return Ok(Vec::new());
         }
-        let there = remote.versions(key, known, sources.len()).await?;
+        let most = sources.len() + FOREIGN_VERSIONS_MAX;
+        let there = remote.versions(key, known, most).await?;
         let outlines: Vec<_> = sources.iter().map(|source| outline(source)).collect();
-        let places = matching::newest(&outlines, &there.iter().map(listed).collect::<Vec<_>>());
+        let listing: Vec<_> = there.iter().map(listed).collect();
+        for foreign in 0..there.len().min(FOREIGN_VERSIONS_MAX + 1) {
+            let places = matching::replicas(&outlines, &listing, foreign);
+            let found = self.confirm(sources, &there, places).await?;
+            if !found.is_empty() {
+                return Ok(found);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// Describes the versions that can be replicas, and returns them up to the first one that differs from its source.
+    async fn confirm<'s, 'r>(
+        &self,
+        sources: &[&'s Source<'r>],
+        there: &[StoredVersion],
+        places: Vec<(usize, usize)>,
+    ) -> Result<Vec<(&'s Source<'r>, String, ReplicaDetails)>, Fault> {
+        let (remote, key) = (self.link.remote(None), self.key.as_str());
         let mut found = Vec::new();
-        for (place, version) in places.into_iter().zip(&there) {
-            let (Some(source), Some(id)) = (sources.get(place), &version.version_id) else {
+        for (source, replica) in places {
+            let id = there.get(replica).and_then(|one| one.version_id.as_ref());
+            let (Some(source), Some(id)) = (sources.get(source), id) else {
                 break;
             };
             let details = match source.row.delete_marker {

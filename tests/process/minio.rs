@@ -17,10 +17,10 @@ const TICK: Duration = Duration::from_millis(20);
 const START_TRIES: u32 = 3_000;
 
 /// A running server. It is killed when the value is dropped.
-pub(super) struct Minio {
+pub(crate) struct Minio {
     process: Child,
-    pub(super) endpoint: String,
-    pub(super) client: Client,
+    pub(crate) endpoint: String,
+    pub(crate) client: Client,
     mc: PathBuf,
     home: PathBuf,
     /// The target of notifications. It only has to exist.
@@ -29,7 +29,7 @@ pub(super) struct Minio {
 
 impl Minio {
     /// Starts a server with its files in `home`. Returns `None` if MinIO is not installed.
-    pub(super) fn start(home: &Path) -> Option<Self> {
+    pub(crate) fn start(home: &Path) -> Option<Self> {
         let (Some(minio), Some(mc)) = (Tool::Minio.find(), Tool::Mc.find()) else {
             skip::missing_tool("minio");
             return None;
@@ -90,7 +90,7 @@ impl Minio {
     }
 
     /// Runs `mc` and returns what it prints.
-    pub(super) fn mc(&self, words: &[&str]) -> String {
+    pub(crate) fn mc(&self, words: &[&str]) -> String {
         let mut command = Command::new(&self.mc);
         command.arg("--config-dir").arg(self.home.join("mc"));
         command.env("HOME", &self.home).current_dir(&self.home);
@@ -98,7 +98,7 @@ impl Minio {
     }
 
     /// The keys for an import.
-    pub(super) fn give_keys(command: &mut Command) -> &mut Command {
+    pub(crate) fn give_keys(command: &mut Command) -> &mut Command {
         command.env("CAIRN_SOURCE_ACCESS_KEY", KEYS.0);
         command.env("CAIRN_SOURCE_SECRET_KEY", KEYS.1)
     }
