@@ -2,14 +2,11 @@
 
 import { json } from './api.js'
 import { chart } from './charts.js'
-import { command, h, refresh, show, table } from './dom.js'
+import { command, h, refresh, show, table, tile } from './dom.js'
 import { bytes, duration, number, plural } from './format.js'
 import { isServer, nameOf, warnings } from './warnings.js'
 
 const EVERY = 5_000
-
-const tile = (title, value, hint, kind) =>
-  h('div', { class: 'card tile' }, h('dt', {}, title), h('dd', { class: kind }, value, hint && h('div', { class: 'quiet small' }, hint)))
 
 const space = (disks) => {
   const sum = (name) => disks.reduce((all, disk) => all + (disk[name] ?? 0), 0)

@@ -54,6 +54,7 @@ const ICONS = {
   changes: 'M3 10h3l2-5 4 10 2-5h3',
   users: 'M7.5 9a2.5 2.5 0 1 0 0-5 2.5 2.5 0 0 0 0 5z M3 16c0-2.5 2-4 4.5-4S12 13.5 12 16 M13 4.3a2.5 2.5 0 0 1 0 4.6 M14 12.2c1.8.5 3 1.9 3 3.8',
   cluster: 'M3 4h14v5H3z M3 11h14v5H3z M6 6.5h.01 M6 13.5h.01',
+  sites: 'M10 3a7 7 0 1 0 0 14 7 7 0 0 0 0-14z M3 10h14 M10 3c-4 4-4 10 0 14 M10 3c4 4 4 10 0 14',
   folder: 'M3 5h5l2 2h7v9H3z',
   file: 'M5 3h7l3 3v11H5z M12 3v3h3',
   upload: 'M10 13V4 M6 8l4-4 4 4 M4 16h12',
@@ -206,6 +207,10 @@ export const table = (label, columns, rows) =>
   h('div', { class: 'card scroll' }, h('table', { 'aria-label': label },
     h('thead', {}, h('tr', {}, columns.map(([title, , kind]) => h('th', { scope: 'col', class: kind }, title)))),
     h('tbody', {}, rows.map((row) => h('tr', {}, columns.map(([, cell, kind]) => h('td', { class: kind }, cell(row))))))))
+
+// Shows one value in a list of the class `tiles`.
+export const tile = (title, value, hint, kind) =>
+  h('div', { class: 'card tile' }, h('dt', {}, title), h('dd', { class: kind }, value, hint && h('div', { class: 'quiet small' }, hint)))
 
 // Creates tabs. A tab is [name, label, content], and its content is made when it is opened.
 export const tabs = (label, all, first = all[0][0]) => {

@@ -17,6 +17,7 @@ const PAGES = [
   { name: 'jobs', title: 'Jobs', icon: 'jobs', load: () => import('./jobs.js'), needs: 'jobs' },
   { name: 'changes', title: 'Changes', icon: 'changes', load: () => import('./changes.js'), needs: 'changes' },
   { name: 'cluster', title: 'Cluster', icon: 'cluster', load: () => import('./cluster.js'), needs: 'cluster' },
+  { name: 'sites', title: 'Sites', icon: 'sites', load: () => import('./sites.js'), needs: 'cluster' },
 ]
 
 let session

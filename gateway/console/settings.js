@@ -11,6 +11,7 @@ import notifications from './settings/notifications.js'
 import policy from './settings/policy.js'
 import quota from './settings/quota.js'
 import replication from './settings/replication.js'
+import { conflicts, isSite, siteOptions } from './settings/sites.js'
 import tags from './settings/tags.js'
 import versioning from './settings/versioning.js'
 
@@ -21,6 +22,7 @@ const ENDING = ['s3:DeleteBucket', 's3:DeleteObjectVersion', 's3:ListBucketVersi
 //
 //   name, title, about    for people
 //   read, write           the actions that the user needs
+//   needsSite             whether it is left out in a cluster that is no site
 //   load(bucket)          returns the source text, which is empty without a setting
 //   save(bucket, text)    stores it; `remove(bucket)` deletes it, if that is possible
 //   parse(text)           returns what the form shows, or undefined if the form cannot show all of it
@@ -29,7 +31,7 @@ const ENDING = ['s3:DeleteBucket', 's3:DeleteObjectVersion', 's3:ListBucketVersi
 //
 // A section that only reports has `open(place, bucket, context)` instead of the members from `load` on, and names further
 // actions that it asks about in `others`.
-const SECTIONS = [versioning, lock, lifecycle, policy, cors, encryption, notifications, replication, tags, quota]
+const SECTIONS = [versioning, lock, lifecycle, policy, cors, encryption, notifications, replication, siteOptions, conflicts, tags, quota]
 
 class Editor {
   constructor(section, bucket, context) {
@@ -127,7 +129,8 @@ export const open = async ({ main, session, signal, parameters }) => {
   const actions = SECTIONS.flatMap((section) => [section.read, section.write, ...section.others ?? []]).filter(Boolean)
   const may = await allowed([...new Set([...actions, ...ENDING])], { bucket })
   const { operator } = session.caller
-  const sections = SECTIONS.filter((section) => may.has(section.read))
+  const hasSites = await isSite(bucket, may)
+  const sections = SECTIONS.filter((section) => may.has(section.read) && (hasSites || !section.needsSite))
   const section = sections.find(({ name }) => name === parameters.get('part')) ?? sections[0]
   const address = (part) => `#/settings?${new URLSearchParams({ bucket, part })}`
   const links = sections.map(({ name, title }) =>

@@ -1,0 +1,91 @@
+// The sites as this one sees them: what each of the others lacks, and what arrives from it.
+
+import { json } from './api.js'
+import { h, show, table, tile } from './dom.js'
+import { bytes, duration, moment, number, plural } from './format.js'
+
+const EVERY = 5_000
+// The alert rules have the same limits.
+const LAG_SECONDS = 900
+const OFFSET_MS = 30_000
+
+// The name of a state, its meaning, and its class.
+const STATES = {
+  ready: ['ready', 'accepts writes', 'good'],
+  joining: ['joining', 'accepts no writes until it has everything of the others', 'warn'],
+  'catching-up': ['catching up', 'was restored, and accepts no writes until it has heard from all others', 'warn'],
+}
+
+const below = (...content) => h('div', { class: 'quiet small' }, content)
+
+const tiles = ({ state, site, undecided_conflicts: undecided }) =>
+  h('dl', { class: 'tiles wrap' },
+    tile('This site', site.name, site.addresses.join(', ')),
+    tile('State', ...STATES[state] ?? [state]),
+    tile('Undecided conflicts', undecided ? number(undecided) : 'none',
+      undecided ? 'are listed in the settings of their buckets' : 'in buckets whose owners decide them', undecided ? 'warn' : undefined))
+
+// The numbers are null while the other site has to compare all rows, and it can lack anything then.
+const lag = ({ lag_seconds: seconds, pending_changes: changes, pending_bytes: length }) => {
+  if (changes === null) return h('span', { class: 'warn' }, 'unknown')
+  if (changes === 0) return 'none'
+  return [h('span', { class: seconds > LAG_SECONDS && 'warn' }, plural(seconds, 'second')), below(`${plural(changes, 'change')}, ${bytes(length)}`)]
+}
+
+const offset = ({ clock_offset_ms: millis }) => {
+  if (millis === null) return 'unknown'
+  const size = Math.abs(millis)
+  const text = size === 0 ? 'none' : `${size < 1000 ? `${size} ms` : duration(size / 1000)} ${millis > 0 ? 'ahead' : 'behind'}`
+  return h('span', { class: size > OFFSET_MS && 'warn' }, text)
+}
+
+const receiving = ({ waiting_versions: versions, waiting_bytes: length, received_bytes: received }) =>
+  [versions ? `${plural(versions, 'version')}, ${bytes(length)}` : 'nothing', below(`${bytes(received)} have arrived`)]
+
+const PEERS = [
+  ['Site', (peer) => [peer.name, below(peer.addresses.join(', '))], 'name'],
+  ['Lag behind this site', lag, 'number'],
+  ['Clock offset', offset, 'number'],
+  ['Last contact', (peer) => (peer.last_contact ? moment(peer.last_contact) : 'never'), 'number'],
+  ['Being received', receiving, 'number'],
+  ['Problem', (peer) => (peer.problem ? h('span', { class: 'bad' }, peer.problem) : '–'), 'name'],
+]
+
+const SHADOWED = [['Bucket', (bucket) => bucket.name, 'name'], ['Owner', (bucket) => bucket.owner, 'wrap']]
+
+const part = (title, ...content) => h('section', { class: 'stack tight' }, h('h2', {}, title), content)
+
+const limits = ({ limit, schedule }) => h('dl', { class: 'card padded facts' },
+  schedule.length > 0 && [h('dt', {}, 'Periods, in UTC'), h('dd', {}, schedule.map((period) => h('div', {}, period)))],
+  h('dt', {}, schedule.length ? 'At other times' : 'At all times'), h('dd', {}, !limit || /^\s*(none|off|unlimited)\s*$/i.test(limit) ? 'no limit' : limit))
+
+const ofSite = (report) => [
+  tiles(report),
+  part('Other sites', report.peers.length
+    ? table('Other sites', PEERS, report.peers)
+    : h('p', { class: 'note' }, 'There is no other site. A cluster joins with a token from ', h('code', {}, 'cairn site token'), '.')),
+  report.shadowed_buckets.length > 0 && part('Shadowed buckets',
+    h('p', { class: 'note warn' }, 'Clients cannot reach these buckets of other sites here, because a bucket of another owner has their name. Delete one bucket of each name.'),
+    table('Shadowed buckets', SHADOWED, report.shadowed_buckets)),
+  part('Bandwidth', h('p', { class: 'quiet' }, 'The bytes per second that this site receives at most from all others.'), limits(report.bandwidth)),
+]
+
+const alone = () => h('p', { class: 'note' }, 'This cluster is no site: ', h('code', {}, 'cairn site token'), ' makes it the first one, and ',
+  h('code', {}, 'cairn site join'), ' adds an empty cluster to others.')
+
+export const open = async ({ main, signal }) => {
+  const [outdated, place] = [h('p', { class: 'note warn', role: 'alert', hidden: true }), h('div', { class: 'stack' })]
+  const draw = async () => {
+    const report = await json('GET', '/v1/sites', undefined, signal)
+    show(place, report.state === 'alone' ? alone() : ofSite(report))
+    outdated.hidden = true
+  }
+  // An old lag must not pass for the present one.
+  const warn = (error) => { show(outdated, `This page is out of date. ${error.message}`).hidden = false }
+  show(main, h('h1', {}, 'Sites'), outdated, place)
+  await draw()
+  if (signal.aborted) return
+  // Problems and addresses can be selected, so they stay while the user copies them.
+  const timer = setInterval(() => String(getSelection()) || draw().catch(warn), EVERY)
+  signal.addEventListener('abort', () => clearInterval(timer))
+}
