@@ -22,6 +22,13 @@ tests:
       - {series: 'cairn_notification_lag_seconds{job="cairn",instance="gateway1",target="orders"}', values: 5x600}
       - {series: 'cairn_job_failures_total{job="cairn",instance="gateway1",kind="delete"}', values: 4x600}
       - {series: 'cairn_audit_lines_dropped_total{job="cairn",instance="gateway1"}', values: 4x600}
+      - {series: 'cairn_site_lag_seconds{job="cairn",instance="gateway1",site="west"}', values: 900x600}
+      - {series: 'cairn_site_failing{job="cairn",instance="gateway1",site="west"}', values: 0x600}
+      - {series: 'cairn_site_clock_offset_milliseconds{job="cairn",instance="gateway1",site="west"}', values: -30000x600}
+      - {series: 'cairn_site_catching_up{job="cairn",instance="gateway1"}', values: 1x30 0x570}
+      - {series: 'cairn_site_undecided_conflicts{job="cairn",instance="gateway1"}', values: 0x600}
+      - {series: 'cairn_site_shadowed_buckets{job="cairn",instance="gateway1"}', values: 0x600}
+      - {series: 'cairn_site_tombstones{job="cairn",instance="gateway1"}', values: 0+100000x600}
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 1h, exp_samples: []}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 9h, exp_samples: []}
@@ -238,3 +245,89 @@ tests:
               description: "`cairn admin replication` names the buckets, and `cairn admin replication failures BUCKET` the versions and the reasons."
       - {eval_time: 70m, alertname: CairnReplicationLate, exp_alerts: []}
       - {eval_time: 70m, alertname: CairnReplicationFailures, exp_alerts: []}
+
+  - name: the line to one of two other sites is down for an hour
+    interval: 1m
+    input_series:
+      - {series: 'cairn_site_lag_seconds{job="cairn",instance="gateway1",site="west"}', values: 0+60x60 0x30}
+      - {series: 'cairn_site_lag_seconds{job="cairn",instance="gateway2",site="west"}', values: 0+60x60 0x30}
+      - {series: 'cairn_site_lag_seconds{job="cairn",instance="gateway1",site="north"}', values: 2x90}
+      - {series: 'cairn_site_failing{job="cairn",instance="gateway1",site="west"}', values: 1x60 0x30}
+      - {series: 'cairn_site_failing{job="cairn",instance="gateway2",site="west"}', values: 1x60 0x30}
+      # A short outage.
+      - {series: 'cairn_site_failing{job="cairn",instance="gateway1",site="north"}', values: 0x21 1x8 0x60}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: CairnSiteFailing, exp_alerts: []}
+      - {eval_time: 20m, alertname: CairnSiteLate, exp_alerts: []}
+      - eval_time: 30m
+        alertname: CairnSiteLate
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, site: west}
+            exp_annotations:
+              summary: The site west has lacked a change of this site for 30m 0s.
+              description: It is away, or the line is too slow. `cairn site list` at that site names the problem.
+      - eval_time: 30m
+        alertname: CairnSiteFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, site: west}
+            exp_annotations:
+              summary: Changes of the site west do not arrive.
+              description: "`cairn site list` names the problem, and docs/operations/sites.md what to do."
+      - {eval_time: 70m, alertname: CairnSiteLate, exp_alerts: []}
+      - {eval_time: 70m, alertname: CairnSiteFailing, exp_alerts: []}
+
+  - name: the clock of one site is ahead, and that of another is behind
+    interval: 1m
+    input_series:
+      - {series: 'cairn_site_clock_offset_milliseconds{job="cairn",instance="gateway1",site="west"}', values: 45000x20 12x20}
+      - {series: 'cairn_site_clock_offset_milliseconds{job="cairn",instance="gateway1",site="north"}', values: -31000x20 -12x20}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: CairnSiteClockOffset, exp_alerts: []}
+      - eval_time: 10m
+        alertname: CairnSiteClockOffset
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, site: west}
+            exp_annotations:
+              summary: The clocks of this site and of west differ by 45s.
+              description: Changes that are more than 60 seconds ahead wait. Check the time service of both sites.
+          - exp_labels: {severity: warning, job: cairn, site: north}
+            exp_annotations:
+              summary: The clocks of this site and of north differ by 31s.
+              description: Changes that are more than 60 seconds ahead wait. Check the time service of both sites.
+      - {eval_time: 30m, alertname: CairnSiteClockOffset, exp_alerts: []}
+
+  - name: a site catches up slowly, and has conflicts and shadowed buckets for a while
+    interval: 1m
+    input_series:
+      - {series: 'cairn_site_catching_up{job="cairn",instance="gateway1"}', values: 1x70 0x20}
+      - {series: 'cairn_site_undecided_conflicts{job="cairn",instance="gateway1"}', values: 3x70 0x20}
+      - {series: 'cairn_site_undecided_conflicts{job="cairn",instance="gateway2"}', values: 3x70 0x20}
+      - {series: 'cairn_site_shadowed_buckets{job="cairn",instance="gateway1"}', values: 2x70 0x20}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: CairnSiteBucketsShadowed, exp_alerts: []}
+      - {eval_time: 14m, alertname: CairnSiteConflictsUndecided, exp_alerts: []}
+      - {eval_time: 59m, alertname: CairnSiteCatchingUp, exp_alerts: []}
+      - eval_time: 65m
+        alertname: CairnSiteCatchingUp
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn}
+            exp_annotations:
+              summary: This site has accepted no writes for an hour, because it is joining or was restored.
+              description: It waits for the changes of the other sites. `cairn site list` shows whether they arrive.
+      - eval_time: 65m
+        alertname: CairnSiteConflictsUndecided
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn}
+            exp_annotations:
+              summary: 3 conflicts between sites wait for a decision.
+              description: "`cairn site conflicts BUCKET` and the settings of the bucket in the console list them."
+      - eval_time: 65m
+        alertname: CairnSiteBucketsShadowed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn}
+            exp_annotations:
+              summary: 2 buckets of other sites cannot be reached at this site.
+              description: Buckets of other owners have their names. `cairn site list` names them. Delete one bucket of each name.
+      - {eval_time: 80m, alertname: CairnSiteCatchingUp, exp_alerts: []}
+      - {eval_time: 80m, alertname: CairnSiteConflictsUndecided, exp_alerts: []}
+      - {eval_time: 80m, alertname: CairnSiteBucketsShadowed, exp_alerts: []}

@@ -140,6 +140,55 @@ groups:
           summary: Replication could not copy {{ $value }} versions.
           description: "`cairn admin replication` names the buckets, and `cairn admin replication failures BUCKET` the versions and the reasons."
 
+      # Only gateways with --site-listen have the metrics of sites. The label `site` names the other site.
+      - alert: CairnSiteLate
+        expr: max by (job, site) (cairn_site_lag_seconds) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The site {{ $labels.site }} has lacked a change of this site for {{ $value | humanizeDuration }}.
+          description: It is away, or the line is too slow. `cairn site list` at that site names the problem.
+
+      - alert: CairnSiteFailing
+        expr: max by (job, site) (cairn_site_failing) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Changes of the site {{ $labels.site }} do not arrive.
+          description: "`cairn site list` names the problem, and docs/operations/sites.md what to do."
+
+      - alert: CairnSiteClockOffset
+        expr: max by (job, site) (abs(cairn_site_clock_offset_milliseconds)) / 1000 > 30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The clocks of this site and of {{ $labels.site }} differ by {{ $value | humanizeDuration }}.
+          description: Changes that are more than 60 seconds ahead wait. Check the time service of both sites.
+
+      - alert: CairnSiteCatchingUp
+        expr: max by (job) (cairn_site_catching_up) == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: This site has accepted no writes for an hour, because it is joining or was restored.
+          description: It waits for the changes of the other sites. `cairn site list` shows whether they arrive.
+
+      - alert: CairnSiteConflictsUndecided
+        expr: max by (job) (cairn_site_undecided_conflicts) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} conflicts between sites wait for a decision."
+          description: "`cairn site conflicts BUCKET` and the settings of the bucket in the console list them."
+
+      - alert: CairnSiteBucketsShadowed
+        expr: max by (job) (cairn_site_shadowed_buckets) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} buckets of other sites cannot be reached at this site."
+          description: Buckets of other owners have their names. `cairn site list` names them. Delete one bucket of each name.
+
       - alert: CairnJobFailures
         expr: sum by (job, kind) (increase(cairn_job_failures_total[1h])) > 0
         labels: {severity: warning}

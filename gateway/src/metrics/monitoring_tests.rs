@@ -12,8 +12,8 @@ use crate::{NotificationTarget, Settings, tuning};
 const ALERTS: &str = include_str!("../../../monitoring/prometheus-alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../monitoring/grafana-dashboard.json");
 
-/// The metric that a server adds to those of its gateway. The tests of released interfaces check that it exists.
-const OF_SERVERS: &str = "cairn_metadata_copies";
+/// How the metrics begin that only servers and only sites have. Tests with processes check that they exist.
+const OF_OTHERS: [&str; 2] = ["cairn_metadata_copies", "cairn_site_"];
 
 const TOKEN: &str = "the-token-of-prometheus";
 
@@ -58,8 +58,8 @@ async fn alerts_and_dashboard_name_series_that_exist() {
         let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
         let named: BTreeSet<_> = words.filter(|word| word.starts_with("cairn_")).collect();
         assert!(named.len() >= least, "{named:?}");
-        let unknown = named.difference(&series);
-        let unknown: Vec<_> = unknown.filter(|name| **name != OF_SERVERS).collect();
+        let mut unknown: Vec<_> = named.difference(&series).collect();
+        unknown.retain(|name| !OF_OTHERS.iter().any(|start| name.starts_with(start)));
         assert!(unknown.is_empty(), "{unknown:?} are not in\n{exported}");
     }
 }
