@@ -12,12 +12,16 @@ use cairn_tests::skip;
 use cairn_tests::tools::must_run;
 use serde_json::Value;
 
+use crate::sites::pair::{Pair, Place};
+
 const PROMETHEUS: &str = "/usr/bin/prometheus";
 const PROMTOOL: &str = "/usr/bin/promtool";
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../monitoring");
 const PATIENCE: Duration = Duration::from_secs(90);
 /// Metrics of the metadata audit. A server has them after the first one, an hour after its start.
 const AUDIT: &str = "cairn_mark_";
+/// Metrics that need a port for other sites, and another site.
+const SITES: &str = "cairn_site_";
 
 /// Returns whether a program is installed. Otherwise, the running test is marked as skipped.
 fn is_installed(program: &str) -> bool {
@@ -147,8 +151,30 @@ fn prometheus_has_data_for_every_panel_of_the_dashboard() {
     eventually("the alert rules work", PATIENCE, || prometheus.rules_work());
     let queries = queries();
     assert!(queries.len() > 30, "{queries:?}");
-    for query in queries.iter().filter(|query| !query.contains(AUDIT)) {
+    let is_exported = |query: &&String| !query.contains(AUDIT) && !query.contains(SITES);
+    for query in queries.iter().filter(is_exported) {
         eventually("a panel has data", PATIENCE, || prometheus.finds(query));
     }
     server.stop();
+}
+
+#[test]
+fn a_site_has_the_series_of_its_panels_and_alerts() {
+    if !is_installed(PROMETHEUS) {
+        return;
+    }
+    let places = Place::two();
+    let pair = Pair::joined(&places);
+    let [east, _] = &places;
+    let target = pair.east.endpoint.trim_start_matches("http://");
+    let prometheus = Prometheus::start(east.site.home(), target);
+    let rules = std::fs::read_to_string(format!("{FOLDER}/prometheus-alerts.yaml")).unwrap();
+    let words = rules.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    let mut queries = queries();
+    queries.extend(words.map(str::to_owned));
+    queries.retain(|query| query.contains(SITES));
+    assert!(queries.len() > 10, "{queries:?}");
+    for query in &queries {
+        eventually("a query has data", PATIENCE, || prometheus.finds(query));
+    }
 }
