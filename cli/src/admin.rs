@@ -12,6 +12,7 @@ mod jobs;
 mod kms_keys;
 mod limits;
 mod replication;
+pub(crate) mod sites;
 mod storage_classes;
 mod targets;
 mod usage;
@@ -158,7 +159,7 @@ struct Client {
 }
 
 impl Client {
-    fn new(args: &AdminArgs) -> Result<Self, Fatal> {
+    fn new(args: &AdminArgs<impl clap::Subcommand>) -> Result<Self, Fatal> {
         let found = Credentials::kept(args.dir.as_deref())?;
         let missing = "none found: name the data directory of the server with --dir, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY";
         let credentials = found.ok_or_else(|| Fatal::new("root credentials", missing))?;

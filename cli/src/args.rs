@@ -10,6 +10,7 @@ mod jobs;
 mod parse;
 mod replication;
 mod setting;
+mod sites;
 mod usage;
 
 use std::net::SocketAddr;
@@ -46,6 +47,7 @@ pub(crate) use replication::{
     NewTargetArgs, ReplicatingKeyCommand, ReplicationCommand, TargetCommand,
 };
 use setting::Setting;
+pub(crate) use sites::{ConflictPolicy, SiteCommand, SiteOptionsArgs};
 pub(crate) use usage::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs};
 
 /// An S3-compatible object store
@@ -87,6 +89,8 @@ pub(crate) enum Command {
     Dev(DevCommand),
     /// Inspect and change a running store
     Admin(AdminArgs),
+    /// Keep clusters in several places equal, while all of them accept writes
+    Site(AdminArgs<SiteCommand>),
 }
 
 #[derive(Debug, Parser)]
@@ -250,6 +254,9 @@ pub(crate) struct ServeArgs {
         value_parser = Setting(typed::switch)
     )]
     pub(crate) replication_private_addresses: bool,
+    /// UDP address at which other sites reach this gateway, for example 0.0.0.0:9200. A site needs it at one gateway or more
+    #[arg(long, value_name = "ADDRESS", env = "CAIRN_SITE_LISTEN", value_parser = Setting(typed::listen_address))]
+    pub(crate) site_listen: Option<SocketAddr>,
 }
 
 impl ServeArgs {
@@ -281,6 +288,7 @@ impl ServeArgs {
                 hash_threads: hash_threads(),
                 ..Settings::default()
             },
+            site_listen: self.site_listen,
             audit_log: self.audit_log,
             notify_credentials_file: self.notify_credentials_file,
             traces: self.traces.settings(self.trace_percent),

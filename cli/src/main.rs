@@ -61,6 +61,7 @@ fn main() -> ExitCode {
         Command::Manual(arguments) => manual::pages(&arguments.dir),
         Command::Dev(DevCommand::Cluster(arguments)) => dev::cluster(&arguments),
         Command::Admin(arguments) => admin::run(arguments),
+        Command::Site(arguments) => admin::sites::run(arguments),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -22,6 +22,7 @@ mod replication;
 mod replication_targets;
 mod restore;
 mod routes;
+mod sites;
 mod storage_classes;
 mod targets;
 mod usage;

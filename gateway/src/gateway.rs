@@ -8,12 +8,14 @@ use axum::body::Body;
 use bytes::Bytes;
 use cairn_data::hashing::Hashing;
 use cairn_data::key_service::KeyService;
+use cairn_exchange::Exchange;
 use cairn_identity::User;
 use cairn_jobs::{Compare, Import, ImportSettings, Jobs, Kind, Notifications};
 use cairn_remote::Vault;
 use cairn_remote::identity_providers::Issuers;
 use cairn_remote::identity_providers::fetch::Network;
 use cairn_replication::Replicator;
+use cairn_rpc::sites::SiteNetwork;
 use cairn_rpc::trace::Recorder;
 use cairn_rpc::{MetadataService, ShardRoutes};
 use cairn_s3::sigv4::Verifier;
@@ -108,6 +110,7 @@ impl Gateway {
                 Arc::clone(&service),
                 settings.replication_private_addresses,
             )),
+            exchange: Arc::new(Exchange::new(Arc::clone(&service), settings.name.clone())),
             service,
             anonymous: Arc::new(User::anonymous()),
             issuers: Issuers::new(Box::new(Network(Arc::clone(&clock))), Arc::clone(&clock)),
@@ -147,6 +150,11 @@ impl Gateway {
         self.inner.recorder.get_or_init(|| recorder);
     }
 
+    /// Gives the gateway its port for other sites. It must come before [`Gateway::keep`].
+    pub fn connect_sites(&self, network: Arc<dyn SiteNetwork>) {
+        self.inner.exchange.connect(network);
+    }
+
     /// Serves the web console on this port, from the next call of [`Gateway::serve`] on and with the same certificate. A
     /// gateway has one console, so a second call has no effect.
     pub fn open_console(&self, listener: TcpListener, settings: ConsoleSettings) {
@@ -172,8 +180,8 @@ impl Gateway {
     }
 
     /// Replaces and ends sessions, refreshes the view of the cluster, records the use of access keys, delivers
-    /// notifications, stays logged in to Vault, works on jobs, replicates, updates metrics, and writes the audit log and
-    /// the access logs of buckets, for as long as the future is polled.
+    /// notifications, stays logged in to Vault, works on jobs, replicates, exchanges with other sites, updates metrics, and
+    /// writes the audit log and the access logs of buckets, for as long as the future is polled.
     pub async fn keep(&self) {
         tokio::join!(
             self.inner.service.sessions.keep(),
@@ -182,6 +190,7 @@ impl Gateway {
             self.inner.service.identities.keep_limits(),
             self.keep_jobs(),
             self.keep_replication(),
+            self.inner.exchange.keep(self.registry()),
             self.keep_audit_log(),
             self.inner.notifications.keep(&self.inner.service),
             self.inner.access_logs.keep(&self.inner.service),
@@ -288,6 +297,7 @@ impl Gateway {
     pub async fn close(&self) {
         self.inner.notifications.stop().await;
         self.inner.replicator.stop().await;
+        self.inner.exchange.stop().await;
         self.inner.jobs.stop().await;
         tokio::select! {
             () = self.inner.access_logs.finish(&self.inner.service) => {}

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use cairn_exchange::Exchange;
 use cairn_identity::User;
 use cairn_jobs::{Import, Jobs, Notifications};
 use cairn_remote::Vault;
@@ -49,6 +50,8 @@ pub(crate) struct AppState {
     pub(crate) notifications: Arc<Notifications>,
     /// The replication of buckets.
     pub(crate) replicator: Arc<Replicator>,
+    /// The exchange with other sites.
+    pub(crate) exchange: Arc<Exchange>,
     /// The access logs of buckets.
     pub(crate) access_logs: AccessLogs,
     /// The connection to Vault, if there is one.

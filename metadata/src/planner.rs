@@ -13,6 +13,7 @@
 //! | [`recheck_disks`] | finds shards that a disk lost in a crash |
 //! | [`secret_keys`] | introduces the master key, encrypts secret keys that are in clear text |
 //! | [`count_objects`] | counts the objects of buckets that are older than the usage counters |
+//! | [`site_upkeep`] | purges the tombstones of a site, and completes the sums of its buckets |
 //! | [`trim_changes`] | deletes old changes from the change log |
 //! | [`delete_keys`] | deletes encryption keys at their scheduled time |
 //! | [`metadata_audit`] | counts all rows once a day and reports discrepancies |
@@ -37,6 +38,7 @@ use pace::AvoidedDisks;
 use recheck_disks::RecheckDisks;
 use repair::Repair;
 use secret_keys::SecretKeys;
+use site_upkeep::SiteUpkeep;
 use trim_changes::TrimChanges;
 use unfreeze_deletion::UnfreezeDeletion;
 
@@ -61,6 +63,7 @@ pub mod placement;
 mod recheck_disks;
 mod repair;
 mod secret_keys;
+mod site_upkeep;
 mod trim_changes;
 mod unfreeze_deletion;
 pub mod voters;
@@ -127,6 +130,7 @@ impl Planner {
                 run(&metadata, &stop, count),
                 run(&metadata, &stop, trim),
                 run(&metadata, &stop, keys),
+                run(&metadata, &stop, SiteUpkeep(Arc::clone(&metadata))),
                 clear_text::run(&metadata, stop.clone()),
             )
         };

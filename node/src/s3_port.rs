@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use cairn_gateway::Gateway;
+use cairn_rpc::quic::SitePort;
+use cairn_world::real::RealClock;
 use tokio::net::TcpListener;
 
 use crate::Fatal;
@@ -20,13 +22,14 @@ pub(crate) struct S3Port {
     /// The address that the port listens on.
     pub(crate) address: SocketAddr,
     audit_log: Option<AuditFile>,
+    sites: Option<SitePort>,
     /// The port of the web console.
     pub(crate) console: ConsolePort,
 }
 
 impl S3Port {
-    /// Binds the port and that of the web console, and opens the audit log. A start does this first, because a port that is already in use is the
-    /// most common mistake.
+    /// Binds the port with those of the web console and for other sites, and opens the audit log. A start does this first,
+    /// because a port that is already in use is the most common mistake.
     pub(crate) async fn bind(settings: &ServeSettings) -> Result<Self, Fatal> {
         let listen = settings.listen;
         let listener = TcpListener::bind(listen)
@@ -36,7 +39,17 @@ impl S3Port {
         let address = address.map_err(|error| Fatal::new("listen", error))?;
         let console = ConsolePort::bind(settings, address.port()).await?;
         let audit_log = settings.audit_log.as_deref().map(AuditFile::open);
+        let sites = settings.site_listen.map(|address| {
+            let port = SitePort::bind(address, Arc::new(RealClock::new()));
+            port.map_err(|error| {
+                Fatal::new(
+                    format!("cannot listen for other sites on {address} (UDP)"),
+                    error,
+                )
+            })
+        });
         Ok(Self {
+            sites: sites.transpose()?,
             listener,
             address,
             console,
@@ -57,6 +70,9 @@ impl S3Port {
         };
         if let Some(file) = self.audit_log {
             gateway.audit_to(file);
+        }
+        if let Some(port) = self.sites {
+            gateway.connect_sites(Arc::new(port));
         }
         self.console.open(gateway);
         let served = match certificate.map(|kept| Arc::clone(&kept.tls)) {

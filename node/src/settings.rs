@@ -16,6 +16,8 @@ use crate::{Fatal, Notify};
 pub struct ServeSettings {
     /// The address of the S3 port.
     pub listen: SocketAddr,
+    /// The UDP address for other sites. Without it, the gateway takes no part in their exchange.
+    pub site_listen: Option<SocketAddr>,
     /// The certificate of the S3 port.
     pub certificate: CertificateSource,
     /// The settings of the gateway behind the port.

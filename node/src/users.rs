@@ -135,7 +135,7 @@ async fn ensure_kms_key(
         sealed: sealed
             .map_err(|error| Fatal::new("master key", error))?
             .into(),
-        created_ms: 0,
+        ..KeyVersion::default()
     };
     let change = Command::ChangeEncryptionKey(ChangeEncryptionKey {
         origin: None,
@@ -179,6 +179,7 @@ async fn ensure(
 fn is_same(stored: User, user: &User) -> bool {
     let mut stored = User {
         domain: 0,
+        number: 0,
         used_ms: 0,
         revision: Bytes::new(),
         replica_of: None,

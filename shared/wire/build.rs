@@ -1,9 +1,10 @@
 //! Compiles the `.proto` files with protox, so that `protoc` need not be installed.
 
-const FILES: [&str; 5] = [
+const FILES: [&str; 6] = [
     "proto/control.proto",
     "proto/metadata.proto",
     "proto/raft.proto",
+    "proto/sites.proto",
     "proto/storage.proto",
     "proto/traces.proto",
 ];
@@ -17,6 +18,10 @@ fn main() {
         .boxed(".cairn.metadata.v1.FoundAnswer.object")
         .boxed(".cairn.metadata.v1.ObjectAnswer.object")
         .boxed(".cairn.metadata.v1.SharedRow.row.version")
+        .boxed(".cairn.metadata.v1.ChangeSites.change.begin")
+        .boxed(".cairn.metadata.v1.GetDelta.annotations")
+        .boxed(".cairn.metadata.v1.SitesAnswer.progress")
+        .boxed(".cairn.metadata.v1.SharedRow.row.annotation")
         .include_file("messages.rs")
         .compile_fds(files)
         .expect("Rust is generated");

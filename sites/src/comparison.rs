@@ -18,6 +18,15 @@ pub struct Span<N> {
     pub last: Option<N>,
 }
 
+impl<N: AsRef<[u8]>> Span<N> {
+    /// Returns the span between two names, of which an empty one is no border.
+    pub fn between(after: N, last: N) -> Self {
+        let [after, last] =
+            [after, last].map(|name| Some(name).filter(|name| !name.as_ref().is_empty()));
+        Self { after, last }
+    }
+}
+
 impl<N: Ord> Span<N> {
     /// Returns whether a name is in the span.
     pub fn contains(&self, name: &N) -> bool {

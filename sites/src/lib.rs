@@ -13,6 +13,7 @@
 
 mod bucket;
 mod comparison;
+mod conflict;
 mod lock;
 mod progress;
 mod row;
@@ -22,6 +23,7 @@ mod version;
 
 pub use bucket::Bucket;
 pub use comparison::{Comparison, Cutter, Range, Span};
+pub use conflict::Written;
 pub use lock::{Lock, Mode, Retention};
 pub use progress::{Extent, Head, Member, Peer, Plan, Progress, Refusal, Request};
 pub use row::{Record, Row, Stamped};

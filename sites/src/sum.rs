@@ -58,6 +58,11 @@ impl std::fmt::Debug for SumKey {
 pub struct Sum(pub u128);
 
 impl Sum {
+    /// Returns the hash of a single row.
+    pub fn of(key: &SumKey, name: &[u8], row: &impl Row) -> Self {
+        Self(key.hash_row(name, row))
+    }
+
     /// Updates the sum of a bucket for the change of a row. Tombstones do not count, because sites purge them at
     /// different times.
     pub fn replace<R: Row>(&mut self, key: &SumKey, name: &[u8], old: Option<&R>, new: &R) {

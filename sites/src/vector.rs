@@ -1,6 +1,7 @@
 //! Vector clocks whose entries are stamps.
 
-use cairn_model::TimedVersion;
+use cairn_model::limits::SITE_NUMBERS_MAX;
+use cairn_model::{RowVersion, TimedVersion};
 
 /// The row version of a change. It names its site, and no two changes have the same one. What was written before feature
 /// level 8 has the default stamp, which is older than all others.
@@ -14,6 +15,27 @@ pub struct Vector {
 }
 
 impl Vector {
+    /// Reads a vector. Returns `None` unless the bytes are a limited number of stamps.
+    #[must_use]
+    pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        if bytes.len() > SITE_NUMBERS_MAX * RowVersion::LEN {
+            return None;
+        }
+        let stamps = bytes.chunks(RowVersion::LEN);
+        stamps
+            .map(|stamp| RowVersion::from_bytes(stamp)?.timed())
+            .collect()
+    }
+
+    /// Returns the stamps as row versions, in the order of their site numbers.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        self.stamps()
+            .map(RowVersion::from)
+            .flat_map(RowVersion::to_bytes)
+            .collect()
+    }
+
     /// Returns the stamp of a site.
     #[must_use]
     pub fn get(&self, site: u32) -> Option<Stamp> {
@@ -105,6 +127,16 @@ mod tests {
         assert!(vector.covers(stamp(1, 4)) && vector.covers(stamp(1, 5)));
         assert!(!vector.covers(stamp(1, 6)) && !vector.covers(stamp(2, 1)));
         assert!(!vector.covers(Stamp::default()));
+    }
+
+    #[test]
+    fn only_whole_stamps_in_a_limited_number_are_a_vector() {
+        let vector = Vector::from_iter([Stamp::default(), stamp(7, 5)]);
+        let bytes = vector.to_bytes();
+        assert_eq!(Vector::from_bytes(&bytes), Some(vector));
+        assert_eq!(Vector::from_bytes(&bytes[1..]), None);
+        assert_eq!(Vector::from_bytes(&[0; 12]), None);
+        assert_eq!(Vector::from_bytes(&bytes.repeat(SITE_NUMBERS_MAX)), None);
     }
 
     #[test]

@@ -26,8 +26,6 @@ pub enum Attribute {
     Encryption,
     /// The storage class.
     StorageClass,
-    /// The annotation with this name.
-    Annotation(String),
 }
 
 /// A version or a delete marker, or its tombstone. `V` is the value of an attribute.
@@ -47,6 +45,9 @@ pub struct Version<C, V> {
     pub deletions: Vector,
     /// The [protections](Lock::protections) that those sites knew then, and that had ended or were bypassed.
     pub lifted: Vector,
+    /// For each site, the last time that a client has changed an annotation there. Each annotation is a [`Record`](crate::Record)
+    /// of its own, and this makes the version announce them.
+    pub annotated: Vector,
 }
 
 impl<C: Content, V: Clone> Version<C, V> {
@@ -59,6 +60,7 @@ impl<C: Content, V: Clone> Version<C, V> {
             lock: Lock::default(),
             deletions: Vector::default(),
             lifted: Vector::default(),
+            annotated: Vector::default(),
         }
     }
 
@@ -99,7 +101,8 @@ impl<C: Content, V: Clone> Row for Version<C, V> {
         let is_changed = keep_each_newer(&mut self.attributes, &other.attributes)
             | self.lock.merge(&other.lock)
             | self.deletions.join(&other.deletions)
-            | self.lifted.join(&other.lifted);
+            | self.lifted.join(&other.lifted)
+            | self.annotated.join(&other.annotated);
         if self.is_tombstone() {
             self.drop_content();
         } else if self.content.is_none() {
@@ -113,7 +116,9 @@ impl<C: Content, V: Clone> Row for Version<C, V> {
         let created = self.id.timed().unwrap_or_default();
         let attributes = self.attributes.values().map(|change| change.stamp);
         let changes = attributes.chain(self.lock.stamps());
-        let all = changes.chain(self.deletions.stamps());
+        let all = changes
+            .chain(self.deletions.stamps())
+            .chain(self.annotated.stamps());
         [created].into_iter().chain(all).collect()
     }
 

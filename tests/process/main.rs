@@ -39,6 +39,7 @@ mod quota;
 mod replication;
 mod restore_bucket;
 mod rotten_metadata;
+mod sites;
 mod start;
 mod tls;
 mod traces;

@@ -8,7 +8,7 @@
 //!
 //! No test waits to see that nothing happens. It waits until no change is pending, and looks at the target then.
 
-mod bucket;
+pub(crate) mod bucket;
 mod contents;
 mod failures;
 mod kills;

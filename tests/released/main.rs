@@ -15,6 +15,7 @@ mod offered;
 mod release;
 mod replication;
 mod row_versions;
+mod sites;
 mod stored;
 mod versions;
 

@@ -178,15 +178,15 @@ fn must_go_on(client: &Client) {
     assert_eq!(replicas(client, "DeleteMarker"), ["gone"]);
 }
 
-fn one_directory() -> Site {
+pub(crate) fn one_directory() -> Site {
     let mut site = Site::new(0);
     site.directories = vec![site.home().join("one")];
     site.credentials_given = false;
     site
 }
 
-#[test]
-fn a_new_store_gets_replicas() {
+/// An empty directory, whose server gets the credentials of the released data.
+pub(crate) fn new_directory() -> Site {
     let mut site = one_directory();
     std::fs::create_dir(site.home().join("one")).expect("the directory is created");
     site.wrapper = vec![
@@ -194,6 +194,12 @@ fn a_new_store_gets_replicas() {
         format!("CAIRN_ROOT_ACCESS_KEY={}", release::ACCESS_KEY),
         format!("CAIRN_ROOT_SECRET_KEY={}", release::SECRET_KEY),
     ];
+    site
+}
+
+#[test]
+fn a_new_store_gets_replicas() {
+    let mut site = new_directory();
     let arguments = ["--replication-private-addresses", "--sse-c-over-http"];
     site.arguments = arguments.map(str::to_owned).to_vec();
     let server = site.start();

@@ -15,9 +15,9 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    ClusterAnswer, Coding, GetCluster, Header, InitCluster, LeavingDisk, MarkDisk, MembersAnswer,
-    Node as NodeRow, PutJoinToken, PutSettings, PutUser, Query, Refusal, RegisterNode, RemoveDisk,
-    RemoveNode, Reply, Role, StorageClass, User,
+    ChangeLogLimits, ClusterAnswer, Coding, GetCluster, Header, InitCluster, LeavingDisk, MarkDisk,
+    MembersAnswer, Node as NodeRow, PutJoinToken, PutSettings, PutUser, Query, Refusal,
+    RegisterNode, RemoveDisk, RemoveNode, Reply, Role, StorageClass, User,
 };
 use cairn_world::sim::SeededRng;
 
@@ -28,6 +28,7 @@ use crate::network::Network;
 use crate::node::{Node, VoterTuning};
 use crate::peers::{keep_members, peers};
 use crate::process::Process;
+use crate::sites::wan::Place;
 use crate::trace::Trace;
 
 pub(crate) const CLUSTER: [u8; 16] = *b"simulated-cairn!";
@@ -59,6 +60,8 @@ pub(crate) struct Cluster {
     pub(crate) gateway_times: Vec<MachineTime>,
     pub(crate) random: SeededRng,
     pub(crate) tuning: VoterTuning,
+    /// Where the gateways reach other sites, if there are any.
+    pub(crate) place: Option<Place>,
     operator: Arc<MetadataGroup>,
     /// The members as the operator knows them.
     peers: Peers,
@@ -96,6 +99,7 @@ impl Cluster {
             gateway_times: Vec::new(),
             random,
             tuning,
+            place: None,
             operator,
             peers,
             known,
@@ -248,7 +252,14 @@ impl Cluster {
         let id = FIRST_GATEWAY + index as u64;
         self.gateway_boots += 1;
         let boot = self.random.next_u64() ^ self.gateway_boots;
-        let started = GatewayProcess::start(id, boot, time, &self.network, &self.known);
+        let started = GatewayProcess::start(
+            id,
+            boot,
+            time,
+            &self.network,
+            &self.known,
+            self.place.as_ref(),
+        );
         self.trace.note(&[5, id]);
         if let Some(slot) = self.gateways.lock().unwrap().get_mut(index) {
             *slot = Some(started);
@@ -386,6 +397,17 @@ impl Cluster {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
         Err("the feature level does not rise".to_owned())
+    }
+
+    /// Sets how long the change log keeps changes.
+    pub(crate) async fn keep_changes(&self, age: Duration) -> Result<(), String> {
+        let age_ms = u64::try_from(age.as_millis()).unwrap();
+        let settings = PutSettings {
+            extra: self.cluster().await?.extra,
+            change_log: Some(ChangeLogLimits { changes: 0, age_ms }),
+            ..PutSettings::default()
+        };
+        self.command(Command::PutSettings(settings)).await.map(drop)
     }
 
     /// Number of voters according to the leader.

@@ -242,6 +242,13 @@ impl Faults {
         }
     }
 
+    /// Leaves out a kind of fault.
+    pub(crate) fn without(mut self, kind: Kind) -> Self {
+        self.weights.remove(&kind);
+        self.weights.entry(Kind::GatewayEnds).or_insert(1);
+        self
+    }
+
     /// The selected kinds, for the log.
     pub(crate) fn kinds(&self) -> Vec<String> {
         let kinds = self.weights.iter();

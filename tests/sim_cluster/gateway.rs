@@ -12,6 +12,7 @@ use crate::clock::MachineTime;
 use crate::network::{Network, Services};
 use crate::peers::{keep_members, peers};
 use crate::process::Process;
+use crate::sites::wan::Place;
 
 /// Returns the name that a gateway gives in its sessions.
 pub(crate) fn gateway_name(id: u64) -> String {
@@ -33,6 +34,7 @@ impl GatewayProcess {
         time: &MachineTime,
         network: &Network,
         known: &Arc<Mutex<MembersAnswer>>,
+        place: Option<&Place>,
     ) -> Self {
         let process = Process::new(id);
         let clock = time.clock(&process);
@@ -53,6 +55,9 @@ impl GatewayProcess {
         };
         let service = Arc::clone(&metadata) as _;
         let gateway = Gateway::new(settings, Arc::clone(&clock), entropy, service, disks);
+        if let Some(place) = place {
+            gateway.connect_sites(place.port(&process));
+        }
         keep_members(&process, &peers, &metadata, &clock);
         let keeping = gateway.clone();
         process.spawn(async move { keeping.keep().await });

@@ -15,6 +15,7 @@
 //!        │   ├─ versions  requests about versions, and a reader of the change log
 //!        │   └─ jobs      batch jobs and a lifecycle rule, also in situations that are rare in storms
 //!        ├─ replication  copies a bucket during faults of its own, at the end of some runs
+//!        ├─ sites     several clusters and the lines between them, instead of one
 //!        └─ observe   reads the stored state for the checks
 //! ```
 //!
@@ -51,6 +52,7 @@ mod restore;
 mod ruin;
 mod run;
 mod seeded;
+mod sites;
 mod trace;
 mod versions;
 
@@ -61,7 +63,9 @@ use options::Options;
 
 fn main() -> ExitCode {
     if options::asks_for_bugs(std::env::args().skip(1)) {
-        let bugs = Bug::ALL.iter().filter(|bug| !bug.is_of_sites());
+        let bugs = Bug::ALL
+            .iter()
+            .filter(|bug| !bug.is_of_sites() || sites::BUGS.iter().any(|(found, _)| found == *bug));
         bugs.for_each(|bug| console::say(bug.name()));
         return ExitCode::SUCCESS;
     }

@@ -7,7 +7,7 @@ use cairn_model::planted::Bug;
 
 pub(crate) const USAGE: &str =
     "usage: sim_cluster --seed N [--rounds N] [--minutes N] [--plant BUG] \
-[--calm] [--restore] [--trace FILE] [--log FILTER]
+[--sites N] [--calm] [--restore] [--trace FILE] [--log FILTER]
        sim_cluster --list-bugs";
 
 /// Options of a run.
@@ -19,6 +19,8 @@ pub(crate) struct Options {
     /// Duration of a storm.
     pub(crate) storm: Duration,
     pub(crate) plant: Option<Bug>,
+    /// Number of clusters that are sites of each other, or 0 for a cluster on its own.
+    pub(crate) sites: u64,
     /// Runs without faults. Errors are then in the simulation itself or in the normal operation of the
     /// product.
     pub(crate) calm: bool,
@@ -43,6 +45,7 @@ impl Options {
             rounds: 2,
             storm: Duration::from_secs(120),
             plant: None,
+            sites: 0,
             calm: false,
             restore: false,
             trace: None,
@@ -70,6 +73,7 @@ impl Options {
             match word.as_str() {
                 "--seed" => seed = Some(number()?),
                 "--rounds" => options.rounds = number()?,
+                "--sites" => options.sites = number()?.clamp(2, 8),
                 "--minutes" => options.storm = Duration::from_secs(60 * number()?),
                 "--plant" => {
                     options.plant = Some(value.parse().map_err(|_| format!("unknown bug {value}"))?)
@@ -80,6 +84,9 @@ impl Options {
             }
         }
         options.seed = seed.ok_or("--seed is missing")?;
+        if options.plant.is_some_and(Bug::is_of_sites) && options.sites == 0 {
+            options.sites = 3;
+        }
         Ok(options)
     }
 
@@ -92,6 +99,9 @@ impl Options {
         );
         if let Some(bug) = self.plant {
             command += &format!(" --plant {}", bug.name());
+        }
+        if self.sites != 0 {
+            command += &format!(" --sites {}", self.sites);
         }
         if self.calm {
             command += " --calm";

@@ -57,7 +57,11 @@ pub(crate) async fn phase(
     act(cluster, random).await
 }
 
-async fn act(cluster: &mut Cluster, random: &mut SeededRng) -> Result<Vec<String>, String> {
+/// Copies the directory of the leader, waits for up to ten minutes, and restores the cluster from the copy.
+pub(crate) async fn act(
+    cluster: &mut Cluster,
+    random: &mut SeededRng,
+) -> Result<Vec<String>, String> {
     let chosen = leader(cluster).await?;
     let generation = cluster.cluster().await?.generation;
     // The leader stops in an orderly way. Its directory then contains everything that was acknowledged.

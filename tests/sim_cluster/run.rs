@@ -22,7 +22,7 @@ use crate::focus::Focus;
 use crate::jobs::Rare;
 use crate::options::Options;
 use crate::trace::Trace;
-use crate::{late, look, observe, outlived, replication, restore, ruin, seeded};
+use crate::{late, look, observe, outlived, replication, restore, ruin, seeded, sites};
 
 /// Duration of a period without faults. Two slow reads fit into it.
 const CALM: Duration = Duration::from_secs(240);
@@ -81,6 +81,9 @@ pub(crate) async fn run(options: &Options) -> Report {
         .as_ref()
         .map(|path| File::create(path).unwrap());
     let trace = Trace::new(time, file);
+    if options.sites != 0 {
+        return of_sites(options, time, &trace).await;
+    }
     let mut cluster = Cluster::new(options.seed, time, trace.clone());
     let focus = options.plant.map(Focus::of).unwrap_or_default();
     let mut faults = Faults::draw(options.seed ^ 0xFA, &focus);
@@ -121,6 +124,27 @@ pub(crate) async fn run(options: &Options) -> Report {
         operations: acknowledged.values().sum(),
         acknowledged,
         faults: faults.counts,
+        rare: buggify::fired(),
+    }
+}
+
+async fn of_sites(options: &Options, time: TrueTime, trace: &Trace) -> Report {
+    let outcome = sites::run(
+        options,
+        usize::try_from(options.sites).unwrap(),
+        time,
+        trace,
+    )
+    .await;
+    Report {
+        seed: options.seed,
+        violations: outcome.violations,
+        simulated: time.elapsed(),
+        trace: trace.result(),
+        calls: outcome.calls,
+        operations: outcome.acknowledged.values().sum(),
+        acknowledged: outcome.acknowledged,
+        faults: outcome.faults,
         rare: buggify::fired(),
     }
 }

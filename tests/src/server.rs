@@ -217,9 +217,19 @@ impl Server<'_> {
     /// Creates a `cairn admin` command with these arguments and the root credentials.
     #[must_use]
     pub fn admin(&self, words: &[&str]) -> Command {
+        self.command("admin", words)
+    }
+
+    /// Like [`Server::admin`], for `cairn site`.
+    #[must_use]
+    pub fn site(&self, words: &[&str]) -> Command {
+        self.command("site", words)
+    }
+
+    fn command(&self, name: &str, words: &[&str]) -> Command {
         let mut command = Command::new(binary::cairn());
         give_credentials(&mut command);
-        command.args(["admin", "--endpoint", &self.endpoint]);
+        command.args([name, "--endpoint", &self.endpoint]);
         command.args(words);
         command
     }

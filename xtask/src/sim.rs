@@ -58,11 +58,15 @@ pub(crate) fn run(repository: &Repository, words: &[&str]) -> bool {
 /// Runs the seeds that every change must pass, and runs one seed twice to check that it is deterministic.
 /// Returns the numbers of passed and failed runs.
 pub(crate) fn short(repository: &Repository) -> (u64, u64) {
-    let options = Options::short();
     match build(repository) {
         Ok(program) => {
             let root = repository.root().to_owned();
-            Bench { program, root }.short(&options)
+            let bench = Bench { program, root };
+            let (alone, sites) = (
+                bench.short(&Options::short()),
+                bench.short(&Options::short_of_sites()),
+            );
+            (alone.0 + sites.0, alone.1 + sites.1)
         }
         Err(why) => {
             console::say(&why);

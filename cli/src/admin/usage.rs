@@ -78,11 +78,21 @@ fn show(client: &Client, holders: &str, name: Option<&str>) -> Result<(), Fatal>
         let path = format!("/v1/{holders}/{}/usage", encoded(name));
         return print(&client.call("GET", &path, Vec::new())?);
     }
+    for_all(client, holders, |usage| console::line(line(&usage)))
+}
+
+/// Returns the names of all buckets.
+pub(super) fn bucket_names(client: &Client) -> Result<Vec<String>, Fatal> {
+    let mut names = Vec::new();
+    for_all(client, "buckets", |usage| names.push(usage.name)).map(|()| names)
+}
+
+fn for_all(client: &Client, holders: &str, mut see: impl FnMut(Usage)) -> Result<(), Fatal> {
     let mut after = String::new();
     loop {
         let path = format!("/v1/{holders}?after={}", encoded(&after));
         let Page { usages, next } = read(&client.call("GET", &path, Vec::new())?)?;
-        usages.iter().map(line).for_each(console::line);
+        usages.into_iter().for_each(&mut see);
         match next {
             Some(next) => after = next,
             None => return Ok(()),

@@ -13,7 +13,7 @@ use super::usage::{AccountQuotaArgs, BucketQuotaArgs};
 use super::{parse, setting};
 
 #[derive(Debug, Parser)]
-pub(crate) struct AdminArgs {
+pub(crate) struct AdminArgs<C: Subcommand = AdminCommand> {
     /// Address of the store. By default the address in --dir, or http://127.0.0.1:9000
     #[arg(long, global = true, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
     pub(crate) endpoint: Option<String>,
@@ -33,7 +33,7 @@ pub(crate) struct AdminArgs {
     )]
     pub(crate) dir: Option<PathBuf>,
     #[command(subcommand)]
-    pub(crate) command: AdminCommand,
+    pub(crate) command: C,
 }
 
 #[derive(Debug, Subcommand)]

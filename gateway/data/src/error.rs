@@ -74,6 +74,11 @@ pub fn of_refusal(refusal: Refusal, detail: &str) -> S3Error {
                            confirmed.";
             return S3Error::because(Code::AccessDenied, message);
         }
+        Refusal::AwaitsSites => {
+            let message =
+                "This site accepts no changes until it has caught up with the other sites.";
+            return S3Error::because(Code::ServiceUnavailable, message);
+        }
         Refusal::BucketExists => Code::BucketAlreadyExists,
         Refusal::NoSuchBucket => Code::NoSuchBucket,
         Refusal::BucketNotEmpty => Code::BucketNotEmpty,

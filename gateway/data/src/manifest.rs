@@ -226,6 +226,7 @@ impl<'a> Staging<'a> {
             manifest: self.staged.manifest.clone(),
             page: self.staged.pages,
             extents,
+            ..Default::default()
         });
         if self.persists {
             self.session.persist(command).await?;
@@ -353,6 +354,7 @@ mod tests {
                     manifest: Bytes::from_static(&[4; 16]),
                     page: u32::MAX,
                     extents: extents.clone(),
+                    ..Default::default()
                 });
                 let entry = wire::Entry {
                     group: u32::MAX,

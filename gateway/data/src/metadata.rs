@@ -265,6 +265,20 @@ queries! {
     replicas(ListReplicas) -> Replicas: wire::ReplicasAnswer;
     /// Returns what each destination of a bucket has of a version.
     find_replicas(FindReplicas) -> FoundReplicas: wire::FoundReplicas;
+    /// Returns the other sites, and what they lack.
+    sites(GetSites) -> Sites: wire::SitesAnswer;
+    /// Returns what this site has of the other ones.
+    site_progress(GetSiteProgress) -> SiteProgress: wire::SiteProgress;
+    /// Returns rows that another site lacks.
+    delta(GetDelta) -> Delta: wire::DeltaAnswer;
+    /// Returns what this site needs in order to merge versions of another one.
+    examine(ExamineVersions) -> Examined: wire::ExaminedVersions;
+    /// Returns the sums of a bucket.
+    digest(GetDigest) -> Digest: wire::DigestAnswer;
+    /// Returns the sum or the hashes of the next versions of a bucket.
+    scan(ScanVersions) -> Scanned: wire::ScannedVersions;
+    /// Returns a page of the conflicts between sites.
+    conflicts(ListConflicts) -> Conflicts: wire::ConflictsAnswer;
     /// Returns what a bucket or an account contains, and its quota.
     usage(GetUsage) -> Usage: wire::UsageAnswer;
     /// Returns a page of all buckets or accounts with their usage and quotas.

@@ -158,6 +158,8 @@ fn field(command: &mut Command) -> Option<&mut Option<wire::Origin>> {
         Command::PutStorageClass(command) => &mut command.origin,
         Command::AcceptClock(command) => &mut command.origin,
         Command::PutTarget(command) => &mut command.origin,
+        Command::ChangeSites(command) => &mut command.origin,
+        Command::PutSiteOptions(command) => &mut command.origin,
         Command::MarkReplicating(command) => &mut command.origin,
         Command::PutReplication(command) => &mut command.origin,
         _ => return None,

@@ -102,7 +102,8 @@ impl Kind for Inventories {
             if cursor.began_ms == 0 {
                 cursor.began_ms = page.time_ms;
             }
-            for bucket in &page.buckets {
+            // All sites have the same objects, so one of them writes the reports.
+            for bucket in page.buckets.iter().filter(|_| !page.follows_other_site) {
                 if find_due(work.service, &mut cursor, bucket, day, page.time_ms).await? {
                     return Step::onward(&cursor, tally);
                 }

@@ -139,6 +139,8 @@ pub fn event_name(event: ChangeEvent) -> &'static str {
         ChangeEvent::SettingsChanged => "SettingsChanged",
         ChangeEvent::StorageClassChanged => "StorageClassChanged",
         ChangeEvent::TargetChanged => "TargetChanged",
+        ChangeEvent::SitesChanged => "SitesChanged",
+        ChangeEvent::RowMerged => "RowMerged",
         _ => "Unknown",
     }
 }

@@ -21,6 +21,7 @@ mod missing;
 mod object;
 mod put;
 mod rows;
+mod transfer;
 
 use cairn_model::Sha256;
 use cairn_objects::S3Error;

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
+use bytes::Bytes;
 use cairn_replication::Ask;
 use cairn_s3::{BucketName, Query};
-use cairn_service::access;
+use cairn_service::{BucketAccess, access};
 use http::{Request, Response, StatusCode};
 use serde_json::json;
 
@@ -15,11 +16,11 @@ use crate::json::{self, JsonError};
 use crate::state::AppState;
 
 /// The actions for the numbers of the rules.
-const READ: &[&str] = &["s3:GetReplicationConfiguration"];
+pub(super) const READ: &[&str] = &["s3:GetReplicationConfiguration"];
 /// The actions for the failures, which name keys and versions.
 const LIST: &[&str] = &["s3:GetReplicationConfiguration", "s3:ListBucketVersions"];
 /// The actions for more work.
-const CHANGE: &[&str] = &["s3:PutReplicationConfiguration"];
+pub(super) const CHANGE: &[&str] = &["s3:PutReplicationConfiguration"];
 
 /// Admits a caller that may carry out these actions on a bucket. Returns the ID of the bucket.
 async fn admit_to(
@@ -28,7 +29,18 @@ async fn admit_to(
     actions: &'static [&'static str],
     request: Request<Body>,
 ) -> Result<u64, JsonError> {
-    let (_, origin) = admit_if(|_| Ok(()), gateway, request, DOCUMENT_LEN_MAX).await?;
+    let (access, _) = admit_with_document(gateway, bucket, actions, request).await?;
+    Ok(access.bucket().id)
+}
+
+/// Like [`admit_to`], but returns the whole bucket, and the document of the request.
+pub(super) async fn admit_with_document(
+    gateway: &Arc<AppState>,
+    bucket: &str,
+    actions: &'static [&'static str],
+    request: Request<Body>,
+) -> Result<(BucketAccess, Bytes), JsonError> {
+    let (document, origin) = admit_if(|_| Ok(()), gateway, request, DOCUMENT_LEN_MAX).await?;
     let request = access::Request {
         origin: &origin,
         actions,
@@ -36,7 +48,7 @@ async fn admit_to(
         key: None,
         expected_owner: None,
     };
-    Ok(gateway.service.authorize(&request).await?.bucket().id)
+    Ok((gateway.service.authorize(&request).await?, document))
 }
 
 /// `GET /v1/replication`

@@ -7,8 +7,8 @@ use axum::routing::{MethodRouter, any, delete, get, post, put};
 
 use super::{
     accounts, backup, caller, change_log, clock, cluster, description, disks, imports, jobs, keys,
-    limits, load, nodes, replication, replication_targets, restore, storage_classes, targets,
-    usage, users,
+    limits, load, nodes, replication, replication_targets, restore, sites, storage_classes,
+    targets, usage, users,
 };
 use crate::changes;
 use crate::state::AppState;
@@ -67,6 +67,17 @@ routes! {
     get "/v1/replication/keys" replication_targets::keys;
     put "/v1/replication/keys/{access_key}" replication_targets::mark;
     delete "/v1/replication/keys/{access_key}" replication_targets::unmark;
+    get "/v1/sites" sites::list;
+    put "/v1/sites/{name}" sites::relocate;
+    delete "/v1/sites/{name}" sites::remove;
+    post "/v1/site/token" sites::token;
+    post "/v1/site/join" sites::join;
+    put "/v1/site/bandwidth" sites::limit;
+    get "/v1/buckets/{bucket}/digest" sites::digest;
+    get "/v1/buckets/{bucket}/differences/{site}" sites::differences;
+    get "/v1/buckets/{bucket}/conflicts" sites::conflicts;
+    get "/v1/buckets/{bucket}/site-options" sites::options;
+    put "/v1/buckets/{bucket}/site-options" sites::change_options;
     get "/v1/accounts" usage::accounts;
     get "/v1/accounts/{account}/usage" usage::account;
     put "/v1/accounts/{account}/quota" usage::limit_account;

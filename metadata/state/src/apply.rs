@@ -354,9 +354,11 @@ fn carry_out(
         Command::StepReplication(command) => replication::step(txn, context, command),
         Command::AskReplication(command) => replication::ask(txn, &command),
         Command::ForgetDestination(command) => replication::forget(txn, &command),
-        Command::ChangeSites(command) => sites::change(txn, context, command),
+        Command::ChangeSites(command) => sites::members::change(txn, context, command),
         Command::MergeDelta(command) => sites::merge(txn, context, command),
-        Command::PurgeTombstones(_) => sites::purge(txn, context),
+        Command::PurgeTombstones(command) => sites::tombstones::purge(txn, context, &command),
+        Command::SumVersions(_) => sites::sums::add_next(txn),
+        Command::PutSiteOptions(command) => sites::buckets::put_options(txn, context, command),
     }
 }
 

@@ -27,7 +27,6 @@ mod changes;
 mod chunk_pages;
 mod cluster;
 mod cursor;
-mod deltas;
 mod due;
 mod encryption_keys;
 mod garbage;
@@ -38,6 +37,7 @@ mod objects;
 mod past;
 mod recodings;
 mod replication;
+mod sites;
 mod uploads;
 mod usage;
 mod users;
@@ -46,6 +46,7 @@ mod version_rows;
 mod versions;
 mod waiting;
 
+pub use sites::site_work;
 pub use usage::Uncounted;
 
 /// Why a query has no answer.
@@ -93,8 +94,13 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         }
         Asked::ListReplicas(query) => Kind::Replicas(replication::replicas(&rows, &query)?),
         Asked::FindReplicas(query) => Kind::FoundReplicas(replication::find(&rows, &query)?),
-        Asked::GetSiteProgress(_) => Kind::SiteProgress(deltas::progress(view)?),
-        Asked::GetDelta(query) => Kind::Delta(deltas::get(view, &query)?),
+        Asked::GetSiteProgress(_) => Kind::SiteProgress(sites::status::progress(view)?),
+        Asked::GetDelta(query) => Kind::Delta(sites::deltas::get(view, &query)?),
+        Asked::GetSites(_) => Kind::Sites(sites::status::get(view)?),
+        Asked::ExamineVersions(query) => Kind::Examined(sites::examine(view, query)?),
+        Asked::GetDigest(query) => Kind::Digest(sites::digests::get(view, query)?),
+        Asked::ScanVersions(query) => Kind::Scanned(sites::digests::scan(view, query)?),
+        Asked::ListConflicts(query) => Kind::Conflicts(sites::conflicts::list(view, &query)?),
         Asked::GetUsage(query) => Kind::Usage(usage::get(&rows, query)?),
         Asked::ListUsage(query) => Kind::UsagePage(usage::list(&rows, &query)?),
         Asked::ListObjects(query) => Kind::List(match query.as_of_ms {

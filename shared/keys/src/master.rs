@@ -126,6 +126,15 @@ impl MasterKey {
         Zeroizing::new(hmac_sha256(self.as_bytes(), b"cairn encryption keys 1"))
     }
 
+    /// The seed of the Ed25519 key with which other sites know a cluster. Two clusters can have the same master key.
+    #[must_use]
+    pub fn of_site(&self, cluster: &[u8]) -> Zeroizing<[u8; 32]> {
+        Zeroizing::new(hmac_sha256(
+            self.as_bytes(),
+            &[b"cairn site key 1", cluster].concat(),
+        ))
+    }
+
     /// The key from which the keys of session tokens are derived.
     pub(crate) fn of_sessions(&self) -> Zeroizing<[u8; 32]> {
         Zeroizing::new(hmac_sha256(self.as_bytes(), b"cairn session tokens 1"))

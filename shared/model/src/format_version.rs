@@ -18,10 +18,10 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// lock, tags, usage counters, quotas, the change log. Level 7: annotations of objects, the ETags of
 /// parts in completed objects, encryption, lifecycle rules, storage classes with a coding,
 /// jobs, access logs, times of imported versions. Level 8: row versions that no other cluster can assign, stamps of
-/// changed attributes, complete change records, random account numbers. Level 9: replication of buckets.
+/// changed attributes, complete change records, random account numbers. Level 9: replication of buckets. Level 10: sites.
 ///
-/// All levels up to 8 have been released, so whatever changes the outcome of their entries needs a new level.
-pub const FEATURE_LEVEL: u32 = 9;
+/// All levels up to 9 have been released, so whatever changes the outcome of their entries needs a new level.
+pub const FEATURE_LEVEL: u32 = 10;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -51,9 +51,7 @@ pub const LEVEL_OF_IMPORTS: u32 = 7;
 pub const LEVEL_OF_STAMPS: u32 = 8;
 /// From this level on, buckets can be replicated, and versions can be replicas.
 pub const LEVEL_OF_REPLICATION: u32 = 9;
-
-/// From this level on, a cluster can be one of several sites. Only the state machine knows this level, so no cluster reaches
-/// it, and its formats can still change.
+/// From this level on, a cluster can be one of several sites.
 pub const LEVEL_OF_SITES: u32 = 10;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before

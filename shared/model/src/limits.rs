@@ -455,8 +455,26 @@ pub const SITE_NUMBERS_MAX: usize = 256;
 /// The rows of another site that one entry merges, and the tombstones that one entry purges. Each row can change as many
 /// chunk counters as a deleted key.
 pub const SITE_ROWS_PER_ENTRY: usize = DELETE_KEYS_PER_ENTRY;
-/// A delta ends with the row that makes it longer than this.
-pub const SITE_DELTA_LEN: usize = 128 << 10;
+/// A delta is shorter than this, unless a single change needs more.
+pub const SITE_DELTA_LEN: usize = 64 << 10;
+/// The deltas of a batch are at most this long together, under the same condition.
+pub const SITE_BATCH_LEN: usize = 1 << 20;
+/// Maximum length of a response of another site, also after its decompression. It has room for all settings of a bucket.
+pub const SITE_RESPONSE_LEN_MAX: usize = RPC_ANSWER_LEN_MAX;
+/// Maximum length of a request of another site.
+pub const SITE_REQUEST_LEN_MAX: usize = 16 << 10;
+/// The bytes of a chunk that one request reads from another site.
+pub const SITE_PIECE_LEN_MAX: u32 = 512 << 10;
+/// Maximum length of the name of a site.
+pub const SITE_NAME_LEN_MAX: usize = 63;
+/// The addresses of a site.
+pub const SITE_ADDRESSES_MAX: usize = 8;
+/// The versions that one query adds up for a comparison of sites.
+pub const SITE_SCAN_ROWS: usize = 10_000;
+/// The connections that a gateway accepts from other sites.
+pub const SITE_CONNECTIONS_MAX: usize = 512;
+/// The calls of another site that run at the same time on one connection.
+pub const SITE_CALLS_MAX: u32 = 384;
 /// Entries between two comparisons of the voters' state hashes.
 pub const STATE_HASH_EVERY: u64 = 1_000;
 

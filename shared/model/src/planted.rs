@@ -218,13 +218,21 @@ bugs! {
     SiteRemovedStillHeard = "site-removed-still-heard",
     /// A restored site accepts writes before it has caught up.
     SiteWritesAfterRestore = "site-writes-after-restore",
+    /// A gateway stores the position of a delta while versions of it are still being transferred.
+    ExchangePositionFirst = "exchange-position-first",
+    /// A change of an ordered bucket passes a version that is still being transferred.
+    ExchangeOrderIgnored = "exchange-order-ignored",
+    /// Every site carries out the lifecycle rules for all versions.
+    ExchangeLifecycleEverywhere = "exchange-lifecycle-everywhere",
+    /// A site keeps only one of two versions of a KMS key that have the same number.
+    ExchangeKeyVersionLost = "exchange-key-version-lost",
 }
 
 impl Bug {
     /// Whether the bug is in the rules of several sites. Their own model finds it, and the simulation of one cluster cannot.
     #[must_use]
     pub fn is_of_sites(self) -> bool {
-        self.name().starts_with("site-")
+        self.name().starts_with("site-") || self.name().starts_with("exchange-")
     }
 }
 

@@ -11,6 +11,7 @@ pub mod metadata;
 pub mod quic;
 pub mod routes;
 pub mod shards;
+pub mod sites;
 pub mod trace;
 
 pub use group::{MetadataGroup, Replica, Replicas};

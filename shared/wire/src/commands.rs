@@ -147,6 +147,8 @@ commands! {
     ChangeSites          10 Deletes  Gateway  Cluster
     MergeDelta           10 Contents Gateway  Cluster
     PurgeTombstones      10 Deletes  Leader   Cluster
+    SumVersions          10 Deletes  Leader   Bucket
+    PutSiteOptions       10 Deletes  Gateway  Bucket
 }
 
 /// Returns the disk space that a command needs with these fields.

@@ -33,6 +33,8 @@ pub use generated::cairn::control::v1 as control;
 pub use generated::cairn::metadata::v1 as metadata;
 /// The messages of `proto/raft.proto`.
 pub use generated::cairn::raft::v1 as raft;
+/// The messages of `proto/sites.proto`.
+pub use generated::cairn::sites::v1 as sites;
 /// The messages of `proto/storage.proto`.
 pub use generated::cairn::storage::v1 as storage;
 /// The messages of `proto/traces.proto`.

@@ -269,7 +269,7 @@ impl Past<'_> {
         let may_exist =
             deletions().next().is_none() || self.any(Change::is_protection).any(is_unknown);
         require!(may_exist, "{name:?} exists although it was deleted");
-        for attribute in [Attribute::Tags, Attribute::Annotation("note".to_owned())] {
+        for attribute in [Attribute::Tags, Attribute::Acl] {
             let actual = version.attributes.get(&attribute).map(|one| one.value);
             let effect = Effect::Attribute(attribute);
             self.newest_wins(&actual, &None, |one| {

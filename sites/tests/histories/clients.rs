@@ -158,7 +158,7 @@ fn on_version(
         }
         Call::Attribute => {
             let attribute = match random.one_in(3) {
-                true => Attribute::Annotation("note".to_owned()),
+                true => Attribute::Acl,
                 false => Attribute::Tags,
             };
             version.set(stamp, &attribute, number);

@@ -3,14 +3,14 @@
 use cairn_compat_suite::checksums::content_md5;
 use cairn_compat_suite::{Call, Client, Response, xml};
 
-pub(super) const BUCKET: &str = "photos";
+pub(crate) const BUCKET: &str = "photos";
 const ENABLED: &str = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
 
-pub(super) fn send(client: &Client, call: &Call) -> Response {
+pub(crate) fn send(client: &Client, call: &Call) -> Response {
     client.send(call).expect("the server answers")
 }
 
-pub(super) fn must(client: &Client, call: &Call) -> Response {
+pub(crate) fn must(client: &Client, call: &Call) -> Response {
     let response = send(client, call);
     let (status, method, path) = (response.status, &call.method, &call.path);
     assert!(
@@ -22,28 +22,28 @@ pub(super) fn must(client: &Client, call: &Call) -> Response {
 }
 
 /// Creates a request for an object.
-pub(super) fn object(method: &str, key: &str) -> Call {
+pub(crate) fn object(method: &str, key: &str) -> Call {
     Call::new(method, &format!("{BUCKET}/{key}"))
 }
 
 /// Adds a body and its digest to a request.
-pub(super) fn with_body(call: Call, body: &str) -> Call {
+pub(crate) fn with_body(call: Call, body: &str) -> Call {
     let digest = content_md5(body.as_bytes());
     call.header("content-md5", &digest).body(body)
 }
 
 /// Creates the request that stores a setting of the bucket.
-pub(super) fn setting(name: &str, document: &str) -> Call {
+pub(crate) fn setting(name: &str, document: &str) -> Call {
     with_body(Call::new("PUT", BUCKET).query(name, ""), document)
 }
 
 /// Creates the bucket with versioning.
-pub(super) fn create(client: &Client) {
+pub(crate) fn create(client: &Client) {
     must(client, &Call::new("PUT", BUCKET));
     enable_versioning(client);
 }
 
-pub(super) fn enable_versioning(client: &Client) {
+pub(crate) fn enable_versioning(client: &Client) {
     must(client, &setting("versioning", ENABLED));
 }
 
@@ -59,7 +59,7 @@ pub(super) fn rule(further_elements: &str) -> Call {
 }
 
 /// Creates the request for a policy that lets nobody write these keys.
-pub(super) fn deny_writes(keys: &str) -> Call {
+pub(crate) fn deny_writes(keys: &str) -> Call {
     let policy = serde_json::json!({"Version": "2012-10-17", "Statement": [{
         "Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": format!("arn:aws:s3:::{BUCKET}/{keys}"),
     }]});
@@ -71,34 +71,34 @@ pub(super) fn remove_setting(client: &Client, name: &str) {
 }
 
 /// Sends a request that creates a version, and returns its ID.
-pub(super) fn write(client: &Client, call: &Call) -> String {
+pub(crate) fn write(client: &Client, call: &Call) -> String {
     let response = must(client, call);
     let id = response.header("x-amz-version-id");
     id.expect("the bucket has versioning").to_owned()
 }
 
-pub(super) fn put(client: &Client, key: &str, body: impl Into<Vec<u8>>) -> String {
+pub(crate) fn put(client: &Client, key: &str, body: impl Into<Vec<u8>>) -> String {
     write(client, &object("PUT", key).body(body))
 }
 
 /// Writes a delete marker.
-pub(super) fn delete(client: &Client, key: &str) -> String {
+pub(crate) fn delete(client: &Client, key: &str) -> String {
     write(client, &object("DELETE", key))
 }
 
-pub(super) fn delete_version(client: &Client, key: &str, id: &str) {
+pub(crate) fn delete_version(client: &Client, key: &str, id: &str) {
     must(client, &object("DELETE", key).query("versionId", id));
 }
 
 /// Returns the text of the current version, or `None` if there is none.
-pub(super) fn current(client: &Client, key: &str) -> Option<String> {
+pub(crate) fn current(client: &Client, key: &str) -> Option<String> {
     let response = send(client, &object("GET", key));
     assert!(matches!(response.status, 200 | 404), "{}", response.text());
     (response.status == 200).then(|| response.text())
 }
 
 /// Returns the replication status of the current version, which is empty if it has none.
-pub(super) fn status(client: &Client, key: &str) -> String {
+pub(crate) fn status(client: &Client, key: &str) -> String {
     let response = must(client, &object("HEAD", key));
     let status = response.header("x-amz-replication-status");
     status.unwrap_or_default().to_owned()

@@ -2,8 +2,8 @@
 
 /// Help text of the command.
 pub(crate) const USAGE: &str = "usage: cargo xtask sim [--seeds N] [--hours H] [--first S] [--rounds N] [--minutes N] \
-[--plant BUG] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
-cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG] [--calm] [--restore] [--trace FILE] [--log FILTER]";
+[--plant BUG] [--sites N] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
+cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG] [--sites N] [--calm] [--restore] [--trace FILE] [--log FILTER]";
 
 /// Options of a sweep, of a hunt or of one run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -26,6 +26,8 @@ pub(crate) struct Options {
     pub(crate) minutes: u64,
     /// Plants this bug in every run.
     pub(crate) plant: Option<String>,
+    /// Runs this many clusters as sites of each other.
+    pub(crate) sites: Option<u64>,
     /// Runs without faults.
     pub(crate) calm: bool,
     /// Restores the cluster from a backup after every storm.
@@ -46,6 +48,7 @@ impl Options {
             rounds: 2,
             minutes: 3,
             plant: None,
+            sites: None,
             calm: false,
             restore: false,
             shown: Vec::new(),
@@ -59,6 +62,16 @@ impl Options {
             rounds: 1,
             minutes: 2,
             ..Self::new()
+        }
+    }
+
+    /// The options with which `cargo xtask test` runs several sites.
+    pub(crate) fn short_of_sites() -> Self {
+        Self {
+            seeds: 1,
+            minutes: 1,
+            sites: Some(3),
+            ..Self::short()
         }
     }
 
@@ -102,6 +115,7 @@ impl Options {
             "--rounds" => self.rounds = number()?,
             "--minutes" => self.minutes = number()?,
             "--plant" => self.plant = Some(value.to_owned()),
+            "--sites" => self.sites = Some(number()?),
             "--only" => self.only = Some(value.to_owned()),
             "--trace" | "--log" => self.shown.extend([word.to_owned(), value.to_owned()]),
             _ => return Err(format!("unknown option {word}")),
@@ -119,6 +133,11 @@ impl Options {
         ] {
             words.extend([word.to_owned(), value.to_string()]);
         }
+        words.extend(
+            self.sites
+                .into_iter()
+                .flat_map(|sites| ["--sites".to_owned(), sites.to_string()]),
+        );
         words.extend(self.calm.then(|| "--calm".to_owned()));
         words.extend(self.restore.then(|| "--restore".to_owned()));
         words

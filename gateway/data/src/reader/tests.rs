@@ -156,6 +156,7 @@ async fn paged(rig: &Rig, count: u32) -> wire::Object {
             manifest: manifest.clone(),
             page: u32::try_from(page).unwrap(),
             extents: offsets.iter().map(extent).collect(),
+            ..Default::default()
         };
         // Only the session that wrote a chunk can stage it.
         session.propose(Command::StagePage(stage)).await.unwrap();

@@ -263,19 +263,67 @@ fn command(bucket: u64, key: &ObjectKey, step: Step) -> Option<Command> {
             }],
             ..Default::default()
         })),
-        Step::Copy(then, conditions) => Some(Command::CopyObject(wire::CopyObject {
-            source_bucket: bucket,
-            source_key: key.clone(),
-            attributes: Some(copied(&then)),
-            source_version: then.version,
-            bucket,
-            key,
-            conditions: Some(conditions),
-            owner: then.owner,
-            annotations: then.annotations.is_some(),
-            ..Default::default()
-        })),
+        Step::Copy(then, conditions) => Some(copy(bucket, key, *then, conditions)),
     }
+}
+
+impl Service {
+    /// Makes an older version of a key the current one with a copy, unless the key has changed since `current` was read. The
+    /// cluster does this by itself, so it needs no permission.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn bring_back(
+        &self,
+        bucket: &str,
+        key: &Bytes,
+        older: &Bytes,
+        current: &Bytes,
+    ) -> Result<(), S3Error> {
+        let find = |which| {
+            let (bucket, key) = (bucket.to_owned(), key.clone());
+            self.path.metadata.find_version(wire::FindVersion {
+                bucket,
+                key,
+                chunks: 0,
+                bare: true,
+                which,
+            })
+        };
+        let then = find(Some(Which::Version(older.clone())))
+            .await
+            .map_err(error::of_query)?;
+        let now = find(None)
+            .await
+            .map_err(error::of_query)?
+            .object
+            .filter(|now| now.version == current);
+        let (Some(bucket), Some(then), Some(now)) = (then.bucket, then.object, now) else {
+            return Ok(());
+        };
+        let conditions = unchanged(Some(now.as_ref()).filter(|now| !now.delete_marker));
+        let outcome = self
+            .enter()
+            .await?
+            .propose(copy(bucket.id, key.clone(), *then, conditions))
+            .await;
+        refusal(outcome).map(drop)
+    }
+}
+
+fn copy(bucket: u64, key: Bytes, then: wire::Object, conditions: wire::Conditions) -> Command {
+    Command::CopyObject(wire::CopyObject {
+        source_bucket: bucket,
+        source_key: key.clone(),
+        attributes: Some(copied(&then)),
+        source_version: then.version,
+        bucket,
+        key,
+        conditions: Some(conditions),
+        owner: then.owner,
+        annotations: then.annotations.is_some(),
+        ..Default::default()
+    })
 }
 
 /// Returns why the metadata refused a command, or the only key in it.

@@ -89,6 +89,7 @@ pub(super) async fn lease(
     let command = wire::PutLeases {
         domain: domain.0,
         chunks,
+        for_site: false,
     };
     let leased = session.propose(Command::PutLeases(command)).await;
     leased.map_err(error::of_commit)

@@ -60,20 +60,24 @@ impl KeyService for Service {
             .ok_or(CannotDecrypt)
             .map_err(damaged)?;
         let number = u32::from_be_bytes(*number);
-        let find = |row: &wire::EncryptionKey| {
-            let mut versions = row.versions.iter();
-            versions.find(|version| version.number == number).cloned()
-        };
-        let mut version = find(&self.usable_key(key).await?);
-        if version.is_none() {
-            // Another gateway has just rotated the key.
-            self.keys.managed.remove(key);
-            version = find(&self.usable_key(key).await?);
-        }
-        let version = version.ok_or(CannotDecrypt).map_err(damaged)?;
-        let outer = self.open_version(key, &version).await?;
         let context = context.to_json();
-        outer.open(sealed, context.as_bytes()).map_err(damaged)
+        for _ in 0..2 {
+            let row = self.usable_key(key).await?;
+            // Two sites can have given the same number to different versions.
+            for version in row
+                .versions
+                .iter()
+                .filter(|version| version.number == number)
+            {
+                let outer = self.open_version(key, version).await?;
+                if let Ok(data_key) = outer.open(sealed, context.as_bytes()) {
+                    return Ok(data_key);
+                }
+            }
+            // Another gateway or another site may just have added the version.
+            self.keys.managed.remove(key);
+        }
+        Err(damaged(CannotDecrypt))
     }
 }
 
@@ -148,7 +152,7 @@ impl Service {
         let version = wire::KeyVersion {
             number,
             sealed: sealed.into(),
-            created_ms: 0,
+            ..Default::default()
         };
         self.change_managed_key(id, Change::Add(version)).await
     }

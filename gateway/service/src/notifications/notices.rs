@@ -159,7 +159,8 @@ fn notice(
     before: Bytes,
     is_target: &(dyn Fn(&str) -> bool + Send + Sync),
 ) -> Option<Notice> {
-    let event = event_of(change.event())?;
+    // The site at which a client has made a change sends its notification.
+    let event = event_of(change.event()).filter(|_| change.sender == 0)?;
     let rule = {
         let key = String::from_utf8_lossy(&change.key);
         settings.notification.as_ref()?.rule_for(event, &key)?

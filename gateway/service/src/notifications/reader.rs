@@ -49,9 +49,15 @@ impl Reader {
     pub fn new(name: String, service: &Service) -> Self {
         let mut own = [0; 8];
         service.entropy.fill(&mut own);
+        Self::held_as(name, hex::encode(own))
+    }
+
+    /// Like [`Reader::new`], for a process that no other one has the name of. After a restart it goes on at once.
+    #[must_use]
+    pub fn held_as(name: String, own: String) -> Self {
         Self {
             name,
-            own: hex::encode(own),
+            own,
             revision: Bytes::new(),
             seen: Duration::ZERO,
         }

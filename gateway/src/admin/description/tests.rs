@@ -1,8 +1,14 @@
 //! Compares the description with the routes, and calls each route as the description says.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
+use bytes::Bytes;
+use cairn_rpc::quic::NodeKey;
+use cairn_rpc::sites::{SiteAddress, SiteNetwork, SiteServer, Unreachable};
+use cairn_wire::frame::FrameType;
 use http::Method;
 use serde_json::Value;
 
@@ -74,6 +80,15 @@ async fn call(site: &Site, route: &Route, operation: &Value, document: &Value) -
     }
 }
 
+/// The operations that a site answers without another one.
+const OF_SITES: [&str; 5] = [
+    "relocateSite",
+    "bucketDigest",
+    "bucketConflicts",
+    "siteOptions",
+    "changeSiteOptions",
+];
+
 /// Returns the status with which a route answers the example. Some need more than one gateway with fakes has.
 fn expected(operation: &Value) -> u16 {
     match operation["operationId"].as_str().unwrap() {
@@ -83,6 +98,9 @@ fn expected(operation: &Value) -> u16 {
         // Therefore there is no target, and the bucket has no rules.
         "removeReplicationTarget" | "retryReplication" | "replicateExisting" => 404,
         "removeDisk" | "removeNode" => 409,
+        // The cluster is no site.
+        "siteToken" | "joinSites" | "removeSite" | "bucketDifferences" => 409,
+        id if OF_SITES.contains(&id) => 409,
         _ => {
             let mut statuses = operation["responses"].as_object().unwrap().keys();
             let success = statuses.find(|status| status.starts_with('2'));
@@ -144,33 +162,72 @@ async fn every_route_answers_as_it_is_described() {
     let document = document();
     for route in ROUTES {
         let operation = &document["paths"][path(route)][route.method];
-        let got = call(&site, route, operation, &document).await;
-        let answer = String::from_utf8_lossy(&got.body);
-        let at = format!("{} {}: {answer}", route.method, route.path);
-        assert_eq!(got.status, expected(operation), "{at}");
-        let mut response = &operation["responses"][got.status.as_str()];
-        if let Some(name) = response["$ref"].as_str() {
-            response = document.pointer(name.trim_start_matches('#')).unwrap();
-        }
-        let Some(content) = response["content"].as_object() else {
-            assert_eq!(answer, "", "{at}");
-            continue;
-        };
-        let schema = &content[got.header("content-type")]["schema"];
-        match got.header("content-type") {
-            "text/csv" | "application/octet-stream" => {}
-            "application/x-ndjson" => {
-                for line in answer.lines() {
-                    check(&serde_json::from_str(line).unwrap(), schema, &document, &at);
-                }
+        check_route(&site, route, &document, expected(operation)).await;
+    }
+}
+
+/// Calls a route with its examples, and compares the answer with the description.
+async fn check_route(site: &Site, route: &Route, document: &Value, status: u16) {
+    let operation = &document["paths"][path(route)][route.method];
+    let got = call(site, route, operation, document).await;
+    let answer = String::from_utf8_lossy(&got.body);
+    let at = format!("{} {}: {answer}", route.method, route.path);
+    assert_eq!(got.status, status, "{at}");
+    let mut response = &operation["responses"][got.status.as_str()];
+    if let Some(name) = response["$ref"].as_str() {
+        response = document.pointer(name.trim_start_matches('#')).unwrap();
+    }
+    let Some(content) = response["content"].as_object() else {
+        assert_eq!(answer, "", "{at}");
+        return;
+    };
+    let schema = &content[got.header("content-type")]["schema"];
+    match got.header("content-type") {
+        "text/csv" | "application/octet-stream" => {}
+        "application/x-ndjson" => {
+            for line in answer.lines() {
+                check(&serde_json::from_str(line).unwrap(), schema, document, &at);
             }
-            _ => check(
-                &serde_json::from_str(&answer).unwrap(),
-                schema,
-                &document,
-                &at,
-            ),
         }
+        _ => check(
+            &serde_json::from_str(&answer).unwrap(),
+            schema,
+            document,
+            &at,
+        ),
+    }
+}
+
+/// A port on which no other site answers.
+#[derive(Debug)]
+struct Silent;
+
+#[async_trait]
+impl SiteNetwork for Silent {
+    async fn call(
+        &self,
+        _: &NodeKey,
+        _: &SiteAddress,
+        _: Bytes,
+    ) -> Result<(FrameType, Bytes), Unreachable> {
+        Err(Unreachable("there is no line".to_owned()))
+    }
+
+    async fn serve(&self, _: &NodeKey, _: Arc<dyn SiteServer>) -> Unreachable {
+        std::future::pending().await
+    }
+}
+
+#[tokio::test]
+async fn the_routes_of_a_site_answer_as_they_are_described() {
+    let (site, document) = (Site::new(2, 1), document());
+    site.gateway.connect_sites(Arc::new(Silent));
+    for id in ["siteToken", "sites"].into_iter().chain(OF_SITES) {
+        let route = ROUTES
+            .iter()
+            .find(|route| document["paths"][path(route)][route.method]["operationId"] == id);
+        check_route(&site, route.unwrap(), &document, 200).await;
+        site.call(Method::PUT, "/photos", "").await;
     }
 }
 

@@ -12,7 +12,7 @@ use cairn_wire::metadata::{
 };
 
 use super::users::is_sealed_secret;
-use super::{Context, Stop, Transaction, changes, malformed, refuse, stamps};
+use super::{Context, Stop, Transaction, changes, malformed, refuse, sites, stamps};
 use crate::keyspace::deletion;
 use crate::keyspace::user::{AccountKey, AccountRow, RecordKey, RecordRow, UserKey};
 
@@ -33,6 +33,7 @@ pub(super) fn change(
     if changes > limits::RECORDS_PER_ENTRY {
         return malformed("too many changes for one entry");
     }
+    sites::require_caught_up(context)?;
     let key = AccountKey(command.account.clone());
     let Some(mut account) = txn.get(&key)? else {
         return refuse(Refusal::NoSuchUser);
@@ -90,6 +91,9 @@ impl Owner<'_> {
             name,
             ..ChangeRecord::default()
         };
+        if let Some(stamp) = stamp.filter(|_| context.is_site()) {
+            sites::accounts::note_change(txn, &record, stamp);
+        }
         changes::log_administration(txn, context, stamp, record, self.origin)
     }
 }

@@ -26,7 +26,7 @@ use super::usage::Delta;
 use super::versions::Found;
 use super::{
     ApplyError, Context, Stop, Transaction, buckets, changes, locks, malformed, manifests, objects,
-    refuse, stamps, usage, versions,
+    refuse, sites, stamps, usage, versions,
 };
 use crate::keyspace::annotation::{self, AnnotationKey, AnnotationRow};
 use crate::keyspace::object::ObjectRow;
@@ -97,6 +97,53 @@ pub(super) fn put(
     };
     let origin = command.origin.as_ref();
     store(txn, context, subject, all, (stamp, record), origin)
+}
+
+/// Replaces or deletes an annotation as another site has done. `record` names it. Returns whether that is done, which it is
+/// not while shared annotations are being copied.
+pub(super) fn receive(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    (bucket, key, found): (Bucket, &[u8], Found),
+    row: Option<AnnotationRow>,
+    (position, mut record): (RowVersion, ChangeRecord),
+) -> Result<bool, Stop> {
+    let mut subject = Subject { bucket, key, found };
+    let Some(mut all) = separate(txn, &mut subject)? else {
+        return Ok(false);
+    };
+    let key = AnnotationKey {
+        manifest: manifests::stored_stamp(&all.manifest)?,
+        name: record.annotation.clone(),
+    };
+    let (old, domain) = (txn.get(&key)?, subject.bucket.domain);
+    match row {
+        Some(mut row) => {
+            let content = row
+                .content
+                .take()
+                .filter(|one| matches!(one.place, Some(Place::Inline(_) | Place::Extents(_))));
+            let (content, length) =
+                manifests::attach_received(txn, context, domain, content.unwrap_or_default())?;
+            all.count += 1;
+            all.length += length;
+            record.written = length;
+            txn.put(
+                &key,
+                &AnnotationRow {
+                    length,
+                    content: Some(content),
+                    domain,
+                    ..row
+                },
+            );
+        }
+        None => txn.delete(&key),
+    }
+    if let Some(old) = old {
+        take_out(txn, &subject.bucket, &mut all, old)?;
+    }
+    store(txn, context, subject, all, (Some(position), record), None).map(|_| true)
 }
 
 /// Deletes an annotation. Nothing changes if it does not exist.
@@ -253,7 +300,19 @@ fn store(
         key,
         mut found,
     } = subject;
-    let mut usage = Delta::default();
+    let mut usage = match record.sender {
+        0 => Delta::default(),
+        _ => Delta::unlimited(),
+    };
+    if let Some(stamp) = stamp.filter(|_| context.is_site() && record.sender == 0) {
+        sites::annotations::note_change(
+            txn,
+            context,
+            (&bucket, key),
+            &mut found.row,
+            (stamp, &record),
+        )?;
+    }
     usage.remove(&found.row);
     found.row.annotations = Some(all).filter(|all| all.count > 0);
     usage.add(&found.row);
@@ -264,6 +323,8 @@ fn store(
         annotation: record.annotation,
         written: record.written,
         digest: record.digest,
+        sender: record.sender,
+        bucket_owner: record.bucket_owner,
         ..changes::of_object(event, &bucket, key, &found.row)
     };
     changes::log_stamped(txn, context, stamp, record, origin)?;

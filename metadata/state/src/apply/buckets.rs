@@ -67,12 +67,23 @@ pub(super) fn reserve(
             .unwrap_or_default();
         return Err(Stop::Refused(Refusal::BucketExists, owner));
     }
+    let bucket = reserve_id(txn, context, name, owner)?;
+    txn.put(&key, &BucketNameRow { id: bucket.id });
+    Ok(bucket)
+}
+
+/// Like [`reserve`], but does not take the name.
+pub(super) fn reserve_id(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    name: String,
+    owner: String,
+) -> Result<Bucket, Stop> {
     let Some(account) = txn.get(&AccountKey(owner.clone()))? else {
         return refuse(Refusal::NoSuchUser);
     };
     txn.counters_mut().bucket += 1;
     let id = txn.counters().bucket;
-    txn.put(&key, &BucketNameRow { id });
     if versions::exist(context) {
         usage::begin(txn, id);
     }
@@ -142,7 +153,10 @@ pub(super) fn remove(
     }
     settings::delete_all(txn, id)?;
     replication::remove_all(txn, id)?;
-    txn.delete(&BucketNameKey(name.to_owned()));
+    match context.is_site() {
+        true => sites::names::release(txn, &require(txn, id)?)?,
+        false => txn.delete(&BucketNameKey(name.to_owned())),
+    }
     if versions::exist(context) {
         txn.delete(&BucketUsageKey(id));
     }

@@ -9,8 +9,8 @@ use cairn_model::{ChunkId, Coding, DomainId, Incarnation, Sha256, limits};
 use cairn_wire::metadata::{Claim, ExtentWrite, MarkSuspect, MissingShard, Refusal, Reply};
 
 use super::{
-    ApplyError, Context, Stop, Transaction, cluster, encryption_keys, malformed, refuse, repairs,
-    sessions, shard_locations,
+    ApplyError, Context, Stop, Transaction, cluster, encryption_keys, leases, malformed, refuse,
+    repairs, sessions, shard_locations,
 };
 use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
 use crate::keyspace::condemned::CondemnedKey;
@@ -31,7 +31,12 @@ pub(super) fn register(
     extent: &mut ExtentWrite,
 ) -> Result<(), Stop> {
     match extent.claim() {
-        Claim::Written => {}
+        Claim::Site if context.is_site() => {
+            refer(txn, context, domain, extent, Need::FitForSite)?;
+            return leases::end_for_site(txn, chunk_id(domain, &extent.sha256)?);
+        }
+        // Builds without sites read an unknown claim as this one.
+        Claim::Written | Claim::Site => {}
         Claim::Live => return refer(txn, context, domain, extent, Need::Live),
         Claim::Fit => return refer(txn, context, domain, extent, Need::Fit),
     }
@@ -119,6 +124,8 @@ enum Need {
     Live,
     /// The chunk is [`fit`]. If not, the client is told to upload it again, which repairs it.
     Fit,
+    /// The same, but the chunk may be encrypted. Another site has the version that refers to it.
+    FitForSite,
 }
 
 /// Adds one reference to a chunk that is stored. The extent takes over what readers need from the
@@ -136,10 +143,10 @@ fn refer(
     let row = txn.get(&ChunkKey(id))?.ok_or_else(absent)?;
     let taken = match need {
         Need::Live => row.state() == ChunkState::Live,
-        Need::Fit => fit(txn, context, &row, class_parity(context)?)?,
+        Need::Fit | Need::FitForSite => fit(txn, context, &row, class_parity(context)?)?,
     };
     // A client that names an encrypted chunk by its hash did not upload it.
-    if !taken || row.encrypted {
+    if !taken || row.encrypted && need != Need::FitForSite {
         return Err(absent());
     }
     if row.length != extent.chunk_length {

@@ -63,6 +63,9 @@ pub(super) fn init(
         site: 0,
         is_site: false,
         awaits_sites: false,
+        is_summing: false,
+        sealed_site_key: Default::default(),
+        sum_key: Default::default(),
     };
     txn.put(&ClusterKey, &row);
     Ok(Reply::default())

@@ -86,6 +86,7 @@ pub(super) fn delete_one(
     let key: &[u8] = &item.key;
     let current = objects::current(txn, bucket.id, key)?;
     let existed = current.is_some();
+    let knew = sites::conflicts::knowledge(txn, context, current.as_ref())?;
     let allowed = conditions::check(item.conditions.as_ref(), current.as_ref());
     let decided = allowed.and_then(|()| versions::succession(txn, context, bucket, key, current));
     let succession = match decided {
@@ -110,7 +111,8 @@ pub(super) fn delete_one(
     };
     if !is_unversioned {
         let attributes = cause.of_marker(context);
-        let written = versions::put_marker(txn, context, bucket, key, attributes, &mut usage);
+        let written =
+            versions::put_marker(txn, context, bucket, key, (attributes, knew), &mut usage);
         let (version, marker) = written?;
         let record = changes::of_object(cause.marked, bucket, key, &marker);
         changes::log_at(txn, context, version, record, cause.origin)?;
@@ -201,7 +203,7 @@ pub(super) fn remove_version(
     if !planted(Bug::DeletionNotLogged) {
         let stamp = changes::stamp(txn, context);
         if let Some(stamp) = stamp.filter(|_| context.is_site()) {
-            sites::versions::note_deletion(txn, bucket, key, row, stamp)?;
+            sites::versions::note_deletion(txn, context, bucket, key, row, stamp)?;
         }
         changes::log_stamped(txn, context, stamp, record, cause.origin)?;
     }

@@ -18,7 +18,7 @@ use cairn_wire::metadata::{
     Reply,
 };
 
-use super::{Context, Stop, Transaction, changes, malformed, refuse};
+use super::{Context, Stop, Transaction, changes, malformed, refuse, sites};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::encryption_key::EncryptionKeyKey;
 
@@ -42,7 +42,11 @@ pub(super) fn change(
     }
     let place = EncryptionKeyKey(command.id);
     let known = txn.get(&place)?;
-    let row = match (known, command.change) {
+    let stamp = changes::stamp(txn, context);
+    let at_site = stamp
+        .filter(|_| context.is_site())
+        .zip(command.change.clone());
+    let mut row = match (known, command.change) {
         (_, None) => return malformed("no change of an encryption key"),
         (None, Some(Change::Add(version))) => create(txn, context, &place, version)?,
         (None, Some(_)) => return refuse(Refusal::NoSuchKey),
@@ -55,13 +59,16 @@ pub(super) fn change(
         (Some(key), Some(Change::DeleteAfterMs(after_ms))) => schedule(context, key, after_ms)?,
         (Some(key), Some(Change::Delete(_))) => delete(txn, context, key)?,
     };
+    if let Some((stamp, change)) = at_site {
+        sites::kms_keys::note_change(&mut row, &change, stamp);
+    }
     txn.put(&place, &row);
     let record = ChangeRecord {
         event: ChangeEvent::EncryptionKeyChanged.into(),
         name: row.id,
         ..ChangeRecord::default()
     };
-    changes::log_administration(txn, context, None, record, command.origin.as_ref())?;
+    changes::log_administration(txn, context, stamp, record, command.origin.as_ref())?;
     Ok(Reply::default())
 }
 
@@ -105,6 +112,7 @@ fn rotate(
     }
     key.versions.push(KeyVersion {
         created_ms: context.now_ms,
+        stamp: bytes::Bytes::new(),
         ..version
     });
     Ok(key)
@@ -142,12 +150,16 @@ fn delete(
     if txn.counters().clock_suspended {
         return refuse(Refusal::ClockSuspended);
     }
-    if key.state() != KeyState::Deleting || context.now_ms < key.delete_at_ms {
+    if key.state() != KeyState::Deleting
+        || context.now_ms < key.delete_at_ms
+        || !sites::kms_keys::is_confirmed(txn, &key)?
+    {
         return refuse(Refusal::TooSoon);
     }
     Ok(EncryptionKey {
         id: key.id,
         state: KeyState::Deleted.into(),
+        stamp: key.stamp,
         ..EncryptionKey::default()
     })
 }

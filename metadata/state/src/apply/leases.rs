@@ -33,13 +33,14 @@ pub(super) fn put(
     if command.domain == 0 || command.domain > txn.counters().domain {
         return malformed("no such domain");
     }
+    let for_site = command.for_site && context.is_site();
     let mut reply = Reply::default();
     for (place, mut extent) in (0..).zip(command.chunks) {
         if extent.offset != 0 || extent.length != extent.chunk_length || extent.length == 0 {
             return malformed("a lease is of a whole chunk");
         }
         let id = chunk_id(command.domain, &extent.sha256)?;
-        match lease(txn, context, id, &mut extent) {
+        match lease(txn, context, id, &mut extent, for_site) {
             Ok(stored) => reply.number += u64::from(stored),
             Err(Stop::Refused(Refusal::NoSuchChunk, _)) => reply.not_leased.push(place),
             Err(stop) => return Err(stop),
@@ -55,11 +56,13 @@ fn lease(
     context: &Context,
     id: ChunkId,
     extent: &mut ExtentWrite,
+    mut for_site: bool,
 ) -> Result<bool, Stop> {
     let written = (extent.claim() == Claim::Written).then(|| extent.incarnation.clone());
     chunks::register(txn, context, id.domain.0, extent)?;
     let key = LeaseKey(id);
     if let Some(held) = txn.get(&key)? {
+        for_site &= held.for_site;
         // The lease has a reference already, and a chunk counts its lease once.
         chunks::release(txn, id.domain.0, &id.sha256.0)?;
         txn.delete(&LeaseEndKey {
@@ -68,9 +71,23 @@ fn lease(
         });
     }
     let end_ms = context.now_ms.saturating_add(limits::LEASE_MS);
-    txn.put(&key, &LeaseRow { end_ms });
+    txn.put(&key, &LeaseRow { end_ms, for_site });
     txn.put(&LeaseEndKey { end_ms, chunk: id }, &Present {});
     Ok(written.as_ref() == Some(&extent.incarnation))
+}
+
+/// Ends the lease of a chunk that a version of another site refers to now, unless a client has leased it too.
+pub(super) fn end_for_site(txn: &mut Transaction<'_>, chunk: ChunkId) -> Result<(), Stop> {
+    let Some(LeaseRow {
+        end_ms,
+        for_site: true,
+    }) = txn.get(&LeaseKey(chunk))?
+    else {
+        return Ok(());
+    };
+    txn.delete(&LeaseKey(chunk));
+    txn.delete(&LeaseEndKey { end_ms, chunk });
+    chunks::release(txn, chunk.domain.0, &chunk.sha256.0)
 }
 
 /// Removes leases that have ended. `number` in the reply counts them. If it is `LEASES_PER_ENTRY`,

@@ -12,6 +12,7 @@ use cairn_model::{Incarnation, limits, segments};
 use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::{
     Bucket, Content, ExtentWrite, Extents, Pages, Refusal, ReleasePage, Reply, StagePage,
+    StagedPart,
 };
 
 use super::{
@@ -19,7 +20,7 @@ use super::{
     refuse, sessions,
 };
 use crate::keyspace::manifest::{
-    ManifestKey, ManifestRow, PageKey, PageRow, ReleaseKey, ReleaseRow,
+    ManifestKey, ManifestRow, PageKey, PagePart, PageRow, ReleaseKey, ReleaseRow,
 };
 use crate::keyspace::pin::PinTarget;
 use crate::keyspace::session::{StagedKey, StagedRow};
@@ -30,6 +31,52 @@ pub(super) fn attach(
     txn: &mut Transaction<'_>,
     context: &Context,
     bucket: &Bucket,
+    content: Content,
+) -> Result<(Content, u64), Stop> {
+    attach_to(txn, context, Holder::of(bucket), content)
+}
+
+/// Like [`attach`], for a version of another site. Its pages were staged for no bucket, and can list parts.
+pub(super) fn attach_received(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    domain: u64,
+    content: Content,
+) -> Result<(Content, u64), Stop> {
+    let holder = Holder { bucket: 0, domain };
+    let Some(Place::PartPages(list)) = &content.place else {
+        return attach_to(txn, context, holder, content);
+    };
+    let pages = Pages {
+        manifest: list.manifest.clone(),
+        pages: list.pages,
+        length: list.length,
+    };
+    let (_, length) = attach_pages(txn, context, holder, pages)?;
+    Ok((content, length))
+}
+
+/// For whom pages are staged.
+#[derive(Clone, Copy)]
+struct Holder {
+    /// The id of the bucket, or 0 for a version of another site.
+    bucket: u64,
+    domain: u64,
+}
+
+impl Holder {
+    fn of(bucket: &Bucket) -> Self {
+        Self {
+            bucket: bucket.id,
+            domain: bucket.domain,
+        }
+    }
+}
+
+fn attach_to(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    holder: Holder,
     content: Content,
 ) -> Result<(Content, u64), Stop> {
     let Content {
@@ -46,8 +93,8 @@ pub(super) fn attach(
             }
             (Place::Inline(bytes), length)
         }
-        Some(Place::Extents(extents)) => attach_extents(txn, context, bucket, extents)?,
-        Some(Place::Pages(pages)) => attach_pages(txn, context, bucket, pages)?,
+        Some(Place::Extents(extents)) => attach_extents(txn, context, holder, extents)?,
+        Some(Place::Pages(pages)) => attach_pages(txn, context, holder, pages)?,
         Some(Place::PartPages(_)) | None => return malformed("content"),
     };
     if !is_encrypted {
@@ -72,21 +119,21 @@ pub(super) fn attach(
 fn attach_extents(
     txn: &mut Transaction<'_>,
     context: &Context,
-    bucket: &Bucket,
+    holder: Holder,
     mut extents: Extents,
 ) -> Result<(Place, u64), Stop> {
     if extents.extents.is_empty() || extents.extents.len() > limits::ROW_EXTENTS_MAX {
         return malformed("a row holds 1 to ROW_EXTENTS_MAX extents");
     }
     own_stamp(context, &extents.manifest)?;
-    let length = take(txn, context, bucket.domain, &mut extents.extents)?;
+    let length = take(txn, context, holder.domain, &mut extents.extents)?;
     Ok((Place::Extents(extents), length))
 }
 
 fn attach_pages(
     txn: &mut Transaction<'_>,
     context: &Context,
-    bucket: &Bucket,
+    holder: Holder,
     pages: Pages,
 ) -> Result<(Place, u64), Stop> {
     let key = StagedKey {
@@ -100,8 +147,8 @@ fn attach_pages(
     let asked = StagedRow {
         pages: pages.pages,
         length: pages.length,
-        bucket: bucket.id,
-        domain: bucket.domain,
+        bucket: holder.bucket,
+        domain: holder.domain,
     };
     if staged != asked {
         return malformed("the staged pages are others");
@@ -116,10 +163,20 @@ pub(super) fn stage(
     context: &Context,
     mut command: StagePage,
 ) -> Result<Reply, Stop> {
-    let bucket = buckets::require(txn, command.bucket)?;
+    let is_received = context.is_site() && command.bucket == 0;
+    let holder = match is_received {
+        true if (1..=txn.counters().domain).contains(&command.domain) => Holder {
+            bucket: 0,
+            domain: command.domain,
+        },
+        _ => Holder::of(&buckets::require(txn, command.bucket)?),
+    };
+    command.parts.retain(|_| is_received);
     let session = sessions::require(context)?;
     let manifest = stamp_here(context, &command.manifest)?.to_bytes();
-    if command.extents.is_empty() || command.extents.len() > limits::STAGE_EXTENTS_MAX {
+    if command.extents.is_empty() == command.parts.is_empty()
+        || command.extents.len() > limits::STAGE_EXTENTS_MAX
+    {
         return malformed("a page holds 1 to STAGE_EXTENTS_MAX extents");
     }
     let key = StagedKey { session, manifest };
@@ -130,14 +187,14 @@ pub(super) fn stage(
         None => {
             own_stamp(context, &command.manifest)?;
             StagedRow {
-                bucket: bucket.id,
-                domain: bucket.domain,
+                bucket: holder.bucket,
+                domain: holder.domain,
                 ..StagedRow::default()
             }
         }
     };
     let full = usize::try_from(staged.pages).is_ok_and(|pages| pages >= limits::MANIFEST_PAGES_MAX);
-    if staged.bucket != bucket.id || staged.pages != command.page || full {
+    if staged.bucket != holder.bucket || staged.pages != command.page || full {
         return malformed("pages are staged in order, for one bucket, up to MANIFEST_PAGES_MAX");
     }
     let page_key = PageKey {
@@ -147,10 +204,12 @@ pub(super) fn stage(
     if txn.get(&page_key)?.is_some() {
         return malformed("a manifest that was attached or adopted is not begun again");
     }
-    let length = take(txn, context, bucket.domain, &mut command.extents)?;
+    let length = take(txn, context, holder.domain, &mut command.extents)?;
+    let parts = attach_parts(txn, context, holder, command.parts)?;
+    let length = parts.iter().fold(length, |sum, part| sum + part.length);
     let page = PageRow {
         extents: command.extents,
-        parts: Vec::new(),
+        parts,
     };
     txn.put(&page_key, &page);
     let row = StagedRow {
@@ -160,6 +219,29 @@ pub(super) fn stage(
     };
     txn.put(&key, &row);
     Ok(Reply::default())
+}
+
+/// Adds the references of the parts of a version of another site.
+fn attach_parts(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    holder: Holder,
+    parts: Vec<StagedPart>,
+) -> Result<Vec<PagePart>, Stop> {
+    if parts.len() > limits::PAGE_PARTS_MAX {
+        return malformed("a page holds up to PAGE_PARTS_MAX parts");
+    }
+    let attach = |part: StagedPart| {
+        let (content, length) = attach_to(txn, context, holder, part.content.unwrap_or_default())?;
+        Ok(PagePart {
+            number: part.number,
+            length,
+            content: Some(content),
+            checksums: part.checksums,
+            etag: part.etag,
+        })
+    };
+    parts.into_iter().map(attach).collect()
 }
 
 /// Adds a reference to the chunk of every extent, and returns the length of all extents.

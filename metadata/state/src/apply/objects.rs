@@ -15,7 +15,7 @@ use super::usage::Delta;
 use super::versions::Change;
 use super::{
     ApplyError, Context, Stop, Transaction, accounts, annotations, buckets, changes, conditions,
-    encryption_keys, imports, locks, malformed, manifests, refuse, targets, usage, versions,
+    encryption_keys, imports, locks, malformed, manifests, refuse, sites, targets, usage, versions,
 };
 use crate::keyspace::object::{InlineKey, InlineRow, ObjectKey, ObjectRow};
 
@@ -256,6 +256,7 @@ pub(super) fn replace(
     if write.current.is_none() {
         usage.objects += 1;
     }
+    let knew = sites::conflicts::knowledge(txn, context, write.current.as_ref())?;
     let mut succession = versions::succession(txn, context, bucket, key, write.current)?;
     if planted(Bug::ReferencesLeak) {
         succession = succession.leaking();
@@ -273,9 +274,11 @@ pub(super) fn replace(
         versioned: bucket.versioning() == Versioning::Enabled,
         attributes,
         content,
+        knew,
         ..row
     };
     txn.put(&newest(bucket.id, key), &row);
+    sites::sums::replace(txn, context, (bucket.id, key), None, &row)?;
     usage.add(&row);
     usage::record(txn, context, bucket, key, usage)?;
     let record = ChangeRecord {

@@ -135,6 +135,7 @@ pub(super) fn revise(
         BucketPart::None => {}
         BucketPart::Versioning => bucket.versioning_stamp = stamp,
         BucketPart::ObjectLock => bucket.lock_stamp = stamp,
+        BucketPart::SiteOptions => bucket.site_options.get_or_insert_default().stamp = stamp,
     }
     let changed = (position, part as u32);
     revise_at(txn, context, bucket, changed, origin)

@@ -100,7 +100,11 @@ pub(super) fn mark(
     let stamp = changes::stamp(txn, context);
     let row = User {
         replica_of: command.replica_of,
-        stamp: stamps::stored(stamp),
+        // The mark stays at its site, so it must not win over a change of the access key at another one.
+        stamp: match context.is_site() {
+            true => known.stamp.clone(),
+            false => stamps::stored(stamp),
+        },
         ..known
     };
     txn.put(&key, &row);

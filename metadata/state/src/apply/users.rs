@@ -6,7 +6,7 @@ use cairn_wire::metadata::{
     ChangeEvent, ChangeRecord, Origin, PutUser, Refusal, RemoveUser, Reply, User,
 };
 
-use super::{Context, Stop, Transaction, changes, malformed, refuse, stamps};
+use super::{Context, Stop, Transaction, changes, malformed, refuse, sites, stamps};
 use crate::keyspace::deletion::{self, AccountNumberKey, AccountNumberRow};
 use crate::keyspace::user::{AccountKey, AccountRow, UserKey};
 
@@ -36,13 +36,12 @@ pub(super) fn put(
     let account_key = AccountKey(user.id.clone());
     let mut known = txn.get(&account_key)?;
     let stamp = changes::stamp(txn, context);
-    if let Some(old) = known.as_mut().filter(|row| !row.access_key.is_empty())
-        && old.access_key != user.access_key
-    {
-        let access_key = std::mem::take(&mut old.access_key);
-        txn.delete(&UserKey(access_key.clone()));
-        let deleted = (deletion::ACCESS_KEY, access_key);
-        stamps::note_deletion(txn, (&user.id, old), deleted, stamp)?;
+    let mut changed_keys = vec![user.access_key.clone()];
+    if let Some(old) = known.as_mut() {
+        changed_keys.extend(remove_replaced_key(txn, &user, old, stamp)?);
+    }
+    if context.is_site() && !user.root {
+        user.number = sites::accounts::number_of(&user.id);
     }
     user.number = match (&known, context.has_stamps()) {
         (Some(row), _) => row.number,
@@ -56,7 +55,7 @@ pub(super) fn put(
             txn.counters().domain
         }
     };
-    let (domain, id) = (user.domain, user.id.clone());
+    let (domain, id, is_root) = (user.domain, user.id.clone(), user.root);
     if is_sealed {
         user.used_ms = replaced.map_or(0, |row| row.used_ms);
         user.stamp = stamps::stored(stamp);
@@ -70,12 +69,39 @@ pub(super) fn put(
         txn.put(&account_key, &account);
         txn.put(&key, &user);
     }
-    let event = ChangeEvent::AccountChanged;
-    log(txn, context, (stamp, event, id), command.origin.as_ref())?;
+    let (event, origin) = (ChangeEvent::AccountChanged, command.origin.as_ref());
+    for access_key in changed_keys.into_iter().filter(|_| context.is_site()) {
+        sites::accounts::log_key(txn, context, (&id, is_root), access_key, origin)?;
+    }
+    log(txn, context, (stamp, event, id), origin)?;
     Ok(Reply {
         number: domain,
         ..Reply::default()
     })
+}
+
+/// Removes the access key that the root user of an account has had, if it gets another one. Returns the removed one.
+fn remove_replaced_key(
+    txn: &mut Transaction<'_>,
+    user: &User,
+    account: &mut AccountRow,
+    stamp: Option<RowVersion>,
+) -> Result<Option<String>, Stop> {
+    if account.access_key.is_empty() || account.access_key == user.access_key {
+        return Ok(None);
+    }
+    let key = UserKey(std::mem::take(&mut account.access_key));
+    // Another site can have given the same access key to somebody else.
+    if txn
+        .get(&key)?
+        .is_some_and(|row| row.id != user.id || !row.user.is_empty())
+    {
+        return Ok(None);
+    }
+    txn.delete(&key);
+    let deleted = (deletion::ACCESS_KEY, key.0.clone());
+    stamps::note_deletion(txn, (&user.id, account), deleted, stamp)?;
+    Ok(Some(key.0))
 }
 
 /// The number that a new account gets: the drawn one, or the next one that no account has. The root account of a cluster
@@ -211,6 +237,13 @@ pub(super) fn remove(
     }
     if is_root || stamp.is_some() {
         txn.put(&account_key, &account);
+    }
+    if context.is_site() {
+        let (owner, origin) = (
+            (user.id.as_str(), is_root && account.root),
+            command.origin.as_ref(),
+        );
+        sites::accounts::log_key(txn, context, owner, command.access_key.clone(), origin)?;
     }
     let event = match is_root {
         true => ChangeEvent::AccountClosed,

@@ -186,9 +186,12 @@ impl Found {
         change: Change<'_>,
     ) -> Result<(), Stop> {
         let stamp = changes::stamp(txn, context);
+        // The hash of a version depends on its stamps, which are still the old ones.
+        let before = context.is_site().then(|| self.row.clone());
         stamps::note(&mut self.row, change.parts, stamp);
-        if context.is_site() {
+        if let Some(before) = before {
             sites::versions::note_lock(&mut self.row, change.parts)?;
+            sites::sums::replace(txn, context, (bucket.id, key), Some(&before), &self.row)?;
         }
         self.save(txn, bucket.id, key)?;
         let record = ChangeRecord {
@@ -289,7 +292,7 @@ pub(super) fn put_marker(
     context: &Context,
     bucket: &Bucket,
     key: &[u8],
-    attributes: Attributes,
+    (attributes, knew): (Attributes, Option<Bytes>),
     usage: &mut Delta,
 ) -> Result<(RowVersion, ObjectRow), Stop> {
     let version = txn.next_version();
@@ -300,37 +303,45 @@ pub(super) fn put_marker(
         version: Bytes::copy_from_slice(&version.to_bytes()),
         versioned: bucket.versioning() == Versioning::Enabled,
         delete_marker: true,
+        knew,
         ..ObjectRow::default()
     };
+    sites::sums::replace(txn, context, (bucket.id, key), None, &row)?;
     usage.add(&row);
     put_older(txn, bucket.id, key, &row)?;
     Ok((version, row))
 }
 
-/// Writes a version or a delete marker of another site, at the place that its row version gives it.
-pub(super) fn insert(
-    txn: &mut Transaction<'_>,
+/// The newest version of a key, which can be a delete marker.
+pub(crate) fn highest(
+    txn: &Transaction<'_>,
     bucket: u64,
     key: &[u8],
+) -> Result<Option<ObjectRow>, Stop> {
+    if let Some(current) = objects::current(txn, bucket, key)? {
+        return Ok(Some(current));
+    }
+    let marker = txn
+        .scan::<VersionKey>(&VersionKey::versions_of(bucket, key), 1)?
+        .pop();
+    Ok(marker.map(|(_, marker)| marker))
+}
+
+/// Writes a version or a delete marker of another site, at the place that its row version gives it. `highest` is the
+/// [newest one](highest) so far.
+pub(super) fn insert(
+    txn: &mut Transaction<'_>,
+    (bucket, key): (u64, &[u8]),
+    highest: Option<&ObjectRow>,
     row: &ObjectRow,
     usage: &mut Delta,
 ) -> Result<(), Stop> {
     usage.add(row);
-    let current = objects::current(txn, bucket, key)?;
-    let highest = match &current {
-        Some(current) => Some(current.version.clone()),
-        None => {
-            let marker = txn
-                .scan::<VersionKey>(&VersionKey::versions_of(bucket, key), 1)?
-                .pop();
-            marker.map(|(_, marker)| marker.version)
-        }
-    };
-    if highest.is_some_and(|highest| highest > row.version) {
+    if highest.is_some_and(|highest| highest.version > row.version) {
         return put_older(txn, bucket, key, row);
     }
-    if let Some(current) = current {
-        put_older(txn, bucket, key, &current)?;
+    if let Some(current) = highest.filter(|highest| !highest.delete_marker) {
+        put_older(txn, bucket, key, current)?;
         txn.delete(&objects::newest(bucket, key));
         usage.objects -= 1;
     }
@@ -430,7 +441,7 @@ fn put_older(
     Ok(())
 }
 
-fn older_key(bucket: u64, key: &[u8], row: &ObjectRow) -> Result<VersionKey, Stop> {
+pub(super) fn older_key(bucket: u64, key: &[u8], row: &ObjectRow) -> Result<VersionKey, Stop> {
     let Some(version) = RowVersion::from_bytes(&row.version) else {
         return Err(Stop::Halt(ApplyError::Inconsistent(
             "a stored version is not 12 bytes",

@@ -19,6 +19,7 @@ use crate::keyspace::lease::{LeaseEndKey, LeaseKey};
 use crate::keyspace::manifest::ManifestKey;
 use crate::keyspace::missing::{MissingDiskKey, MissingKey, MissingSlotKey, RepairKey};
 use crate::keyspace::pin::{PinKey, SessionPinKey};
+use crate::keyspace::site::{ProgressKey, ShadowedKey, SharedBucketKey};
 use crate::keyspace::user::{AccountKey, RecordKey, UserKey};
 
 impl Audit {
@@ -39,7 +40,10 @@ impl Audit {
             }
             BucketKey::PREFIX => {
                 let (BucketKey(id), row) = decode::<BucketKey>(key, value)?;
-                let name = get(view, &BucketNameKey(row.name))?;
+                let name = match get(view, &ShadowedKey(SharedBucketKey::of(&row)))? {
+                    None => get(view, &BucketNameKey(row.name))?,
+                    shadowed => shadowed,
+                };
                 if row.id != id || name.is_none_or(|name| name.id != id) {
                     self.wrong(Discrepancy::BucketName { id });
                 }
@@ -104,19 +108,22 @@ impl Audit {
         value: &Bytes,
     ) -> Result<(), Fault> {
         let account_of = |id: String| get(view, &AccountKey(id));
+        // Sites merge an account and its access keys one by one, so they need not name each other there.
+        let is_alone = || has(view, &ProgressKey).map(|is_site| !is_site);
         match kind {
             UserKey::PREFIX => {
                 let (UserKey(access_key), row) = decode::<UserKey>(key, value)?;
                 let is_root = row.user.is_empty();
                 let account = account_of(row.id)?;
-                if account.is_none_or(|account| is_root && account.access_key != access_key) {
+                let is_named = account.map(|account| !is_root || account.access_key == access_key);
+                if is_named.is_none() || is_named == Some(false) && is_alone()? {
                     self.wrong(Discrepancy::AccessKeyAlone { access_key });
                 }
             }
             AccountKey::PREFIX => {
                 let (AccountKey(account), row) = decode::<AccountKey>(key, value)?;
                 let is_closed = row.access_key.is_empty();
-                if !is_closed && !has(view, &UserKey(row.access_key))? {
+                if !is_closed && !has(view, &UserKey(row.access_key))? && is_alone()? {
                     self.wrong(Discrepancy::AccountWithoutKey { account });
                 }
             }

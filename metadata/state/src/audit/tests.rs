@@ -95,6 +95,7 @@ fn stage(state: &mut State, session: u64, names: [u8; 2]) -> Pages {
             manifest: manifest.clone(),
             page,
             extents: vec![state.extent(session, name)],
+            ..Default::default()
         };
         state.done_in(session, Command::StagePage(stage));
     }
@@ -284,7 +285,14 @@ fn whole() -> Whole {
     state.done_in(session, put_content("dead", Place::Pages(released.clone())));
     state.done(delete("dead"));
     let chunks = vec![state.extent(session, 1), state.extent(session, 17)];
-    state.done_in(session, Command::PutLeases(PutLeases { domain: 1, chunks }));
+    state.done_in(
+        session,
+        Command::PutLeases(PutLeases {
+            domain: 1,
+            chunks,
+            for_site: false,
+        }),
+    );
     strangers(&mut state, session);
     let pin = PinRead {
         from: older,

@@ -14,7 +14,10 @@ use crate::keyspace::job::{JobKey, JobPageKey};
 use crate::keyspace::object::{ObjectKey, ObjectRow};
 use crate::keyspace::recoding::RecodingKey;
 use crate::keyspace::replication::{DestinationKey, FailedKey, ReplicaKey, TargetKey};
-use crate::keyspace::site::{MemberKey, ProgressKey, PurgeKey, SharedBucketKey, TombstoneKey};
+use crate::keyspace::site::{
+    ConflictKey, MemberKey, ProgressKey, PurgeKey, RegisterKey, ShadowedKey, SharedBucketKey,
+    TombstoneKey,
+};
 use crate::keyspace::version::{NullVersionKey, VersionKey};
 
 impl Audit {
@@ -78,6 +81,9 @@ impl Audit {
             SharedBucketKey::PREFIX => drop(decode::<SharedBucketKey>(key, value)?),
             TombstoneKey::PREFIX => drop(decode::<TombstoneKey>(key, value)?),
             PurgeKey::PREFIX => drop(decode::<PurgeKey>(key, value)?),
+            RegisterKey::PREFIX => drop(decode::<RegisterKey>(key, value)?),
+            ConflictKey::PREFIX => drop(decode::<ConflictKey>(key, value)?),
+            ShadowedKey::PREFIX => drop(decode::<ShadowedKey>(key, value)?),
             RecodingKey::PREFIX => drop(decode::<RecodingKey>(key, value)?),
             DestinationKey::PREFIX => drop(decode::<DestinationKey>(key, value)?),
             ReplicaKey::PREFIX => drop(decode::<ReplicaKey>(key, value)?),

@@ -57,6 +57,15 @@ pub struct ClusterRow {
     /// Whether buckets must not be changed, because the site is joining or catches up after a restore.
     #[prost(bool, tag = "14")]
     pub awaits_sites: bool,
+    /// At a site, the key of the hashes in the sums of buckets (16 bytes).
+    #[prost(bytes = "bytes", tag = "15")]
+    pub sum_key: Bytes,
+    /// At a site, the key that encrypts the secrets in deltas, encrypted with the master key.
+    #[prost(bytes = "bytes", tag = "16")]
+    pub sealed_site_key: Bytes,
+    /// Whether the sums still lack versions from before the cluster became a site.
+    #[prost(bool, tag = "17")]
+    pub is_summing: bool,
 }
 
 /// The layout of rows that this build reads and writes.
@@ -140,6 +149,18 @@ pub struct CountersRow {
     /// stamps need it.
     #[prost(uint32, tag = "9")]
     pub entries: u32,
+    /// The changes that clients of this site have made.
+    #[prost(uint64, tag = "10")]
+    pub own_changes: u64,
+    /// The bytes that these changes have written.
+    #[prost(uint64, tag = "11")]
+    pub own_written: u64,
+    /// The tombstones that are not purged yet.
+    #[prost(uint64, tag = "12")]
+    pub tombstones: u64,
+    /// The conflicts that this site has ever found.
+    #[prost(uint64, tag = "13")]
+    pub conflicts: u64,
 }
 
 impl KeyKind for CountersKey {

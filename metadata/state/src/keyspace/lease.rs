@@ -15,6 +15,9 @@ pub struct LeaseRow {
     /// The lease ends when state-machine time reaches this value.
     #[prost(uint64, tag = "1")]
     pub end_ms: u64,
+    /// Only a version of another site waits for the chunk, so the lease ends when that refers to it.
+    #[prost(bool, tag = "2")]
+    pub for_site: bool,
 }
 
 impl KeyKind for LeaseKey {

@@ -64,6 +64,9 @@ pub struct ObjectRow {
     /// Identifies the content (32 bytes), or nothing if it is not known.
     #[prost(bytes = "bytes", tag = "12")]
     pub digest: Bytes,
+    /// A vector with what the site had of the others when it wrote the version, or `None` if it was no site.
+    #[prost(bytes = "bytes", optional, tag = "13")]
+    pub knew: Option<Bytes>,
 }
 
 impl ObjectRow {
@@ -349,6 +352,7 @@ mod tests {
             annotations: Some(Annotations::default()),
             stamps: Some(Stamps::default()),
             digest: Bytes::from_static(b"d"),
+            knew: None,
         };
         let value = ObjectKey::encode_row(&row);
         let listed = ListedRow {

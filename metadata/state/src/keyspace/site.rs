@@ -7,13 +7,19 @@
 //!   0x72   (name, owner) -> the stamps of a bucket, or its tombstone
 //!   0x73   (name, owner, key, version) -> the tombstone of a version
 //!   0x74   position -> the key of a tombstone that was logged there
+//!   0x75   a record, an access key or an annotation that has no ordinary row
+//!   0x76   (bucket, key, version) -> a conflict
+//!   0x77   (name, owner) -> a bucket whose name another one has
 //! ```
 
 use bytes::Bytes;
 use cairn_model::RowVersion;
-use cairn_wire::metadata::{Bucket, SharedBucket, SharedMember, SiteProgress};
+use cairn_wire::metadata::{Bucket, SharedBucket, SharedMember, SharedRow, SiteProgress};
 
+use super::bucket::BucketNameRow;
 use super::object::ObjectRow;
+use super::user::RecordKey;
+use super::version::VersionKey;
 use super::{KeyKind, last, read_escaped, read_u32, write_escaped};
 
 /// The key of the progress. The stored row lacks the positions that only the change log tells, so that a write of a client
@@ -138,14 +144,24 @@ impl KeyKind for TombstoneKey {
     }
 
     fn read(fields: &[u8]) -> Option<Self> {
+        Self::read_first(fields).and_then(last)
+    }
+}
+
+impl TombstoneKey {
+    fn read_first(fields: &[u8]) -> Option<(Self, &[u8])> {
         let (bucket, rest) = SharedBucketKey::read_first(fields)?;
         let (key, rest) = read_escaped(rest)?;
-        let version = RowVersion::from_bytes(rest)?;
-        Some(Self {
-            bucket,
-            key,
-            version,
-        })
+        let (version, rest) = rest.split_at_checked(RowVersion::LEN)?;
+        let version = RowVersion::from_bytes(version)?;
+        Some((
+            Self {
+                bucket,
+                key,
+                version,
+            },
+            rest,
+        ))
     }
 }
 
@@ -156,7 +172,7 @@ pub struct PurgeKey(pub RowVersion);
 /// Names a tombstone. If that has another position by now or is gone, only this row is purged.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PurgeRow {
-    /// An encoded [`TombstoneKey`] or [`SharedBucketKey`].
+    /// An encoded [`TombstoneKey`], [`SharedBucketKey`] or [`RegisterKey`].
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
 }
@@ -171,5 +187,119 @@ impl KeyKind for PurgeKey {
 
     fn read(fields: &[u8]) -> Option<Self> {
         RowVersion::from_bytes(fields).map(Self)
+    }
+}
+
+/// A register is a row that sites replace as a whole.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RegisterKey {
+    /// An access key.
+    AccessKey(String),
+    /// A record of an account.
+    Record(RecordKey),
+    /// The annotation of a version that has this name.
+    Annotation(TombstoneKey, String),
+}
+
+/// The tombstone of a register, or an access key of another site that the root user of this one has too.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct RegisterRow {
+    /// The row as deltas have it.
+    #[prost(message, optional, tag = "1")]
+    pub row: Option<SharedRow>,
+    /// The position at which the row was last written (12 bytes).
+    #[prost(bytes = "bytes", tag = "2")]
+    pub position: Bytes,
+}
+
+impl KeyKind for RegisterKey {
+    const PREFIX: u8 = 0x75;
+    type Row = RegisterRow;
+
+    fn write(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::AccessKey(access_key) => {
+                out.push(1);
+                out.extend_from_slice(access_key.as_bytes());
+            }
+            Self::Record(record) => {
+                out.push(2);
+                record.write(out);
+            }
+            Self::Annotation(version, name) => {
+                out.push(3);
+                version.write(out);
+                out.extend_from_slice(name.as_bytes());
+            }
+        }
+    }
+
+    fn read(fields: &[u8]) -> Option<Self> {
+        let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok();
+        match fields.split_first()? {
+            (1, rest) => text(rest).map(Self::AccessKey),
+            (2, rest) => RecordKey::read(rest).map(Self::Record),
+            (3, rest) => {
+                let (version, name) = TombstoneKey::read_first(rest)?;
+                Some(Self::Annotation(version, text(name)?))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The older version of a conflict. The row exists at most as long as the version.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConflictKey(pub VersionKey);
+
+/// A conflict.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct ConflictRow {
+    /// The newer version (12 bytes).
+    #[prost(bytes = "bytes", tag = "1")]
+    pub newer: Bytes,
+    /// As [`ObjectRow::knew`], for the older version.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub knew: Option<Bytes>,
+}
+
+impl KeyKind for ConflictKey {
+    const PREFIX: u8 = 0x76;
+    type Row = ConflictRow;
+
+    fn write(&self, out: &mut Vec<u8>) {
+        self.0.write(out);
+    }
+
+    fn read(fields: &[u8]) -> Option<Self> {
+        VersionKey::read(fields).map(Self)
+    }
+}
+
+/// A bucket of another site whose name a bucket of another owner has here. This row replaces its `0x20` row, so clients
+/// cannot reach it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShadowedKey(pub SharedBucketKey);
+
+impl ShadowedKey {
+    /// The start of the keys of all buckets with a name.
+    #[must_use]
+    pub fn keys_of(name: &str) -> Vec<u8> {
+        let mut prefix = vec![Self::PREFIX];
+        write_escaped(name.as_bytes(), &mut prefix);
+        prefix
+    }
+}
+
+impl KeyKind for ShadowedKey {
+    const PREFIX: u8 = 0x77;
+    type Row = BucketNameRow;
+
+    fn write(&self, out: &mut Vec<u8>) {
+        self.0.write(out);
+    }
+
+    fn read(fields: &[u8]) -> Option<Self> {
+        SharedBucketKey::read(fields).map(Self)
     }
 }

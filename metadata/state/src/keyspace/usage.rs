@@ -38,6 +38,9 @@ pub struct UsageRow {
     /// The bytes that these changes have written. Only buckets have this.
     #[prost(uint64, tag = "6")]
     pub written: u64,
+    /// The sum of the hashes of all versions (16 bytes), or nothing for 0. Only the buckets of a site have this.
+    #[prost(bytes = "bytes", tag = "7")]
+    pub sum: Bytes,
 }
 
 impl UsageRow {

@@ -72,7 +72,7 @@ pub struct AccountRow {
 }
 
 /// A user, group, role or policy of an account.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RecordKey {
     /// The account id.
     pub account: String,

@@ -162,7 +162,7 @@ fn slowest_reader(rows: &Rows<'_>, age_ms: u64) -> Result<Option<Bytes>, ApplyEr
     let destinations = rows.scan::<DestinationKey>(&[DestinationKey::PREFIX]);
     let destinations = destinations
         .map(|row| row.map(|(_, one)| (one.revision, one.reading.unwrap_or_default().position)));
-    let mut slowest: Option<Bytes> = None;
+    let mut slowest = super::sites::status::slowest_peer(rows, &begin)?;
     for row in readers.chain(destinations) {
         let (revision, position) = row?;
         let renewed = RowVersion::from_bytes(&revision).and_then(RowVersion::timed);

@@ -19,21 +19,29 @@ use cairn_wire::metadata::{
     VersionState,
 };
 
+use super::sites::duties;
 use super::{QueryError, Rows, page_size};
 use crate::apply::ApplyError;
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::{BucketKey, BucketSettingKey};
 use crate::keyspace::cluster::CountersKey;
 use crate::keyspace::object::{self, ListedRow, ObjectKey, ObjectRow};
+use crate::keyspace::site::{ProgressKey, ShadowedKey, SharedBucketKey};
 use crate::keyspace::version::VersionKey;
 
 /// One page of due versions. It ends after a number of rows, whether any of them is due or not.
 pub(super) fn find(rows: &Rows<'_>, query: &FindDue) -> Result<DueAnswer, QueryError> {
     let most = page_size(query.rows.max(1), limits::DUE_ROWS_MAX);
-    Ok(match query.older {
+    let mut answer = match query.older {
         false => newest(rows, query, most)?,
         true => older(rows, query, begin(query)?, most)?,
-    })
+    };
+    if let Some(progress) = rows.get(&ProgressKey)? {
+        answer
+            .versions
+            .retain(|due| duties::applies_lifecycle(&progress, &due.version));
+    }
+    Ok(answer)
 }
 
 /// A condition with its prefix as it is in the keys of rows.
@@ -356,10 +364,22 @@ pub(super) fn configured(
     if let Some(error) = failed {
         return Err(ApplyError::from(error).into());
     }
-    let buckets = found.into_iter().map(|id| rows.get(&BucketKey(id)));
-    let buckets: Vec<_> = buckets.collect::<Result<_, _>>()?;
+    let mut buckets = Vec::new();
+    for id in found {
+        // Gateways find the settings by the name of the bucket.
+        if let Some(bucket) = rows.get(&BucketKey(id))?
+            && rows
+                .get(&ShadowedKey(SharedBucketKey::of(&bucket)))?
+                .is_none()
+        {
+            buckets.push(bucket);
+        }
+    }
     Ok(ConfiguredAnswer {
-        buckets: buckets.into_iter().flatten().collect(),
+        buckets,
+        follows_other_site: rows
+            .get(&ProgressKey)?
+            .is_some_and(|progress| !duties::leads(&progress)),
         next: if read >= limits::CONFIGURED_ROWS_MAX {
             next
         } else {

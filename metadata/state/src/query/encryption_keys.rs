@@ -37,7 +37,10 @@ pub(super) fn get(
 pub(super) fn due(rows: &Rows<'_>, now_ms: u64) -> Result<Option<String>, ApplyError> {
     for row in rows.scan::<EncryptionKeyKey>(&[EncryptionKeyKey::PREFIX]) {
         let (EncryptionKeyKey(id), key) = row?;
-        if key.state() == KeyState::Deleting && key.delete_at_ms <= now_ms {
+        if key.state() == KeyState::Deleting
+            && key.delete_at_ms <= now_ms
+            && super::sites::is_deletion_confirmed(rows.0, &key)?
+        {
             return Ok(Some(id));
         }
     }

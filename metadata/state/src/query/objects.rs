@@ -8,7 +8,7 @@ use cairn_wire::metadata::part_read::Place as PartPlace;
 use cairn_wire::metadata::{
     Chunk, ChunkKey as ChunkRef, ChunksAnswer, Content, ExtentList, ExtentRead, ExtentWrite,
     FindObject, FoundAnswer, GetChunks, GetObject, GetPages, Object, ObjectAnswer, Page,
-    PagesAnswer, PartRead,
+    PagesAnswer, PartRead, Retention, RetentionMode,
 };
 
 use super::{QueryError, Rows};
@@ -102,7 +102,8 @@ pub(super) fn chunks_of(
     Ok(chunks(rows, &asked)?.chunks)
 }
 
-fn object(key: Vec<u8>, row: ObjectRow, bytes: Option<Bytes>) -> Object {
+fn object(key: Vec<u8>, mut row: ObjectRow, bytes: Option<Bytes>) -> Object {
+    show_compliance(&mut row);
     let Content { place, body, .. } = row.content.unwrap_or_default();
     let place = match place {
         None => bytes.map(ObjectPlace::Inline),
@@ -123,6 +124,27 @@ fn object(key: Vec<u8>, row: ObjectRow, bytes: Option<Bytes>) -> Object {
         delete_marker: row.delete_marker,
         annotations: row.annotations,
         body,
+    }
+}
+
+/// Shows the retention in compliance mode that another site has set, if it lasts longer than the newest retention.
+fn show_compliance(row: &mut ObjectRow) {
+    let until_ms = row
+        .stamps
+        .as_ref()
+        .map_or(0, |stamps| stamps.compliance_until_ms);
+    let newest = row
+        .attributes
+        .as_ref()
+        .and_then(|attributes| attributes.lock?.retention);
+    if until_ms > newest.map_or(0, |retention| retention.until_ms) {
+        let lock = row
+            .attributes
+            .get_or_insert_default()
+            .lock
+            .get_or_insert_default();
+        let mode = RetentionMode::Compliance.into();
+        lock.retention = Some(Retention { mode, until_ms });
     }
 }
 

@@ -58,7 +58,8 @@ fn complete(
     let account = account.ok_or(ApplyError::Inconsistent(
         "an access key without its account",
     ))?;
-    if account.access_key.is_empty() {
+    // If two sites have each given the root user of an account a new access key, only the newer one is valid.
+    if account.access_key.is_empty() || row.user.is_empty() && account.access_key != access_key {
         return Ok(None);
     }
     Ok(Some(User {

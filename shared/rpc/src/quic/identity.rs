@@ -26,7 +26,7 @@ use webpki::EndEntityCert;
 pub use authority::{Certificate, ClusterCa, NodeKey};
 
 /// The DER encoding of an Ed25519 SubjectPublicKeyInfo, up to the 32 bytes of the key (RFC 8410).
-const ED25519_SPKI: [u8; 12] = [
+pub(super) const ED25519_SPKI: [u8; 12] = [
     0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00,
 ];
 
@@ -62,7 +62,8 @@ pub struct PublicKey(pub [u8; 32]);
 
 impl PublicKey {
     /// Whether `signature` is a valid signature of `message` by this key.
-    pub(crate) fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
+    #[must_use]
+    pub fn verifies(&self, message: &[u8], signature: &[u8]) -> bool {
         let known = cairn_tls::provider().signature_verification_algorithms;
         let ed25519 = known.mapping.iter();
         let mut ed25519 = ed25519

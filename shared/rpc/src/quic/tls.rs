@@ -141,7 +141,7 @@ fn mismatch(error: impl fmt::Display) -> IdentityError {
 
 /// Restricts TLS to one cipher suite. It is the cheapest one on common processors, and QUIC uses it
 /// for its first packets anyway.
-fn provider() -> Arc<CryptoProvider> {
+pub(super) fn provider() -> Arc<CryptoProvider> {
     let mut provider = cairn_tls::provider();
     (provider.cipher_suites).retain(|suite| suite.suite() == CipherSuite::TLS13_AES_128_GCM_SHA256);
     Arc::new(provider)

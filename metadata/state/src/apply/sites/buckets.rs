@@ -9,14 +9,18 @@ use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::{Progress, Row as _, Stamped};
 use cairn_wire::metadata::{
-    Bucket, BucketPart, ChangeEvent, ChangeRecord, Refusal, SharedBucket, SharedSetting, Versioning,
+    Bucket, BucketPart, ChangeEvent, ChangeRecord, ConflictPolicy, PutSiteOptions, Refusal, Reply,
+    SharedBucket, SharedSetting, Versioning,
 };
 use prost::Message as _;
 
 use super::encoding::{optional_stamp, stamp, stamp_bytes, timed};
-use super::{Source, progress, queue_purge};
-use crate::apply::{Context, Stop, Transaction, buckets, changes, malformed, refuse, stamps};
-use crate::keyspace::bucket::{BucketKey, BucketNameKey, BucketSettingKey, BucketSettingRow};
+use super::names::{self, find as local};
+use super::{Source, progress, tombstones};
+use crate::apply::{
+    Context, Stop, Transaction, buckets, changes, malformed, refuse, settings, stamps,
+};
+use crate::keyspace::bucket::{BucketKey, BucketSettingKey, BucketSettingRow};
 use crate::keyspace::site::{SharedBucketKey, SharedBucketRow};
 
 /// A bucket whose settings are documents.
@@ -25,18 +29,9 @@ pub(crate) type Shared = cairn_sites::Bucket<Bytes>;
 /// The kind of the setting that has what a bucket was created with.
 const CREATION: u32 = 0;
 const OBJECT_LOCK: u32 = BucketPart::ObjectLock as u32;
+const SITE_OPTIONS: u32 = BucketPart::SiteOptions as u32;
 /// A live import and replication rules belong to other rows of their own site, so they stay there.
 const LOCAL_SETTINGS: [u8; 2] = [14, 15];
-
-/// The ordinary row of a bucket, if this site has one.
-pub(super) fn local(txn: &Transaction<'_>, key: &SharedBucketKey) -> Result<Option<Bucket>, Stop> {
-    let Some(name) = txn.get(&BucketNameKey(key.name.clone()))? else {
-        return Ok(None);
-    };
-    Ok(txn
-        .get(&BucketKey(name.id))?
-        .filter(|bucket| bucket.owner == key.owner))
-}
 
 /// A bucket or its tombstone, with all of its shared settings.
 pub(crate) fn read(txn: &Transaction<'_>, key: &SharedBucketKey) -> Result<Option<Shared>, Stop> {
@@ -58,6 +53,17 @@ pub(crate) fn read(txn: &Transaction<'_>, key: &SharedBucketKey) -> Result<Optio
             stamp(&bucket.lock_stamp)?,
             OBJECT_LOCK,
             lock.encode_to_vec().into(),
+        );
+    }
+    if let Some(options) = &bucket.site_options {
+        let fields = Bucket {
+            site_options: Some(options.clone()),
+            ..Bucket::default()
+        };
+        shared.set(
+            stamp(&options.stamp)?,
+            SITE_OPTIONS,
+            fields.encode_to_vec().into(),
         );
     }
     for (key, row) in shared_settings(txn, bucket.id)? {
@@ -144,7 +150,7 @@ fn put(
     };
     txn.put(key, &row);
     if shared.is_tombstone() {
-        queue_purge(txn, key, position);
+        tombstones::queue(txn, key, position);
     }
 }
 
@@ -177,6 +183,29 @@ pub(in crate::apply) fn note_deletion(
     Ok(())
 }
 
+/// Replaces the options of a bucket.
+pub(in crate::apply) fn put_options(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: PutSiteOptions,
+) -> Result<Reply, Stop> {
+    let options = command.options.unwrap_or_default();
+    if !context.is_site() || ConflictPolicy::try_from(options.conflicts).is_err() {
+        return malformed("the cluster is no site, or the policy for conflicts is unknown");
+    }
+    let bucket = Bucket {
+        site_options: Some(options),
+        ..buckets::require(txn, command.bucket)?
+    };
+    settings::revise(
+        txn,
+        context,
+        bucket,
+        BucketPart::SiteOptions,
+        command.origin.as_ref(),
+    )
+}
+
 /// Merges a bucket of another site, and returns its key.
 pub(super) fn merge(
     txn: &mut Transaction<'_>,
@@ -186,7 +215,7 @@ pub(super) fn merge(
 ) -> Result<SharedBucketKey, Stop> {
     let key = checked_key(&message.name, &message.owner)?;
     let received = of_message(message)?;
-    source.check(&received)?;
+    source.check(received.stamps())?;
     received
         .settings
         .iter()
@@ -214,7 +243,7 @@ pub(super) fn checked_key(name: &str, owner: &str) -> Result<SharedBucketKey, St
 
 fn check_setting(kind: u32, document: &Bytes) -> Result<(), Stop> {
     let is_valid = match (kind, u8::try_from(kind)) {
-        (CREATION | OBJECT_LOCK, _) => Bucket::decode(document.clone()).is_ok(),
+        (CREATION | OBJECT_LOCK | SITE_OPTIONS, _) => Bucket::decode(document.clone()).is_ok(),
         (_, Ok(kind)) => {
             usize::from(kind) <= limits::BUCKET_SETTINGS_MAX && !LOCAL_SETTINGS.contains(&kind)
         }
@@ -332,7 +361,7 @@ fn write(
         (Some(bucket), false) => (ChangeEvent::BucketDeleted, bucket),
         (None, true) => (
             ChangeEvent::BucketCreated,
-            buckets::reserve(txn, context, key.name.clone(), key.owner.clone())?,
+            names::reserve(txn, context, key)?,
         ),
         (None, false) => (ChangeEvent::RowMerged, Bucket::default()),
     };
@@ -394,6 +423,7 @@ fn write_local(
         object_lock,
         default_retention: lock.default_retention,
         lock_stamp,
+        site_options: fields(SITE_OPTIONS).and_then(|(_, fields)| fields.site_options),
         settings: stamps::stored(Some(revision)),
         ..bucket
     };

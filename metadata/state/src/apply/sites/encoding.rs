@@ -1,7 +1,7 @@
 //! Stamps and vectors in messages and rows.
 
 use bytes::Bytes;
-use cairn_model::{RowVersion, limits};
+use cairn_model::RowVersion;
 use cairn_sites::{Head, Member, Stamp, Vector};
 use cairn_wire::metadata::SiteHead;
 
@@ -30,15 +30,12 @@ pub(crate) fn stamp_bytes(stamp: Stamp) -> Bytes {
 }
 
 pub(crate) fn vector(bytes: &[u8]) -> Result<Vector, Stop> {
-    if bytes.len() > limits::SITE_NUMBERS_MAX * RowVersion::LEN {
-        return malformed("a vector has too many site numbers");
-    }
-    bytes.chunks(RowVersion::LEN).map(stamp).collect()
+    Vector::from_bytes(bytes)
+        .map_or_else(|| malformed("a vector is a limited number of stamps"), Ok)
 }
 
 pub(crate) fn vector_bytes(vector: &Vector) -> Bytes {
-    let stamps = vector.stamps().map(RowVersion::from);
-    stamps.flat_map(RowVersion::to_bytes).collect()
+    vector.to_bytes().into()
 }
 
 pub(crate) fn head(head: &SiteHead) -> Result<Head, Stop> {
@@ -48,13 +45,4 @@ pub(crate) fn head(head: &SiteHead) -> Result<Head, Stop> {
         horizon: vector(&head.horizon)?,
         basis: vector(&head.basis)?,
     })
-}
-
-pub(crate) fn head_message(head: &Head) -> SiteHead {
-    SiteHead {
-        member: head.from.0,
-        vector: vector_bytes(&head.vector),
-        horizon: vector_bytes(&head.horizon),
-        basis: vector_bytes(&head.basis),
-    }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
-use cairn_sites::{Comparison, Member, Peer, Progress, Stamp};
+use cairn_sites::{Comparison, Head, Member, Peer, Progress, Stamp, Vector};
 use cairn_wire::metadata::{Refusal, SitePeer, SiteProgress};
 
 use super::encoding::{stamp, stamp_bytes, timed, vector, vector_bytes};
@@ -17,6 +17,10 @@ use crate::keyspace::site::ProgressKey;
 pub(crate) struct Exchange {
     pub(crate) progress: Progress,
     pub(super) comparisons: BTreeMap<Member, Comparison<Bytes>>,
+    /// The vector and the positions in the last delta of each peer.
+    heard: BTreeMap<Member, (Bytes, Bytes)>,
+    /// As [`SiteProgress::summed`].
+    summed: Bytes,
 }
 
 impl Exchange {
@@ -24,7 +28,17 @@ impl Exchange {
         Self {
             progress,
             comparisons: BTreeMap::new(),
+            heard: BTreeMap::new(),
+            summed: Bytes::new(),
         }
+    }
+
+    /// Notes what the sender of a delta has, and which site numbers are its own.
+    pub(super) fn hear(&mut self, head: &Head, positions: Vector) {
+        self.heard.insert(
+            head.from,
+            (vector_bytes(&head.vector), vector_bytes(&positions)),
+        );
     }
 
     pub(crate) fn to_row(&self) -> SiteProgress {
@@ -34,7 +48,10 @@ impl Exchange {
                 .get(member)
                 .and_then(|one| one.reached.clone());
             let (cursor, compared) = reached.unwrap_or_default();
+            let (heard, positions) = self.heard.get(member).cloned().unwrap_or_default();
             SitePeer {
+                heard,
+                positions,
                 member: member.0,
                 confirmed: vector_bytes(&peer.confirmed),
                 is_awaited: peer.is_awaited,
@@ -51,6 +68,7 @@ impl Exchange {
             trimmed: stamp_bytes(progress.trimmed),
             is_joining: progress.is_joining,
             peers: progress.peers.iter().map(peer).collect(),
+            summed: self.summed.clone(),
         }
     }
 
@@ -64,6 +82,7 @@ impl Exchange {
             peers: BTreeMap::new(),
             is_joining: row.is_joining,
         });
+        exchange.summed = row.summed;
         for stored in row.peers {
             let member = Member(stored.member);
             let peer = Peer {
@@ -71,6 +90,9 @@ impl Exchange {
                 is_awaited: stored.is_awaited,
             };
             exchange.progress.peers.insert(member, peer);
+            exchange
+                .heard
+                .insert(member, (stored.heard, stored.positions));
             if !stored.cursor.is_empty() {
                 let reached = Some((stored.cursor, vector(&stored.compared)?));
                 exchange.comparisons.insert(member, Comparison { reached });

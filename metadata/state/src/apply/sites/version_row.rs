@@ -56,6 +56,7 @@ pub(crate) fn read(row: &ObjectRow) -> Result<Shared<'_>, Stop> {
     };
     version.deletions = vector(&stamps.deletions)?;
     version.lifted = vector(&stamps.lifted)?;
+    version.annotated = vector(&stamps.annotated)?;
     if cairn_sites::Row::is_tombstone(&version) {
         version.content = None;
     }
@@ -108,13 +109,12 @@ pub(super) fn write(version: &Shared<'_>) -> ObjectRow {
             Attribute::StorageClass => {
                 (attributes.storage_class, stamps.storage_class) = (from.storage_class, stamp)
             }
-            // Annotations have rows of their own, so `read` never returns one.
-            Attribute::Annotation(_) => {}
         }
     }
     write_lock(&version.lock, &mut attributes, &mut stamps);
     stamps.deletions = vector_bytes(&version.deletions);
     stamps.lifted = vector_bytes(&version.lifted);
+    stamps.annotated = vector_bytes(&version.annotated);
     row.attributes = Some(attributes).filter(|one| *one != Attributes::default());
     row.stamps = Some(stamps).filter(|one| *one != Stamps::default());
     row

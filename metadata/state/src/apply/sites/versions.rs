@@ -4,10 +4,13 @@ use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::Row as _;
 use cairn_wire::metadata::content::Place;
-use cairn_wire::metadata::{Bucket, ChangeEvent, ChangeRecord, Refusal, SharedVersion, Stamps};
+use cairn_wire::metadata::{
+    Bucket, ChangeEvent, ChangeRecord, Content, ExaminedVersion, ExtentWrite, Refusal,
+    SharedVersion, Stamps,
+};
 
 use super::encoding::timed;
-use super::{Source, buckets, queue_purge, version_row};
+use super::{Source, buckets, conflicts, names, sums, tombstones, version_row};
 use crate::apply::stamps::Part;
 use crate::apply::usage::Delta;
 use crate::apply::versions::{Deletion, Found};
@@ -17,12 +20,23 @@ use crate::apply::{
 };
 use crate::keyspace::object::ObjectRow;
 use crate::keyspace::site::{SharedBucketKey, TombstoneKey, TombstoneRow};
+use crate::keyspace::user::AccountKey;
+
+pub(crate) use crate::apply::versions::highest;
 
 /// The row of a version or of its tombstone.
 pub(crate) fn read(txn: &Transaction<'_>, key: &TombstoneKey) -> Result<Option<ObjectRow>, Stop> {
+    Ok(read_with_domain(txn, key)?.map(|(_, row)| row))
+}
+
+/// Like [`read`], with the domain of the chunks unless the row is a tombstone.
+pub(crate) fn read_with_domain(
+    txn: &Transaction<'_>,
+    key: &TombstoneKey,
+) -> Result<Option<(Option<u64>, ObjectRow)>, Stop> {
     match find(txn, key)? {
-        Some((_, found)) => Ok(Some(found.row)),
-        None => tombstone(txn, key),
+        Some((bucket, found)) => Ok(Some((Some(bucket.domain), found.row))),
+        None => Ok(tombstone(txn, key)?.map(|row| (None, row))),
     }
 }
 
@@ -30,8 +44,11 @@ fn tombstone(txn: &Transaction<'_>, key: &TombstoneKey) -> Result<Option<ObjectR
     Ok(txn.get(key)?.and_then(|tombstone| tombstone.row))
 }
 
-fn find(txn: &Transaction<'_>, key: &TombstoneKey) -> Result<Option<(Bucket, Found)>, Stop> {
-    let Some(bucket) = buckets::local(txn, &key.bucket)? else {
+pub(super) fn find(
+    txn: &Transaction<'_>,
+    key: &TombstoneKey,
+) -> Result<Option<(Bucket, Found)>, Stop> {
+    let Some(bucket) = names::find(txn, &key.bucket)? else {
         return Ok(None);
     };
     let found = versions::find(txn, bucket.id, &key.key, &key.version.to_bytes())?;
@@ -42,13 +59,21 @@ fn find(txn: &Transaction<'_>, key: &TombstoneKey) -> Result<Option<(Bucket, Fou
 pub(crate) fn to_message(
     txn: &Transaction<'_>,
     key: &TombstoneKey,
+    domain: u64,
     row: ObjectRow,
 ) -> Result<SharedVersion, Stop> {
+    let was_annotated = row
+        .stamps
+        .as_ref()
+        .is_some_and(|stamps| !stamps.annotated.is_empty());
     Ok(SharedVersion {
         bucket: key.bucket.name.clone(),
         bucket_owner: key.bucket.owner.clone(),
         key: key.key.clone().into(),
-        content: objects::content(txn, &row)?,
+        content: objects::content(txn, &row)?.map(without_placement),
+        has_annotations: domain != 0 && (was_annotated || row.annotations.is_some()),
+        domain,
+        knew: row.knew,
         version: row.version,
         versioned: row.versioned,
         delete_marker: row.delete_marker,
@@ -61,7 +86,30 @@ pub(crate) fn to_message(
     })
 }
 
-/// Sites do not exchange annotations.
+/// Leaves out where this site stores the chunks of a content.
+pub(super) fn without_placement(mut content: Content) -> Content {
+    if let Some(Place::Extents(list)) = &mut content.place {
+        list.manifest.clear();
+        for extent in &mut list.extents {
+            let ExtentWrite {
+                chunk_length,
+                offset,
+                length,
+                ..
+            } = *extent;
+            *extent = ExtentWrite {
+                sha256: extent.sha256.clone(),
+                chunk_length,
+                offset,
+                length,
+                ..ExtentWrite::default()
+            };
+        }
+    }
+    content
+}
+
+/// Leaves out the list of deleted annotations, because they have tombstones of their own.
 fn without_annotations(stamps: Stamps) -> Option<Stamps> {
     let shared = Stamps {
         annotations: Vec::new(),
@@ -71,21 +119,29 @@ fn without_annotations(stamps: Stamps) -> Option<Stamps> {
     Some(shared).filter(|one| *one != Stamps::default())
 }
 
-fn of_message(
-    context: &Context,
-    message: SharedVersion,
-) -> Result<(TombstoneKey, ObjectRow), Stop> {
-    let is_key = (1..=limits::KEY_LEN_MAX).contains(&message.key.len());
-    let Some(version) = RowVersion::from_bytes(&message.version).filter(|_| is_key) else {
+/// The name of a version in a message.
+pub(super) fn checked_key(
+    (bucket, owner): (&str, &str),
+    key: &[u8],
+    version: &[u8],
+) -> Result<TombstoneKey, Stop> {
+    let is_key = (1..=limits::KEY_LEN_MAX).contains(&key.len());
+    let Some(version) = RowVersion::from_bytes(version).filter(|_| is_key) else {
         return malformed("the key or the id of a version");
     };
-    // This checks their limits. They are stored as the other site has them.
-    objects::attributes(context, message.attributes.clone())?;
-    let key = TombstoneKey {
-        bucket: buckets::checked_key(&message.bucket, &message.bucket_owner)?,
-        key: message.key.to_vec(),
+    Ok(TombstoneKey {
+        bucket: buckets::checked_key(bucket, owner)?,
+        key: key.to_vec(),
         version,
-    };
+    })
+}
+
+fn of_message(message: SharedVersion) -> Result<(TombstoneKey, ObjectRow), Stop> {
+    let key = checked_key(
+        (&message.bucket, &message.bucket_owner),
+        &message.key,
+        &message.version,
+    )?;
     let row = ObjectRow {
         length: message.length,
         modified_ms: message.modified_ms,
@@ -96,10 +152,33 @@ fn of_message(
         versioned: message.versioned,
         delete_marker: message.delete_marker,
         stamps: message.stamps.and_then(without_annotations),
-        digest: objects::digest(context, message.digest)?,
+        digest: message.digest,
+        knew: message.knew,
         ..ObjectRow::default()
     };
     Ok((key, row))
+}
+
+/// What this site needs in order to merge a version.
+pub(crate) fn examine(
+    txn: &Transaction<'_>,
+    message: SharedVersion,
+) -> Result<ExaminedVersion, Stop> {
+    let (key, received) = of_message(message)?;
+    let own = read_with_domain(txn, &key)?;
+    let mut merged = version_row::read(&received)?;
+    if let Some((_, own)) = &own {
+        merged.merge(&version_row::read(own)?);
+    }
+    let options = names::find(txn, &key.bucket)?.and_then(|bucket| bucket.site_options);
+    Ok(ExaminedVersion {
+        needs_content: !merged.is_tombstone()
+            && own.as_ref().is_none_or(|(domain, _)| domain.is_none()),
+        domain: txn
+            .get(&AccountKey(key.bucket.owner))?
+            .map_or(0, |account| account.domain),
+        is_ordered: options.is_some_and(|options| options.ordered),
+    })
 }
 
 /// Notes what other sites need to know about a client's change of a lock. The row has the change and its stamp already.
@@ -122,6 +201,7 @@ pub(in crate::apply) fn note_lock(row: &mut ObjectRow, parts: &[Part]) -> Result
 /// Leaves the tombstone of a version that a client or a lifecycle rule deletes.
 pub(in crate::apply) fn note_deletion(
     txn: &mut Transaction<'_>,
+    context: &Context,
     bucket: &Bucket,
     key: &[u8],
     row: &ObjectRow,
@@ -129,13 +209,27 @@ pub(in crate::apply) fn note_deletion(
 ) -> Result<(), Stop> {
     let mut version = version_row::read(row)?;
     version.delete(timed(position));
+    let tombstone = version_row::write(&version);
+    forget(txn, context, (bucket.id, key), row, &tombstone)?;
     let key = TombstoneKey {
         bucket: SharedBucketKey::of(bucket),
         key: key.to_vec(),
         version: version.id,
     };
-    put_tombstone(txn, &key, version_row::write(&version), position);
+    put_tombstone(txn, &key, tombstone, position);
     Ok(())
+}
+
+/// Takes a deleted version out of the sum and the conflicts of its bucket.
+fn forget(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    place: (u64, &[u8]),
+    row: &ObjectRow,
+    tombstone: &ObjectRow,
+) -> Result<(), Stop> {
+    sums::replace(txn, context, place, Some(row), tombstone)?;
+    conflicts::forget(txn, place, row)
 }
 
 fn put_tombstone(
@@ -149,22 +243,7 @@ fn put_tombstone(
         position: stamps::stored(Some(position)),
     };
     txn.put(key, &tombstone);
-    queue_purge(txn, key, position);
-}
-
-/// Purges the tombstone that was written at a confirmed position.
-pub(super) fn purge(
-    txn: &mut Transaction<'_>,
-    key: &TombstoneKey,
-    position: RowVersion,
-) -> Result<(), Stop> {
-    if txn
-        .get(key)?
-        .is_some_and(|row| *row.position == position.to_bytes())
-    {
-        txn.delete(key);
-    }
-    Ok(())
+    tombstones::queue(txn, key, position);
 }
 
 /// Merges a version of another site, and returns the key of its bucket.
@@ -174,9 +253,13 @@ pub(super) fn merge(
     source: Source,
     message: SharedVersion,
 ) -> Result<SharedBucketKey, Stop> {
-    let (key, received) = of_message(context, message)?;
+    let (key, received) = of_message(message)?;
+    // This checks their limits. They are stored as the other site has them.
+    objects::attributes(context, received.attributes.clone())?;
+    objects::digest(context, received.digest.clone())?;
+    conflicts::written(&received)?;
     let other = version_row::read(&received)?;
-    source.check(&other)?;
+    source.check(other.stamps())?;
     let found = find(txn, &key)?;
     let deleted = match found {
         Some(_) => None,
@@ -225,12 +308,9 @@ impl Merging<'_> {
         let record = ChangeRecord {
             bucket_name: self.key.bucket.name.clone(),
             bucket_owner: self.key.bucket.owner.clone(),
-            sender: self.source.sender.0,
             ..record
         };
-        let position = txn.next_version();
-        changes::log_at(txn, self.context, position, record, None)?;
-        Ok(position)
+        self.source.log(txn, self.context, record)
     }
 
     /// Writes a version that is new here, or that a lock brings back.
@@ -242,8 +322,11 @@ impl Merging<'_> {
             (Some(mut content), false) => {
                 // An encrypted body without bytes has no place in the row of its site.
                 content.place.get_or_insert(Place::Inline(Bytes::new()));
-                let (content, length) = manifests::attach(txn, self.context, &bucket, content)?;
-                objects::check_encrypted(&content, row.attributes.as_ref())?;
+                let (content, length) =
+                    manifests::attach_received(txn, self.context, bucket.domain, content)?;
+                if !matches!(content.place, Some(Place::PartPages(_))) {
+                    objects::check_encrypted(&content, row.attributes.as_ref())?;
+                }
                 (Some(content), length)
             }
         };
@@ -255,8 +338,18 @@ impl Merging<'_> {
             return malformed("the key has another null version");
         }
         row.content = objects::store_inline(txn, self.key.version, content);
-        let mut usage = Delta::unlimited();
-        versions::insert(txn, bucket.id, key, &row, &mut usage)?;
+        let (place, mut usage) = ((bucket.id, key), Delta::unlimited());
+        let highest = highest(txn, bucket.id, key)?;
+        if let Some(highest) = &highest {
+            conflicts::note(txn, place, highest, &row)?;
+        }
+        versions::insert(txn, place, highest.as_ref(), &row, &mut usage)?;
+        sums::replace(txn, self.context, place, None, &row)?;
+        // Gateways write received chunks with the coding of STANDARD.
+        let class = row.attributes.as_ref().map_or("", |one| &one.storage_class);
+        if recodings::differ(self.context, row.content.as_ref(), "", class)? {
+            recodings::note(txn, bucket.id, key, &row.version);
+        }
         usage::record(txn, self.context, &bucket, key, usage)?;
         let event = match row.delete_marker {
             true => ChangeEvent::MarkerCreated,
@@ -278,6 +371,7 @@ impl Merging<'_> {
         row: ObjectRow,
     ) -> Result<(), Stop> {
         let key = self.key.key.as_slice();
+        sums::replace(txn, self.context, (bucket.id, key), Some(&found.row), &row)?;
         let new = row.attributes.clone().unwrap_or_default();
         let old = std::mem::replace(&mut found.row, row)
             .attributes
@@ -330,6 +424,7 @@ impl Merging<'_> {
         let key = self.key.key.as_slice();
         let record = match &found {
             Some((bucket, found)) => {
+                forget(txn, self.context, (bucket.id, key), &found.row, &tombstone)?;
                 changes::of_object(ChangeEvent::ObjectDeleted, bucket, key, &found.row)
             }
             None => changes::of_object(ChangeEvent::RowMerged, &Bucket::default(), key, &tombstone),

@@ -26,6 +26,7 @@ fn page(state: &mut State, session: u64, manifest: &Bytes, page: u32, name: u8) 
         manifest: manifest.clone(),
         page,
         extents: vec![state.extent(session, name)],
+        ..Default::default()
     })
 }
 
@@ -222,6 +223,7 @@ fn a_session_adopts_the_manifest_and_not_the_right_to_write_under_its_stamps() {
             manifest: manifest.clone(),
             page: 1,
             extents: vec![extent],
+            ..Default::default()
         })
     };
     assert_eq!(

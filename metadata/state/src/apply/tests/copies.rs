@@ -166,6 +166,7 @@ fn pages_are_shared_and_released_once() {
             manifest: manifest.clone(),
             page,
             extents,
+            ..Default::default()
         };
         state.done_in(session, Command::StagePage(stage));
     }

@@ -25,6 +25,7 @@ fn add(id: &str, number: u32) -> Command {
             number,
             sealed,
             created_ms: 0,
+            stamp: Default::default(),
         }),
     )
 }

@@ -92,6 +92,7 @@ impl Player {
                 manifest: manifest.clone(),
                 page,
                 extents,
+                ..Default::default()
             };
             self.run(session, Command::StagePage(stage));
         }

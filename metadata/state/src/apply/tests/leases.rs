@@ -34,6 +34,7 @@ pub(super) fn bring(state: &mut State, session: u64, names: &[u8]) -> Command {
     Command::PutLeases(PutLeases {
         domain: DOMAIN,
         chunks,
+        for_site: false,
     })
 }
 
@@ -49,6 +50,7 @@ pub(super) fn claim(names: &[u8]) -> Command {
     Command::PutLeases(PutLeases {
         domain: DOMAIN,
         chunks: names.iter().map(extent).collect(),
+        for_site: false,
     })
 }
 
@@ -248,6 +250,7 @@ fn leases_end_a_bounded_number_an_entry() {
         Command::PutLeases(PutLeases {
             domain: DOMAIN,
             chunks: chunks.to_vec(),
+            for_site: false,
         })
     };
     let all = state.run_in(session, put(&chunks));
@@ -275,7 +278,11 @@ fn a_lease_needs_a_session_a_domain_and_a_whole_chunk() {
     assert_eq!(state.run(put).refusal(), Refusal::SessionEnded);
     let whole = state.extent(session, 7);
     let refused = |state: &mut State, domain, chunks| {
-        let put = Command::PutLeases(PutLeases { domain, chunks });
+        let put = Command::PutLeases(PutLeases {
+            domain,
+            chunks,
+            for_site: false,
+        });
         state.run_in(session, put).refusal()
     };
     let stranger = ExtentWrite {

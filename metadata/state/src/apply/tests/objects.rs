@@ -345,6 +345,7 @@ fn stage(state: &mut State, session: u64, manifest: &Bytes, page: u32, names: &[
         manifest: manifest.clone(),
         page,
         extents,
+        ..Default::default()
     };
     state.run_in(session, Command::StagePage(page))
 }

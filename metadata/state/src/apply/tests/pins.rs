@@ -33,6 +33,7 @@ fn put_pages(state: &mut State, session: u64, key: &str, names: [u8; 2]) -> Byte
             manifest: manifest.clone(),
             page,
             extents: vec![state.extent(session, name)],
+            ..Default::default()
         };
         state.done_in(session, Command::StagePage(stage));
     }

@@ -27,7 +27,7 @@ pub(super) fn sealed(id: &str, access_key: &str) -> User {
     }
 }
 
-fn use_key(check: u8) -> Command {
+pub(super) fn use_key(check: u8) -> Command {
     let check = vec![check; 16].into();
     Command::UseMasterKey(UseMasterKey { check })
 }

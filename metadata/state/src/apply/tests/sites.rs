@@ -1,5 +1,7 @@
 //! State machines that exchange deltas. The rules themselves are tested in `cairn_sites`.
 
+mod accounts;
+mod bookkeeping;
 mod histories;
 mod site;
 
@@ -10,7 +12,7 @@ use cairn_wire::metadata::{
     PutObjectTags, PutQuota, Quota, Retention, RetentionMode, SharedVersion, Tag, Versioning,
 };
 
-use self::site::{PHOTOS, Site, assert_equal, begin_site, converge, joined, sites};
+use self::site::{PHOTOS, Site, assert_equal, begin_site, converge, joined, member, sites};
 use super::*;
 use crate::keyspace::chunk::ChunkKey;
 use crate::keyspace::site::ProgressKey;
@@ -76,7 +78,7 @@ fn with_version() -> ([Site; 2], Bytes) {
 
 #[test]
 fn a_cluster_below_the_level_of_sites_cannot_become_one() {
-    let mut state = State::with_versioning(Versioning::Enabled);
+    let mut state = State::with_bucket().raised_to(9);
     assert_eq!(state.run(begin_site(1, 0)).detail, "unknown command");
     assert!(state.row(&ProgressKey).is_none());
 }
@@ -84,9 +86,12 @@ fn a_cluster_below_the_level_of_sites_cannot_become_one() {
 #[test]
 fn the_first_site_needs_versioning_and_a_joining_one_no_buckets() {
     let mut site = Site::of(State::with_bucket(), 1);
-    for (sponsor, refusal) in [(0, Refusal::BucketState), (2, Refusal::BucketExists)] {
+    for (sponsor, refusal) in [(0, Refusal::BucketState), (2, Refusal::BucketNotEmpty)] {
         let reply = site.run(begin_site(1, sponsor));
-        assert_eq!((reply.refusal(), reply.detail.as_str()), (refusal, PHOTOS));
+        assert!(
+            reply.refusal() == refusal && reply.detail.ends_with(PHOTOS),
+            "{reply:?}"
+        );
     }
     let [mut site] = joined();
     create(&mut site, "new", false);
@@ -105,11 +110,17 @@ fn a_joining_site_gets_what_is_older_than_the_sites_and_writes_only_afterwards()
     let [mut first] = joined();
     first.put(PHOTOS, "old", &[1]);
     let mut second = Site::empty(2);
-    first.state.done(sites(Change::Add(2)));
+    first.state.done(sites(Change::Add(member(2))));
     second.state.done(begin_site(2, 1));
     assert_eq!(
         create(&mut second, "new", false).refusal(),
-        Refusal::TooSoon
+        Refusal::NoSuchUser
+    );
+    // The first page has both members and the account.
+    second.merge(second.ask(&first, 3).delta.unwrap());
+    assert_eq!(
+        create(&mut second, "new", false).refusal(),
+        Refusal::AwaitsSites
     );
     second.pull(&first);
     assert_eq!(assert_equal(&[first, second.clone()]).versions.len(), 2);
@@ -317,7 +328,7 @@ fn a_restored_site_gets_its_own_versions_back_before_it_writes() {
     converge(&mut all);
     all[1] = backup;
     all[1].restore(7);
-    assert_eq!(all[1].put(PHOTOS, "b", &[]).refusal(), Refusal::TooSoon);
+    assert_eq!(all[1].put(PHOTOS, "b", &[]).refusal(), Refusal::AwaitsSites);
     converge(&mut all);
     assert!(assert_equal(&all).versions.contains_key(&lost));
     assert_eq!(all[1].put(PHOTOS, "b", &[]).refusal(), Refusal::None);
@@ -353,7 +364,7 @@ fn what_a_removed_site_has_sent_reaches_the_others_and_nothing_more() {
         let delta = site.ask(&removed, 100).delta.unwrap();
         assert!(site.merge(delta).detail.contains("removed"));
         assert_eq!(
-            site.run(sites(Change::Add(3))).refusal(),
+            site.run(sites(Change::Add(member(3)))).refusal(),
             Refusal::RowChanged
         );
     }

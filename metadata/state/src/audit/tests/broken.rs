@@ -397,7 +397,14 @@ fn a_lease_that_is_not_in_the_order_of_ends() {
     };
     assert_eq!(found(&state), [lost(end_ms)]);
     store(&mut state, &end, &Present {});
-    store(&mut state, &key, &LeaseRow { end_ms: end_ms + 1 });
+    store(
+        &mut state,
+        &key,
+        &LeaseRow {
+            end_ms: end_ms + 1,
+            for_site: false,
+        },
+    );
     let alone = Discrepancy::LeaseEndAlone {
         chunk: id(17),
         end_ms,

@@ -20,7 +20,7 @@ const ED25519_PKCS8: [u8; 16] = [
     0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
 ];
 
-/// The private key of a node or of the cluster's CA.
+/// The private key of a node, of the cluster's CA or of a site.
 pub struct NodeKey {
     pair: KeyPair,
 }
@@ -37,10 +37,17 @@ impl NodeKey {
     /// # Errors
     /// [`IdentityError::Key`] if the crypto library rejects it.
     pub fn draw(entropy: &dyn Entropy) -> Result<Self, IdentityError> {
-        let mut der = Zeroizing::new([0; 48]);
-        let (head, seed) = der.split_at_mut(ED25519_PKCS8.len());
-        head.copy_from_slice(&ED25519_PKCS8);
-        entropy.fill(seed);
+        let mut seed = Zeroizing::new([0; 32]);
+        entropy.fill(seed.as_mut_slice());
+        Self::from_seed(&seed)
+    }
+
+    /// Makes the key of 32 secret bytes.
+    ///
+    /// # Errors
+    /// [`IdentityError::Key`] if the crypto library rejects it.
+    pub fn from_seed(seed: &[u8; 32]) -> Result<Self, IdentityError> {
+        let der = Zeroizing::new([ED25519_PKCS8.as_slice(), seed].concat());
         Self::of_der(&PrivatePkcs8KeyDer::from(der.as_slice()))
     }
 
@@ -81,7 +88,10 @@ impl NodeKey {
     }
 
     /// Signs a message with Ed25519, for [`PublicKey::verifies`].
-    pub(crate) fn sign(&self, message: &[u8]) -> Result<Vec<u8>, IdentityError> {
+    ///
+    /// # Errors
+    /// [`IdentityError::Key`].
+    pub fn sign(&self, message: &[u8]) -> Result<Vec<u8>, IdentityError> {
         self.pair.sign(message).map_err(|_| IdentityError::Key)
     }
 

@@ -117,6 +117,7 @@ impl History {
             self.unsaved.extend(changed.cloned());
         }
         audit::check(&self.all[at].state);
+        self.all[at].check_sums();
     }
 
     fn restore(&mut self) {

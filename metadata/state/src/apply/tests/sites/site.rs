@@ -5,13 +5,14 @@ use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
     BeginSite, Bucket, BumpGeneration, ChangeSites, CountUsage, DeleteVersion, DeleteVersions,
-    DeltaAnswer, GetDelta, GetSiteProgress, MergeDelta, PurgeTombstones, PutObjectLock, Retention,
-    SiteDelta, SiteProgress, TrimChanges, Versioning, site_delta,
+    DeltaAnswer, GetDelta, GetDigest, GetSiteProgress, MergeDelta, PurgeTombstones, PutObjectLock,
+    RaiseLevel, Retention, ScanVersions, SharedMember, SiteDelta, SiteProgress, TrimChanges,
+    Versioning, site_delta,
 };
 
 use super::super::*;
 use crate::keyspace::bucket::{BucketKey, BucketNameKey, BucketSettingKey, BucketSettingRow};
-use crate::keyspace::cluster::ClusterKey;
+use crate::keyspace::cluster::{ClusterKey, CountersKey};
 use crate::keyspace::object::{ObjectKey, ObjectRow};
 use crate::keyspace::partition::PartitionKey;
 use crate::keyspace::site::{PurgeKey, SharedBucketKey, TombstoneKey};
@@ -43,8 +44,24 @@ pub(super) fn sites(change: Change) -> Command {
     })
 }
 
-pub(super) fn begin_site(member: u32, sponsor: u32) -> Command {
-    sites(Change::Begin(BeginSite { member, sponsor }))
+pub(super) fn member(member: u32) -> SharedMember {
+    SharedMember {
+        member,
+        name: format!("site-{member}"),
+        addresses: vec!["gateway:9200".to_owned()],
+        public_key: vec![member as u8; 32].into(),
+        token: vec![member as u8].into(),
+        ..SharedMember::default()
+    }
+}
+
+pub(super) fn begin_site(own: u32, sponsor: u32) -> Command {
+    sites(Change::Begin(Box::new(BeginSite {
+        member: Some(member(own)),
+        sponsor: (sponsor != 0).then(|| member(sponsor)),
+        sum_key: vec![7; 16].into(),
+        sealed_key: Bytes::new(),
+    })))
 }
 
 /// Returns sites that are in step. The first one has brought the bucket `photos`, with the null version `old` from before
@@ -53,16 +70,17 @@ pub(super) fn joined<const N: usize>() -> [Site; N] {
     let mut state = State::with_bucket();
     state.done(put_inline("old", b"before"));
     let mut first = Site::of(state, 1);
+    first.state.done(secrets::seal(&["alice-key"], true));
     first
         .state
         .done(Command::CountUsage(CountUsage { bucket: 1 }));
     first.state.done(put_versioning(Versioning::Enabled));
     first.state.done(begin_site(1, 0));
     let mut all = vec![first];
-    for member in 2..=N as u32 {
-        let mut site = Site::empty(member);
-        all[0].state.done(sites(Change::Add(member)));
-        site.state.done(begin_site(member, 1));
+    for number in 2..=N as u32 {
+        let mut site = Site::empty(number);
+        all[0].state.done(sites(Change::Add(member(number))));
+        site.state.done(begin_site(number, 1));
         all.push(site);
     }
     converge(&mut all);
@@ -98,38 +116,32 @@ pub(super) fn assert_equal(all: &[Site]) -> Contents {
     for site in all {
         assert_eq!(site.contents(), contents);
         audit::check(&site.state);
+        site.check_sums();
         assert_eq!(site.tombstones(), 0);
     }
     contents
 }
 
 impl Site {
-    /// A cluster at the level of sites with the account `alice` and no bucket. Its site number is `number`.
+    /// A cluster without accounts. Its site number is `number`.
     pub(super) fn empty(number: u32) -> Self {
         let mut state = State {
             now_ms: 1_000_000,
             ..State::default()
         };
         state.done(init());
-        state.done(Command::PutUser(PutUser {
-            user: Some(user("alice", "alice-key")),
-            ..PutUser::default()
-        }));
         Self::of(state, number)
     }
 
-    /// No command raises a cluster to the level of sites, so this writes the level into the row.
-    pub(super) fn of(state: State, site: u32) -> Self {
-        let mut state = state.raised();
-        let level = LEVEL_OF_SITES;
-        let cluster = ClusterRow {
+    /// Raises a cluster to the level of sites, with a site number.
+    pub(super) fn of(mut state: State, site: u32) -> Self {
+        let (level, last_session) = (LEVEL_OF_SITES, 0);
+        state.done(Command::RaiseLevel(RaiseLevel {
             level,
+            last_session,
             site,
-            ..state.row(&ClusterKey).unwrap()
-        };
-        state
-            .rows
-            .insert(ClusterKey.encode(), ClusterKey::encode_row(&cluster));
+        }));
+        state.done(secrets::use_key(1));
         let mut site = Self { state, session: 0 };
         site.begin_session();
         site
@@ -166,7 +178,7 @@ impl Site {
     }
 
     /// Uploads of chunks in the present session.
-    fn upload(&mut self, chunks: &[u8]) -> Place {
+    pub(super) fn upload(&mut self, chunks: &[u8]) -> Place {
         let generation = self.state.row(&ClusterKey).unwrap().generation as u16;
         let renumbered = |stamp: &Bytes| {
             let stamp = Incarnation::from_bytes(stamp).unwrap();
@@ -269,7 +281,9 @@ impl Site {
     pub(super) fn purge(&mut self) {
         while self
             .state
-            .done(Command::PurgeTombstones(PurgeTombstones {}))
+            .done(Command::PurgeTombstones(PurgeTombstones {
+                last: Bytes::from_static(&[0xff; 12]),
+            }))
             .number
             == 1
         {}
@@ -295,6 +309,7 @@ impl Site {
             is_joining: own.is_joining,
             cursor: peer.unwrap_or_default().cursor,
             limit,
+            annotations: None,
         };
         match sender.state.answer(Asked::GetDelta(query)) {
             Kind::Delta(answer) => answer,
@@ -330,12 +345,34 @@ impl Site {
         }
     }
 
+    /// Checks that the sum of each bucket is that of its versions.
+    pub(super) fn check_sums(&self) {
+        for (_, Bucket { name, owner, .. }) in self.state.rows_of::<BucketKey>() {
+            let scan = ScanVersions {
+                bucket: name.clone(),
+                owner: owner.clone(),
+                ..ScanVersions::default()
+            };
+            let digest = self.state.answer(Asked::GetDigest(GetDigest {
+                bucket: name,
+                owner,
+            }));
+            match (digest, self.state.answer(Asked::ScanVersions(scan))) {
+                (Kind::Digest(digest), Kind::Scanned(scanned)) => {
+                    assert_eq!(digest.versions, scanned.sum)
+                }
+                other => panic!("{other:?}"),
+            }
+        }
+    }
+
     pub(super) fn tombstones(&self) -> usize {
         let buckets = self.state.rows_of::<SharedBucketKey>().into_iter();
         let buckets = buckets.filter(|(_, row)| row.bucket.as_ref().unwrap().deleted);
         buckets.count()
             + self.state.rows_of::<TombstoneKey>().len()
             + self.state.rows_of::<PurgeKey>().len()
+            + self.state.row(&CountersKey).unwrap().tombstones as usize
     }
 
     pub(super) fn contents(&self) -> Contents {

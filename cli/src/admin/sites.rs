@@ -1,0 +1,320 @@
+//! `cairn site`.
+
+use std::io::Read as _;
+
+use cairn_exchange::{
+    Bandwidth, BucketOptions, Comparison, ConflictPage, OptionsChange, PeerReport, Policy, Report,
+    State,
+};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::Client;
+use super::replication::printable;
+use super::usage::{self, encoded, read};
+use crate::args::{AdminArgs, ConflictPolicy, SiteCommand, SiteOptionsArgs};
+use crate::{Fatal, console};
+
+/// A token is much shorter than this.
+const TOKEN_LEN_MAX: u64 = 16 << 10;
+
+impl Client {
+    fn fetch<T: DeserializeOwned>(&self, path: &str) -> Result<T, Fatal> {
+        read(&self.call("GET", path, Vec::new())?)
+    }
+
+    fn submit<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        path: &str,
+        document: &Value,
+    ) -> Result<T, Fatal> {
+        read(&self.call(method, path, document.to_string().into_bytes())?)
+    }
+}
+
+fn of_bucket(bucket: &str, rest: &str) -> String {
+    format!("/v1/buckets/{}/{rest}", encoded(bucket))
+}
+
+/// Runs one command.
+pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
+    let client = Client::new(&args)?;
+    let of_site = |site: &str| format!("/v1/sites/{}", encoded(site));
+    match args.command {
+        SiteCommand::Token { name, addresses } => {
+            let answer: Value = client.submit(
+                "POST",
+                "/v1/site/token",
+                &json!({ "name": name, "addresses": addresses }),
+            )?;
+            console::line(
+                answer
+                    .get("token")
+                    .and_then(Value::as_str)
+                    .unwrap_or_default(),
+            );
+        }
+        SiteCommand::Join {
+            token,
+            name,
+            addresses,
+        } => {
+            let token = token.map_or_else(token_from_input, Ok)?;
+            client.submit::<Report>(
+                "POST",
+                "/v1/site/join",
+                &json!({ "token": token, "name": name, "addresses": addresses }),
+            )?;
+            console::notice(
+                "This cluster has joined and copies the other sites. Send clients to it when `cairn site list` shows it as ready.",
+            );
+        }
+        SiteCommand::List => show(&client.fetch("/v1/sites")?),
+        SiteCommand::Remove { site } => show(&read(&client.call(
+            "DELETE",
+            &of_site(&site),
+            Vec::new(),
+        )?)?),
+        SiteCommand::Address { site, addresses } => {
+            show(&client.submit("PUT", &of_site(&site), &json!({ "addresses": addresses }))?)
+        }
+        SiteCommand::Compare { buckets, with } => return compare(&client, buckets, with),
+        SiteCommand::Conflicts { bucket } => return conflicts(&client, &bucket),
+        SiteCommand::Options(args) => return options(&client, args),
+        SiteCommand::Bandwidth { limit, schedule } => {
+            let Bandwidth { limit, schedule } = match limit {
+                Some(_) => client.submit(
+                    "PUT",
+                    "/v1/site/bandwidth",
+                    &json!(Bandwidth { limit, schedule }),
+                )?,
+                None => client.fetch::<Report>("/v1/sites")?.bandwidth,
+            };
+            schedule
+                .iter()
+                .for_each(|period| console::line(printable(period.trim())));
+            console::line(printable(limit.as_deref().map_or("none", str::trim)));
+        }
+    }
+    Ok(())
+}
+
+fn token_from_input() -> Result<String, Fatal> {
+    if console::is_attended() {
+        console::notice("Paste the token, and end with Ctrl-D.");
+    }
+    let mut token = String::new();
+    let read = std::io::stdin()
+        .take(TOKEN_LEN_MAX)
+        .read_to_string(&mut token);
+    read.map(|_| token)
+        .map_err(|error| Fatal::new("the token on standard input", error))
+}
+
+fn show(report: &Report) {
+    let Some(own) = &report.site else {
+        return console::notice(
+            "This cluster is no site. `cairn site token` or `cairn site join` makes it one.",
+        );
+    };
+    console::columns(&[
+        "site",
+        "id",
+        "addresses",
+        "lacks changes",
+        "lacks bytes",
+        "lag",
+        "clock",
+        "received bytes",
+        "state",
+    ]);
+    let state = match report.state {
+        State::Joining => "joining: it accepts no writes until it has everything",
+        State::CatchingUp => {
+            "restored: it accepts no writes until it has heard from all other sites"
+        }
+        State::Ready | State::Alone => "ready",
+    };
+    console::line(format_args!(
+        "{}\t{}\t{}\t-\t-\t-\t-\t-\tthis site, {state}",
+        own.name,
+        own.id,
+        own.addresses.join(",")
+    ));
+    report
+        .peers
+        .iter()
+        .for_each(|peer| console::line(line_of(peer)));
+    if report.undecided_conflicts > 0 {
+        console::notice(format_args!(
+            "Undecided conflicts: {}. `cairn site conflicts BUCKET` lists them.",
+            report.undecided_conflicts
+        ));
+    }
+    for bucket in &report.shadowed_buckets {
+        let (name, owner) = (&bucket.name, printable(&bucket.owner));
+        console::notice(format_args!(
+            "The bucket {name} of {owner} cannot be reached at this site until the other bucket with its name is deleted."
+        ));
+    }
+}
+
+fn line_of(peer: &PeerReport) -> String {
+    let known = |text: Option<String>| text.unwrap_or_else(|| "unknown".to_owned());
+    let number = |number: Option<u64>| known(number.map(|number| number.to_string()));
+    let state = match (&peer.problem, &peer.last_contact) {
+        (Some(problem), Some(contact)) => format!("last heard at {contact}; {problem}"),
+        (Some(problem), None) => format!("not heard yet; {problem}"),
+        (None, None) => "not heard yet".to_owned(),
+        (None, Some(_)) if peer.waiting_versions > 0 => format!(
+            "connected; receiving {} versions with {} bytes",
+            peer.waiting_versions, peer.waiting_bytes
+        ),
+        (None, Some(_)) => "connected".to_owned(),
+    };
+    let fields = [
+        peer.site.name.clone(),
+        peer.site.id.clone(),
+        peer.site.addresses.join(","),
+        number(peer.pending_changes),
+        number(peer.pending_bytes),
+        known(peer.lag_seconds.map(|seconds| format!("{seconds}s"))),
+        known(peer.clock_offset_ms.map(|millis| format!("{millis:+}ms"))),
+        peer.received_bytes.to_string(),
+        state,
+    ];
+    fields.join("\t")
+}
+
+fn compare(client: &Client, mut buckets: Vec<String>, with: Option<String>) -> Result<(), Fatal> {
+    let sites: Vec<String> = match with {
+        Some(site) => vec![site],
+        None => client
+            .fetch::<Report>("/v1/sites")?
+            .peers
+            .into_iter()
+            .map(|peer| peer.site.name)
+            .collect(),
+    };
+    if sites.is_empty() {
+        return Err(Fatal::new("compare", "there is no other site"));
+    }
+    if buckets.is_empty() {
+        buckets = usage::bucket_names(client)?;
+    }
+    console::columns(&["bucket", "site", "result", "key", "version"]);
+    let (mut are_equal, mut in_step) = (true, true);
+    for (bucket, site) in buckets
+        .iter()
+        .flat_map(|bucket| sites.iter().map(move |site| (bucket, site)))
+    {
+        let (is_equal, was_in_step) = compare_one(client, bucket, site)?;
+        (are_equal, in_step) = (are_equal && is_equal, in_step && was_in_step);
+    }
+    match (are_equal, in_step) {
+        (true, _) => Ok(()),
+        (false, true) => Err(Fatal::new("compare", "the sites differ")),
+        (false, false) => Err(Fatal::new(
+            "compare",
+            "the sites differ, but changes are still on their way",
+        )),
+    }
+}
+
+/// Lists the differences of a bucket. Returns whether it is equal, and whether the sites had all changes of each other.
+fn compare_one(client: &Client, bucket: &str, site: &str) -> Result<(bool, bool), Fatal> {
+    let path = of_bucket(bucket, &format!("differences/{}", encoded(site)));
+    let mut page: Comparison = client.fetch(&path)?;
+    let of_whole = match (&page.here, &page.there) {
+        (Some(here), Some(there)) => (here.settings != there.settings).then_some("other settings"),
+        _ => Some("no such bucket there"),
+    };
+    of_whole.inspect(|result| console::line(format_args!("{bucket}\t{site}\t{result}")));
+    let (mut is_equal, mut in_step) = (of_whole.is_none(), true);
+    while page.there.is_some() {
+        (is_equal, in_step) = (
+            is_equal && page.differences.is_empty(),
+            in_step && page.in_step,
+        );
+        for one in &page.differences {
+            let result = match (one.here, one.there) {
+                (true, true) => "other attributes",
+                (true, false) => "only here",
+                (false, _) => "only there",
+            };
+            console::line(format_args!(
+                "{bucket}\t{site}\t{result}\t{}\t{}",
+                printable(&one.key),
+                one.version_id
+            ));
+        }
+        let Some(next) = &page.next else { break };
+        page = client.fetch(&format!("{path}?after={next}"))?;
+    }
+    if is_equal {
+        console::line(format_args!("{bucket}\t{site}\tequal"));
+    }
+    Ok((is_equal, in_step && page.in_step))
+}
+
+fn conflicts(client: &Client, bucket: &str) -> Result<(), Fatal> {
+    let mut next = Some(String::new());
+    while let Some(after) = next {
+        let page: ConflictPage =
+            client.fetch(&of_bucket(bucket, &format!("conflicts?after={after}")))?;
+        if after.is_empty() {
+            console::columns(&[
+                "key",
+                "older version",
+                "its site",
+                "current version",
+                "its site",
+                "state",
+            ]);
+        }
+        for one in page.conflicts {
+            let [older, current] = [one.older, one.current]
+                .map(|one| format!("{}\t{}", one.version_id, one.site.as_deref().unwrap_or("-")));
+            let state = if one.open { "open" } else { "written since" };
+            console::line(format_args!(
+                "{}\t{older}\t{current}\t{state}",
+                printable(&one.key)
+            ));
+        }
+        next = page.next;
+    }
+    Ok(())
+}
+
+fn options(client: &Client, args: SiteOptionsArgs) -> Result<(), Fatal> {
+    let path = of_bucket(&args.bucket, "site-options");
+    let conflicts = args.conflicts.map(|policy| match policy {
+        ConflictPolicy::LastWriter => Policy::LastWriter,
+        ConflictPolicy::Manual => Policy::Manual,
+    });
+    let options: BucketOptions = match (args.ordered, conflicts, args.prefer) {
+        (None, None, None) => client.fetch(&path)?,
+        (ordered, conflicts, preferred_site) => client.submit(
+            "PUT",
+            &path,
+            &json!(OptionsChange {
+                ordered,
+                conflicts,
+                preferred_site
+            }),
+        )?,
+    };
+    let conflicts = match (options.conflicts, options.preferred_site) {
+        (_, Some(site)) => format!("prefer {site}"),
+        (Policy::Manual, None) => "manual".to_owned(),
+        (Policy::LastWriter | Policy::PreferredSite, None) => "last-writer".to_owned(),
+    };
+    console::columns(&["bucket", "ordered", "conflicts"]);
+    console::line(format_args!(
+        "{}\t{}\t{conflicts}",
+        args.bucket,
+        if options.ordered { "on" } else { "off" }
+    ));
+    Ok(())
+}

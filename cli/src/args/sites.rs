@@ -1,0 +1,102 @@
+//! Arguments of `cairn site`.
+
+use cairn_model::typed;
+use clap::{Parser, Subcommand, ValueEnum};
+
+use super::setting::{self, Setting};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum SiteCommand {
+    /// Print a token with which one empty cluster can join this one within an hour. The first token makes this cluster a
+    /// site for good: all of its buckets need versioning from then on
+    Token {
+        /// Name of this site. Only the first token needs it
+        #[arg(long, requires = "addresses", value_parser = setting::word())]
+        name: Option<String>,
+        /// Where other sites reach a gateway with --site-listen. Can be given more than once
+        #[arg(long = "address", value_name = "HOST:PORT", value_delimiter = ',')]
+        addresses: Vec<String>,
+    },
+    /// Make this empty cluster a site. It takes over the buckets, accounts and keys of the others
+    Join {
+        /// What `cairn site token` has printed at another site. By default it is read from standard input
+        token: Option<String>,
+        /// Name of this site
+        #[arg(long, value_parser = setting::word())]
+        name: String,
+        /// Where other sites reach a gateway with --site-listen. Can be given more than once
+        #[arg(
+            long = "address",
+            value_name = "HOST:PORT",
+            value_delimiter = ',',
+            required = true
+        )]
+        addresses: Vec<String>,
+    },
+    /// Show the sites, what each lacks of this one, and why changes do not arrive
+    List,
+    /// Remove another site for good. It need not be reachable, and what only it has is not copied any more
+    Remove {
+        /// Its name or ID
+        #[arg(value_parser = setting::word())]
+        site: String,
+    },
+    /// Replace the addresses of this site or of another one
+    Address {
+        /// Its name or ID
+        #[arg(value_parser = setting::word())]
+        site: String,
+        /// Where other sites reach its gateways
+        #[arg(value_name = "HOST:PORT", value_delimiter = ',', required = true)]
+        addresses: Vec<String>,
+    },
+    /// Compare buckets with those of the other sites, and list the differences. Exit code 1 if there are any
+    Compare {
+        /// The buckets. By default all that this site has
+        #[arg(value_name = "BUCKET", value_parser = setting::word())]
+        buckets: Vec<String>,
+        /// Compare only with this site
+        #[arg(long, value_name = "SITE", value_parser = setting::word())]
+        with: Option<String>,
+    },
+    /// List the keys of a bucket that two sites have written without knowing of each other
+    Conflicts {
+        /// The bucket
+        #[arg(value_parser = setting::word())]
+        bucket: String,
+    },
+    /// Show or change how sites treat the changes of a bucket
+    Options(SiteOptionsArgs),
+    /// Show or replace the limits for what this site receives from all others
+    Bandwidth {
+        /// Bytes a second outside of all periods, such as 10MB, or `none`
+        limit: Option<String>,
+        /// A period in UTC with a limit of its own, such as "mon-fri 08:00-18:00 1MB". Can be given more than once
+        #[arg(long = "during", value_name = "PERIOD", requires = "limit")]
+        schedule: Vec<String>,
+    },
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct SiteOptionsArgs {
+    /// The bucket
+    #[arg(value_parser = setting::word())]
+    pub(crate) bucket: String,
+    /// Whether the changes of a site keep their order, so that no small object passes a large one
+    #[arg(long, value_name = "on|off", value_parser = Setting(typed::switch))]
+    pub(crate) ordered: Option<bool>,
+    /// Who decides conflicts
+    #[arg(long, value_name = "POLICY", ignore_case = true)]
+    pub(crate) conflicts: Option<ConflictPolicy>,
+    /// The site whose versions win conflicts
+    #[arg(long, value_name = "SITE", conflicts_with = "conflicts", value_parser = setting::word())]
+    pub(crate) prefer: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(crate) enum ConflictPolicy {
+    /// The newer version is the current one
+    LastWriter,
+    /// The same, but the conflict counts as undecided until the key is written again
+    Manual,
+}

@@ -1,0 +1,268 @@
+//! Compares a bucket with the same one at another site.
+//!
+//! Equal sums end the comparison at once. Otherwise both sites add up the same ranges of versions, and list only those whose
+//! sums differ.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use cairn_objects::VersionId;
+use cairn_rpc::sites::SiteAddress;
+use cairn_wire::metadata::{
+    Bucket, DigestAnswer, GetDigest, ScanVersions, ScannedVersion, ScannedVersions,
+};
+use cairn_wire::sites::request::Call;
+use cairn_wire::sites::response::Outcome;
+use serde::{Deserialize, Serialize};
+
+use crate::exchange::{Answer, UNEXPECTED};
+use crate::{Exchange, SiteError, members, tuning};
+
+/// The longest cursor: a key in which every byte is escaped, and a version.
+const CURSOR_LEN_MAX: usize = 2 * cairn_model::limits::KEY_LEN_MAX + 16;
+
+/// What is equal at two sites if they have the same bucket.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Digest {
+    /// The sum of all versions with their attributes, or `None` while older versions are still being added.
+    pub versions: Option<String>,
+    /// The hash of the settings.
+    pub settings: String,
+    /// The number of versions and delete markers.
+    pub count: u64,
+    /// Their length, with their annotations.
+    pub bytes: u64,
+}
+
+/// A part of the comparison of a bucket.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Comparison {
+    /// The digest at this site.
+    pub here: Option<Digest>,
+    /// The digest at the other site, if it has the bucket.
+    pub there: Option<Digest>,
+    /// Whether each site had all changes of the other one. If not, differences can be changes that are on their way.
+    pub in_step: bool,
+    /// The next versions that differ.
+    pub differences: Vec<Difference>,
+    /// Where the comparison goes on, or `None` at its end.
+    pub next: Option<String>,
+}
+
+/// A version in which two sites differ.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Difference {
+    /// The key.
+    pub key: String,
+    /// The version.
+    pub version_id: String,
+    /// Whether this site has it.
+    pub here: bool,
+    /// Whether the other site has it. If both have, its attributes differ.
+    pub there: bool,
+}
+
+fn digest_of(answer: &DigestAnswer) -> Option<Digest> {
+    let usage = answer.usage.filter(|_| answer.exists)?;
+    Some(Digest {
+        versions: (!answer.versions.is_empty()).then(|| hex::encode(&answer.versions)),
+        settings: hex::encode(&answer.settings),
+        count: usage.versions + usage.delete_markers,
+        bytes: usage.bytes,
+    })
+}
+
+/// Returns the differences between two lists up to the end of the shorter one, and that end.
+fn differences(here: ScannedVersions, there: ScannedVersions) -> (Vec<Difference>, Bytes) {
+    let last = [here.last, there.last]
+        .into_iter()
+        .filter(|last| !last.is_empty())
+        .min()
+        .unwrap_or_default();
+    let mut all: BTreeMap<Bytes, (Option<ScannedVersion>, Option<ScannedVersion>)> =
+        BTreeMap::new();
+    for version in here.versions {
+        all.entry(version.cursor.clone())
+            .or_default()
+            .0
+            .replace(version);
+    }
+    for version in there.versions {
+        all.entry(version.cursor.clone())
+            .or_default()
+            .1
+            .replace(version);
+    }
+    let differing = all
+        .into_iter()
+        .filter(|(cursor, (here, there))| (last.is_empty() || *cursor <= last) && here != there);
+    let described = differing.filter_map(|(_, (here, there))| {
+        let version = here.as_ref().or(there.as_ref())?;
+        Some(Difference {
+            key: String::from_utf8_lossy(&version.key).into_owned(),
+            version_id: VersionId::of_row(version.versioned, &version.version).to_string(),
+            here: here.is_some(),
+            there: there.is_some(),
+        })
+    });
+    (described.collect(), last)
+}
+
+/// Reads a cursor that an earlier response has returned.
+pub(crate) fn cursor(after: Option<&str>) -> Result<Bytes, SiteError> {
+    let bytes = hex::decode(after.unwrap_or_default())
+        .ok()
+        .filter(|bytes| bytes.len() <= CURSOR_LEN_MAX);
+    bytes.map(Bytes::from).ok_or_else(|| {
+        SiteError::Invalid("`after` is not the `next` of an earlier response".to_owned())
+    })
+}
+
+fn digest_query(bucket: &Bucket) -> GetDigest {
+    GetDigest {
+        bucket: bucket.name.clone(),
+        owner: bucket.owner.clone(),
+    }
+}
+
+impl Exchange {
+    /// Returns the digest of a bucket.
+    ///
+    /// # Errors
+    /// See [`SiteError`].
+    pub async fn digest(&self, bucket: &Bucket) -> Result<Digest, SiteError> {
+        self.require_members().await?;
+        let answer = self
+            .service
+            .path
+            .metadata
+            .digest(digest_query(bucket))
+            .await?;
+        digest_of(&answer).ok_or_else(|| SiteError::Other(cairn_objects::Code::NoSuchBucket.into()))
+    }
+
+    /// Compares a bucket with that of another site for a few seconds, from a cursor on.
+    ///
+    /// # Errors
+    /// See [`SiteError`].
+    pub async fn compare(
+        &self,
+        bucket: &Bucket,
+        site: &str,
+        after: Option<&str>,
+    ) -> Result<Comparison, SiteError> {
+        let (members, mut after) = (self.require_members().await?, cursor(after)?);
+        let peer = members.named(site)?;
+        if peer.member == members.own.member {
+            return Err(SiteError::Invalid(format!(
+                "{} is this site; name another one",
+                peer.name
+            )));
+        }
+        self.require_network()?;
+        let (to, clock) = (
+            members::address_of(&peer.public_key, &peer.addresses),
+            &self.service.clock,
+        );
+        let (here, there) = tokio::join!(
+            self.service.path.metadata.digest(digest_query(bucket)),
+            self.call(&to, Call::Digest(digest_query(bucket)))
+        );
+        let (here, Answer::Other(Outcome::Digest(there))) = (here?, there?) else {
+            return Err(UNEXPECTED.into());
+        };
+        let mut result = Comparison {
+            here: digest_of(&here),
+            there: digest_of(&there),
+            in_step: here.vector == there.vector,
+            ..Comparison::default()
+        };
+        let (until, mut is_done) = (
+            clock.monotonic() + tuning::COMPARE_TIME,
+            !here.versions.is_empty() && here.versions == there.versions,
+        );
+        while !is_done
+            && clock.monotonic() < until
+            && result.differences.len() < tuning::DIFFERENCES_MAX
+        {
+            after = self
+                .compare_range(bucket, &to, after, &mut result.differences)
+                .await?;
+            is_done = after.is_empty();
+        }
+        result.next = (!is_done).then(|| hex::encode(after));
+        Ok(result)
+    }
+
+    /// Compares the next range, and returns its end.
+    async fn compare_range(
+        &self,
+        bucket: &Bucket,
+        to: &SiteAddress,
+        after: Bytes,
+        found: &mut Vec<Difference>,
+    ) -> Result<Bytes, SiteError> {
+        let metadata = &self.service.path.metadata;
+        let ask = async |query| match self.call(to, Call::Scan(query)).await? {
+            Answer::Other(Outcome::Scanned(scanned)) => Ok(scanned),
+            _ => Err(UNEXPECTED),
+        };
+        let mut query = ScanVersions {
+            bucket: bucket.name.clone(),
+            owner: bucket.owner.clone(),
+            after,
+            ..ScanVersions::default()
+        };
+        let here = metadata.scan(query.clone()).await?;
+        query.last = here.last.clone();
+        if ask(query.clone()).await? == here {
+            return Ok(query.last);
+        }
+        query.listed = true;
+        loop {
+            let (here, there) = tokio::join!(metadata.scan(query.clone()), ask(query.clone()));
+            let (more, last) = differences(here?, there?);
+            found.extend(more);
+            if last == query.last || last <= query.after || found.len() >= tuning::DIFFERENCES_MAX {
+                return Ok(last);
+            }
+            query.after = last;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn listed(versions: &[(&'static str, u8)], last: &'static str) -> ScannedVersions {
+        let version = |(key, hash): &(&'static str, u8)| ScannedVersion {
+            cursor: (*key).into(),
+            key: (*key).into(),
+            hash: vec![*hash].into(),
+            ..ScannedVersion::default()
+        };
+        ScannedVersions {
+            versions: versions.iter().map(version).collect(),
+            last: last.into(),
+            ..ScannedVersions::default()
+        }
+    }
+
+    #[test]
+    fn lists_are_compared_only_as_far_as_both_reach() {
+        let here = listed(&[("a", 1), ("b", 1), ("d", 1), ("e", 1)], "");
+        let (found, last) = differences(here, listed(&[("b", 2), ("c", 1), ("d", 1)], "d"));
+        let found: Vec<_> = found
+            .iter()
+            .map(|one| (one.key.as_str(), one.here, one.there))
+            .collect();
+        assert_eq!(
+            (found, last),
+            (
+                vec![("a", true, false), ("b", true, true), ("c", false, true)],
+                "d".into()
+            )
+        );
+    }
+}

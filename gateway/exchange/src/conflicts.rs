@@ -1,0 +1,260 @@
+//! The options of buckets, and their conflicts: keys that two sites have written without knowing of each other.
+//!
+//! The newer version is the current one at all sites. Whoever wants the older one copies it on top, which is an ordinary
+//! write. A preferred site does that for its own versions.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use cairn_data::error;
+use cairn_objects::{Timestamp, VersionId};
+use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::{
+    Bucket, Conflict, ConflictPolicy, ListConflicts, ListedVersion, PutSiteOptions, SiteOptions,
+};
+use serde::{Deserialize, Serialize};
+
+use crate::error::Fault;
+use crate::members::{self, Members};
+use crate::{Exchange, SiteError, compare, documents, tuning};
+
+/// Which of two conflicting versions becomes the current one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Policy {
+    /// The newer one.
+    LastWriter,
+    /// The one of the preferred site.
+    PreferredSite,
+    /// The newer one, until the owner of the bucket has decided.
+    Manual,
+}
+
+/// How sites treat the changes of a bucket.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BucketOptions {
+    /// Whether the changes of a site keep their order.
+    pub ordered: bool,
+    /// Who decides conflicts.
+    pub conflicts: Policy,
+    /// The name of the preferred site, if that is the policy.
+    pub preferred_site: Option<String>,
+}
+
+/// A change of [`BucketOptions`]. What it leaves out stays as it is.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct OptionsChange {
+    /// As in [`BucketOptions`].
+    pub ordered: Option<bool>,
+    /// As in [`BucketOptions`].
+    pub conflicts: Option<Policy>,
+    /// As in [`BucketOptions`]. It implies its policy.
+    pub preferred_site: Option<String>,
+}
+
+/// Some conflicts of a bucket, in the order of their keys.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ConflictPage {
+    /// The conflicts.
+    pub conflicts: Vec<ListedConflict>,
+    /// Where the next page begins, or `None` after the last one.
+    pub next: Option<String>,
+}
+
+/// A conflict. It is listed for as long as its older version exists.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListedConflict {
+    /// The key.
+    pub key: String,
+    /// The older version.
+    pub older: SiteVersion,
+    /// The ID of the newer one.
+    pub newer_version_id: String,
+    /// The current version now.
+    pub current: SiteVersion,
+    /// Whether no site has written the key since it knew both.
+    pub open: bool,
+}
+
+/// A version with the site that has written it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SiteVersion {
+    /// Its ID.
+    pub version_id: String,
+    /// The name of the site, unless that was removed.
+    pub site: Option<String>,
+    /// When it was written.
+    pub time: String,
+    /// Its length.
+    pub size: u64,
+    /// Whether it is a delete marker.
+    pub delete_marker: bool,
+}
+
+fn described(members: &Members, version: &ListedVersion) -> SiteVersion {
+    SiteVersion {
+        version_id: VersionId::of_row(version.versioned, &version.version).to_string(),
+        site: members.writer(&version.version).map(|row| row.name.clone()),
+        time: Timestamp::from_millis(version.modified_ms).to_iso8601(),
+        size: version.length,
+        delete_marker: version.delete_marker,
+    }
+}
+
+fn shown(members: &Members, options: &SiteOptions) -> BucketOptions {
+    let conflicts = match options.conflicts() {
+        ConflictPolicy::LastWriter => Policy::LastWriter,
+        ConflictPolicy::PreferredSite => Policy::PreferredSite,
+        ConflictPolicy::Manual => Policy::Manual,
+    };
+    let name = || {
+        members
+            .numbered(options.preferred)
+            .map_or_else(|| members::id(options.preferred), |row| row.name.clone())
+    };
+    BucketOptions {
+        ordered: options.ordered,
+        conflicts,
+        preferred_site: (conflicts == Policy::PreferredSite).then(name),
+    }
+}
+
+impl Exchange {
+    /// Returns the options of a bucket, after a change if there is one.
+    ///
+    /// # Errors
+    /// See [`SiteError`].
+    pub async fn options(
+        &self,
+        bucket: &Bucket,
+        change: Option<OptionsChange>,
+    ) -> Result<BucketOptions, SiteError> {
+        let (members, mut options) = (
+            self.require_members().await?,
+            bucket.site_options.clone().unwrap_or_default(),
+        );
+        let Some(change) = change else {
+            return Ok(shown(&members, &options));
+        };
+        let (policy, preferred) =
+            match (change.conflicts, &change.preferred_site) {
+                (None, None) => (options.conflicts(), options.preferred),
+                (None | Some(Policy::PreferredSite), Some(site)) => {
+                    (ConflictPolicy::PreferredSite, members.named(site)?.member)
+                }
+                (Some(Policy::LastWriter), None) => (ConflictPolicy::LastWriter, 0),
+                (Some(Policy::Manual), None) => (ConflictPolicy::Manual, 0),
+                (Some(_), _) => return Err(SiteError::Invalid(
+                    "the policy preferred-site needs the name of a site, and the others have none"
+                        .to_owned(),
+                )),
+            };
+        (options.ordered, options.conflicts, options.preferred) = (
+            change.ordered.unwrap_or(options.ordered),
+            policy.into(),
+            preferred,
+        );
+        let command = Command::PutSiteOptions(PutSiteOptions {
+            bucket: bucket.id,
+            options: Some(options.clone()),
+            origin: None,
+        });
+        self.service
+            .enter()
+            .await?
+            .propose(command)
+            .await
+            .map_err(error::of_commit)?;
+        Ok(shown(&members, &options))
+    }
+
+    /// Returns a page of the conflicts of a bucket.
+    ///
+    /// # Errors
+    /// See [`SiteError`].
+    pub async fn conflicts(
+        &self,
+        bucket: &Bucket,
+        after: Option<&str>,
+    ) -> Result<ConflictPage, SiteError> {
+        let (members, after) = (self.require_members().await?, compare::cursor(after)?);
+        let page = self
+            .service
+            .path
+            .metadata
+            .conflicts(ListConflicts {
+                bucket: bucket.id,
+                after,
+            })
+            .await?;
+        let listed = |conflict: Conflict| ListedConflict {
+            key: String::from_utf8_lossy(&conflict.key).into_owned(),
+            older: described(&members, &conflict.older.unwrap_or_default()),
+            newer_version_id: VersionId::of_row(true, &conflict.newer).to_string(),
+            current: described(&members, &conflict.current.unwrap_or_default()),
+            open: conflict.is_open,
+        };
+        let next = (!page.next.is_empty()).then(|| hex::encode(&page.next));
+        Ok(ConflictPage {
+            conflicts: page.conflicts.into_iter().map(listed).collect(),
+            next,
+        })
+    }
+}
+
+/// Decides the conflicts in which this site is preferred, and counts those that wait for an owner. It looks whenever there are
+/// new ones, and now and then, because clients end conflicts and change policies.
+pub(crate) async fn keep(exchange: Arc<Exchange>) {
+    let (clock, mut looked) = (&exchange.service.clock, None);
+    loop {
+        clock.sleep(tuning::MEMBERS_VALID).await;
+        let Ok(Some(members)) = exchange.members().await else {
+            continue;
+        };
+        let (found, now) = (members.answer.conflicts, clock.monotonic());
+        if looked
+            .is_none_or(|(before, time)| before != found || now >= time + tuning::CONFLICTS_EVERY)
+        {
+            match decide(&exchange, &members).await {
+                Ok(()) => looked = Some((found, now)),
+                Err(error) => tracing::debug!(%error, "conflicts cannot be decided now"),
+            }
+        }
+    }
+}
+
+async fn decide(exchange: &Exchange, members: &Members) -> Result<(), Fault> {
+    let (service, own) = (&exchange.service, members.own.member);
+    let is_own = |version: &Bytes| members.writer(version).is_some_and(|row| row.member == own);
+    let (mut undecided, mut next) = (0_u64, Some(Bytes::new()));
+    while let Some(after) = next {
+        let page = service
+            .path
+            .metadata
+            .conflicts(ListConflicts { bucket: 0, after })
+            .await?;
+        for conflict in page.conflicts {
+            let (older, current) = (
+                conflict.older.unwrap_or_default().version,
+                conflict.current.unwrap_or_default().version,
+            );
+            let options = conflict.options.unwrap_or_default();
+            undecided += u64::from(options.conflicts() == ConflictPolicy::Manual);
+            if options.conflicts() == ConflictPolicy::PreferredSite
+                && options.preferred == own
+                && is_own(&older)
+                && !is_own(&current)
+            {
+                service
+                    .bring_back(&conflict.bucket, &conflict.key, &older, &current)
+                    .await?;
+            }
+        }
+        next = Some(page.next).filter(|next| !next.is_empty());
+    }
+    if documents::read::<u64>(service, documents::UNDECIDED).await? != undecided {
+        documents::write(service, documents::UNDECIDED, &undecided).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,123 @@
+//! Merges received rows, in as many entries as they need.
+
+use bytes::Bytes;
+use cairn_data::session::Entered;
+use cairn_model::limits;
+use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::shared_row::Row;
+use cairn_wire::metadata::site_delta::Extent;
+use cairn_wire::metadata::{MergeDelta, SharedBucket, SharedRow, SiteDelta, SiteHead};
+use prost::Message as _;
+
+use crate::error::Fault;
+use crate::tuning;
+
+/// Merges rows. The last entry also stores the position, if there is one.
+pub(crate) async fn merge(
+    session: &Entered,
+    head: &SiteHead,
+    rows: Vec<Row>,
+    extent: Option<Extent>,
+) -> Result<(), Fault> {
+    for delta in split(head, rows, extent) {
+        let command = Command::MergeDelta(MergeDelta { delta: Some(delta) });
+        while session.persist(command.clone()).await?.number != 0 {}
+    }
+    Ok(())
+}
+
+fn split(head: &SiteHead, rows: Vec<Row>, extent: Option<Extent>) -> Vec<SiteDelta> {
+    // Rows can be merged before the deltas that precede them. Only a position needs those.
+    let empty = || SiteDelta {
+        head: Some(SiteHead {
+            basis: Bytes::new(),
+            ..head.clone()
+        }),
+        ..SiteDelta::default()
+    };
+    let (mut all, mut last, mut length) = (Vec::new(), empty(), 0);
+    for row in rows.into_iter().flat_map(pieces) {
+        length += row.encoded_len();
+        if !last.rows.is_empty()
+            && (length > tuning::ENTRY_ROWS_LEN || last.rows.len() == limits::SITE_ROWS_PER_ENTRY)
+        {
+            all.push(std::mem::replace(&mut last, empty()));
+            length = row.encoded_len();
+        }
+        last.rows.push(SharedRow { row: Some(row) });
+    }
+    if extent.is_some() {
+        all.push(SiteDelta {
+            head: Some(head.clone()),
+            extent,
+            ..last
+        });
+    } else if !last.rows.is_empty() {
+        all.push(last);
+    }
+    all
+}
+
+/// Splits a bucket that is too long for an entry into one row for each setting. Merging all of them has the same result.
+fn pieces(row: Row) -> Vec<Row> {
+    match row {
+        Row::Bucket(mut bucket) if bucket.encoded_len() > tuning::ENTRY_ROWS_LEN => {
+            let mut settings = std::mem::take(&mut bucket.settings);
+            // The short ones include what the bucket was created with, and its object lock.
+            settings.sort_by_key(|setting| setting.document.len());
+            let piece = |setting| {
+                Row::Bucket(SharedBucket {
+                    settings: vec![setting],
+                    ..bucket.clone()
+                })
+            };
+            settings.into_iter().map(piece).collect()
+        }
+        other => vec![other],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_wire::metadata::SharedSetting;
+
+    use super::*;
+
+    #[test]
+    fn a_bucket_with_the_longest_settings_fits_into_entries_of_which_only_the_last_has_the_position()
+     {
+        let setting = |kind| SharedSetting {
+            kind,
+            document: vec![1; limits::BUCKET_SETTING_LEN_MAX].into(),
+            ..SharedSetting::default()
+        };
+        let bucket = SharedBucket {
+            settings: (1..=5).map(setting).collect(),
+            ..SharedBucket::default()
+        };
+        let head = SiteHead {
+            basis: "basis".into(),
+            ..SiteHead::default()
+        };
+        let mut all = split(&head, vec![Row::Bucket(bucket)], Some(Extent::Whole(true)));
+        assert!(
+            all.len() == 5
+                && all
+                    .iter()
+                    .all(|delta| (delta.encoded_len() as u64) < limits::ENTRY_LEN_MAX)
+        );
+        assert_eq!(
+            all.pop().map(|last| (last.head, last.extent)),
+            Some((Some(head), Some(Extent::Whole(true))))
+        );
+        assert!(
+            all.iter()
+                .all(|delta| delta.extent.is_none() && delta.head == Some(SiteHead::default()))
+        );
+    }
+
+    #[test]
+    fn nothing_needs_no_entry() {
+        assert_eq!(split(&SiteHead::default(), Vec::new(), None), []);
+    }
+}

@@ -1,0 +1,93 @@
+//! Why the exchange, or a request about sites, fails.
+
+use cairn_data::error;
+use cairn_data::metadata::{CommitError, QueryError};
+use cairn_objects::S3Error;
+use cairn_rpc::sites::Unreachable;
+use cairn_wire::metadata::Refusal;
+
+/// Why a step of the exchange has failed. Operators see the text.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Fault {
+    #[error("it cannot be reached: {0}")]
+    Unreachable(#[from] Unreachable),
+    #[error("it answers: {0}")]
+    Refused(String),
+    #[error("its answer is invalid: {0}")]
+    Invalid(&'static str),
+    /// What was received can never be merged, so the receiver begins again at its vector.
+    #[error("{0}")]
+    Outdated(String),
+    /// This site has failed.
+    #[error("{0}")]
+    Here(String),
+}
+
+impl From<QueryError> for Fault {
+    fn from(error: QueryError) -> Self {
+        Self::Here(error.to_string())
+    }
+}
+
+impl From<S3Error> for Fault {
+    fn from(error: S3Error) -> Self {
+        Self::Here(error.message().to_owned())
+    }
+}
+
+impl From<CommitError> for Fault {
+    fn from(error: CommitError) -> Self {
+        match error {
+            CommitError::Refused {
+                refusal: Refusal::RowChanged,
+                detail,
+            } => Self::Outdated(detail),
+            CommitError::Refused {
+                refusal: Refusal::TooSoon,
+                detail,
+            } => Self::Here(detail),
+            other => Self::Here(other.to_string()),
+        }
+    }
+}
+
+/// Why a request about sites is refused.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SiteError {
+    /// The request is invalid.
+    Invalid(String),
+    /// No member has this name.
+    NoSuchSite(String),
+    /// The state of the cluster or of the gateway does not allow it.
+    Conflict(String),
+    /// The other site cannot be reached, or has refused.
+    OtherSite(String),
+    /// An error that is not specific to sites.
+    Other(S3Error),
+}
+
+impl From<S3Error> for SiteError {
+    fn from(error: S3Error) -> Self {
+        Self::Other(error)
+    }
+}
+
+impl From<QueryError> for SiteError {
+    fn from(error: QueryError) -> Self {
+        Self::Other(error::of_query(error))
+    }
+}
+
+impl From<Fault> for SiteError {
+    fn from(fault: Fault) -> Self {
+        match fault {
+            Fault::Here(why) => Self::Other(S3Error::because(
+                cairn_objects::Code::ServiceUnavailable,
+                why,
+            )),
+            other => Self::OtherSite(format!(
+                "the call to the other site has failed, because {other}"
+            )),
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! The type [`Exchange`], and what all of its parts use: the members, the key of the site, and calls to other sites.
+
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_data::error;
+use cairn_model::format_version::LEVEL_OF_SITES;
+use cairn_objects::{Code, S3Error};
+use cairn_rpc::quic::NodeKey;
+use cairn_rpc::sites::{SiteAddress, SiteNetwork};
+use cairn_service::Service;
+use cairn_telemetry::Registry;
+use cairn_wire::frame::FrameType;
+use cairn_wire::metadata as wire;
+use cairn_wire::sites::request::Call;
+use cairn_wire::sites::response::Outcome;
+use cairn_wire::sites::{Request, Response};
+use prost::Message as _;
+use tokio::sync::{Notify, OnceCell, watch};
+use tokio::task::JoinSet;
+
+use crate::error::Fault;
+use crate::members::Members;
+use crate::sender::Sender;
+use crate::{SiteError, holder, lock, metrics, tuning};
+
+/// The part of a gateway that knows other sites.
+#[derive(Debug)]
+pub struct Exchange {
+    pub(crate) service: Arc<Service>,
+    /// The name of the gateway.
+    pub(crate) name: String,
+    network: OnceLock<Arc<dyn SiteNetwork>>,
+    key: OnceCell<NodeKey>,
+    /// The members that were read last, and when.
+    members: Mutex<Option<(Duration, Option<Arc<Members>>)>>,
+    /// Notified when this gateway has changed the members or the bandwidth.
+    pub(crate) news: Notify,
+    /// Becomes true when the gateway stops.
+    pub(crate) stop: watch::Sender<bool>,
+    /// Held while the gateway may pull.
+    pub(crate) running: tokio::sync::Mutex<()>,
+}
+
+impl Exchange {
+    /// Prepares the exchange of the gateway with this name. It does nothing without [`Exchange::connect`].
+    #[must_use]
+    pub fn new(service: Arc<Service>, name: String) -> Self {
+        Self {
+            service,
+            name,
+            network: OnceLock::new(),
+            key: OnceCell::new(),
+            members: Mutex::default(),
+            news: Notify::new(),
+            stop: watch::Sender::new(false),
+            running: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Gives the gateway its port for other sites. It must come before [`Exchange::keep`], and a second call has no effect.
+    pub fn connect(&self, network: Arc<dyn SiteNetwork>) {
+        self.network.get_or_init(|| network);
+    }
+
+    /// Answers other sites, pulls from them and updates the metrics, for as long as the future is polled. The work has tasks
+    /// of its own, so that it does not delay the keep-alives of sessions.
+    pub async fn keep(self: &Arc<Self>, registry: &Registry) {
+        let Some(network) = self.network.get() else {
+            return;
+        };
+        let mut tasks = JoinSet::new();
+        tasks.spawn(Arc::clone(self).serve(Arc::clone(network)));
+        tasks.spawn(holder::keep(Arc::clone(self)));
+        metrics::keep(self, registry).await;
+    }
+
+    async fn serve(self: Arc<Self>, network: Arc<dyn SiteNetwork>) {
+        let key = loop {
+            match self.key().await {
+                Ok(key) => break key,
+                Err(_) => self.service.clock.sleep(tuning::MEMBERS_VALID).await,
+            }
+        };
+        let error = network
+            .serve(key, Arc::new(Sender(Arc::clone(&self))))
+            .await;
+        tracing::error!(%error, "this gateway does not answer other sites");
+    }
+
+    /// Stops pulling, and lets another gateway take over.
+    pub async fn stop(&self) {
+        self.stop.send_replace(true);
+        drop(self.running.lock().await);
+    }
+
+    /// Returns the key by which other sites know this cluster.
+    pub(crate) async fn key(&self) -> Result<&NodeKey, S3Error> {
+        let derive = async || {
+            let seed = self.seed().await?;
+            NodeKey::from_seed(&seed).map_err(|_| S3Error::new(Code::InternalError))
+        };
+        self.key.get_or_try_init(derive).await
+    }
+
+    /// Returns the secret from which the key of the site and its tokens are made.
+    pub(crate) async fn seed(&self) -> Result<[u8; 32], S3Error> {
+        let master = self.service.identities.read_master_key().await?;
+        let cluster = self
+            .service
+            .path
+            .metadata
+            .cluster(wire::GetCluster {})
+            .await;
+        Ok(*master.of_site(&cluster.map_err(error::of_query)?.cluster))
+    }
+
+    /// Reads the members. Returns `None` if the cluster is no site.
+    pub(crate) async fn read_members(&self) -> Result<Option<Arc<Members>>, S3Error> {
+        let begun = self.service.clock.monotonic();
+        let mut members = None;
+        if self.service.path.views.has_level(LEVEL_OF_SITES).await? {
+            let answer = self.service.path.metadata.sites(wire::GetSites {}).await;
+            members = Members::of(answer.map_err(error::of_query)?).map(Arc::new);
+        }
+        *lock(&self.members) = Some((begun, members.clone()));
+        Ok(members)
+    }
+
+    /// Like [`Exchange::read_members`], but they may have been read a moment ago.
+    pub(crate) async fn members(&self) -> Result<Option<Arc<Members>>, S3Error> {
+        let known = lock(&self.members).clone();
+        match known
+            .filter(|(read, _)| self.service.clock.monotonic() < *read + tuning::MEMBERS_VALID)
+        {
+            Some((_, members)) => Ok(members),
+            None => self.read_members().await,
+        }
+    }
+
+    /// Reads the members for a request that only a site answers.
+    pub(crate) async fn require_members(&self) -> Result<Arc<Members>, SiteError> {
+        let why = "this cluster is no site; `cairn site token` or `cairn site join` makes it one";
+        self.read_members()
+            .await?
+            .ok_or_else(|| SiteError::Conflict(why.to_owned()))
+    }
+
+    /// Refuses a request that needs the port for other sites if the gateway has none.
+    pub(crate) fn require_network(&self) -> Result<(), SiteError> {
+        let why = "this gateway has no port for other sites; start it with --site-listen";
+        self.network
+            .get()
+            .map(drop)
+            .ok_or_else(|| SiteError::Conflict(why.to_owned()))
+    }
+
+    /// Calls another site, and returns its response unless that is a refusal.
+    pub(crate) async fn call(&self, to: &SiteAddress, call: Call) -> Result<Answer, Fault> {
+        let network = self.network.get().ok_or(Fault::Here(
+            "this gateway has no port for other sites".to_owned(),
+        ))?;
+        let request = Request { call: Some(call) }.encode_to_vec().into();
+        match network.call(self.key().await?, to, request).await? {
+            (FrameType::Delta, batch) => Ok(Answer::Batch(batch)),
+            (_, response) => match Response::decode(response)
+                .ok()
+                .and_then(|response| response.outcome)
+            {
+                Some(Outcome::Refusal(why)) => Err(Fault::Refused(printable(&why))),
+                Some(outcome) => Ok(Answer::Other(outcome)),
+                None => Err(UNEXPECTED),
+            },
+        }
+    }
+}
+
+/// The response of another site.
+pub(crate) enum Answer {
+    /// An encoded and signed batch.
+    Batch(Bytes),
+    Other(Outcome),
+}
+
+/// The response does not belong to the request.
+pub(crate) const UNEXPECTED: Fault = Fault::Invalid("it does not belong to the request");
+
+/// Returns a text as one short line that cannot control a terminal.
+pub(crate) fn printable(text: &str) -> String {
+    text.chars()
+        .map(|one| if one.is_control() { ' ' } else { one })
+        .take(400)
+        .collect()
+}

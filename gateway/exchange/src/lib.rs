@@ -1,0 +1,52 @@
+//! Exchanges rows and chunks with the gateways of other sites.
+//!
+//! ```text
+//!   holder   the one gateway of a site that pulls
+//!     ├─ puller     one for each peer: batch ──> deltas ──> entries           sender, in any gateway of the peer
+//!     │    └─ transfer   one for each version with chunks ──> contents ──> line ──────────┘
+//!     └─ conflicts  brings back the versions of a preferred site
+//! ```
+//!
+//! There is no queue. The vector in the metadata says what a site has, and it moves only when all rows before it are
+//! merged. `docs/design/sites.md` explains the rules.
+
+mod backlog;
+mod bandwidth;
+mod batch;
+mod compare;
+mod conflicts;
+mod contents;
+mod documents;
+mod entries;
+mod error;
+mod exchange;
+mod holder;
+mod line;
+mod members;
+mod membership;
+mod metrics;
+mod pacer;
+mod position;
+mod puller;
+mod report;
+mod secrets;
+mod sender;
+mod token;
+mod transfer;
+mod tuning;
+
+pub use bandwidth::Bandwidth;
+pub use compare::{Comparison, Difference, Digest};
+pub use conflicts::{
+    BucketOptions, ConflictPage, ListedConflict, OptionsChange, Policy, SiteVersion,
+};
+pub use error::SiteError;
+pub use exchange::Exchange;
+pub use membership::{Joining, NewSite};
+pub use report::{PeerReport, Report, ShadowedBucket, SiteName, State};
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,195 @@
+//! The calls with which a site pulls from one peer, and what operators see of them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
+
+use bytes::Bytes;
+use cairn_model::ChunkId;
+use cairn_rpc::sites::SiteAddress;
+use cairn_service::Service;
+use cairn_wire::metadata::{GetDelta, GetPages, Page, SharedMember, SiteDelta};
+use cairn_wire::sites::ReadPiece;
+use cairn_wire::sites::request::Call;
+use cairn_wire::sites::response::Outcome;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{OwnedMutexGuard, Semaphore};
+
+use crate::error::Fault;
+use crate::exchange::{Answer, UNEXPECTED, printable};
+use crate::pacer::Pacer;
+use crate::secrets::Keys;
+use crate::{Exchange, batch, lock, members, tuning};
+
+/// What the lines to all peers share.
+pub(crate) struct Lines {
+    pub(crate) exchange: Arc<Exchange>,
+    pub(crate) pacer: Pacer,
+    keys: Keys,
+    chunks: Mutex<BTreeMap<ChunkId, Weak<tokio::sync::Mutex<()>>>>,
+}
+
+impl Lines {
+    pub(crate) fn new(exchange: Arc<Exchange>, keys: Keys) -> Self {
+        let pacer = Pacer::new(Arc::clone(&exchange.service.clock));
+        Self {
+            exchange,
+            pacer,
+            keys,
+            chunks: Mutex::default(),
+        }
+    }
+
+    /// Waits until no other transfer fetches a chunk. Several peers offer the same versions, and versions share chunks.
+    pub(crate) async fn reserve(&self, chunk: ChunkId) -> OwnedMutexGuard<()> {
+        let turn = {
+            let mut all = lock(&self.chunks);
+            all.retain(|_, turn| turn.strong_count() > 0);
+            let turn = all.get(&chunk).and_then(Weak::upgrade).unwrap_or_default();
+            all.insert(chunk, Arc::downgrade(&turn));
+            turn
+        };
+        turn.lock_owned().await
+    }
+}
+
+/// The state of a line, which the gateway that pulls stores regularly.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct LineState {
+    /// When this was stored.
+    pub(crate) stored_ms: u64,
+    /// When the last batch has arrived, or 0.
+    pub(crate) contact_ms: u64,
+    /// How far the clock of the peer was ahead then.
+    pub(crate) clock_offset_ms: i64,
+    pub(crate) received_bytes: u64,
+    pub(crate) waiting_versions: u64,
+    pub(crate) waiting_bytes: u64,
+    /// Why no deltas are merged.
+    pub(crate) problem: Option<String>,
+    /// Why a version does not arrive although others do.
+    pub(crate) stuck: Option<String>,
+}
+
+/// The line to a peer.
+pub(crate) struct Line {
+    pub(crate) all: Arc<Lines>,
+    pub(crate) peer: SharedMember,
+    pub(crate) state: Mutex<LineState>,
+    /// The places of small and of large versions.
+    pub(crate) small: Semaphore,
+    pub(crate) large: Semaphore,
+    address: SiteAddress,
+}
+
+impl Line {
+    /// Creates a line that goes on counting from its `stored` state.
+    pub(crate) fn new(all: Arc<Lines>, peer: SharedMember, stored: LineState) -> Self {
+        Self {
+            all,
+            address: members::address_of(&peer.public_key, &peer.addresses),
+            peer,
+            state: Mutex::new(LineState {
+                waiting_versions: 0,
+                waiting_bytes: 0,
+                stuck: None,
+                ..stored
+            }),
+            small: Semaphore::new(tuning::SMALL_AT_ONCE),
+            large: Semaphore::new(tuning::LARGE_AT_ONCE),
+        }
+    }
+
+    pub(crate) fn service(&self) -> &Service {
+        &self.all.exchange.service
+    }
+
+    /// Notes why no deltas are merged, or that they are again. Only a change is logged.
+    pub(crate) fn note(&self, fault: Option<&Fault>) {
+        let (site, problem) = (
+            self.peer.name.as_str(),
+            fault.map(|fault| printable(&fault.to_string())),
+        );
+        match (
+            std::mem::replace(&mut lock(&self.state).problem, problem.clone()),
+            problem,
+        ) {
+            (None, Some(problem)) => tracing::warn!(site, problem, "nothing arrives from a site"),
+            (Some(_), None) => tracing::info!(site, "the changes of a site arrive again"),
+            _ => {}
+        }
+    }
+
+    /// Returns the next deltas, with secrets that this site can decrypt.
+    pub(crate) async fn pull(&self, request: GetDelta) -> Result<Vec<SiteDelta>, Fault> {
+        self.all.pacer.before_batch().await;
+        let receiver = request.member;
+        let Answer::Batch(sealed) = self
+            .all
+            .exchange
+            .call(&self.address, Call::Pull(request))
+            .await?
+        else {
+            return Err(UNEXPECTED);
+        };
+        let (length, now_ms) = (sealed.len() as u64, self.service().clock.wall());
+        self.all.pacer.after_batch(length);
+        let mut batch = batch::open(sealed, (self.peer.member, self.address.key), receiver)?;
+        let mut state = lock(&self.state);
+        state.received_bytes += length;
+        (state.contact_ms, state.clock_offset_ms) =
+            (now_ms, batch.time_ms.wrapping_sub(now_ms).cast_signed());
+        drop(state);
+        let entropy = self.service().entropy.as_ref();
+        batch
+            .deltas
+            .iter_mut()
+            .try_for_each(|delta| self.all.keys.import(delta, entropy))?;
+        Ok(batch.deltas)
+    }
+
+    /// Returns a page of a manifest of the peer.
+    pub(crate) async fn page(&self, manifest: &Bytes, from: u32) -> Result<Page, Fault> {
+        let call = Call::Page(GetPages {
+            manifest: manifest.clone(),
+            from,
+            count: 1,
+        });
+        match self.all.exchange.call(&self.address, call).await? {
+            Answer::Other(Outcome::Page(page)) => Ok(page),
+            _ => Err(UNEXPECTED),
+        }
+    }
+
+    /// Returns a piece of a chunk. It outlasts a short outage, so that the other pieces need not travel again.
+    pub(crate) async fn piece(&self, piece: ReadPiece) -> Result<Bytes, Fault> {
+        let (clock, mut failed) = (&self.service().clock, None);
+        self.all
+            .pacer
+            .before_piece(piece.length, piece.is_bulk)
+            .await;
+        loop {
+            match self
+                .all
+                .exchange
+                .call(&self.address, Call::Piece(piece.clone()))
+                .await
+            {
+                Ok(Answer::Other(Outcome::Piece(bytes)))
+                    if bytes.len() as u64 == u64::from(piece.length) =>
+                {
+                    lock(&self.state).received_bytes += u64::from(piece.length);
+                    return Ok(bytes);
+                }
+                Ok(_) => return Err(UNEXPECTED),
+                Err(Fault::Unreachable(_))
+                    if clock.monotonic()
+                        < *failed.get_or_insert(clock.monotonic()) + tuning::PIECE_PATIENCE =>
+                {
+                    clock.sleep(tuning::PULL_WAIT).await;
+                }
+                Err(fault) => return Err(fault),
+            }
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! Where a receiver will be when the deltas so far are merged. It can ask for further ones from there before they are.
+
+use bytes::Bytes;
+use cairn_model::limits;
+use cairn_sites::{Comparison, Span, Vector};
+use cairn_wire::metadata::site_delta::Extent;
+use cairn_wire::metadata::{GetDelta, SiteDelta, SiteProgress};
+
+/// Reads a vector. An invalid one counts as empty here, and the state machine refuses its delta.
+pub(crate) fn vector(bytes: &[u8]) -> Vector {
+    Vector::from_bytes(bytes).unwrap_or_default()
+}
+
+/// The position of a receiver in the rows of one sender.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Position {
+    receiver: u32,
+    vector: Vector,
+    comparison: Comparison<Bytes>,
+    is_joining: bool,
+}
+
+impl Position {
+    /// Returns the position that a site has stored.
+    pub(crate) fn stored(progress: &SiteProgress, sender: u32) -> Self {
+        let peer = progress
+            .peers
+            .iter()
+            .find(|peer| peer.member == sender && !peer.cursor.is_empty());
+        Self {
+            receiver: progress.member,
+            vector: vector(&progress.vector),
+            comparison: Comparison {
+                reached: peer.map(|peer| (peer.cursor.clone(), vector(&peer.compared))),
+            },
+            is_joining: progress.is_joining,
+        }
+    }
+
+    /// Adds what the site has got elsewhere in the meantime.
+    pub(crate) fn add(&mut self, progress: &SiteProgress) {
+        self.vector.join(&vector(&progress.vector));
+    }
+
+    /// Returns the request for the next delta.
+    pub(crate) fn request(&self) -> GetDelta {
+        GetDelta {
+            member: self.receiver,
+            vector: self.vector.to_bytes().into(),
+            is_joining: self.is_joining,
+            cursor: self.comparison.cursor().cloned().unwrap_or_default(),
+            limit: limits::LIST_KEYS_MAX,
+            annotations: None,
+        }
+    }
+
+    /// Moves behind a delta, as the state machine will.
+    pub(crate) fn pass(&mut self, delta: &SiteDelta) {
+        let sender = vector(delta.head.as_ref().map_or(&[], |head| &head.vector));
+        let complete = match delta.extent.clone() {
+            None => None,
+            Some(Extent::Part(position)) => {
+                self.vector.join(&vector(&position));
+                None
+            }
+            Some(Extent::Whole(_)) => Some(sender),
+            Some(Extent::Page(page)) => self
+                .comparison
+                .advance(&Span::between(page.after, page.last), &sender),
+        };
+        if let Some(complete) = complete {
+            self.vector.join(&complete);
+            self.is_joining = false;
+        }
+    }
+}
+
+/// Returns the request that follows a delta within a batch, unless the delta ends the log or the comparison.
+pub(crate) fn next_request(request: &GetDelta, delta: &SiteDelta) -> Option<GetDelta> {
+    match delta.extent.as_ref()? {
+        Extent::Part(position) => Some(request_after(request, position)),
+        Extent::Page(page) if !page.last.is_empty() => Some(GetDelta {
+            cursor: page.last.clone(),
+            ..request.clone()
+        }),
+        Extent::Page(_) | Extent::Whole(_) => None,
+    }
+}
+
+/// Returns a request that also covers these positions.
+pub(crate) fn request_after(request: &GetDelta, positions: &[u8]) -> GetDelta {
+    let mut known = vector(&request.vector);
+    known.join(&vector(positions));
+    GetDelta {
+        vector: known.to_bytes().into(),
+        ..request.clone()
+    }
+}

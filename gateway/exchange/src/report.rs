@@ -1,0 +1,172 @@
+//! What operators see of the sites. Any gateway can tell it, also while all lines are down.
+
+use cairn_objects::Timestamp;
+use cairn_wire::metadata::SharedMember;
+use serde::{Deserialize, Serialize};
+
+use crate::line::LineState;
+use crate::members::{self, Members};
+use crate::{Bandwidth, Exchange, SiteError, documents, tuning};
+
+/// The sites as one of them sees them.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Report {
+    /// Whether this cluster is a site, and accepts writes.
+    pub state: State,
+    /// This site.
+    pub site: Option<SiteName>,
+    /// The other sites.
+    pub peers: Vec<PeerReport>,
+    /// The deletions that this site remembers for the others.
+    pub tombstones: u64,
+    /// The open conflicts in buckets whose owners decide them.
+    pub undecided_conflicts: u64,
+    /// Buckets of other sites that clients cannot reach here, because a bucket of another owner has their name.
+    pub shadowed_buckets: Vec<ShadowedBucket>,
+    /// The limits for what this site receives.
+    pub bandwidth: Bandwidth,
+}
+
+/// The state of a cluster among the sites.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum State {
+    /// The cluster is no site.
+    #[default]
+    Alone,
+    /// The site does not have everything of the others yet, and accepts no writes.
+    Joining,
+    /// The site was restored from a backup, and accepts no writes until it has heard from all others.
+    CatchingUp,
+    /// The site accepts writes.
+    Ready,
+}
+
+/// A site.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct SiteName {
+    /// Its name.
+    pub name: String,
+    /// Its ID, which no other site has had.
+    pub id: String,
+    /// The addresses of its gateways.
+    pub addresses: Vec<String>,
+}
+
+/// Another site.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct PeerReport {
+    /// Which one it is.
+    #[serde(flatten)]
+    pub site: SiteName,
+    /// The changes of this site that it has not reported to have. This and the next two are `None` while it has to compare
+    /// all rows.
+    pub pending_changes: Option<u64>,
+    /// The bytes that these changes have written.
+    pub pending_bytes: Option<u64>,
+    /// The age of the oldest of them, or 0.
+    pub lag_seconds: Option<u64>,
+    /// When its last batch has arrived.
+    pub last_contact: Option<String>,
+    /// How far its clock was ahead of that of this site then.
+    pub clock_offset_ms: Option<i64>,
+    /// The bytes of batches and chunks that have arrived from it.
+    pub received_bytes: u64,
+    /// Its versions that are being transferred.
+    pub waiting_versions: u64,
+    /// Their length.
+    pub waiting_bytes: u64,
+    /// Why its changes, or one of them, do not arrive.
+    pub problem: Option<String>,
+}
+
+/// A bucket whose name another one has.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ShadowedBucket {
+    /// The name.
+    pub name: String,
+    /// The account that owns it.
+    pub owner: String,
+}
+
+fn name_of(row: &SharedMember) -> SiteName {
+    SiteName {
+        name: row.name.clone(),
+        id: members::id(row.member),
+        addresses: row.addresses.clone(),
+    }
+}
+
+fn peer_report(members: &Members, peer: &SharedMember, line: LineState, now_ms: u64) -> PeerReport {
+    let backlog = members
+        .answer
+        .backlogs
+        .iter()
+        .find(|backlog| backlog.member == peer.member);
+    let has_contact = line.contact_ms != 0;
+    let problem = match line.stored_ms != 0 && line.stored_ms + tuning::STATE_VALID_MS < now_ms {
+        true => Some("no gateway with --site-listen pulls from it".to_owned()),
+        false => line.problem.or(line.stuck),
+    };
+    PeerReport {
+        site: name_of(peer),
+        pending_changes: backlog.map(|backlog| backlog.changes),
+        pending_bytes: backlog.map(|backlog| backlog.written),
+        lag_seconds: backlog.map(|backlog| {
+            if backlog.changes == 0 {
+                0
+            } else {
+                now_ms.saturating_sub(backlog.oldest_ms) / 1_000
+            }
+        }),
+        last_contact: has_contact.then(|| Timestamp::from_millis(line.contact_ms).to_iso8601()),
+        clock_offset_ms: has_contact.then_some(line.clock_offset_ms),
+        received_bytes: line.received_bytes,
+        waiting_versions: line.waiting_versions,
+        waiting_bytes: line.waiting_bytes,
+        problem,
+    }
+}
+
+impl Exchange {
+    /// Describes the sites.
+    ///
+    /// # Errors
+    /// The metadata cannot be reached.
+    pub async fn report(&self) -> Result<Report, SiteError> {
+        let service = &self.service;
+        let bandwidth = documents::read(service, documents::BANDWIDTH).await?;
+        let Some(members) = self.read_members().await? else {
+            return Ok(Report {
+                bandwidth,
+                ..Report::default()
+            });
+        };
+        let mut peers = Vec::new();
+        for peer in members.peers() {
+            let line = documents::read(service, &documents::of_line(peer.member)).await?;
+            peers.push(peer_report(&members, peer, line, service.clock.wall()));
+        }
+        peers.sort_by(|one, other| one.site.name.cmp(&other.site.name));
+        let shadowed = members.answer.shadowed.iter();
+        let shadowed_buckets = shadowed
+            .map(|row| ShadowedBucket {
+                name: row.name.clone(),
+                owner: row.owner.clone(),
+            })
+            .collect();
+        Ok(Report {
+            state: match members.progress.peers.iter().any(|peer| peer.is_awaited) {
+                _ if members.progress.is_joining => State::Joining,
+                true => State::CatchingUp,
+                false => State::Ready,
+            },
+            site: Some(name_of(&members.own)),
+            peers,
+            tombstones: members.answer.tombstones,
+            undecided_conflicts: documents::read(service, documents::UNDECIDED).await?,
+            shadowed_buckets,
+            bandwidth,
+        })
+    }
+}

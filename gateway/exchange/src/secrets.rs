@@ -1,0 +1,112 @@
+//! Secret keys and KMS keys in deltas. Each site has a master key of its own, so the sender encrypts them with a key that all
+//! sites have, and the receiver with its master key.
+
+use bytes::Bytes;
+use cairn_keys::{
+    DataKey, MasterKey, open_encryption_key, open_user, seal_encryption_key, seal_user,
+};
+use cairn_service::Service;
+use cairn_wire::metadata::shared_row::Row;
+use cairn_wire::metadata::{SharedRow, SiteDelta, User};
+use cairn_world::Entropy;
+
+use crate::error::Fault;
+
+/// The key that all sites have is encrypted like a version of a KMS key, with a number that none has.
+const SHARED_KEY: (&str, u32) = ("sites", 0);
+
+fn unreadable<E>(_: E) -> Fault {
+    Fault::Here(
+        "a secret key or a KMS key cannot be encrypted for other sites, or decrypted".to_owned(),
+    )
+}
+
+/// Encrypts the key that all sites have, for the metadata.
+pub(crate) async fn seal_shared_key(service: &Service, key: &[u8]) -> Result<Bytes, Fault> {
+    let (master, key) = (
+        service.identities.master_key().await?,
+        DataKey::from_bytes(key).ok_or(()).map_err(unreadable)?,
+    );
+    let sealed = seal_encryption_key(
+        &master,
+        SHARED_KEY.0,
+        SHARED_KEY.1,
+        &key,
+        service.entropy.as_ref(),
+    );
+    Ok(sealed.map_err(unreadable)?.into())
+}
+
+/// The master key of this site, and the key that all sites have.
+pub(crate) struct Keys {
+    master: MasterKey,
+    pub(crate) shared: MasterKey,
+}
+
+impl Keys {
+    /// Decrypts the key that all sites have.
+    pub(crate) async fn open(service: &Service, sealed: &[u8]) -> Result<Self, Fault> {
+        let master = service.identities.master_key().await?;
+        let shared =
+            open_encryption_key(&master, SHARED_KEY.0, SHARED_KEY.1, sealed).map_err(unreadable)?;
+        let shared = MasterKey::from_bytes(shared.as_bytes())
+            .ok_or(())
+            .map_err(unreadable)?;
+        Ok(Self { master, shared })
+    }
+
+    /// Prepares a delta of this site for another one.
+    pub(crate) fn export(&self, delta: &mut SiteDelta, entropy: &dyn Entropy) -> Result<(), Fault> {
+        delta
+            .rows
+            .iter_mut()
+            .try_for_each(|row| reseal(row, &self.master, &self.shared, entropy))
+    }
+
+    /// Prepares a delta of another site for this one.
+    pub(crate) fn import(&self, delta: &mut SiteDelta, entropy: &dyn Entropy) -> Result<(), Fault> {
+        delta
+            .rows
+            .iter_mut()
+            .try_for_each(|row| reseal(row, &self.shared, &self.master, entropy))
+    }
+}
+
+fn reseal(
+    row: &mut SharedRow,
+    from: &MasterKey,
+    to: &MasterKey,
+    entropy: &dyn Entropy,
+) -> Result<(), Fault> {
+    match &mut row.row {
+        Some(Row::AccessKey(key)) if !key.sealed_secret.is_empty() => {
+            let (id, access_key, sealed_secret) = (
+                key.account.clone(),
+                key.access_key.clone(),
+                key.sealed_secret.clone(),
+            );
+            let mut user = User {
+                id,
+                access_key,
+                sealed_secret,
+                ..User::default()
+            };
+            open_user(from, &mut user)
+                .and_then(|()| seal_user(to, &mut user, entropy))
+                .map_err(unreadable)?;
+            key.sealed_secret = user.sealed_secret;
+        }
+        Some(Row::EncryptionKey(key)) => {
+            for version in &mut key.versions {
+                let material = open_encryption_key(from, &key.id, version.number, &version.sealed)
+                    .map_err(unreadable)?;
+                version.sealed =
+                    seal_encryption_key(to, &key.id, version.number, &material, entropy)
+                        .map_err(unreadable)?
+                        .into();
+            }
+        }
+        _ => {}
+    }
+    Ok(())
+}

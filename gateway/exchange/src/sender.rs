@@ -1,0 +1,225 @@
+//! Answers the calls of other sites. Any gateway does this, and it keeps no state for them.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cairn_model::{ChunkId, DomainId, Sha256, limits};
+use cairn_rpc::quic::PublicKey;
+use cairn_rpc::sites::{Priority, SiteResponse, SiteServer};
+use cairn_wire::frame::FrameType;
+use cairn_wire::metadata::site_delta::Extent;
+use cairn_wire::metadata::{GetDelta, GetPages, SiteDelta};
+use cairn_wire::sites::request::Call;
+use cairn_wire::sites::response::Outcome;
+use cairn_wire::sites::{Batch, Probe, ReadPiece, Request, Response};
+use prost::Message as _;
+
+use crate::error::Fault;
+use crate::members::Members;
+use crate::secrets::Keys;
+use crate::{Exchange, batch, position, tuning};
+
+pub(crate) struct Sender(pub(crate) Arc<Exchange>);
+
+fn response(outcome: Outcome, priority: Priority) -> SiteResponse {
+    let payload = Response {
+        outcome: Some(outcome),
+    }
+    .encode_to_vec()
+    .into();
+    SiteResponse {
+        kind: FrameType::SyncResponse,
+        payload,
+        priority,
+        closes: false,
+    }
+}
+
+fn urgent(outcome: Outcome) -> SiteResponse {
+    response(outcome, Priority::Urgent)
+}
+
+/// The last response on a connection.
+fn last(outcome: Outcome) -> SiteResponse {
+    SiteResponse {
+        closes: true,
+        ..urgent(outcome)
+    }
+}
+
+fn refusal(why: &str) -> Outcome {
+    Outcome::Refusal(why.to_owned())
+}
+
+#[async_trait]
+impl SiteServer for Sender {
+    async fn answer(&self, caller: PublicKey, request: Bytes) -> SiteResponse {
+        let call = match Request::decode(request)
+            .ok()
+            .and_then(|request| request.call)
+        {
+            Some(Call::Probe(_)) => return last(Outcome::Probe(Probe {})),
+            Some(Call::Join(join)) => {
+                let admitted = self.0.admit(caller, join).await;
+                return admitted.map_or_else(
+                    |why| last(Outcome::Refusal(why)),
+                    |welcome| urgent(Outcome::Welcome(welcome)),
+                );
+            }
+            Some(call) => call,
+            None => {
+                return last(refusal(
+                    "the request is unknown; the site may need an upgrade",
+                ));
+            }
+        };
+        let members = match self.0.members().await {
+            Ok(Some(members)) => members,
+            Ok(None) => return last(refusal("the cluster is no site yet")),
+            // Another gateway may reach it.
+            Err(_) => return last(refusal("the gateway cannot reach its metadata")),
+        };
+        match members
+            .answer
+            .members
+            .iter()
+            .find(|row| *row.public_key == caller.0)
+        {
+            None => last(refusal(
+                "the news that the caller has joined has not arrived yet",
+            )),
+            Some(row) if row.removed => last(refusal("the caller was removed from the sites")),
+            Some(row) => {
+                let answered = self.answer_member(&members, row.member, call).await;
+                answered.unwrap_or_else(|fault| urgent(refusal(&fault.to_string())))
+            }
+        }
+    }
+}
+
+impl Sender {
+    async fn answer_member(
+        &self,
+        members: &Members,
+        member: u32,
+        call: Call,
+    ) -> Result<SiteResponse, Fault> {
+        let metadata = &self.0.service.path.metadata;
+        Ok(match call {
+            Call::Pull(request) => {
+                let payload = self.batch(members, GetDelta { member, ..request }).await?;
+                SiteResponse {
+                    kind: FrameType::Delta,
+                    payload,
+                    priority: Priority::Urgent,
+                    closes: false,
+                }
+            }
+            Call::Piece(piece) => {
+                let priority = if piece.is_bulk {
+                    Priority::Bulk
+                } else {
+                    Priority::Small
+                };
+                response(Outcome::Piece(self.piece(piece).await?), priority)
+            }
+            Call::Page(query) => {
+                let page = metadata
+                    .pages(GetPages { count: 1, ..query })
+                    .await?
+                    .pages
+                    .pop();
+                urgent(page.map_or_else(|| refusal("the version has been deleted"), Outcome::Page))
+            }
+            Call::Digest(query) => urgent(Outcome::Digest(metadata.digest(query).await?)),
+            Call::Scan(query) => urgent(Outcome::Scanned(metadata.scan(query).await?)),
+            Call::Join(_) | Call::Probe(_) => urgent(Outcome::Probe(Probe {})),
+        })
+    }
+
+    async fn piece(&self, piece: ReadPiece) -> Result<Bytes, Fault> {
+        let sha256 = piece
+            .sha256
+            .as_ref()
+            .try_into()
+            .ok()
+            .filter(|_| (1..=limits::SITE_PIECE_LEN_MAX).contains(&piece.length));
+        let sha256 = Sha256(sha256.ok_or_else(|| {
+            Fault::Here("the hash or the length of a piece is invalid".to_owned())
+        })?);
+        let (chunk, offset) = (
+            ChunkId {
+                domain: DomainId(piece.domain),
+                sha256,
+            },
+            u64::from(piece.offset),
+        );
+        Ok(self
+            .0
+            .service
+            .read_stored_chunk(chunk, offset..offset + u64::from(piece.length))
+            .await?)
+    }
+
+    async fn batch(&self, members: &Members, request: GetDelta) -> Result<Bytes, Fault> {
+        let (service, receiver) = (&self.0.service, request.member);
+        let mut deltas = self.deltas(request).await?;
+        let keys = Keys::open(service, &members.answer.sealed_key).await?;
+        deltas
+            .iter_mut()
+            .try_for_each(|delta| keys.export(delta, service.entropy.as_ref()))?;
+        batch::seal(
+            &Batch {
+                deltas,
+                time_ms: service.clock.wall(),
+            },
+            self.0.key().await?,
+            receiver,
+        )
+    }
+
+    /// Reads deltas until the batch is full or has all rows. If there are none, it waits a moment for new ones.
+    async fn deltas(&self, mut request: GetDelta) -> Result<Vec<SiteDelta>, Fault> {
+        let service = &self.0.service;
+        let until = service.clock.monotonic() + tuning::PULL_WAIT;
+        let (mut deltas, mut length) = (Vec::<SiteDelta>::new(), 0);
+        loop {
+            let answer = service.path.metadata.delta(request.clone()).await?;
+            let mut delta = answer.delta.ok_or(Fault::Here(answer.refusal))?;
+            // The receiver has all rows of a delta without any, so the next one can stand for both.
+            let is_of_log = |delta: &SiteDelta| {
+                matches!(delta.extent, Some(Extent::Part(_) | Extent::Whole(_)))
+            };
+            if let Some(empty) =
+                deltas.pop_if(|last| last.rows.is_empty() && is_of_log(last) && is_of_log(&delta))
+            {
+                delta.head.get_or_insert_default().basis = empty.head.unwrap_or_default().basis;
+            }
+            let next = position::next_request(&request, &delta);
+            let is_idle = deltas.is_empty()
+                && delta.rows.is_empty()
+                && delta.extent == Some(Extent::Whole(true));
+            let positions = delta
+                .head
+                .as_ref()
+                .map(|head| head.positions.clone())
+                .unwrap_or_default();
+            length += delta.encoded_len();
+            deltas.push(delta);
+            request = match next {
+                _ if service.clock.monotonic() >= until
+                    || length + limits::SITE_DELTA_LEN > limits::SITE_BATCH_LEN =>
+                {
+                    return Ok(deltas);
+                }
+                Some(next) => next,
+                None if is_idle => {
+                    service.clock.sleep(tuning::PULL_LOOK).await;
+                    position::request_after(&request, &positions)
+                }
+                None => return Ok(deltas),
+            };
+        }
+    }
+}

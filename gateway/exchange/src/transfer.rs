@@ -1,0 +1,280 @@
+//! Merges a version that needs more than its row: chunks, annotations, or its turn in an ordered bucket.
+
+use std::sync::Arc;
+
+use cairn_data::session::Entered;
+use cairn_wire::metadata::content::Place;
+use cairn_wire::metadata::shared_row::Row;
+use cairn_wire::metadata::{
+    Content, ExamineVersions, ExaminedVersion, ExtentWrite, GetDelta, GetSiteProgress,
+    SharedAnnotation, SharedVersion, SiteHead,
+};
+use tokio::sync::watch;
+
+use crate::contents::{Contents, has_chunks};
+use crate::error::Fault;
+use crate::exchange::{UNEXPECTED, printable};
+use crate::line::Line;
+use crate::position::Position;
+use crate::{entries, lock, tuning};
+
+/// A version that is on its way.
+pub(crate) struct Transfer {
+    line: Arc<Line>,
+    head: SiteHead,
+    version: SharedVersion,
+    need: ExaminedVersion,
+    /// In an ordered bucket, becomes true when the change before this one is merged.
+    before: Option<watch::Receiver<bool>>,
+    /// What this transfer has reported as its problem.
+    stuck: Option<String>,
+}
+
+/// Returns what this site needs in order to merge versions.
+pub(crate) async fn examine(
+    line: &Line,
+    versions: &[SharedVersion],
+) -> Result<Vec<ExaminedVersion>, Fault> {
+    let bare = |version: &SharedVersion| SharedVersion {
+        content: None,
+        ..version.clone()
+    };
+    let query = ExamineVersions {
+        versions: versions.iter().map(bare).collect(),
+    };
+    Ok(line.service().path.metadata.examine(query).await?.versions)
+}
+
+/// Returns the row of a version whose chunks are not needed.
+pub(crate) fn without_chunks(mut version: SharedVersion) -> Row {
+    version.content.take_if(|content| has_chunks(Some(content)));
+    Row::Version(Box::new(version))
+}
+
+impl Transfer {
+    pub(crate) fn new(
+        line: Arc<Line>,
+        head: SiteHead,
+        (version, need): (SharedVersion, ExaminedVersion),
+        before: Option<watch::Receiver<bool>>,
+    ) -> Self {
+        let mut state = lock(&line.state);
+        state.waiting_versions += 1;
+        state.waiting_bytes = state.waiting_bytes.wrapping_add(version.length);
+        drop(state);
+        Self {
+            line,
+            head,
+            version,
+            need,
+            before,
+            stuck: None,
+        }
+    }
+
+    /// Tries until the version is merged, or its delta is [outdated](Fault::Outdated). If the peer has deleted the version
+    /// meanwhile, a later delta brings the tombstone, and then no chunks are needed.
+    pub(crate) async fn run(mut self) -> Result<(), Fault> {
+        let mut failures = 0;
+        loop {
+            let fault = match Box::pin(self.attempt(failures > 0)).await {
+                Ok(()) => return Ok(()),
+                Err(fault @ Fault::Outdated(_)) => return Err(fault),
+                Err(fault) => fault,
+            };
+            failures += 1;
+            if failures >= 3 && !matches!(fault, Fault::Unreachable(_)) {
+                self.report(&fault);
+            }
+            self.line
+                .service()
+                .clock
+                .sleep(tuning::transfer_retry(failures))
+                .await;
+        }
+    }
+
+    fn report(&mut self, fault: &Fault) {
+        let (bucket, key) = (
+            self.version.bucket.as_str(),
+            String::from_utf8_lossy(&self.version.key),
+        );
+        let problem = printable(&format!("{bucket}/{key:.100} does not arrive: {fault}"));
+        if self.stuck.replace(problem.clone()).is_none() {
+            tracing::warn!(
+                site = self.line.peer.name,
+                problem,
+                "a version of another site is tried again"
+            );
+        }
+        lock(&self.line.state).stuck = Some(problem);
+    }
+
+    async fn attempt(&mut self, is_repeated: bool) -> Result<(), Fault> {
+        if is_repeated {
+            self.need = examine(&self.line, std::slice::from_ref(&self.version))
+                .await?
+                .pop()
+                .unwrap_or_default();
+        }
+        let is_bulk = self.version.length > tuning::SMALL_LEN;
+        let contents = Contents {
+            line: &self.line,
+            theirs: self.version.domain,
+            ours: self.need.domain,
+            is_bulk,
+        };
+        let content = self
+            .version
+            .content
+            .clone()
+            .filter(|content| self.need.needs_content && has_chunks(Some(content)));
+        let mut is_merged = false;
+        if let Some(content) = &content {
+            let _place = if is_bulk {
+                &self.line.large
+            } else {
+                &self.line.small
+            }
+            .acquire()
+            .await;
+            is_merged = self.fetch(&contents, content).await?;
+        }
+        if is_merged && !self.version.has_annotations {
+            return Ok(());
+        }
+        if let Some(mut before) = self.before.clone() {
+            let merged = before.wait_for(|is_merged| *is_merged).await.map(drop);
+            merged.map_err(|_| {
+                Fault::Outdated("an earlier change of an ordered bucket was not merged".to_owned())
+            })?;
+        }
+        let _place = self.line.small.acquire().await;
+        if !is_merged {
+            let session = self.line.service().enter().await?;
+            match content {
+                Some(content) => {
+                    self.merge(&session, contents.refer(&session, content).await?)
+                        .await?
+                }
+                None => {
+                    entries::merge(
+                        &session,
+                        &self.head,
+                        vec![without_chunks(self.version.clone())],
+                        None,
+                    )
+                    .await?
+                }
+            }
+        }
+        self.merge_annotations(&Contents {
+            is_bulk: false,
+            ..contents
+        })
+        .await
+    }
+
+    /// Fetches the chunks, and returns whether the version is merged too. One with a single chunk needs no lease then.
+    async fn fetch(&self, contents: &Contents<'_>, content: &Content) -> Result<bool, Fault> {
+        let is_next = self.before.as_ref().is_none_or(|before| *before.borrow());
+        let only = match &content.place {
+            Some(Place::Extents(list)) if is_next && list.extents.len() == 1 => {
+                list.extents.first()
+            }
+            _ => None,
+        };
+        let Some(only) = only else {
+            return contents.fetch(vec![content.clone()]).await.map(|()| false);
+        };
+        let Some(fetched) = contents.fetch_chunk(only, !content.body.is_empty()).await? else {
+            return Ok(false);
+        };
+        let mut content = contents.refer(&fetched.session, content.clone()).await?;
+        if let Some(Place::Extents(list)) = &mut content.place {
+            list.extents = vec![ExtentWrite {
+                offset: only.offset,
+                length: only.length,
+                ..fetched.extent.clone()
+            }];
+        }
+        self.merge(&fetched.session, content).await.map(|()| true)
+    }
+
+    async fn merge(&self, session: &Entered, content: Content) -> Result<(), Fault> {
+        let version = SharedVersion {
+            content: Some(content),
+            ..self.version.clone()
+        };
+        entries::merge(
+            session,
+            &self.head,
+            vec![Row::Version(Box::new(version))],
+            None,
+        )
+        .await
+    }
+
+    async fn merge_annotations(&self, contents: &Contents<'_>) -> Result<(), Fault> {
+        let (service, version) = (self.line.service(), &self.version);
+        let mut after = version.has_annotations.then(String::new);
+        while let Some(name) = after {
+            let (bucket, bucket_owner) = (version.bucket.clone(), version.bucket_owner.clone());
+            let asked = SharedAnnotation {
+                bucket,
+                bucket_owner,
+                key: version.key.clone(),
+                version: version.version.clone(),
+                name,
+                ..SharedAnnotation::default()
+            };
+            // The position that the line has reached covers these annotations already. The stored one does not.
+            let stored = Position::stored(
+                &service
+                    .path
+                    .metadata
+                    .site_progress(GetSiteProgress {})
+                    .await?,
+                self.head.member,
+            );
+            let request = GetDelta {
+                annotations: Some(Box::new(asked)),
+                ..stored.request()
+            };
+            let page = self.line.pull(request).await?.pop().ok_or(UNEXPECTED)?;
+            let mut annotations = Vec::new();
+            for row in page.rows {
+                let Some(Row::Annotation(annotation)) = row.row else {
+                    return Err(UNEXPECTED);
+                };
+                annotations.push(annotation);
+            }
+            let all = annotations
+                .iter()
+                .filter_map(|annotation| annotation.content.clone())
+                .collect();
+            contents.fetch(all).await?;
+            let (session, mut rows) = (service.enter().await?, Vec::new());
+            for mut annotation in annotations {
+                if let Some(content) = annotation.content.take() {
+                    annotation.content = Some(contents.refer(&session, content).await?);
+                }
+                rows.push(Row::Annotation(annotation));
+            }
+            entries::merge(&session, &page.head.unwrap_or_default(), rows, None).await?;
+            after = Some(page.last_annotation).filter(|name| !name.is_empty());
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Transfer {
+    fn drop(&mut self) {
+        let mut state = lock(&self.line.state);
+        state.waiting_versions -= 1;
+        state.waiting_bytes = state.waiting_bytes.wrapping_sub(self.version.length);
+        state
+            .stuck
+            .take_if(|stuck| Some(&*stuck) == self.stuck.as_ref());
+    }
+}

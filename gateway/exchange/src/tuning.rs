@@ -1,0 +1,60 @@
+//! The intervals and sizes of the exchange.
+
+use std::time::Duration;
+
+/// How often a gateway looks whether it should pull, and how often the one that does stores its state.
+pub(crate) const RENEW: Duration = Duration::from_secs(5);
+/// The stored state of a line counts as outdated after this time.
+pub(crate) const STATE_VALID_MS: u64 = 60_000;
+/// How long a gateway answers other sites from the members that it has read.
+pub(crate) const MEMBERS_VALID: Duration = Duration::from_secs(1);
+/// How long a sender waits for rows before it answers without any.
+pub(crate) const PULL_WAIT: Duration = Duration::from_secs(1);
+/// How often it looks for rows meanwhile.
+pub(crate) const PULL_LOOK: Duration = Duration::from_millis(200);
+/// Pause of a receiver that has caught up, so that the next batch has more than one change.
+pub(crate) const PULL_PAUSE: Duration = Duration::from_millis(50);
+/// The first pause after a failure. It doubles with each further one.
+const RETRY: Duration = Duration::from_millis(250);
+const RETRY_MAX: Duration = Duration::from_secs(4);
+/// The longest pause of a transfer that keeps failing.
+const TRANSFER_RETRY_MAX: Duration = Duration::from_secs(60);
+/// How long the received pieces of a chunk are kept while the line is down.
+pub(crate) const PIECE_PATIENCE: Duration = Duration::from_secs(60);
+/// The versions that wait for their chunks or their turn, and the deltas that wait for them. At this limit a receiver stops
+/// reading.
+pub(crate) const WAITING_MAX: usize = 10_000;
+/// Versions up to this length are small. They pass larger ones.
+pub(crate) const SMALL_LEN: u64 = 4 << 20;
+/// The small and the large versions that are transferred from one site at the same time.
+pub(crate) const SMALL_AT_ONCE: usize = 32;
+pub(crate) const LARGE_AT_ONCE: usize = 4;
+/// The chunks of a version, and the pieces of a chunk, that are transferred at the same time.
+pub(crate) const CHUNKS_AT_ONCE: usize = 2;
+pub(crate) const PIECES_AT_ONCE: usize = 8;
+/// The rows of one entry are at most this long. The rest is for the head and the fields of the entry.
+pub(crate) const ENTRY_ROWS_LEN: usize = 192 << 10;
+/// How long a token is valid.
+pub(crate) const TOKEN_MS: u64 = 3_600_000;
+/// One request compares for this long, or until it has found this many differences.
+pub(crate) const COMPARE_TIME: Duration = Duration::from_secs(5);
+pub(crate) const DIFFERENCES_MAX: usize = 1_000;
+/// How often open conflicts are looked at if there are no new ones.
+pub(crate) const CONFLICTS_EVERY: Duration = Duration::from_secs(30);
+pub(crate) const METRICS_EVERY: Duration = Duration::from_secs(10);
+/// Time limit for handing the work over when the gateway stops.
+pub(crate) const STOP: Duration = Duration::from_secs(2);
+
+/// The pause of a line after so many failures in a row.
+pub(crate) fn retry(failures: u32) -> Duration {
+    doubled(failures).min(RETRY_MAX)
+}
+
+/// The pause of a transfer after so many failures in a row.
+pub(crate) fn transfer_retry(failures: u32) -> Duration {
+    doubled(failures).min(TRANSFER_RETRY_MAX)
+}
+
+fn doubled(failures: u32) -> Duration {
+    RETRY * (1 << failures.saturating_sub(1).min(10))
+}

@@ -1,0 +1,401 @@
+//! Accounts, their records and their access keys as sites share them. For each of them the newest stamp wins.
+//!
+//! The root user of a cluster keeps its own access key, because every start of a server sets it. The records and the other
+//! access keys of its account are shared.
+
+use bytes::Bytes;
+use cairn_digest::Sha256;
+use cairn_model::{RowVersion, limits};
+use cairn_wire::metadata::shared_row::Row;
+use cairn_wire::metadata::{
+    AccountRecord, ChangeEvent, ChangeRecord, Origin, Refusal, SharedAccessKey, SharedAccount,
+    SharedRecord, SharedRow, User,
+};
+
+use super::{Source, encoding, tombstones};
+use crate::apply::users::is_sealed_secret;
+use crate::apply::{Context, Stop, Transaction, changes, malformed, refuse, stamps};
+use crate::keyspace::deletion::{AccountNumberKey, AccountNumberRow};
+use crate::keyspace::site::{RegisterKey, RegisterRow};
+use crate::keyspace::user::{AccountKey, AccountRow, RecordKey, RecordRow, UserKey};
+
+/// The number of a new account. It follows from the id, so two sites that create the account give it the same one.
+pub(in crate::apply) fn number_of(id: &str) -> u64 {
+    let mut hash = Sha256::new();
+    hash.update(id.as_bytes());
+    let [a, b, c, d, e, f, g, h, ..]: [u8; 32] = hash.finish();
+    let numbers = limits::ACCOUNT_NUMBER_MAX - limits::ACCOUNT_NUMBER_MIN + 1;
+    limits::ACCOUNT_NUMBER_MIN + u64::from_be_bytes([a, b, c, d, e, f, g, h]) % numbers
+}
+
+/// An account as deltas have it, unless it is that of the root user.
+pub(crate) fn account(txn: &Transaction<'_>, id: &str) -> Result<Option<SharedAccount>, Stop> {
+    let row = txn.get(&AccountKey(id.to_owned()))?.filter(|row| !row.root);
+    Ok(row.map(|row| SharedAccount {
+        id: id.to_owned(),
+        stamp: row.stamp,
+        access_key: row.access_key,
+        display_name: row.display_name,
+        email: row.email,
+        extra: row.extra,
+        number: match row.number {
+            0 => row.domain,
+            number => number,
+        },
+    }))
+}
+
+/// A record or its tombstone.
+pub(crate) fn record(txn: &Transaction<'_>, key: &RecordKey) -> Result<Option<SharedRecord>, Stop> {
+    if let Some(row) = txn.get(key)? {
+        return Ok(Some(shared_record(key, row)));
+    }
+    Ok(
+        match tombstones::register(txn, &RegisterKey::Record(key.clone()))? {
+            Some(Row::Record(tombstone)) => Some(tombstone),
+            _ => None,
+        },
+    )
+}
+
+fn shared_record(key: &RecordKey, row: RecordRow) -> SharedRecord {
+    SharedRecord {
+        account: key.account.clone(),
+        record: Some(AccountRecord {
+            kind: key.kind.into(),
+            name: key.name.clone(),
+            document: row.document,
+        }),
+        stamp: row.stamp,
+    }
+}
+
+/// An access key or its tombstone, unless only the root user has it.
+pub(crate) fn access_key(
+    txn: &Transaction<'_>,
+    access_key: &str,
+) -> Result<Option<SharedAccessKey>, Stop> {
+    if let Some(Row::AccessKey(row)) =
+        tombstones::register(txn, &RegisterKey::AccessKey(access_key.to_owned()))?
+    {
+        return Ok(Some(row));
+    }
+    let row = txn.get(&UserKey(access_key.to_owned()))?;
+    if is_of_root(txn, row.as_ref())? {
+        return Ok(None);
+    }
+    Ok(row.map(|row| SharedAccessKey {
+        access_key: access_key.to_owned(),
+        stamp: row.stamp,
+        account: row.id,
+        user: row.user,
+        status: row.status,
+        sealed_secret: row.sealed_secret,
+    }))
+}
+
+fn is_of_root(txn: &Transaction<'_>, row: Option<&User>) -> Result<bool, Stop> {
+    match row.filter(|row| row.user.is_empty()) {
+        Some(row) => Ok(txn
+            .get(&AccountKey(row.id.clone()))?
+            .is_some_and(|account| account.root)),
+        None => Ok(false),
+    }
+}
+
+/// Leaves or removes the tombstone for a client's change of a record or an access key.
+pub(in crate::apply) fn note_change(
+    txn: &mut Transaction<'_>,
+    change: &ChangeRecord,
+    position: RowVersion,
+) {
+    let (name, stamp) = (change.name.clone(), stamps::stored(Some(position)));
+    let (key, tombstone) = match u8::try_from(change.record) {
+        Ok(kind @ 1..) => {
+            let key = RecordKey {
+                account: change.account.clone(),
+                kind,
+                name,
+            };
+            let tombstone = shared_record(
+                &key,
+                RecordRow {
+                    stamp,
+                    ..RecordRow::default()
+                },
+            );
+            (RegisterKey::Record(key), Row::Record(tombstone))
+        }
+        _ => {
+            let tombstone = SharedAccessKey {
+                access_key: name.clone(),
+                stamp,
+                ..SharedAccessKey::default()
+            };
+            (RegisterKey::AccessKey(name), Row::AccessKey(tombstone))
+        }
+    };
+    match change.event() {
+        ChangeEvent::RecordDeleted | ChangeEvent::AccessKeyDeleted => {
+            tombstones::put_register(txn, &key, tombstone, position)
+        }
+        _ => txn.delete(&key),
+    }
+}
+
+/// Gives the access key that a command has written or removed together with its account a stamp and a change of its own.
+/// `is_root` tells whether it is that of the cluster's root user.
+pub(in crate::apply) fn log_key(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    (account, is_root): (&str, bool),
+    access_key: String,
+    origin: Option<&Origin>,
+) -> Result<(), Stop> {
+    let key = UserKey(access_key);
+    let row = txn.get(&key)?;
+    if is_root {
+        // Another site can have the access key that the root user has given up.
+        return match self::access_key(txn, &key.0)?
+            .filter(|shared| row.is_none() && !shared.account.is_empty())
+        {
+            Some(shared) => put_access_key(txn, shared, None),
+            None => Ok(()),
+        };
+    }
+    let position = txn.next_version();
+    let change = key_change(account, &key.0, row.is_some());
+    if let Some(row) = row {
+        txn.put(
+            &key,
+            &User {
+                stamp: stamps::stored(Some(position)),
+                ..row
+            },
+        );
+    }
+    note_change(txn, &change, position);
+    changes::log_at(txn, context, position, change, origin)
+}
+
+fn key_change(account: &str, access_key: &str, exists: bool) -> ChangeRecord {
+    let event = if exists {
+        ChangeEvent::AccessKeyPut
+    } else {
+        ChangeEvent::AccessKeyDeleted
+    };
+    ChangeRecord {
+        event: event.into(),
+        account: account.to_owned(),
+        name: access_key.to_owned(),
+        ..ChangeRecord::default()
+    }
+}
+
+/// Whether a received row replaces the own one, which has the stamp `own`.
+pub(super) fn is_newer(source: Source, received: &Bytes, own: Option<Bytes>) -> Result<bool, Stop> {
+    source.check([encoding::stamp(received)?])?;
+    Ok(own.is_none_or(|own| own < *received))
+}
+
+pub(super) fn merge_account(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    source: Source,
+    received: SharedAccount,
+) -> Result<(), Stop> {
+    if !(1..=limits::PRINCIPAL_LEN_MAX).contains(&received.id.len()) || received.number == 0 {
+        return malformed("the id or the number of an account");
+    }
+    let key = AccountKey(received.id);
+    let own = txn.get(&key)?;
+    if own.as_ref().is_some_and(|own| own.root)
+        || !is_newer(
+            source,
+            &received.stamp,
+            own.as_ref().map(|own| own.stamp.clone()),
+        )?
+    {
+        return Ok(());
+    }
+    let own = own.unwrap_or_else(|| {
+        txn.counters_mut().domain += 1;
+        txn.put(
+            &AccountNumberKey(received.number),
+            &AccountNumberRow {
+                account: key.0.clone(),
+            },
+        );
+        AccountRow {
+            domain: txn.counters().domain,
+            number: received.number,
+            ..AccountRow::default()
+        }
+    });
+    let event = if received.access_key.is_empty() {
+        ChangeEvent::AccountClosed
+    } else {
+        ChangeEvent::AccountChanged
+    };
+    let row = AccountRow {
+        access_key: received.access_key,
+        display_name: received.display_name,
+        email: received.email,
+        extra: received.extra,
+        stamp: received.stamp,
+        ..own
+    };
+    txn.put(&key, &row);
+    let change = ChangeRecord {
+        event: event.into(),
+        account: key.0,
+        ..ChangeRecord::default()
+    };
+    source.log(txn, context, change).map(drop)
+}
+
+pub(super) fn merge_record(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    source: Source,
+    received: SharedRecord,
+) -> Result<(), Stop> {
+    let AccountRecord {
+        kind: number,
+        name,
+        document,
+    } = received.record.clone().unwrap_or_default();
+    let is_short =
+        name.len() <= limits::RECORD_NAME_LEN_MAX && document.len() <= limits::RECORD_LEN_MAX;
+    let (Ok(kind @ 1..), true) = (u8::try_from(number), is_short) else {
+        return malformed("a record of another site");
+    };
+    let key = RecordKey {
+        account: received.account.clone(),
+        kind,
+        name,
+    };
+    if !is_newer(
+        source,
+        &received.stamp,
+        record(txn, &key)?.map(|own| own.stamp),
+    )? {
+        return Ok(());
+    }
+    let event = if document.is_empty() {
+        ChangeEvent::RecordDeleted
+    } else {
+        ChangeEvent::RecordPut
+    };
+    let change = ChangeRecord {
+        event: event.into(),
+        account: key.account.clone(),
+        record: number,
+        name: key.name.clone(),
+        ..ChangeRecord::default()
+    };
+    let position = source.log(txn, context, change)?;
+    revise(txn, &key.account, position)?;
+    let register = RegisterKey::Record(key.clone());
+    if document.is_empty() {
+        txn.delete(&key);
+        tombstones::put_register(txn, &register, Row::Record(received), position);
+    } else {
+        txn.delete(&register);
+        txn.put(
+            &key,
+            &RecordRow {
+                document,
+                stamp: received.stamp,
+            },
+        );
+    }
+    Ok(())
+}
+
+/// Gives the records of an account a new revision, so that gateways read them again.
+fn revise(txn: &mut Transaction<'_>, account: &str, position: RowVersion) -> Result<(), Stop> {
+    let key = AccountKey(account.to_owned());
+    let Some(row) = txn.get(&key)? else {
+        return refuse(Refusal::NoSuchUser);
+    };
+    txn.put(
+        &key,
+        &AccountRow {
+            revision: stamps::stored(Some(position)),
+            ..row
+        },
+    );
+    Ok(())
+}
+
+pub(super) fn merge_access_key(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    source: Source,
+    received: SharedAccessKey,
+) -> Result<(), Stop> {
+    let (shortest, longest) = limits::ACCESS_KEY_LEN;
+    let exists = !received.account.is_empty();
+    if !(shortest..=longest).contains(&received.access_key.len())
+        || exists && !is_sealed_secret(&received.sealed_secret)
+    {
+        return malformed("an access key of another site");
+    }
+    if !is_newer(
+        source,
+        &received.stamp,
+        access_key(txn, &received.access_key)?.map(|own| own.stamp),
+    )? {
+        return Ok(());
+    }
+    let (key, register) = (
+        UserKey(received.access_key.clone()),
+        RegisterKey::AccessKey(received.access_key.clone()),
+    );
+    let own = txn.get(&key)?;
+    let is_shadowed = is_of_root(txn, own.as_ref())?;
+    let position = source.log(txn, context, key_change(&received.account, &key.0, exists))?;
+    if !exists {
+        if !is_shadowed {
+            txn.delete(&key);
+        }
+        tombstones::put_register(txn, &register, Row::AccessKey(received), position);
+        return Ok(());
+    }
+    revise(txn, &received.account, position)?;
+    if !is_shadowed {
+        return put_access_key(txn, received, own);
+    }
+    let row = Some(SharedRow {
+        row: Some(Row::AccessKey(received)),
+    });
+    txn.put(
+        &register,
+        &RegisterRow {
+            row,
+            position: Bytes::new(),
+        },
+    );
+    Ok(())
+}
+
+/// Writes the ordinary row of an access key. The time of its last use and its mark for replication stay those of `own`.
+fn put_access_key(
+    txn: &mut Transaction<'_>,
+    shared: SharedAccessKey,
+    own: Option<User>,
+) -> Result<(), Stop> {
+    let own = own.filter(|own| own.id == shared.account && own.user == shared.user);
+    let row = User {
+        id: shared.account,
+        user: shared.user,
+        status: shared.status,
+        sealed_secret: shared.sealed_secret,
+        stamp: shared.stamp,
+        ..own.unwrap_or_default()
+    };
+    txn.delete(&RegisterKey::AccessKey(shared.access_key.clone()));
+    txn.put(&UserKey(shared.access_key), &row);
+    Ok(())
+}

@@ -1,0 +1,103 @@
+//! Lists the versions that another one has replaced without knowing them.
+
+use bytes::Bytes;
+use cairn_model::RowVersion;
+use cairn_sites::{Stamp, Written};
+
+use super::encoding::{timed, vector, vector_bytes};
+use crate::apply::{Context, Stop, Transaction, versions};
+use crate::keyspace::object::ObjectRow;
+use crate::keyspace::site::{ConflictKey, ConflictRow, ProgressKey};
+use crate::keyspace::{KeyKind as _, rows_of_key};
+
+/// The newest conflicts of a key that a new one is compared with. Each site has at most one that is not superseded.
+const COMPARED: usize = cairn_model::limits::SITE_PEERS_MAX + 1;
+
+/// Returns [`ObjectRow::knew`] for a new version of a key whose visible version is `current`.
+pub(in crate::apply) fn knowledge(
+    txn: &Transaction<'_>,
+    context: &Context,
+    current: Option<&ObjectRow>,
+) -> Result<Option<Bytes>, Stop> {
+    if !context.is_site() {
+        return Ok(None);
+    }
+    let merged = vector(&txn.get(&ProgressKey)?.unwrap_or_default().vector)?;
+    let current = current.map(|row| stamp_of(&row.version));
+    Ok(Some(vector_bytes(&Written::knowledge(
+        context.cluster()?.site,
+        &merged,
+        current,
+    ))))
+}
+
+/// The stamp in the id of a version.
+pub(crate) fn stamp_of(version: &[u8]) -> Stamp {
+    RowVersion::from_bytes(version)
+        .map(timed)
+        .unwrap_or_default()
+}
+
+fn written_with(stamp: Stamp, knew: Option<&Bytes>) -> Result<Written, Stop> {
+    Ok(Written {
+        stamp,
+        knew: knew.map(|knew| vector(knew)).transpose()?,
+    })
+}
+
+/// When a version was written, and what its site had then.
+pub(crate) fn written(row: &ObjectRow) -> Result<Written, Stop> {
+    written_with(stamp_of(&row.version), row.knew.as_ref())
+}
+
+/// Lists the conflict between a received version and the highest one so far, if they have one. A delete marker that loses is
+/// no conflict, and neither is equal content, because nothing is hidden then.
+pub(super) fn note(
+    txn: &mut Transaction<'_>,
+    (bucket, key): (u64, &[u8]),
+    highest: &ObjectRow,
+    received: &ObjectRow,
+) -> Result<(), Stop> {
+    let (older, newer) = if received.version < highest.version {
+        (received, highest)
+    } else {
+        (highest, received)
+    };
+    let etag = |row: &ObjectRow| row.attributes.as_ref().map(|one| one.etag.clone());
+    let pair = [written(older)?, written(newer)?];
+    let [Written { stamp, .. }, winner] = &pair;
+    if older.delete_marker || winner.supersedes(*stamp) || etag(older) == etag(newer) {
+        return Ok(());
+    }
+    let listed =
+        txn.scan::<ConflictKey>(&rows_of_key(ConflictKey::PREFIX, bucket, key), COMPARED)?;
+    for (place, row) in listed {
+        let other = written_with(timed(place.0.version), row.knew.as_ref())?;
+        if other.supersedes(*stamp) {
+            return Ok(());
+        }
+        if pair.iter().any(|one| one.supersedes(other.stamp)) {
+            txn.delete(&place);
+        }
+    }
+    let row = ConflictRow {
+        newer: newer.version.clone(),
+        knew: older.knew.clone(),
+    };
+    txn.put(&ConflictKey(versions::older_key(bucket, key, older)?), &row);
+    txn.counters_mut().conflicts += 1;
+    Ok(())
+}
+
+/// Removes the conflict of a version that is deleted.
+pub(super) fn forget(
+    txn: &mut Transaction<'_>,
+    (bucket, key): (u64, &[u8]),
+    row: &ObjectRow,
+) -> Result<(), Stop> {
+    let place = ConflictKey(versions::older_key(bucket, key, row)?);
+    if txn.counters().conflicts > 0 && txn.get(&place)?.is_some() {
+        txn.delete(&place);
+    }
+    Ok(())
+}

@@ -1,0 +1,163 @@
+//! Accounts, access keys and KMS keys at several sites.
+
+use cairn_wire::metadata::change_encryption_key::Change as KeyChange;
+use cairn_wire::metadata::{
+    AccountRecord, ChangeAccount, ChangeEncryptionKey, EncryptionKey, KeyState, KeyVersion,
+};
+
+use super::*;
+use crate::keyspace::encryption_key::EncryptionKeyKey;
+use crate::keyspace::user::{AccountKey, RecordKey};
+
+fn put_user(site: &mut Site, id: &str, access_key: &str) {
+    site.state.now_ms += 10;
+    let user = Some(User {
+        root: id == "root",
+        ..secrets::sealed(id, access_key)
+    });
+    site.state
+        .done(Command::PutUser(PutUser { user, origin: None }));
+}
+
+/// The account that an access key signs for.
+fn owner(site: &Site, access_key: &str) -> Option<String> {
+    secrets::found(&site.state, access_key, true).map(|user| user.id)
+}
+
+fn put_record(site: &mut Site, document: &'static str) {
+    let revision = site
+        .state
+        .row(&AccountKey("alice".to_owned()))
+        .unwrap()
+        .revision;
+    let records = vec![AccountRecord {
+        kind: 1,
+        name: "anna".to_owned(),
+        document: document.into(),
+    }];
+    site.state.done(Command::ChangeAccount(ChangeAccount {
+        account: "alice".to_owned(),
+        revision,
+        records,
+        ..ChangeAccount::default()
+    }));
+}
+
+fn change_key(site: &mut Site, change: KeyChange) -> Refusal {
+    site.run(Command::ChangeEncryptionKey(ChangeEncryptionKey {
+        id: "key".to_owned(),
+        change: Some(change),
+        origin: None,
+    }))
+    .refusal()
+}
+
+fn add_version(site: &mut Site, sealed: &'static str) {
+    let version = KeyVersion {
+        number: 1,
+        sealed: sealed.into(),
+        ..KeyVersion::default()
+    };
+    assert_eq!(change_key(site, KeyChange::Add(version)), Refusal::None);
+}
+
+fn kms_key(site: &Site) -> EncryptionKey {
+    EncryptionKey {
+        position: Bytes::new(),
+        ..site.state.row(&EncryptionKeyKey("key".to_owned())).unwrap()
+    }
+}
+
+#[test]
+fn an_account_that_two_sites_create_has_one_number_and_only_the_newer_access_key() {
+    let mut all = joined::<2>();
+    put_user(&mut all[0], "bob", "older-key");
+    all[1].state.now_ms += 10;
+    put_user(&mut all[1], "bob", "newer-key");
+    converge(&mut all);
+    assert_equal(&all);
+    let [here, there] = all.each_ref().map(|site| {
+        secrets::found(&site.state, "newer-key", true)
+            .unwrap()
+            .number
+    });
+    assert!(here == there && all.iter().all(|site| owner(site, "older-key").is_none()));
+}
+
+#[test]
+fn an_access_key_that_two_sites_give_to_different_accounts_belongs_to_the_later_one() {
+    let mut all = joined::<2>();
+    put_user(&mut all[0], "bob", "same-key");
+    all[1].state.now_ms += 10;
+    put_user(&mut all[1], "carol", "same-key");
+    converge(&mut all);
+    put_user(&mut all[0], "bob", "bobs-key");
+    converge(&mut all);
+    for site in &all {
+        assert_eq!(
+            ["same-key", "bobs-key"].map(|key| owner(site, key).unwrap()),
+            ["carol", "bob"]
+        );
+    }
+}
+
+#[test]
+fn the_root_user_of_each_site_keeps_its_own_access_key() {
+    let mut all = joined::<2>();
+    put_user(&mut all[0], "root", "first-root");
+    put_user(&mut all[1], "root", "admin-key");
+    put_user(&mut all[0], "bob", "admin-key");
+    converge(&mut all);
+    assert_eq!(
+        all.each_ref().map(|site| owner(site, "admin-key").unwrap()),
+        ["bob", "root"]
+    );
+    assert_eq!(owner(&all[1], "first-root"), None);
+    put_user(&mut all[1], "root", "second-root");
+    assert_eq!(owner(&all[1], "admin-key").unwrap(), "bob");
+}
+
+#[test]
+fn a_deleted_record_stays_deleted_also_after_a_comparison() {
+    let mut all = joined::<3>();
+    put_record(&mut all[0], "{}");
+    converge(&mut all);
+    put_record(&mut all[1], "");
+    all.iter_mut().for_each(Site::trim);
+    converge(&mut all);
+    assert_equal(&all);
+    assert!(
+        all.iter()
+            .all(|site| site.state.rows_of::<RecordKey>().is_empty())
+    );
+}
+
+#[test]
+fn versions_of_a_kms_key_with_the_same_number_are_both_kept() {
+    let mut all = joined::<2>();
+    add_version(&mut all[0], "one");
+    add_version(&mut all[1], "other");
+    converge(&mut all);
+    assert!(kms_key(&all[0]) == kms_key(&all[1]) && kms_key(&all[0]).versions.len() == 2);
+}
+
+#[test]
+fn a_kms_key_is_deleted_only_when_all_sites_know_and_comes_back_if_one_has_enabled_it() {
+    let mut all = joined::<2>();
+    add_version(&mut all[0], "one");
+    change_key(&mut all[0], KeyChange::DeleteAfterMs(0));
+    assert_eq!(
+        change_key(&mut all[0], KeyChange::Delete(true)),
+        Refusal::TooSoon
+    );
+    converge(&mut all);
+    change_key(&mut all[1], KeyChange::Set(KeyState::Enabled.into()));
+    all[0].state.now_ms += 1_000;
+    assert_eq!(
+        change_key(&mut all[0], KeyChange::Delete(true)),
+        Refusal::None
+    );
+    converge(&mut all);
+    let key = kms_key(&all[0]);
+    assert!(key == kms_key(&all[1]) && key.state() == KeyState::Enabled && key.versions.len() == 1);
+}

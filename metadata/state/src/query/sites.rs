@@ -1,0 +1,88 @@
+//! The queries of a cluster that is one of several sites.
+//!
+//! They read the rows with the functions that merge them, through a transaction that changes nothing.
+
+mod annotations;
+pub(super) mod conflicts;
+pub(super) mod deltas;
+pub(super) mod digests;
+pub(super) mod duties;
+mod names;
+pub(super) mod status;
+
+use cairn_model::limits;
+use cairn_store::View;
+use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::{
+    EncryptionKey, ExamineVersions, ExaminedVersions, PurgeTombstones, SumVersions,
+};
+
+use super::QueryError;
+use crate::apply::sites::{encoding, kms_keys, progress, tombstones, versions};
+use crate::apply::{ApplyError, Stop, Transaction};
+
+/// Reads the rows of a site. What would refuse a command makes the query malformed.
+fn read<T>(
+    view: &dyn View,
+    read: impl FnOnce(&Transaction<'_>) -> Result<T, Stop>,
+) -> Result<T, QueryError> {
+    read(&Transaction::new(view)?).map_err(|stop| match stop {
+        Stop::Refused(..) => QueryError::Malformed("the cluster is no site, or a field is invalid"),
+        Stop::Halt(error) => error.into(),
+    })
+}
+
+/// Like [`read`], for the planners of the leader. Only damaged rows can be refused there.
+fn plan<T>(
+    view: &dyn View,
+    plan: impl FnOnce(&Transaction<'_>) -> Result<T, Stop>,
+) -> Result<T, ApplyError> {
+    plan(&Transaction::new(view)?).map_err(|stop| match stop {
+        Stop::Refused(..) => ApplyError::Inconsistent("a row of sites has an invalid stamp"),
+        Stop::Halt(error) => error,
+    })
+}
+
+/// What this site needs in order to merge versions of another one.
+pub(super) fn examine(
+    view: &dyn View,
+    query: ExamineVersions,
+) -> Result<ExaminedVersions, QueryError> {
+    if query.versions.len() > limits::SITE_ROWS_PER_ENTRY {
+        return Err(QueryError::Malformed("too many versions in one query"));
+    }
+    let all = query.versions.into_iter();
+    let versions = read(view, |txn| {
+        all.map(|version| versions::examine(txn, version)).collect()
+    })?;
+    Ok(ExaminedVersions { versions })
+}
+
+/// Whether all other sites know that a KMS key is to be deleted.
+pub(super) fn is_deletion_confirmed(
+    view: &dyn View,
+    key: &EncryptionKey,
+) -> Result<bool, ApplyError> {
+    plan(view, |txn| kms_keys::is_confirmed(txn, key))
+}
+
+/// The next command that the leader of a site has to propose, if there is one.
+///
+/// # Errors
+/// The store fails, or a row cannot be read.
+pub fn site_work(view: &dyn View) -> Result<Option<Command>, ApplyError> {
+    plan(view, |txn| {
+        let Some(cluster) = txn.cluster()?.filter(|cluster| cluster.is_site) else {
+            return Ok(None);
+        };
+        // A tombstone stays for as long as the log has its change, so that a site can be restored from a backup of that age.
+        let progress = progress::load(txn)?.progress;
+        if !tombstones::confirmed(txn, &progress, progress.trimmed, 1)?.is_empty() {
+            let last = encoding::stamp_bytes(progress.trimmed);
+            return Ok(Some(Command::PurgeTombstones(PurgeTombstones { last })));
+        }
+        Ok(cluster
+            .is_summing
+            .then_some(Command::SumVersions(SumVersions {})))
+    })
+}

@@ -1,0 +1,103 @@
+//! Answers with conflicts. Whether one is still open follows from the current version, so writes need not look for them.
+
+use std::ops::Bound;
+
+use cairn_store::{View, prefix_end};
+use cairn_wire::metadata::{
+    Bucket, Conflict, ConflictPolicy, ConflictsAnswer, ListConflicts, ListedVersion,
+};
+
+use super::read;
+use crate::apply::sites::conflicts::{stamp_of, written};
+use crate::apply::sites::versions::highest;
+use crate::apply::{Stop, Transaction};
+use crate::keyspace::bucket::BucketKey;
+use crate::keyspace::object::ObjectRow;
+use crate::keyspace::site::{ConflictKey, ConflictRow, ShadowedKey, SharedBucketKey};
+use crate::keyspace::{KeyKind as _, rows_of_keys_with};
+use crate::query::QueryError;
+
+/// The rows that one answer reads.
+const PAGE: usize = 500;
+
+pub(in crate::query) fn list(
+    view: &dyn View,
+    query: &ListConflicts,
+) -> Result<ConflictsAnswer, QueryError> {
+    let of_bucket = |bucket| rows_of_keys_with(ConflictKey::PREFIX, bucket, b"");
+    let all = if query.bucket == 0 {
+        vec![ConflictKey::PREFIX]
+    } else {
+        of_bucket(query.bucket)
+    };
+    let from = Bound::Excluded([&all, query.after.as_ref()].concat());
+    read(view, |txn| {
+        let rows = txn.scan_range::<ConflictKey>((from, prefix_end(&all)), PAGE)?;
+        let (mut answer, mut next, is_full) =
+            (ConflictsAnswer::default(), Vec::new(), rows.len() == PAGE);
+        for (place, row) in rows {
+            next = place.encode();
+            let Some(bucket) = txn.get(&BucketKey(place.0.bucket))? else {
+                continue;
+            };
+            if query.bucket == 0 && !has_decisions(txn, &bucket)? {
+                next = of_bucket(bucket.id + 1);
+                continue;
+            }
+            let conflict = describe(txn, bucket, place, row)?;
+            answer
+                .conflicts
+                .extend(conflict.filter(|conflict| conflict.is_open || query.bucket != 0));
+        }
+        if is_full {
+            answer.next = next.split_off(all.len()).into();
+        }
+        Ok(answer)
+    })
+}
+
+/// Whether somebody decides the conflicts of a bucket.
+fn has_decisions(txn: &Transaction<'_>, bucket: &Bucket) -> Result<bool, Stop> {
+    let policy = bucket
+        .site_options
+        .as_ref()
+        .map(|options| options.conflicts());
+    let is_reachable = txn
+        .get(&ShadowedKey(SharedBucketKey::of(bucket)))?
+        .is_none();
+    Ok(is_reachable && policy.is_some_and(|policy| policy != ConflictPolicy::LastWriter))
+}
+
+/// Describes a conflict, unless its older version is the current one again.
+fn describe(
+    txn: &Transaction<'_>,
+    bucket: Bucket,
+    place: ConflictKey,
+    row: ConflictRow,
+) -> Result<Option<Conflict>, Stop> {
+    let (Some(older), Some(current)) = (txn.get(&place.0)?, highest(txn, bucket.id, &place.0.key)?)
+    else {
+        return Ok(None);
+    };
+    Ok(Some(Conflict {
+        bucket: bucket.name,
+        key: place.0.key.into(),
+        is_open: !written(&current)?.supersedes(stamp_of(&older.version)),
+        older: Some(listed(older)),
+        newer: row.newer,
+        current: Some(listed(current)),
+        options: bucket.site_options,
+    }))
+}
+
+fn listed(row: ObjectRow) -> ListedVersion {
+    ListedVersion {
+        modified_ms: row.shown_ms(),
+        version: row.version,
+        versioned: row.versioned,
+        delete_marker: row.delete_marker,
+        length: row.length,
+        etag: row.attributes.unwrap_or_default().etag,
+        ..ListedVersion::default()
+    }
+}

@@ -1,0 +1,286 @@
+//! Reads the rows that another site lacks.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_SITES;
+use cairn_model::limits;
+use cairn_sites::{Member, Plan, Request, Row as _, Stamp, Vector};
+use cairn_store::{View, prefix_end};
+use cairn_wire::metadata::shared_row::Row;
+use cairn_wire::metadata::site_delta::Extent;
+use cairn_wire::metadata::{
+    ComparedPage, DeltaAnswer, Encryption, EncryptionMode, GetDelta, SharedRow, SiteDelta, SiteHead,
+};
+use prost::Message as _;
+
+use super::annotations;
+use super::names::{self, Name};
+use crate::apply::sites::{self, accounts, buckets, encoding, kms_keys, version_row, versions};
+use crate::apply::{Stop, Transaction, malformed};
+use crate::keyspace::KeyKind as _;
+use crate::keyspace::change::ChangeKey;
+use crate::keyspace::encryption_key::EncryptionKeyKey;
+use crate::keyspace::site::{MemberKey, SharedBucketKey, TombstoneKey};
+use crate::query::{QueryError, page_size};
+
+/// The room of a delta for two cursors with escaped keys, and for the tags of its fields.
+const EXTENT_LEN_MAX: usize = 5 * limits::KEY_LEN_MAX;
+/// The changes or rows that are read at once. A delta is often full after a few of them.
+const STEP: usize = 32;
+
+/// The next delta for another site, or why it gets none.
+pub(in crate::query) fn get(view: &dyn View, query: &GetDelta) -> Result<DeltaAnswer, QueryError> {
+    match read(&Transaction::new(view)?, query) {
+        Ok(delta) => Ok(DeltaAnswer {
+            delta: Some(delta),
+            refusal: String::new(),
+        }),
+        Err(Stop::Refused(_, refusal)) => Ok(DeltaAnswer {
+            delta: None,
+            refusal,
+        }),
+        Err(Stop::Halt(error)) => Err(error.into()),
+    }
+}
+
+fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
+    let request = Request {
+        from: Member(query.member),
+        vector: encoding::vector(&query.vector)?,
+        is_joining: query.is_joining,
+    };
+    let progress = sites::progress::load(txn)?.progress;
+    let (head, plan) = progress
+        .plan(&request)
+        .or_else(|refusal| malformed(&refusal.to_string()))?;
+    let head = SiteHead {
+        member: head.from.0,
+        vector: encoding::vector_bytes(&head.vector),
+        horizon: encoding::vector_bytes(&head.horizon),
+        basis: encoding::vector_bytes(&head.basis),
+        positions: encoding::vector_bytes(&progress.positions),
+        level: LEVEL_OF_SITES,
+    };
+    let room = limits::SITE_DELTA_LEN - EXTENT_LEN_MAX - head.encoded_len();
+    if let Some(asked) = &query.annotations {
+        return Ok(SiteDelta {
+            head: Some(head),
+            ..annotations::page(txn, asked, &request.vector, room)?
+        });
+    }
+    let mut delta = Rows {
+        txn,
+        vector: &request.vector,
+        names: BTreeSet::new(),
+        rows: Vec::new(),
+        room,
+    };
+    let limit = page_size(query.limit.max(1), limits::LIST_KEYS_MAX);
+    let extent = match plan {
+        Plan::Log(after) => delta.add_changes(after, limit)?,
+        Plan::Compare => delta.add_page(&query.cursor, limit)?,
+    };
+    Ok(SiteDelta {
+        head: Some(head),
+        rows: delta.rows,
+        extent: Some(extent),
+        last_annotation: String::new(),
+    })
+}
+
+/// The rows of a delta.
+struct Rows<'a> {
+    txn: &'a Transaction<'a>,
+    /// The vector of the receiver.
+    vector: &'a Vector,
+    /// The rows that were looked at.
+    names: BTreeSet<Name>,
+    rows: Vec<SharedRow>,
+    /// The bytes that are left for further rows.
+    room: usize,
+}
+
+impl Rows<'_> {
+    fn add_changes(&mut self, mut reached: Stamp, mut left: usize) -> Result<Extent, Stop> {
+        loop {
+            let from = Bound::Excluded(ChangeKey(reached.into()).encode());
+            let changes = self
+                .txn
+                .scan_range::<ChangeKey>((from, prefix_end(&[ChangeKey::PREFIX])), STEP)?;
+            let is_last = changes.len() < STEP;
+            for (key, change) in changes {
+                if left == 0 || !self.fit(Name::in_change(change))? {
+                    return Ok(Extent::Part(encoding::stamp_bytes(reached)));
+                }
+                (reached, left) = (encoding::timed(key.0), left - 1);
+            }
+            if is_last {
+                return Ok(Extent::Whole(true));
+            }
+        }
+    }
+
+    fn add_page(&mut self, after: &Bytes, mut left: usize) -> Result<Extent, Stop> {
+        let page = |last: Vec<u8>| {
+            Extent::Page(ComparedPage {
+                after: after.clone(),
+                last: last.into(),
+            })
+        };
+        let mut cursor = after.to_vec();
+        loop {
+            let found = names::after(self.txn, &cursor, STEP)?;
+            let is_last = found.len() < STEP;
+            for (key, name) in found {
+                if left == 0 || !self.fit(name)? {
+                    return Ok(page(cursor));
+                }
+                (cursor, left) = (key, left - 1);
+            }
+            if is_last {
+                return Ok(page(Vec::new()));
+            }
+        }
+    }
+
+    /// Adds a row with those that it needs, and returns whether the delta has room for them. An empty delta always has.
+    fn fit(&mut self, name: Option<Name>) -> Result<bool, Stop> {
+        let before = self.rows.len();
+        name.map_or(Ok(()), |name| self.add(name))?;
+        let length: usize = self
+            .rows
+            .iter()
+            .skip(before)
+            .map(|row| row.encoded_len() + 4)
+            .sum();
+        if before > 0 && (length > self.room || self.rows.len() > limits::SITE_ROWS_PER_ENTRY) {
+            self.rows.truncate(before);
+            return Ok(false);
+        }
+        self.room = self.room.saturating_sub(length);
+        Ok(true)
+    }
+
+    fn lacks(&self, stamp: &[u8]) -> Result<bool, Stop> {
+        Ok(!self.vector.covers(encoding::stamp(stamp)?))
+    }
+
+    /// Adds the current row with a name, unless the receiver knows it or it was purged. The rows that it needs precede it,
+    /// because the sender can be lost before its next delta.
+    fn add(&mut self, name: Name) -> Result<(), Stop> {
+        if self.names.contains(&name) {
+            return Ok(());
+        }
+        let txn = self.txn;
+        let (stamp, account, row) = match &name {
+            Name::Bucket(key) => return self.add_bucket(key, false),
+            Name::Version(key) => return self.add_version(key),
+            // Its stamps do not tell whether a site has lost versions with a deletion that was undone.
+            Name::KmsKey(id) => return self.add_kms_key(id, true),
+            Name::Member(member) => match txn.get(&MemberKey(*member))? {
+                Some(row) => (row.stamp.clone(), None, Row::Member(row)),
+                None => return Ok(()),
+            },
+            Name::Account(id) => match accounts::account(txn, id)? {
+                Some(row) => (row.stamp.clone(), None, Row::Account(row)),
+                None => return Ok(()),
+            },
+            Name::Record(key) => match accounts::record(txn, key)? {
+                Some(row) => (
+                    row.stamp.clone(),
+                    Some(row.account.clone()),
+                    Row::Record(row),
+                ),
+                None => return Ok(()),
+            },
+            Name::AccessKey(access_key) => match accounts::access_key(txn, access_key)? {
+                Some(row) => (
+                    row.stamp.clone(),
+                    Some(row.account.clone()),
+                    Row::AccessKey(row),
+                ),
+                None => return Ok(()),
+            },
+        };
+        if self.lacks(&stamp)? {
+            account.map_or(Ok(()), |id| self.add(Name::Account(id)))?;
+            self.push(name, row);
+        }
+        Ok(())
+    }
+
+    fn add_kms_key(&mut self, id: &str, is_named: bool) -> Result<(), Stop> {
+        let name = Name::KmsKey(id.to_owned());
+        if !self.names.contains(&name)
+            && let Some(mut key) = self.txn.get(&EncryptionKeyKey(id.to_owned()))?
+            && (is_named
+                || !kms_keys::stamps_of(&key)?
+                    .into_iter()
+                    .all(|stamp| self.vector.covers(stamp)))
+        {
+            key.position.clear();
+            self.push(name, Row::EncryptionKey(key));
+        }
+        Ok(())
+    }
+
+    fn add_bucket(&mut self, key: &SharedBucketKey, has_version: bool) -> Result<(), Stop> {
+        let name = Name::Bucket(key.clone());
+        if self.names.contains(&name) {
+            return Ok(());
+        }
+        let Some(bucket) = buckets::read(self.txn, key)? else {
+            return Ok(());
+        };
+        let is_needed = if has_version {
+            bucket.goes_with_versions(self.vector)
+        } else {
+            !bucket.is_known_to(self.vector)
+        };
+        if is_needed {
+            self.add(Name::Account(key.owner.clone()))?;
+            self.push(name, Row::Bucket(buckets::to_message(key, &bucket)));
+        } else if has_version {
+            self.names.insert(name);
+        }
+        Ok(())
+    }
+
+    fn add_version(&mut self, key: &TombstoneKey) -> Result<(), Stop> {
+        let (domain, row) = match versions::read_with_domain(self.txn, key)? {
+            Some((domain, row)) if !version_row::read(&row)?.is_known_to(self.vector) => {
+                (domain, row)
+            }
+            _ => return Ok(()),
+        };
+        if domain.is_some() {
+            self.add_bucket(&key.bucket, true)?;
+        }
+        if let Some(id) = row
+            .attributes
+            .as_ref()
+            .and_then(|one| kms_key_of(one.encryption.as_ref()?))
+        {
+            self.add_kms_key(id, false)?;
+        }
+        let version = versions::to_message(self.txn, key, domain.unwrap_or_default(), row)?;
+        self.push(Name::Version(key.clone()), Row::Version(Box::new(version)));
+        Ok(())
+    }
+
+    fn push(&mut self, name: Name, row: Row) {
+        self.names.insert(name);
+        self.rows.push(SharedRow { row: Some(row) });
+    }
+}
+
+/// The KMS key that decrypts a version.
+fn kms_key_of(encryption: &Encryption) -> Option<&str> {
+    match encryption.mode() {
+        EncryptionMode::S3 => Some(cairn_model::kms_key::DEFAULT_KEY),
+        EncryptionMode::Kms => Some(&encryption.key),
+        EncryptionMode::None | EncryptionMode::Customer => None,
+    }
+}

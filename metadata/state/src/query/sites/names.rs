@@ -1,0 +1,173 @@
+//! Finds the names of the rows that sites share, in the change log or by going through all rows.
+
+use std::ops::Bound;
+
+use cairn_model::RowVersion;
+use cairn_store::prefix_end;
+use cairn_wire::metadata::{ChangeEvent, ChangeRecord};
+
+use crate::apply::sites::sums;
+use crate::apply::{ApplyError, Stop, Transaction, malformed};
+use crate::keyspace::KeyKind;
+use crate::keyspace::bucket::BucketKey;
+use crate::keyspace::encryption_key::EncryptionKeyKey;
+use crate::keyspace::site::{MemberKey, RegisterKey, SharedBucketKey, TombstoneKey};
+use crate::keyspace::user::{AccountKey, RecordKey, UserKey};
+use crate::keyspace::version::VersionKey;
+
+/// The kinds of rows in the order of a comparison. A row that is deleted or comes back while the comparison runs has a
+/// change after its start, so the receiver finds it in the log.
+const KINDS: [u8; 10] = [
+    MemberKey::PREFIX,
+    RegisterKey::PREFIX,
+    AccountKey::PREFIX,
+    RecordKey::PREFIX,
+    UserKey::PREFIX,
+    EncryptionKeyKey::PREFIX,
+    TombstoneKey::PREFIX,
+    SharedBucketKey::PREFIX,
+    BucketKey::PREFIX,
+    VersionKey::PREFIX,
+];
+
+/// The name of a row that sites share.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Name {
+    Member(u32),
+    Account(String),
+    Record(RecordKey),
+    AccessKey(String),
+    KmsKey(String),
+    Bucket(SharedBucketKey),
+    Version(TombstoneKey),
+}
+
+impl Name {
+    /// The shared row that a change is about, if there is one.
+    pub(super) fn in_change(change: ChangeRecord) -> Option<Self> {
+        Some(match change.event() {
+            ChangeEvent::SitesChanged => Self::Member(change.member),
+            ChangeEvent::AccountChanged | ChangeEvent::AccountClosed => {
+                Self::Account(change.account)
+            }
+            ChangeEvent::AccessKeyPut | ChangeEvent::AccessKeyDeleted => {
+                Self::AccessKey(change.name)
+            }
+            ChangeEvent::EncryptionKeyChanged => Self::KmsKey(change.name),
+            ChangeEvent::RecordPut | ChangeEvent::RecordDeleted => Self::Record(RecordKey {
+                kind: change.record.try_into().ok()?,
+                account: change.account,
+                name: change.name,
+            }),
+            _ if change.bucket_owner.is_empty() => return None,
+            _ => {
+                let bucket = SharedBucketKey {
+                    name: change.bucket_name,
+                    owner: change.bucket_owner,
+                };
+                match RowVersion::from_bytes(&change.version) {
+                    Some(version) => Self::Version(TombstoneKey {
+                        bucket,
+                        key: change.key.to_vec(),
+                        version,
+                    }),
+                    None => Self::Bucket(bucket),
+                }
+            }
+        })
+    }
+}
+
+/// The keys of rows, each with its name if it is sent at this point of a comparison.
+type Found = Vec<(Vec<u8>, Option<Name>)>;
+
+/// Up to `most` rows of a comparison that follow a cursor, which is the key of the last row that was read.
+pub(super) fn after(txn: &Transaction<'_>, cursor: &[u8], most: usize) -> Result<Found, Stop> {
+    let Some(first) = cursor
+        .first()
+        .map_or(Some(0), |own| KINDS.iter().position(|kind| kind == own))
+    else {
+        return malformed("the cursor is not one of this site");
+    };
+    let mut found = Found::new();
+    for kind in KINDS.iter().skip(first) {
+        let from = if cursor.first() == Some(kind) {
+            cursor
+        } else {
+            std::slice::from_ref(kind)
+        };
+        let scan = Scan {
+            txn,
+            from,
+            most: most - found.len(),
+        };
+        found.extend(match *kind {
+            _ if scan.most == 0 => break,
+            MemberKey::PREFIX => scan.of(|MemberKey(member), _| Some(Name::Member(member)))?,
+            RegisterKey::PREFIX => scan.of(|key, _| match key {
+                RegisterKey::AccessKey(access_key) => Some(Name::AccessKey(access_key)),
+                RegisterKey::Record(record) => Some(Name::Record(record)),
+                // Its version announces it.
+                RegisterKey::Annotation(..) => None,
+            })?,
+            AccountKey::PREFIX => scan.of(|AccountKey(id), _| Some(Name::Account(id)))?,
+            RecordKey::PREFIX => scan.of(|key, _| Some(Name::Record(key)))?,
+            UserKey::PREFIX => {
+                scan.of(|UserKey(access_key), _| Some(Name::AccessKey(access_key)))?
+            }
+            EncryptionKeyKey::PREFIX => {
+                scan.of(|EncryptionKeyKey(id), _| Some(Name::KmsKey(id)))?
+            }
+            TombstoneKey::PREFIX => scan.of(|key, _| Some(Name::Version(key)))?,
+            SharedBucketKey::PREFIX => scan.of::<SharedBucketKey>(|key, row| {
+                row.bucket?.deleted.then_some(Name::Bucket(key))
+            })?,
+            BucketKey::PREFIX => {
+                scan.of(|BucketKey(_), row| Some(Name::Bucket(SharedBucketKey::of(&row))))?
+            }
+            _ => scan.versions()?,
+        });
+    }
+    Ok(found)
+}
+
+/// Reads the rows of one kind.
+struct Scan<'a> {
+    txn: &'a Transaction<'a>,
+    from: &'a [u8],
+    most: usize,
+}
+
+impl Scan<'_> {
+    fn of<K: KeyKind>(&self, name: impl Fn(K, K::Row) -> Option<Name>) -> Result<Found, Stop> {
+        let range = (
+            Bound::Excluded(self.from.to_vec()),
+            prefix_end(&[K::PREFIX]),
+        );
+        let rows = self.txn.scan_range::<K>(range, self.most)?.into_iter();
+        Ok(rows
+            .map(|(key, row)| (key.encode(), name(key, row)))
+            .collect())
+    }
+
+    fn versions(&self) -> Result<Found, Stop> {
+        let name = |(place, _): (VersionKey, _)| {
+            let bucket = self.txn.get(&BucketKey(place.bucket))?;
+            let bucket = SharedBucketKey::of(
+                &bucket.ok_or(ApplyError::Inconsistent("a version without its bucket"))?,
+            );
+            Ok((
+                place.encode(),
+                Some(Name::Version(TombstoneKey {
+                    bucket,
+                    key: place.key,
+                    version: place.version,
+                })),
+            ))
+        };
+        sums::versions_after(self.txn, self.from, None, self.most)?
+            .into_iter()
+            .map(name)
+            .collect()
+    }
+}

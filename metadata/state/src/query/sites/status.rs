@@ -1,0 +1,123 @@
+//! Answers with the members, and with what they lack.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+use cairn_model::{RowVersion, limits};
+use cairn_sites::{Progress, Stamp, Vector};
+use cairn_store::{View, prefix_end};
+use cairn_wire::metadata::{SharedBucket, SiteBacklog, SitePeer, SiteProgress, SitesAnswer};
+
+use super::read;
+use crate::apply::sites::{encoding, members, progress};
+use crate::apply::{ApplyError, Stop, Transaction};
+use crate::keyspace::KeyKind as _;
+use crate::keyspace::change::ChangeKey;
+use crate::keyspace::site::{ProgressKey, ShadowedKey};
+use crate::query::{QueryError, Rows};
+
+/// The buckets without a name that an answer lists.
+const SHADOWED_MAX: usize = 100;
+
+/// The progress of this site, which is empty if the cluster is no site.
+pub(in crate::query) fn progress(view: &dyn View) -> Result<SiteProgress, QueryError> {
+    read(view, |txn| match txn.get(&ProgressKey)? {
+        Some(_) => Ok(progress::load(txn)?.to_row()),
+        None => Ok(SiteProgress::default()),
+    })
+}
+
+pub(in crate::query) fn get(view: &dyn View) -> Result<SitesAnswer, QueryError> {
+    read(view, |txn| {
+        let Some(cluster) = txn.cluster()?.filter(|cluster| cluster.is_site) else {
+            let content = members::content(txn)?.unwrap_or_default();
+            return Ok(SitesAnswer {
+                content,
+                ..SitesAnswer::default()
+            });
+        };
+        let exchange = progress::load(txn)?;
+        let (row, mut backlogs) = (exchange.to_row(), Vec::new());
+        for peer in &row.peers {
+            backlogs.extend(backlog(txn, &exchange.progress, peer)?);
+        }
+        let shadowed = txn
+            .scan::<ShadowedKey>(&[ShadowedKey::PREFIX], SHADOWED_MAX)?
+            .into_iter();
+        let shadowed = shadowed.map(|(ShadowedKey(key), _)| SharedBucket {
+            name: key.name,
+            owner: key.owner,
+            ..SharedBucket::default()
+        });
+        Ok(SitesAnswer {
+            progress: Some(Box::new(row)),
+            members: members::all(txn)?,
+            backlogs,
+            sum_key: cluster.sum_key.clone(),
+            sealed_key: cluster.sealed_site_key.clone(),
+            tombstones: txn.counters().tombstones,
+            conflicts: txn.counters().conflicts,
+            shadowed: shadowed.collect(),
+            content: String::new(),
+        })
+    })
+}
+
+/// What a peer lacks, unless the change log does not reach back to its position. Each change has the totals before it, so
+/// this is a subtraction.
+fn backlog(
+    txn: &Transaction<'_>,
+    progress: &Progress,
+    peer: &SitePeer,
+) -> Result<Option<SiteBacklog>, Stop> {
+    let reached = progress
+        .positions
+        .meet(&encoding::vector(&peer.heard)?)
+        .newest();
+    let Some(reached) = reached.filter(|reached| *reached >= progress.trimmed) else {
+        return Ok(None);
+    };
+    let after = |most| {
+        let from = Bound::Excluded(ChangeKey(reached.into()).encode());
+        txn.scan_range::<ChangeKey>((from, prefix_end(&[ChangeKey::PREFIX])), most)
+    };
+    let (counters, mut backlog) = (
+        txn.counters(),
+        SiteBacklog {
+            member: peer.member,
+            ..SiteBacklog::default()
+        },
+    );
+    if let Some((_, next)) = after(1)?
+        .pop()
+        .filter(|(_, next)| next.own_changes < counters.own_changes)
+    {
+        backlog.changes = counters.own_changes - next.own_changes;
+        backlog.written = counters.own_written.saturating_sub(next.own_written);
+        // The first own change is the last one with these totals. Changes of other sites can precede it.
+        let changes = after(limits::LIST_KEYS_MAX as usize)?.into_iter();
+        let first = changes
+            .take_while(|(_, change)| change.own_changes == next.own_changes)
+            .last();
+        backlog.oldest_ms = first.map_or(next.time_ms, |(_, change)| change.time_ms);
+    }
+    Ok(Some(backlog))
+}
+
+/// The oldest position of this site from `begin` on that a peer has reported. The change log waits for peers as for readers.
+pub(in crate::query) fn slowest_peer(
+    rows: &Rows<'_>,
+    begin: &Bytes,
+) -> Result<Option<Bytes>, ApplyError> {
+    let (Some(progress), Some(cluster)) =
+        (rows.get(&ProgressKey)?, crate::query::cluster_row(rows.0)?)
+    else {
+        return Ok(None);
+    };
+    let position =
+        |peer: &SitePeer| -> Option<Stamp> { Vector::from_bytes(&peer.heard)?.get(cluster.site) };
+    let positions = progress.peers.iter().filter_map(position);
+    let positions =
+        positions.map(|position| Bytes::copy_from_slice(&RowVersion::from(position).to_bytes()));
+    Ok(positions.filter(|position| position >= begin).min())
+}

@@ -1,0 +1,11 @@
+//! Two servers as sites of each other, with a line between them that can be cut.
+//!
+//! The comments in the tests name public reports of other stores, which the tests are about.
+
+mod conflicts;
+mod contents;
+mod joining;
+mod line;
+mod outages;
+pub(crate) mod pair;
+mod transfers;

@@ -1,0 +1,88 @@
+//! Passes on the datagrams between a site and its callers, and counts them.
+
+use std::collections::BTreeMap;
+use std::net::{SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+/// How soon the threads notice that the test has ended.
+const LOOK: Duration = Duration::from_millis(200);
+
+/// The way to one site.
+#[derive(Debug)]
+pub(super) struct Line {
+    /// Where callers send their datagrams.
+    pub(super) address: SocketAddr,
+    /// Where the site listens.
+    pub(super) site: SocketAddr,
+    is_cut: AtomicBool,
+    sent: AtomicU64,
+}
+
+fn socket() -> (Arc<UdpSocket>, SocketAddr) {
+    let socket = UdpSocket::bind("127.0.0.1:0").expect("a port is free");
+    socket
+        .set_read_timeout(Some(LOOK))
+        .expect("the socket has a timeout");
+    let address = socket.local_addr().expect("the socket has an address");
+    (Arc::new(socket), address)
+}
+
+/// Passes each datagram to `pass` for as long as the line exists, unless it is cut.
+fn receive(
+    line: Weak<Line>,
+    socket: Arc<UdpSocket>,
+    mut pass: impl FnMut(&Arc<Line>, &[u8], SocketAddr) + Send + 'static,
+) {
+    std::thread::spawn(move || {
+        let mut buffer = vec![0; 1 << 16];
+        while let (received, Some(line)) = (socket.recv_from(&mut buffer), line.upgrade()) {
+            if let (Ok((length, from)), false) = (received, line.is_cut.load(Ordering::SeqCst)) {
+                pass(&line, buffer.get(..length).unwrap_or_default(), from);
+            }
+        }
+    });
+}
+
+impl Line {
+    pub(super) fn start() -> Arc<Self> {
+        let ((front, address), (_, site)) = (socket(), socket());
+        let line = Arc::new(Self {
+            address,
+            site,
+            is_cut: AtomicBool::new(false),
+            sent: AtomicU64::new(0),
+        });
+        let mut callers = BTreeMap::new();
+        receive(
+            Arc::downgrade(&line),
+            Arc::clone(&front),
+            move |line, datagram, caller| {
+                let back = callers.entry(caller).or_insert_with(|| {
+                    let ((back, _), front) = (socket(), Arc::clone(&front));
+                    receive(
+                        Arc::downgrade(line),
+                        Arc::clone(&back),
+                        move |line, datagram, _| {
+                            line.sent.fetch_add(datagram.len() as u64, Ordering::SeqCst);
+                            front.send_to(datagram, caller).ok();
+                        },
+                    );
+                    back
+                });
+                back.send_to(datagram, line.site).ok();
+            },
+        );
+        line
+    }
+
+    pub(super) fn set_cut(&self, is_cut: bool) {
+        self.is_cut.store(is_cut, Ordering::SeqCst);
+    }
+
+    /// The bytes that the site has sent to its callers.
+    pub(super) fn sent(&self) -> u64 {
+        self.sent.load(Ordering::SeqCst)
+    }
+}

@@ -1,0 +1,88 @@
+use cairn_tests::patience::Stopwatch;
+use cairn_tests::s3::{completion, upload_id};
+use cairn_tests::tools::must_run;
+
+use super::pair::{Pair, Place, noise, wait_until};
+use crate::replication::bucket::{current, must, object, put, send};
+
+const MIB: u64 = 1 << 20;
+
+#[test]
+fn the_limit_holds_on_the_line_and_small_objects_pass_a_large_one_unless_the_bucket_is_ordered() {
+    let places = Place::two();
+    let pair = Pair::joined(&places);
+    let (here, there) = (pair.here(), pair.there());
+    let has = |key| send(there, &object("HEAD", key)).status == 200;
+    must_run(
+        &mut pair
+            .west
+            .site(&["bandwidth", "none", "--during", "mon-sun 00:00-24:00 1MiB"]),
+    );
+    let (watch, before) = (Stopwatch::start(), pair.sent());
+    put(here, "large", noise(1, 6 << 20));
+    put(here, "inline", "text");
+    put(here, "small", noise(2, 20_000));
+    wait_until("the small objects arrive", || has("inline") && has("small"));
+    assert!(!has("large"));
+    wait_until("the large object arrives", || has("large"));
+    // minio#16858, rustfs#1723: the limit has no effect. The first piece does not wait.
+    let (sent, millis) = (pair.sent() - before, watch.elapsed().as_millis() as u64);
+    assert!(
+        sent <= MIB * millis / 1_000 + MIB / 2,
+        "{sent} bytes in {millis} ms"
+    );
+
+    // elastic/docs-content#3507: snapshots refer to files that have not arrived.
+    must_run(&mut pair.east.site(&["options", "photos", "--ordered", "on"]));
+    put(here, "data", noise(3, 2 << 20));
+    put(here, "index", "data");
+    wait_until("the index arrives", || current(there, "index").is_some());
+    assert!(has("data"));
+}
+
+#[test]
+fn a_transfer_resumes_by_chunk_after_the_receiver_is_killed() {
+    let places = Place::two();
+    let mut pair = Pair::joined(&places);
+    must_run(&mut pair.west.site(&["bandwidth", "10MiB"]));
+    let id = upload_id(&must(
+        pair.here(),
+        &object("POST", "large").query("uploads", ""),
+    ))
+    .unwrap();
+    let part = |number: u64| {
+        let call = object("PUT", "large")
+            .query("uploadId", &id)
+            .query("partNumber", &number.to_string());
+        must(pair.here(), &call.body(noise(number, 5 << 20)))
+            .header("etag")
+            .unwrap()
+            .to_owned()
+    };
+    let etags: Vec<String> = (1..=8).map(part).collect();
+    must(
+        pair.here(),
+        &object("POST", "large")
+            .query("uploadId", &id)
+            .body(completion(&etags)),
+    );
+    wait_until("most of the object has arrived", || pair.sent() > 30 * MIB);
+    // minio#16714, minio#12613: large objects never arrive over a line that breaks.
+    pair.kill_and_start_west();
+    let before = pair.sent();
+    pair.assert_equal();
+    // Two chunks were on their way.
+    assert!(
+        pair.sent() - before < 23 * MIB,
+        "{} bytes",
+        pair.sent() - before
+    );
+    assert!(
+        must(
+            pair.there(),
+            &object("GET", "large").query("partNumber", "8")
+        )
+        .body
+            == noise(8, 5 << 20)
+    );
+}

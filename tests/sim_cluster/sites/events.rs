@@ -1,0 +1,216 @@
+//! What happens to a whole site.
+
+use std::time::Duration;
+
+use cairn_compat_suite::Call;
+use cairn_exchange::{Report, State};
+use cairn_wire::metadata::AcceptClock;
+use cairn_wire::metadata::entry::Command;
+
+use super::World;
+use super::clients::BUSY;
+use super::site::SHORT_LOG;
+use crate::cluster::GATEWAYS;
+use crate::machine::End;
+use crate::restore;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Event {
+    /// A site is cut off for longer than a short change log reaches, and in some runs for hours.
+    LongCut,
+    /// A site is restored from a backup. If the others refuse it, it is replaced by an empty one.
+    Restore,
+    /// The clocks of a site are minutes ahead, and in some runs more than an hour.
+    ClockAhead,
+    /// The clocks of a site are most of a minute behind.
+    ClockBehind,
+    /// Each process of a site is restarted in turn, as for an upgrade.
+    Restarts,
+}
+
+impl Event {
+    pub(super) const ALL: [Self; 5] = [
+        Self::LongCut,
+        Self::Restore,
+        Self::ClockAhead,
+        Self::ClockBehind,
+        Self::Restarts,
+    ];
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::LongCut => "site cut off",
+            Self::Restore => "site restored",
+            Self::ClockAhead => "site ahead",
+            Self::ClockBehind => "site behind",
+            Self::Restarts => "site restarted",
+        }
+    }
+}
+
+impl World {
+    pub(super) async fn happen(&mut self, event: Event) -> Result<(), String> {
+        let place = usize::try_from(self.random.below(self.sites.len() as u64)).unwrap();
+        let is_long = self.random.chance(1, 4);
+        tracing::info!(?event, place, is_long, "a site has an event");
+        match event {
+            Event::LongCut => {
+                self.cut(place, if is_long { 120 * MINUTE } else { 6 * SHORT_LOG })
+                    .await
+            }
+            Event::Restore => self.restore(place).await,
+            Event::ClockAhead => {
+                self.jump(place, if is_long { 3_700_000 } else { 300_000 })
+                    .await
+            }
+            Event::ClockBehind => self.jump(place, -45_000).await,
+            Event::Restarts => self.restart(place).await,
+        }
+    }
+
+    async fn work(&mut self, lasting: Duration, pause: Duration) -> Result<(), String> {
+        let clients = self.clients(pause);
+        tokio::time::sleep(lasting).await;
+        clients.end().await
+    }
+
+    async fn cut(&mut self, place: usize, lasting: Duration) -> Result<(), String> {
+        self.settle().await?;
+        self.wan.isolate(place);
+        self.work(MINUTE, BUSY).await?;
+        self.work(lasting, lasting / 20).await?;
+        self.wan.mend();
+        self.work(MINUTE / 3, BUSY).await
+    }
+
+    /// Moves the clocks of the nodes. Those of the gateways stay right, because they check the times of signatures.
+    async fn jump(&mut self, place: usize, millis: i64) -> Result<(), String> {
+        self.ledger.state().ahead = Some(place);
+        let machines = &self.sites.get(place).unwrap().cluster.machines;
+        let clocks: Vec<_> = machines
+            .values()
+            .map(|machine| machine.time.clone())
+            .collect();
+        clocks.iter().for_each(|clock| clock.jump(millis));
+        self.work(2 * MINUTE, BUSY).await?;
+        clocks.iter().for_each(|clock| clock.set_right());
+        // The stamps of the site stay ahead until the true time has reached them.
+        tokio::time::sleep(Duration::from_millis(millis.max(0).cast_unsigned())).await;
+        self.ledger.state().ahead = None;
+        let accept = Command::AcceptClock(AcceptClock::default());
+        self.sites
+            .get(place)
+            .unwrap()
+            .cluster
+            .command(accept)
+            .await
+            .map(drop)
+    }
+
+    async fn restart(&mut self, place: usize) -> Result<(), String> {
+        let clients = self.clients(BUSY);
+        let cluster = &mut self.sites.get_mut(place).unwrap().cluster;
+        for id in cluster.nodes.keys().copied().collect::<Vec<_>>() {
+            cluster.stop(id).await;
+            cluster.start(id).await?;
+            tokio::time::sleep(Duration::from_secs(5)).await;
+        }
+        for index in (0..GATEWAYS as usize).cycle().take(8) {
+            if let Some(gateway) = cluster.take_gateway(index) {
+                gateway.stop(&cluster.network).await;
+            }
+            cluster.start_gateway(index);
+            tokio::time::sleep(Duration::from_secs(7)).await;
+        }
+        clients.end().await
+    }
+
+    async fn restore(&mut self, place: usize) -> Result<(), String> {
+        // A version that no other site has yet could lose its chunks between the backup and the restore.
+        self.settle().await?;
+        let (begun, clients) = (self.time.elapsed(), self.clients(4 * BUSY));
+        let doubt = {
+            let mut state = self.ledger.state();
+            state.keeps_order = false;
+            state.doubts.push((place, begun..Duration::MAX));
+            state.doubts.len() - 1
+        };
+        let site = self.sites.get_mut(place).unwrap();
+        self.ledger
+            .note_all(restore::act(&mut site.cluster, &mut self.random).await?);
+        clients.end().await?;
+        self.ledger.state().doubts.get_mut(doubt).unwrap().1.end = self.time.elapsed();
+        for _ in 0..30 {
+            if site.door.report().await?.state == State::Ready {
+                return Ok(());
+            }
+            tokio::time::sleep(Duration::from_secs(10)).await;
+        }
+        let report = site.door.report().await?;
+        let is_refused = report.peers.iter().any(|peer| {
+            peer.problem
+                .as_ref()
+                .is_some_and(|one| one.contains("restored from a backup"))
+        });
+        match is_refused && self.has_short_logs {
+            true => self.rebuild(place).await,
+            false => Err(format!("a restored site does not catch up: {report:?}")),
+        }
+    }
+
+    /// Destroys a site, removes it at another one, and lets an empty cluster join in its place.
+    async fn rebuild(&mut self, place: usize) -> Result<(), String> {
+        *self.faults.entry("site rebuilt").or_default() += 1;
+        let mut old = self.sites.remove(place);
+        for index in 0..GATEWAYS as usize {
+            old.cluster
+                .take_gateway(index)
+                .inspect(|gateway| gateway.kill(&old.cluster.network));
+        }
+        for id in old.cluster.nodes.keys().copied().collect::<Vec<_>>() {
+            old.cluster.crash(id, End::PowerCut);
+        }
+        let path = format!("v1/sites/{}", old.door.name);
+        self.sites
+            .first()
+            .unwrap()
+            .door
+            .admin::<Report>("DELETE", &path, None)
+            .await?;
+        let clients = self.clients(BUSY);
+        let site = self.create_site(place).await?;
+        self.sites.insert(place, site);
+        tokio::time::sleep(MINUTE / 2).await;
+        clients.end().await?;
+        self.settle().await
+    }
+
+    /// Removes a site that goes on running. Nothing that it does afterwards may reach the others.
+    pub(super) async fn remove_last_site(&mut self) -> Result<(), String> {
+        let removed = self.sites.pop().unwrap();
+        let first = &self.sites.first().unwrap().door;
+        first
+            .admin::<Report>("DELETE", &format!("v1/sites/{}", removed.door.name), None)
+            .await?;
+        // Each site hears of the removal within a few seconds.
+        tokio::time::sleep(MINUTE / 3).await;
+        removed
+            .door
+            .must(Call::new("PUT", "locked/after-removal"))
+            .await?;
+        tokio::time::sleep(MINUTE / 3).await;
+        for site in &self.sites {
+            let status = site
+                .door
+                .ask(Call::new("HEAD", "locked/after-removal"))
+                .await?
+                .status;
+            self.ledger.require(status == 404, || {
+                format!("{} still hears a removed site", site.door.name)
+            });
+        }
+        self.settle().await
+    }
+}

@@ -1,0 +1,216 @@
+//! A cluster as a site, and the requests of its operator.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_compat_suite::Call;
+use cairn_exchange::{Report, State};
+use cairn_tests::simulated::transport::{Answer, Received, Transport};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::World;
+use super::clients;
+use super::wan::Place;
+use crate::clock::TrueTime;
+use crate::cluster::{Cluster, FIRST_GATEWAY, GATEWAYS};
+use crate::faults::{Faults, Kind};
+use crate::focus::Focus;
+
+/// Longest wait for a response.
+const ANSWER: Duration = Duration::from_secs(60);
+/// Time limit for a request of the operator with all its repetitions.
+const PATIENCE: Duration = Duration::from_secs(600);
+/// Time limit for the sites to catch up with each other.
+const SETTLING: Duration = Duration::from_secs(20 * 60);
+/// How long a short change log keeps changes. It keeps them four times as long for a site that lacks them.
+pub(super) const SHORT_LOG: Duration = Duration::from_secs(120);
+
+pub(super) struct Site {
+    pub(super) cluster: Cluster,
+    pub(super) faults: Faults,
+    pub(super) door: Door,
+}
+
+/// Where clients reach a site.
+#[derive(Clone)]
+pub(super) struct Door {
+    pub(super) place: usize,
+    pub(super) name: String,
+    transport: Arc<dyn Transport>,
+    time: TrueTime,
+}
+
+impl Door {
+    /// Sends a request once, to the gateway that `choice` selects. Returns the response, if there was one.
+    pub(super) async fn send(&self, choice: u64, call: Call) -> Option<Answer> {
+        let gateway = usize::try_from(choice % GATEWAYS).unwrap();
+        match tokio::time::timeout(ANSWER, self.transport.send(gateway, call)).await {
+            Ok(Received::Answer(answer)) => Some(answer),
+            _ => None,
+        }
+    }
+
+    /// Repeats a request until it has a response that is no error of a server.
+    pub(super) async fn ask(&self, call: Call) -> Result<Answer, String> {
+        let (begun, mut attempts) = (self.time.elapsed(), 0);
+        loop {
+            attempts += 1;
+            match self.send(attempts, call.clone()).await {
+                Some(answer) if answer.status < 500 => return Ok(answer),
+                last if self.time.elapsed() - begun > PATIENCE => {
+                    return Err(self.failed(&call, last));
+                }
+                _ => tokio::time::sleep(Duration::from_secs(2)).await,
+            }
+        }
+    }
+
+    /// Like [`Door::ask`], for a request that must succeed.
+    pub(super) async fn must(&self, call: Call) -> Result<Answer, String> {
+        match self.ask(call.clone()).await? {
+            answer if answer.status < 300 => Ok(answer),
+            refusal => Err(self.failed(&call, Some(refusal))),
+        }
+    }
+
+    fn failed(&self, call: &Call, answer: Option<Answer>) -> String {
+        let answer = answer.map(|answer| (answer.status, answer.text()));
+        format!(
+            "{} answers {} {} with {answer:?}",
+            self.name, call.method, call.path
+        )
+    }
+
+    /// Calls the JSON API.
+    pub(super) async fn admin<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        path: &str,
+        document: Option<Value>,
+    ) -> Result<T, String> {
+        let call =
+            Call::new(method, path).body(document.map(|one| one.to_string()).unwrap_or_default());
+        serde_json::from_slice(&self.must(call).await?.body)
+            .map_err(|error| format!("{path}: {error}"))
+    }
+
+    pub(super) async fn report(&self) -> Result<Report, String> {
+        self.admin("GET", "v1/sites", None).await
+    }
+}
+
+impl World {
+    /// Creates a cluster. It becomes the first site, or joins another one.
+    pub(super) async fn create_site(&mut self, place: usize) -> Result<Site, String> {
+        let mut cluster = Cluster::new(self.random.next_u64(), self.time, self.trace.clone());
+        let on_lines = cluster.place.insert(Place(self.wan.clone(), place));
+        let addresses: Vec<_> = (FIRST_GATEWAY..FIRST_GATEWAY + GATEWAYS)
+            .map(|id| on_lines.address(id))
+            .collect();
+        cluster.create().await?;
+        cluster.until_level().await?;
+        let transport = Arc::new(crate::clients::Clients {
+            gateways: Arc::clone(&cluster.gateways),
+            time: self.time,
+        });
+        let door = Door {
+            place,
+            name: format!("site-{place}-{}", self.time.elapsed().as_secs()),
+            transport,
+            time: self.time,
+        };
+        // The gateways learn the feature level with their next view.
+        tokio::time::sleep(Duration::from_secs(15)).await;
+        if self.has_short_logs {
+            cluster.keep_changes(SHORT_LOG).await?;
+        }
+        match self.sites.iter().rfind(|site| site.door.place != place) {
+            None => {
+                clients::prepare(&door).await?;
+                door.admin::<Value>(
+                    "POST",
+                    "v1/site/token",
+                    Some(json!({ "name": door.name, "addresses": addresses })),
+                )
+                .await?;
+                door.admin::<Value>(
+                    "PUT",
+                    "v1/buckets/ordered/site-options",
+                    Some(json!({ "ordered": true })),
+                )
+                .await?;
+            }
+            Some(sponsor) => {
+                let token: Value = sponsor
+                    .door
+                    .admin("POST", "v1/site/token", Some(json!({})))
+                    .await?;
+                let joining = json!({ "token": token.get("token"), "name": door.name, "addresses": addresses });
+                door.admin::<Report>("POST", "v1/site/join", Some(joining))
+                    .await?;
+            }
+        }
+        // A site waits for the changes of a clock that is years ahead. The events have jumps that end.
+        let faults =
+            Faults::draw(self.random.next_u64(), &Focus::default()).without(Kind::ClockJump);
+        Ok(Site {
+            cluster,
+            faults,
+            door,
+        })
+    }
+
+    /// Waits until every site accepts writes and knows that the others lack nothing.
+    pub(super) async fn settle(&self) -> Result<(), String> {
+        let (begun, mut quiet) = (self.time.elapsed(), 0);
+        // Deltas can cause further changes, such as a bucket that is kept.
+        while quiet < 3 {
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            quiet += 1;
+            for site in &self.sites {
+                let report = site.door.report().await?;
+                let is_in_step = report
+                    .peers
+                    .iter()
+                    .all(|peer| peer.pending_changes == Some(0) && peer.lag_seconds == Some(0));
+                if report.state == State::Ready
+                    && report.peers.len() + 1 == self.sites.len()
+                    && is_in_step
+                {
+                    continue;
+                }
+                quiet = 0;
+                if self.time.elapsed() - begun > SETTLING {
+                    return Err(format!(
+                        "the sites do not catch up with each other: {}",
+                        self.describe().await?
+                    ));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn describe(&self) -> Result<String, String> {
+        let mut all = Vec::new();
+        for site in &self.sites {
+            let report = site.door.report().await?;
+            let peers = report.peers.into_iter().map(|peer| {
+                (
+                    peer.site.name,
+                    peer.pending_changes,
+                    peer.waiting_versions,
+                    peer.problem,
+                )
+            });
+            all.push(format!(
+                "{} {:?} {:?}",
+                site.door.name,
+                report.state,
+                peers.collect::<Vec<_>>()
+            ));
+        }
+        Ok(all.join("; "))
+    }
+}
