@@ -9,7 +9,6 @@
 
 mod line;
 mod lines;
-mod operation;
 mod sent;
 
 use std::collections::BTreeMap;

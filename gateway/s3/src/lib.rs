@@ -34,6 +34,7 @@ pub mod error;
 pub mod form;
 pub mod head;
 pub mod headers;
+mod log_name;
 pub mod minio;
 pub mod object_headers;
 pub mod op;
@@ -55,6 +56,7 @@ pub use cairn_objects::{
 };
 pub use error::{Code, S3Error};
 pub use head::Head;
+pub use log_name::log_name;
 pub use op::Op;
 pub use query::Query;
 pub use target::{BucketName, Hosts, Kind, Meant, ObjectKey, Target};

@@ -19,9 +19,9 @@ use http::{Response, Uri};
 use http_body::Body as _;
 use percent_encoding::percent_decode_str;
 
+use super::DAY_MS;
 use super::line::{Exchange, Line};
 use super::sent::Sent;
-use super::{DAY_MS, operation};
 use crate::call::Call;
 use crate::conditions::HttpConditions;
 use crate::request_log::Asked;
@@ -81,7 +81,7 @@ impl Lines {
         };
         let key = call.target.key().map(|key| encoded(key.as_str()));
         self.all.push(Line {
-            operation: operation::name(call.op),
+            operation: cairn_s3::log_name(call.op),
             key: key.unwrap_or_default(),
             length: sent_length(call),
             ..Line::signed(logged, &call.head, Some(&call.origin.user))
@@ -97,7 +97,7 @@ impl Lines {
             return;
         };
         self.all.push(Line {
-            operation: format!("{}_GET", operation::name(call.op)),
+            operation: format!("{}_GET", cairn_s3::log_name(call.op)),
             key: encoded(source.key.as_str()),
             version: source.version_id.unwrap_or_default(),
             ..Line::signed(logged, &call.head, Some(&call.origin.user))
@@ -131,7 +131,7 @@ impl Lines {
         let unknown = || format!("REST.{}.{kind}", head.method());
         let key = target.key().map(|key| encoded(key.as_str()));
         self.all.push(Line {
-            operation: op.map_or_else(unknown, operation::name),
+            operation: op.map_or_else(unknown, cairn_s3::log_name),
             key: key.unwrap_or_default(),
             ..Line::signed(logged, &request, user.as_deref())
         });

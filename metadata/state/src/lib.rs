@@ -12,7 +12,8 @@
 
 pub mod apply;
 pub mod audit;
-pub mod keyspace;
 pub mod query;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+
+pub use cairn_keyspace as keyspace;

@@ -1,9 +1,9 @@
 //! The names of operations in access logs, for example `REST.GET.OBJECT`.
 
-use cairn_s3::{Kind, Op};
+use crate::{Kind, Op};
 
 /// Returns the name of an operation: the method, and what it works on.
-pub(super) fn name(op: Op) -> String {
+pub fn log_name(op: Op) -> String {
     let (method, resource) = match op {
         Op::CopyObject => ("COPY", "OBJECT"),
         Op::UploadPartCopy => ("COPY", "PART"),
@@ -76,7 +76,7 @@ mod tests {
             (Op::GetPublicAccessBlock, "REST.GET.PUBLIC_ACCESS_BLOCK"),
             (Op::GetObjectAcl, "REST.GET.ACL"),
         ] {
-            assert_eq!(name(op), expected);
+            assert_eq!(log_name(op), expected);
         }
     }
 }

@@ -38,7 +38,7 @@ pub mod user;
 pub mod version;
 
 /// Kinds of rows that nearly every request reads and few requests change.
-pub(crate) const READ_BY_MANY: &[u8] = &[
+pub const READ_BY_MANY: &[u8] = &[
     cluster::ClusterKey::PREFIX,
     session::SessionKey::PREFIX,
     bucket::BucketNameKey::PREFIX,
@@ -138,14 +138,14 @@ pub(crate) fn write_escaped(bytes: &[u8], out: &mut Vec<u8>) {
 }
 
 /// The start of all rows of a kind that belong to one S3 key of a bucket.
-pub(crate) fn rows_of_key(prefix: u8, bucket: u64, key: &[u8]) -> Vec<u8> {
+pub fn rows_of_key(prefix: u8, bucket: u64, key: &[u8]) -> Vec<u8> {
     let mut out = rows_of_keys_with(prefix, bucket, key);
     out.extend_from_slice(&END_OF_FIELD);
     out
 }
 
 /// The start of all rows of a kind that belong to the S3 keys of a bucket that begin with `start`.
-pub(crate) fn rows_of_keys_with(prefix: u8, bucket: u64, start: &[u8]) -> Vec<u8> {
+pub fn rows_of_keys_with(prefix: u8, bucket: u64, start: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(KEY_ROOM.max(start.len() + 16));
     out.push(prefix);
     out.extend_from_slice(&bucket.to_be_bytes());
