@@ -74,6 +74,34 @@ fn all_changes_of_an_outage_arrive_once_in_both_directions_although_the_sites_ar
     assert_eq!(report(pair.here()).peers[0].lag_seconds, Some(0));
 }
 
+/// seaweedfs#11010, pgsty/silo#152: the exchange stops for good or drops changes when old ones were cleaned up.
+#[test]
+fn a_gap_in_the_change_log_leads_to_a_comparison_that_keeps_deletions() {
+    let places = Place::two();
+    let mut pair = Pair::joined(&places);
+    let purged = put(pair.here(), "purged", "text");
+    put(pair.here(), "old", noise(1, 1 << 20));
+    pair.settle();
+    pair.set_cut(true);
+    let before = pair.sent();
+    bucket::delete_version(pair.here(), "purged", &purged);
+    for number in 0..20 {
+        put(pair.here(), &format!("{}", number % 7), number.to_string());
+    }
+    must_run(&mut pair.east.admin(&["change-log", "keep", "--changes", "2"]));
+    // A server trims its log when it starts, and after that only once a minute.
+    pair.east.kill_nine_now();
+    pair.east = places[0].site.start();
+    wait_for(pair.here(), "the pending changes are unknown", |peer| {
+        peer.pending_changes.is_none()
+    });
+    pair.set_cut(false);
+    pair.assert_equal();
+    assert_eq!(current(pair.there(), "purged"), None);
+    assert_eq!(must(pair.there(), &object("GET", "5")).text(), "19");
+    assert!(pair.sent() - before < 1 << 20);
+}
+
 #[test]
 fn a_restored_site_gets_its_own_later_changes_back_before_it_accepts_writes() {
     let places = Place::two();

@@ -22,7 +22,8 @@ pub(crate) enum Event {
     LongCut,
     /// A site is restored from a backup. If the others refuse it, it is replaced by an empty one.
     Restore,
-    /// The clocks of a site are minutes ahead, and in some runs more than an hour.
+    /// The clocks of a site are minutes ahead, and in some runs more than an hour. Its changes must wait at the others
+    /// (kanidm/kanidm#2243).
     ClockAhead,
     /// The clocks of a site are most of a minute behind.
     ClockBehind,

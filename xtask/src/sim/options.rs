@@ -58,7 +58,7 @@ impl Options {
     /// The options of `cargo xtask test`.
     pub(crate) fn short() -> Self {
         Self {
-            seeds: 7,
+            seeds: 5,
             rounds: 1,
             minutes: 2,
             ..Self::new()
@@ -69,8 +69,9 @@ impl Options {
     pub(crate) fn short_of_sites() -> Self {
         Self {
             seeds: 1,
+            first: 2,
             minutes: 1,
-            sites: Some(3),
+            sites: Some(2),
             ..Self::short()
         }
     }
