@@ -19,8 +19,8 @@ use cairn_wire::frame::FrameType;
 use cairn_world::Clock;
 use quinn::rustls::pki_types::CertificateDer;
 use quinn::{
-    AsyncUdpSocket as _, ClientConfig, Connection, ConnectionError, Endpoint, Incoming, RecvStream,
-    SendStream, ServerConfig, TokioRuntime, TransportConfig, VarInt,
+    AsyncUdpSocket as _, ClientConfig, Connection, ConnectionError, Endpoint, EndpointConfig,
+    Incoming, RecvStream, SendStream, ServerConfig, TokioRuntime, TransportConfig, VarInt,
 };
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
@@ -105,13 +105,17 @@ impl SitePort {
         self.socket.local_addr()
     }
 
+    fn config(&self, own: &NodeKey) -> io::Result<EndpointConfig> {
+        let config = ResetSecret::of(own).endpoint(self.local_addr()?);
+        Ok(self.socket.fit(config))
+    }
+
     async fn endpoint(&self, own: &NodeKey) -> Result<&Endpoint, Unreachable> {
         let open = async || {
             let mut server = ServerConfig::with_crypto(Arc::new(tls::server(own).map_err(failed)?));
             server.transport_config(transport(limits::SITE_CALLS_MAX, REQUESTS_WINDOW));
-            let config = ResetSecret::of(own).endpoint(self.local_addr().map_err(failed)?);
             Endpoint::new_with_abstract_socket(
-                config,
+                self.config(own).map_err(failed)?,
                 Some(server),
                 self.socket.clone(),
                 Arc::new(TokioRuntime),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use quinn::udp::{RecvMeta, Transmit};
-use quinn::{AsyncUdpSocket, Runtime, TokioRuntime, UdpPoller};
+use quinn::{AsyncUdpSocket, EndpointConfig, Runtime, TokioRuntime, UdpPoller};
 use rustix::net::sockopt;
 
 use super::tuning;
@@ -41,6 +41,14 @@ impl Socket {
             tokio: TokioRuntime.wrap_udp_socket(socket)?,
             datagram_max: datagram_max(room),
         })
+    }
+
+    /// Fits the configuration of an endpoint to this socket. Without this, quinn's receive buffer is too short for the
+    /// datagrams that the kernel has joined into one message, and all but the first one are lost.
+    pub(super) fn fit(&self, mut config: EndpointConfig) -> EndpointConfig {
+        // The value is valid. If a future version of quinn rejects it, the default applies.
+        let _ = config.max_udp_payload_size(self.datagram_max);
+        config
     }
 }
 

@@ -74,12 +74,10 @@ impl Port {
             config.transport_config(transport(datagram_max, tuning::UNTRUSTED_WINDOW));
             Some(config)
         };
-        let mut config = match resets {
+        let config = socket.fit(match resets {
             Some(secret) => secret.endpoint(socket.local_addr()?),
             None => EndpointConfig::default(),
-        };
-        // The value is valid. If a future version of quinn rejects it, the default applies.
-        let _ = config.max_udp_payload_size(socket.datagram_max);
+        });
         let remote = server(tuning::MTU_MAX);
         let local = server(socket.datagram_max).map(Arc::new);
         let quic =

@@ -45,6 +45,14 @@ async fn the_server_learns_the_key_of_the_caller_and_can_answer_with_several_fra
 }
 
 #[tokio::test]
+async fn the_receive_buffer_has_room_for_datagrams_that_the_kernel_has_joined() {
+    let port = port();
+    let datagram_max = port.config(&key(1)).unwrap().get_max_udp_payload_size();
+    let room = datagram_max * port.socket.max_receive_segments() as u64;
+    assert!(room >= crate::quic::tuning::MTU_MAX_LOCAL.into(), "{room}");
+}
+
+#[tokio::test]
 async fn a_site_with_another_key_gets_no_request() {
     let to = SiteAddress {
         key: key(3).public(),
