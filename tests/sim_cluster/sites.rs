@@ -19,6 +19,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_compat_suite::Call;
 use cairn_model::planted::Bug;
 use cairn_world::buggify;
 use cairn_world::sim::SeededRng;
@@ -120,6 +121,14 @@ impl World {
         // Each site then creates the KMS key `aws/s3` by itself.
         if self.random.chance(1, 2) || focus.is_some() {
             self.wan.isolate(0);
+            for Site { door, .. } in &self.sites {
+                let call = Call::new("PUT", &format!("locked/encrypted-{}", door.place));
+                door.must(
+                    call.header("x-amz-server-side-encryption", "AES256")
+                        .body("text"),
+                )
+                .await?;
+            }
         }
         for _ in 0..options.rounds {
             let clients = self.clients(clients::BUSY);

@@ -96,7 +96,19 @@ pub(super) fn of_version(method: &str, (path, version): &Name) -> Call {
     Call::new(method, path).query("versionId", version)
 }
 
-fn version_in(answer: &Answer) -> Option<String> {
+pub(super) fn tags(number: u64) -> String {
+    format!("<Tagging><TagSet><Tag><Key>n</Key><Value>{number}</Value></Tag></TagSet></Tagging>")
+}
+
+pub(super) fn legal_hold(name: &Name) -> Call {
+    let hold = "<LegalHold><Status>ON</Status></LegalHold>";
+    of_version("PUT", name)
+        .query("legal-hold", "")
+        .header("content-md5", &content_md5(hold.as_bytes()))
+        .body(hold)
+}
+
+pub(super) fn version_in(answer: &Answer) -> Option<String> {
     answer.header("x-amz-version-id").map(str::to_owned)
 }
 
@@ -134,9 +146,7 @@ impl Client {
             self.random.next_u64(),
             format!("locked/key-{}", self.random.below(6)),
         );
-        let tags = format!(
-            "<Tagging><TagSet><Tag><Key>n</Key><Value>{number}</Value></Tag></TagSet></Tagging>"
-        );
+        let tags = tags(number);
         let (kind, call) = match self.random.below(100) {
             0..25 => return self.replace(&path).await,
             25..30 => {
@@ -353,13 +363,10 @@ impl Client {
         let name = self
             .pick()
             .filter(|(path, _)| path.starts_with("locked/"))?;
-        let hold = "<LegalHold><Status>ON</Status></LegalHold>";
-        let call = of_version("PUT", &name)
-            .query("legal-hold", "")
-            .header("content-md5", &content_md5(hold.as_bytes()))
-            .body(hold);
-        self.promise("legal hold", &name, call, |promise| &mut promise.hold)
-            .await
+        self.promise("legal hold", &name, legal_hold(&name), |promise| {
+            &mut promise.hold
+        })
+        .await
     }
 
     /// Writes a long object, and then a short one that names it.

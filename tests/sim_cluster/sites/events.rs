@@ -2,14 +2,16 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use cairn_compat_suite::Call;
 use cairn_exchange::{Report, State};
 use cairn_wire::metadata::AcceptClock;
 use cairn_wire::metadata::entry::Command;
 
 use super::World;
-use super::clients::BUSY;
-use super::site::SHORT_LOG;
+use super::clients::{BUSY, legal_hold, of_version, tags, version_in};
+use super::ledger::{Change, Promise};
+use super::site::{Door, SHORT_LOG};
 use crate::cluster::GATEWAYS;
 use crate::machine::End;
 use crate::restore;
@@ -78,12 +80,42 @@ impl World {
     }
 
     async fn cut(&mut self, place: usize, lasting: Duration) -> Result<(), String> {
-        self.settle().await?;
-        self.wan.isolate(place);
+        self.isolate_and_disagree(place).await?;
         self.work(MINUTE, BUSY).await?;
         self.work(lasting, lasting / 20).await?;
         self.wan.mend();
         self.work(MINUTE / 3, BUSY).await
+    }
+
+    /// Cuts a site off, and makes the changes that clients rarely make at two sites at once.
+    async fn isolate_and_disagree(&mut self, place: usize) -> Result<(), String> {
+        let [alone, other] = [place, (place + 1) % self.sites.len()]
+            .map(|place| self.sites.get(place).unwrap().door.clone());
+        self.settle().await?;
+        let written = other.must(Call::new("PUT", "locked/disputed")).await?;
+        let name = ("locked/disputed".to_owned(), version_in(&written).unwrap());
+        // This object expires while both sites have it.
+        let now = self.time.elapsed().as_millis();
+        other
+            .must(Call::new("PUT", &format!("aging/{now}")))
+            .await?;
+        self.settle().await?;
+        self.wan.isolate(place);
+        alone.must(of_version("DELETE", &name)).await?;
+        other.must(legal_hold(&name)).await?;
+        for door in [&alone, &other] {
+            let call = Call::new("PUT", "locked/before").query("tagging", "");
+            door.must(call.body(tags(self.random.next_u64()))).await?;
+        }
+        let receipt = |door: &Door| (door.place, self.time.elapsed());
+        let promise = Promise {
+            body: Some(Bytes::new()),
+            written: receipt(&other),
+            deletion: Change::Acknowledged(receipt(&alone)),
+            hold: Change::Acknowledged(receipt(&other)),
+        };
+        self.ledger.state().versions.insert(name, promise);
+        Ok(())
     }
 
     /// Moves the clocks of the nodes. Those of the gateways stay right, because they check the times of signatures.
