@@ -81,6 +81,9 @@ fn every_planted_bug_is_found() {
         run_one(seed.parse().expect("a number"));
         false
     };
-    let bugs = Bug::ALL.iter().filter(|bug| bug.is_of_sites());
+    // The bugs of the exchange are in gateways and the state machine, which the model does not run.
+    let bugs = Bug::ALL
+        .iter()
+        .filter(|bug| bug.name().starts_with("site-"));
     assert_eq!(bugs.filter(is_missed).collect::<Vec<_>>(), [] as [&Bug; 0]);
 }

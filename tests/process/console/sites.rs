@@ -54,7 +54,7 @@ fn the_operator_sees_the_other_site_and_keeps_the_older_version_of_a_conflict() 
     browser.click("//nav//a[normalize-space()='Conflicts']");
     browser.find(&format!("//tr[td[1]='{KEY}'][td[4]='open']"));
     check_accessible(&browser);
-    browser.press("Keep the older version");
+    browser.press("Keep the older one");
     browser.find("//tr[td[4]='written since'][not(.//button)]");
     assert_eq!(text(pair.here(), &format!("photos/{KEY}")), "east");
 }

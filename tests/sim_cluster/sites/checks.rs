@@ -237,6 +237,12 @@ fn broken_promises(state: &State, contents: &Contents) -> Vec<String> {
         ))
     };
     let mut all: Vec<_> = state.versions.iter().filter_map(broken).collect();
+    for (name, number) in &state.tags {
+        let facts = contents.facts.get(&format!("the version {name:?}"));
+        if !facts.is_some_and(|facts| facts.contains(&format!(">{number}<"))) {
+            all.push(format!("lacks the newest tags of {name:?}: {facts:?}"));
+        }
+    }
     // A restored site can write a delete marker again that it has lost.
     let mut markers = BTreeMap::new();
     for ((path, _), body) in contents

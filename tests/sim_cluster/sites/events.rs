@@ -81,7 +81,6 @@ impl World {
 
     async fn cut(&mut self, place: usize, lasting: Duration) -> Result<(), String> {
         self.isolate_and_disagree(place).await?;
-        self.work(MINUTE, BUSY).await?;
         self.work(lasting, lasting / 20).await?;
         self.wan.mend();
         self.work(MINUTE / 3, BUSY).await
@@ -94,6 +93,11 @@ impl World {
         self.settle().await?;
         let written = other.must(Call::new("PUT", "locked/disputed")).await?;
         let name = ("locked/disputed".to_owned(), version_in(&written).unwrap());
+        let mut tagged = Vec::new();
+        for path in ["locked/tagged-0", "locked/tagged-1"] {
+            let written = other.must(Call::new("PUT", path)).await?;
+            tagged.push((path.to_owned(), version_in(&written).unwrap()));
+        }
         // This object expires while both sites have it.
         let now = self.time.elapsed().as_millis();
         other
@@ -103,10 +107,6 @@ impl World {
         self.wan.isolate(place);
         alone.must(of_version("DELETE", &name)).await?;
         other.must(legal_hold(&name)).await?;
-        for door in [&alone, &other] {
-            let call = Call::new("PUT", "locked/before").query("tagging", "");
-            door.must(call.body(tags(self.random.next_u64()))).await?;
-        }
         let receipt = |door: &Door| (door.place, self.time.elapsed());
         let promise = Promise {
             body: Some(Bytes::new()),
@@ -115,6 +115,16 @@ impl World {
             hold: Change::Acknowledged(receipt(&other)),
         };
         self.ledger.state().versions.insert(name, promise);
+        // Each site has the last word on one version, so the order of arrival is wrong for one of them.
+        for doors in [[&alone, &other], [&other, &alone]] {
+            for (door, name) in doors.into_iter().zip(&tagged) {
+                let number = self.random.next_u64();
+                let call = of_version("PUT", name).query("tagging", "");
+                door.must(call.body(tags(number))).await?;
+                self.ledger.state().tags.insert(name.clone(), number);
+            }
+            self.work(MINUTE / 2, BUSY).await?;
+        }
         Ok(())
     }
 

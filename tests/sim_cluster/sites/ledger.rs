@@ -45,6 +45,8 @@ pub(super) struct Ledger {
 #[derive(Default)]
 pub(super) struct State {
     pub(super) versions: BTreeMap<Name, Promise>,
+    /// The number in the newest tags of versions that two sites have tagged in turn.
+    pub(super) tags: BTreeMap<Name, u64>,
     /// When the site at a place has acknowledged changes that its restore may have lost.
     pub(super) doubts: Vec<(usize, Range<Duration>)>,
     /// Whether no comparison has replaced a log. It sends versions in the order of their keys.
