@@ -276,6 +276,22 @@ tests:
       - {eval_time: 70m, alertname: CairnSiteLate, exp_alerts: []}
       - {eval_time: 70m, alertname: CairnSiteFailing, exp_alerts: []}
 
+  - name: a witness is away for half an hour
+    interval: 1m
+    input_series:
+      - {series: 'cairn_receipt_logs_failing{job="cairn",instance="gateway1"}', values: 2x30 0x10}
+      - {series: 'cairn_receipt_logs_failing{job="cairn",instance="gateway2"}', values: 0x40}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: CairnReceiptsFailing, exp_alerts: []}
+      - eval_time: 20m
+        alertname: CairnReceiptsFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn}
+            exp_annotations:
+              summary: Logs of receipts do not grow, or lack the signature of a witness.
+              description: "`cairn admin receipts list` names the problem, and docs/operations/receipts.md what to do."
+      - {eval_time: 35m, alertname: CairnReceiptsFailing, exp_alerts: []}
+
   - name: the clock of one site is ahead, and that of another is behind
     interval: 1m
     input_series:

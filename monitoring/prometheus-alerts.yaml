@@ -157,6 +157,14 @@ groups:
           summary: Changes of the site {{ $labels.site }} do not arrive.
           description: "`cairn site list` names the problem, and docs/operations/sites.md what to do."
 
+      - alert: CairnReceiptsFailing
+        expr: max by (job) (cairn_receipt_logs_failing) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Logs of receipts do not grow, or lack the signature of a witness.
+          description: "`cairn admin receipts list` names the problem, and docs/operations/receipts.md what to do."
+
       - alert: CairnSiteClockOffset
         expr: max by (job, site) (abs(cairn_site_clock_offset_milliseconds)) / 1000 > 30
         for: 5m

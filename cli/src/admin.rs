@@ -11,6 +11,8 @@ mod import_iam;
 mod jobs;
 mod kms_keys;
 mod limits;
+pub(crate) mod receipt;
+mod receipts;
 mod replication;
 pub(crate) mod sites;
 mod storage_classes;
@@ -36,11 +38,14 @@ use cairn_node::{certificate, text};
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use ureq::http;
 use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, TlsProvider, parse_pem};
 
 use crate::args::{AdminArgs, AdminCommand, ClockCommand, NodeCommand};
 use crate::{Fatal, console};
+
+pub(crate) use self::replication::printable;
 
 /// Timeout of a call.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -86,6 +91,8 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::ImportIam(args) => import_iam::run(&client, &args),
         AdminCommand::Target(command) => targets::run(&client, &command),
         AdminCommand::Replication(args) => replication::run(&client, args.command),
+        AdminCommand::Receipts(command) => receipts::run(&client, command),
+        AdminCommand::Witness(command) => receipts::witness(&client, &command),
         AdminCommand::StorageClass(command) => storage_classes::run(&client, command),
         AdminCommand::ChangeLog(command) => change_log::run(&client, &command),
         AdminCommand::Backup { file } => backup::run(&client, &file),
@@ -205,6 +212,21 @@ impl Client {
             true => Ok(text),
             false => Err(self.refusal(response.status(), &text)),
         }
+    }
+
+    /// Gets a JSON document.
+    fn fetch<T: DeserializeOwned>(&self, path: &str) -> Result<T, Fatal> {
+        usage::read(&self.call("GET", path, Vec::new())?)
+    }
+
+    /// Sends a JSON document, and returns that of the answer.
+    fn submit<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        path: &str,
+        document: &serde_json::Value,
+    ) -> Result<T, Fatal> {
+        usage::read(&self.call(method, path, document.to_string().into_bytes())?)
     }
 
     /// Sends a signed `GET` and returns the body of the answer, which may take as long as the server keeps sending.

@@ -8,6 +8,7 @@ mod import;
 mod import_all;
 mod jobs;
 mod parse;
+mod receipts;
 mod replication;
 mod setting;
 mod sites;
@@ -43,6 +44,10 @@ pub(crate) use bench::{BenchArgs, Work};
 pub(crate) use console::ConsoleArgs;
 pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};
 pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
+pub(crate) use receipts::{
+    GetReceiptArgs, LogArgs, ReceiptCommand, ReceiptsCommand, VerifyArgs, WitnessArgs,
+    WitnessCommand,
+};
 pub(crate) use replication::{
     NewTargetArgs, ReplicatingKeyCommand, ReplicationCommand, TargetCommand,
 };
@@ -91,6 +96,12 @@ pub(crate) enum Command {
     Admin(AdminArgs),
     /// Keep clusters in several places equal, while all of them accept writes
     Site(AdminArgs<SiteCommand>),
+    /// Get the proof that an object was stored, changed or deleted
+    Receipt(AdminArgs<ReceiptCommand>),
+    /// Check a receipt or the copy of a log, without the store. Exit code 1 if it proves nothing
+    Verify(VerifyArgs),
+    /// Run a witness, which signs a checkpoint of a log only if it extends the last one
+    Witness(WitnessArgs),
 }
 
 #[derive(Debug, Parser)]
@@ -254,6 +265,14 @@ pub(crate) struct ServeArgs {
         value_parser = Setting(typed::switch)
     )]
     pub(crate) replication_private_addresses: bool,
+    /// Allow witnesses of receipts on this machine and in private networks
+    #[arg(
+        long,
+        env = "CAIRN_WITNESS_PRIVATE_ADDRESSES",
+        action = ArgAction::SetTrue,
+        value_parser = Setting(typed::switch)
+    )]
+    pub(crate) witness_private_addresses: bool,
     /// UDP address at which other sites reach this gateway, for example 0.0.0.0:9200. A site needs it at one gateway or more
     #[arg(long, value_name = "ADDRESS", env = "CAIRN_SITE_LISTEN", value_parser = Setting(typed::listen_address))]
     pub(crate) site_listen: Option<SocketAddr>,
@@ -285,6 +304,7 @@ impl ServeArgs {
                 notify_private_addresses: self.notify_private_addresses,
                 import_private_addresses: self.import_private_addresses,
                 replication_private_addresses: self.replication_private_addresses,
+                witness_private_addresses: self.witness_private_addresses,
                 hash_threads: hash_threads(),
                 ..Settings::default()
             },

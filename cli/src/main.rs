@@ -10,6 +10,7 @@ mod dev;
 mod directories;
 mod doctor;
 mod health;
+mod log_files;
 mod log_filter;
 mod log_lines;
 mod manual;
@@ -21,6 +22,7 @@ mod restore;
 mod systemd;
 mod token;
 mod variables;
+mod verify;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -31,7 +33,7 @@ use std::time::Duration;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 use args::{Args, Command, DevCommand};
-use cairn_node::{Fatal, gateway, server, storage_node};
+use cairn_node::{Fatal, gateway, server, storage_node, witness};
 use clap::Parser as _;
 
 fn main() -> ExitCode {
@@ -62,6 +64,11 @@ fn main() -> ExitCode {
         Command::Dev(DevCommand::Cluster(arguments)) => dev::cluster(&arguments),
         Command::Admin(arguments) => admin::run(arguments),
         Command::Site(arguments) => admin::sites::run(arguments),
+        Command::Receipt(arguments) => admin::receipt::run(&arguments),
+        Command::Verify(arguments) => verify::run(&arguments),
+        Command::Witness(arguments) => {
+            block_on(witness::run(arguments.settings(), notices::witness))
+        }
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -22,6 +22,15 @@ pub(crate) fn show(notice: &Notice<'_>) {
     }
 }
 
+/// Prints the public key of a witness that accepts requests.
+pub(crate) fn witness(address: SocketAddr, key: &cairn_tlog::Verifier) {
+    console::notice(format_args!(
+        "The witness listens on http://{address}. Its public key is:"
+    ));
+    console::line(key);
+    systemd::ready();
+}
+
 fn print(notice: &Notice<'_>) {
     match *notice {
         Notice::ServerReady {

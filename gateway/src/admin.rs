@@ -18,6 +18,7 @@ mod keys;
 mod limits;
 mod load;
 mod nodes;
+mod receipts;
 mod replication;
 mod replication_targets;
 mod restore;
@@ -27,6 +28,7 @@ mod storage_classes;
 mod targets;
 mod usage;
 mod users;
+mod witness;
 
 use std::sync::Arc;
 

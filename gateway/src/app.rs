@@ -23,6 +23,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::routing::{any, get};
 use cairn_data::origin::{self, Cause};
+use cairn_model::RowVersion;
 use cairn_rpc::trace;
 use cairn_s3::target::RESERVED_SEGMENTS;
 use cairn_s3::{Kind, S3Error, Target, Timestamp, error};
@@ -42,6 +43,8 @@ use crate::{admin, cas, control, health, minio_admin, pipeline, query_api, trace
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 const HOST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
+/// The position of the last change that a request has made.
+const POSITION: HeaderName = HeaderName::from_static("x-cairn-position");
 const BUCKET_REGION: HeaderName = HeaderName::from_static("x-amz-bucket-region");
 
 /// With a query, the path belongs to a bucket, because only clients of S3 send one.
@@ -92,6 +95,8 @@ pub(crate) fn respond<'a>(
     let (context, name) = traces::context(inner, cause.request(), &request);
     // Visitors of websites are anonymous, and each missing page can be a refusal.
     let is_visit = matches!(protocol, Protocol::Website);
+    // A read can make changes too, if it fetches an object that is being imported.
+    let is_write = !request.method().is_safe();
     let handled = match inner.audit.get().filter(|_| !is_visit) {
         None => Either::Left(origin::follow(
             &cause,
@@ -107,8 +112,17 @@ pub(crate) fn respond<'a>(
     let handled = trace::respond(context, name, handled.map(traces::answered));
     handled.map(move |mut response| {
         stamp(inner, cause.request(), response.headers_mut());
+        if let Some(position) = cause.position().filter(|_| is_write).and_then(header_of) {
+            response.headers_mut().insert(POSITION, position);
+        }
         response
     })
+}
+
+fn header_of(position: RowVersion) -> Option<HeaderValue> {
+    let mut digits = [0; 2 * RowVersion::LEN];
+    hex::encode_to_slice(position.to_bytes(), &mut digits).ok()?;
+    HeaderValue::from_bytes(&digits).ok()
 }
 
 /// What a request belongs to, apart from IAM and STS.

@@ -11,9 +11,11 @@ use cairn_data::key_service::KeyService;
 use cairn_exchange::Exchange;
 use cairn_identity::User;
 use cairn_jobs::{Compare, Import, ImportSettings, Jobs, Kind, Notifications};
+use cairn_receipts::Receipts;
 use cairn_remote::Vault;
 use cairn_remote::identity_providers::Issuers;
 use cairn_remote::identity_providers::fetch::Network;
+use cairn_remote::witnesses::WitnessNetwork;
 use cairn_replication::Replicator;
 use cairn_rpc::sites::SiteNetwork;
 use cairn_rpc::trace::Recorder;
@@ -34,6 +36,7 @@ use crate::access_log::AccessLogs;
 use crate::audit::Audit;
 use crate::console::{Console, ConsoleSettings};
 use crate::metrics::Metrics;
+use crate::receipts_job::ReceiptsJob;
 use crate::settings::Settings;
 use crate::state::AppState;
 use crate::{app, loopback, tuning};
@@ -64,6 +67,15 @@ fn other_servers(
     };
     let import = Arc::new(Import::new(imports, clock, &notifications));
     (notifications, import)
+}
+
+/// Returns the kinds of jobs that `cairn_jobs` cannot create by itself.
+fn kinds(import: &Arc<Import>, receipts: &Arc<Receipts>) -> Vec<Arc<dyn Kind>> {
+    vec![
+        import.clone(),
+        Arc::new(Compare::new(Arc::clone(import))),
+        Arc::new(ReceiptsJob(Arc::clone(receipts))),
+    ]
 }
 
 impl Gateway {
@@ -98,14 +110,19 @@ impl Gateway {
             vault: vault.clone().map(|vault| vault as Arc<dyn KeyService>),
         };
         let service = Arc::new(Service::new(parts, &registry));
-        let kinds: Vec<Arc<dyn Kind>> =
-            vec![import.clone(), Arc::new(Compare::new(import.clone()))];
+        let allows_private = settings.witness_private_addresses;
+        let receipts = Arc::new(Receipts::new(
+            Arc::clone(&service),
+            allows_private,
+            &registry,
+        ));
         let hosts = Hosts::new(settings.domains.iter().map(String::as_str));
         let inner = Arc::new(AppState {
             verifier: Verifier::new(hosts.clone(), settings.signature_v2),
             hosts,
             sites: Sites::new(&settings.website_domains, &settings.domains),
-            jobs: Jobs::new(Arc::clone(&service), kinds, &registry),
+            jobs: Jobs::new(Arc::clone(&service), kinds(&import, &receipts), &registry),
+            receipts,
             replicator: Arc::new(Replicator::new(
                 Arc::clone(&service),
                 settings.replication_private_addresses,
@@ -153,6 +170,11 @@ impl Gateway {
     /// Gives the gateway its port for other sites. It must come before [`Gateway::keep`].
     pub fn connect_sites(&self, network: Arc<dyn SiteNetwork>) {
         self.inner.exchange.connect(network);
+    }
+
+    /// Lets the gateway reach witnesses in another way than over HTTP. It must come before [`Gateway::keep`].
+    pub fn connect_witnesses(&self, network: Arc<dyn WitnessNetwork>) {
+        self.inner.receipts.connect(network);
     }
 
     /// Serves the web console on this port, from the next call of [`Gateway::serve`] on and with the same certificate. A

@@ -39,6 +39,7 @@ mod metrics;
 mod minio_admin;
 mod pipeline;
 mod query_api;
+mod receipts_job;
 mod request_log;
 mod response_body;
 mod s3_api;
@@ -51,6 +52,7 @@ mod traces;
 mod tuning;
 mod version;
 mod website;
+pub mod witness_port;
 
 #[cfg(test)]
 mod fakes;

@@ -7,10 +7,8 @@
 //!   every minute ────> the largest buckets and accounts ──> usage.rs
 //! ```
 
-mod cluster;
 pub(crate) mod history;
 pub(crate) mod names;
-mod usage;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -18,7 +16,8 @@ use std::time::Duration;
 
 use cairn_model::NodeId;
 use cairn_s3::Timestamp;
-use cairn_service::usage::{Holders, Usage};
+use cairn_service::cluster::metrics as cluster;
+use cairn_service::usage::{self, Holders, Usage};
 use cairn_telemetry::{Buckets, Counter, Gauge, Histogram, Registry};
 
 use cairn_wire::metadata::StatusAnswer;
@@ -152,7 +151,7 @@ impl Metrics {
 
     /// Replaces the metrics of what buckets or accounts contain.
     pub(crate) fn show_usage(&self, holders: Holders, usages: &[Usage]) {
-        usage::show(&self.registry, holders, usages);
+        usage::metrics::show(&self.registry, holders, usages);
     }
 
     /// Returns the registry of the process.

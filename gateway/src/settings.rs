@@ -43,6 +43,8 @@ pub struct Settings {
     pub import_private_addresses: bool,
     /// Whether targets of replication may have private addresses, or addresses of this machine.
     pub replication_private_addresses: bool,
+    /// Whether witnesses may have private addresses, or addresses of this machine.
+    pub witness_private_addresses: bool,
     /// The token with which `/metrics` shows the names of buckets and accounts to clients on other machines.
     pub metrics_token: Option<MetricsToken>,
     /// The threads that compute the MD5 and the SHA-256 of long bodies. With 0, each upload hashes its body itself, as
@@ -68,6 +70,7 @@ impl Default for Settings {
             notify_private_addresses: false,
             import_private_addresses: false,
             replication_private_addresses: false,
+            witness_private_addresses: false,
             metrics_token: None,
             hash_threads: 0,
         }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use cairn_exchange::Exchange;
 use cairn_identity::User;
 use cairn_jobs::{Import, Jobs, Notifications};
+use cairn_receipts::Receipts;
 use cairn_remote::Vault;
 use cairn_remote::identity_providers::Issuers;
 use cairn_replication::Replicator;
@@ -52,6 +53,8 @@ pub(crate) struct AppState {
     pub(crate) replicator: Arc<Replicator>,
     /// The exchange with other sites.
     pub(crate) exchange: Arc<Exchange>,
+    /// The logs of receipts, and the witness of other logs.
+    pub(crate) receipts: Arc<Receipts>,
     /// The access logs of buckets.
     pub(crate) access_logs: AccessLogs,
     /// The connection to Vault, if there is one.

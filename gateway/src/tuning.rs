@@ -99,3 +99,10 @@ pub(crate) const ACCESS_LOGS_END: Duration = Duration::from_secs(5);
 pub(crate) const LEAVE_MAX: Duration = Duration::from_secs(15);
 
 const _: () = assert!(LEAVE_MAX.as_secs() + 10 <= DRAIN.as_secs());
+
+/// The connections that a witness without a store serves at the same time. Further ones wait.
+pub(crate) const WITNESS_CONNECTIONS: usize = 256;
+/// How long such a connection with its one request may last.
+pub(crate) const WITNESS_CONNECTION_TIME: Duration = Duration::from_secs(10);
+/// Its pause after a connection could not be accepted.
+pub(crate) const WITNESS_ACCEPT_PAUSE: Duration = Duration::from_millis(100);

@@ -42,6 +42,7 @@ pub mod text;
 mod traces;
 mod users;
 mod vault;
+pub mod witness;
 
 pub use notice::{ConsoleState, Notice, Notify};
 pub use users::ROOT;

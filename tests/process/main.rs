@@ -36,6 +36,7 @@ mod one_winner;
 mod ownership;
 mod packaged_settings;
 mod quota;
+mod receipts;
 mod replication;
 mod restore_bucket;
 mod rotten_metadata;

@@ -12,6 +12,7 @@ mod cluster_snapshot;
 mod cluster_upgrade;
 mod contents;
 mod offered;
+mod receipts;
 mod release;
 mod replication;
 mod row_versions;

@@ -10,6 +10,7 @@ use cairn_metadata::raft::Member;
 use cairn_model::DiskId;
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_node::member::Peers;
+use cairn_receipts::WitnessNetwork;
 use cairn_rpc::{MetadataGroup, MetadataService};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
@@ -62,6 +63,8 @@ pub(crate) struct Cluster {
     pub(crate) tuning: VoterTuning,
     /// Where the gateways reach other sites, if there are any.
     pub(crate) place: Option<Place>,
+    /// How the gateways reach witnesses, if there are any.
+    pub(crate) witnesses: Option<Arc<dyn WitnessNetwork>>,
     operator: Arc<MetadataGroup>,
     /// The members as the operator knows them.
     peers: Peers,
@@ -100,6 +103,7 @@ impl Cluster {
             random,
             tuning,
             place: None,
+            witnesses: None,
             operator,
             peers,
             known,
@@ -259,6 +263,7 @@ impl Cluster {
             &self.network,
             &self.known,
             self.place.as_ref(),
+            self.witnesses.clone(),
         );
         self.trace.note(&[5, id]);
         if let Some(slot) = self.gateways.lock().unwrap().get_mut(index) {

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cairn_gateway::{Gateway, Settings};
+use cairn_receipts::WitnessNetwork;
 use cairn_wire::metadata::MembersAnswer;
 use cairn_world::Entropy;
 use cairn_world::sim::SimEntropy;
@@ -35,6 +36,7 @@ impl GatewayProcess {
         network: &Network,
         known: &Arc<Mutex<MembersAnswer>>,
         place: Option<&Place>,
+        witnesses: Option<Arc<dyn WitnessNetwork>>,
     ) -> Self {
         let process = Process::new(id);
         let clock = time.clock(&process);
@@ -57,6 +59,9 @@ impl GatewayProcess {
         let gateway = Gateway::new(settings, Arc::clone(&clock), entropy, service, disks);
         if let Some(place) = place {
             gateway.connect_sites(place.port(&process));
+        }
+        if let Some(witnesses) = witnesses {
+            gateway.connect_witnesses(witnesses);
         }
         keep_members(&process, &peers, &metadata, &clock);
         let keeping = gateway.clone();

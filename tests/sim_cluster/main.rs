@@ -16,6 +16,7 @@
 //!        │   └─ jobs      batch jobs and a lifecycle rule, also in situations that are rare in storms
 //!        ├─ replication  copies a bucket during faults of its own, at the end of some runs
 //!        ├─ sites     several clusters and the lines between them, instead of one
+//!        ├─ receipts  four clusters that are witnesses of each other, instead of one
 //!        └─ observe   reads the stored state for the checks
 //! ```
 //!
@@ -47,6 +48,7 @@ mod outlived;
 mod peers;
 mod points;
 mod process;
+mod receipts;
 mod replication;
 mod restore;
 mod ruin;
@@ -58,14 +60,14 @@ mod versions;
 
 use std::process::ExitCode;
 
-use cairn_model::planted::Bug;
+use cairn_model::planted::{Area, Bug};
 use options::Options;
 
 fn main() -> ExitCode {
     if options::asks_for_bugs(std::env::args().skip(1)) {
-        let bugs = Bug::ALL
-            .iter()
-            .filter(|bug| !bug.is_of_sites() || sites::BUGS.iter().any(|(found, _)| found == *bug));
+        let bugs = Bug::ALL.iter().filter(|bug| {
+            bug.area() != Area::SiteRules || sites::BUGS.iter().any(|(found, _)| found == *bug)
+        });
         bugs.for_each(|bug| console::say(bug.name()));
         return ExitCode::SUCCESS;
     }

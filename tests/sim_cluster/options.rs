@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cairn_model::planted::Bug;
+use cairn_model::planted::{Area, Bug};
 
 pub(crate) const USAGE: &str =
     "usage: sim_cluster --seed N [--rounds N] [--minutes N] [--plant BUG] \
-[--sites N] [--calm] [--restore] [--trace FILE] [--log FILTER]
+[--sites N] [--receipts] [--calm] [--restore] [--trace FILE] [--log FILTER]
        sim_cluster --list-bugs";
 
 /// Options of a run.
@@ -21,6 +21,8 @@ pub(crate) struct Options {
     pub(crate) plant: Option<Bug>,
     /// Number of clusters that are sites of each other, or 0 for a cluster on its own.
     pub(crate) sites: u64,
+    /// Runs four clusters with logs of receipts, which are witnesses of each other.
+    pub(crate) receipts: bool,
     /// Runs without faults. Errors are then in the simulation itself or in the normal operation of the
     /// product.
     pub(crate) calm: bool,
@@ -46,6 +48,7 @@ impl Options {
             storm: Duration::from_secs(120),
             plant: None,
             sites: 0,
+            receipts: false,
             calm: false,
             restore: false,
             trace: None,
@@ -57,9 +60,10 @@ impl Options {
             match word.as_str() {
                 "--calm" => options.calm = true,
                 "--restore" => options.restore = true,
+                "--receipts" => options.receipts = true,
                 _ => {}
             }
-            if word == "--calm" || word == "--restore" {
+            if ["--calm", "--restore", "--receipts"].contains(&word.as_str()) {
                 continue;
             }
             let value = words
@@ -84,8 +88,13 @@ impl Options {
             }
         }
         options.seed = seed.ok_or("--seed is missing")?;
-        if options.plant.is_some_and(Bug::is_of_sites) && options.sites == 0 {
-            options.sites = 3;
+        match options.plant.map(Bug::area) {
+            Some(Area::SiteRules | Area::Exchange) if options.sites == 0 => options.sites = 3,
+            Some(Area::Receipts) => options.receipts = true,
+            _ => {}
+        }
+        if options.receipts && options.sites != 0 {
+            return Err("--receipts always runs four clusters, so it excludes --sites".to_owned());
         }
         Ok(options)
     }
@@ -102,6 +111,9 @@ impl Options {
         }
         if self.sites != 0 {
             command += &format!(" --sites {}", self.sites);
+        }
+        if self.receipts {
+            command += " --receipts";
         }
         if self.calm {
             command += " --calm";

@@ -22,7 +22,7 @@ use crate::focus::Focus;
 use crate::jobs::Rare;
 use crate::options::Options;
 use crate::trace::Trace;
-use crate::{late, look, observe, outlived, replication, restore, ruin, seeded, sites};
+use crate::{late, look, observe, outlived, receipts, replication, restore, ruin, seeded, sites};
 
 /// Duration of a period without faults. Two slow reads fit into it.
 const CALM: Duration = Duration::from_secs(240);
@@ -81,7 +81,7 @@ pub(crate) async fn run(options: &Options) -> Report {
         .as_ref()
         .map(|path| File::create(path).unwrap());
     let trace = Trace::new(time, file);
-    if options.sites != 0 {
+    if options.sites != 0 || options.receipts {
         return of_sites(options, time, &trace).await;
     }
     let mut cluster = Cluster::new(options.seed, time, trace.clone());
@@ -129,13 +129,10 @@ pub(crate) async fn run(options: &Options) -> Report {
 }
 
 async fn of_sites(options: &Options, time: TrueTime, trace: &Trace) -> Report {
-    let outcome = sites::run(
-        options,
-        usize::try_from(options.sites).unwrap(),
-        time,
-        trace,
-    )
-    .await;
+    let outcome = match usize::try_from(options.sites).unwrap() {
+        0 => receipts::run(options, time, trace).await,
+        count => sites::run(options, count, time, trace).await,
+    };
     Report {
         seed: options.seed,
         violations: outcome.violations,

@@ -12,7 +12,7 @@ mod checks;
 mod clients;
 mod events;
 mod ledger;
-mod site;
+pub(crate) mod site;
 pub(crate) mod wan;
 
 use std::collections::BTreeMap;

@@ -226,6 +226,12 @@ impl Server<'_> {
         self.command("site", words)
     }
 
+    /// Like [`Server::admin`], for `cairn receipt`.
+    #[must_use]
+    pub fn receipt(&self, words: &[&str]) -> Command {
+        self.command("receipt", words)
+    }
+
     fn command(&self, name: &str, words: &[&str]) -> Command {
         let mut command = Command::new(binary::cairn());
         give_credentials(&mut command);

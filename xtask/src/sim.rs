@@ -61,12 +61,7 @@ pub(crate) fn short(repository: &Repository) -> (u64, u64) {
     match build(repository) {
         Ok(program) => {
             let root = repository.root().to_owned();
-            let bench = Bench { program, root };
-            let (alone, sites) = (
-                bench.short(&Options::short()),
-                bench.short(&Options::short_of_sites()),
-            );
-            (alone.0 + sites.0, alone.1 + sites.1)
+            Bench { program, root }.short(&Options::short())
         }
         Err(why) => {
             console::say(&why);
@@ -129,22 +124,20 @@ impl Bench {
         Outcome::read(seed, finished.success, &finished.output)
     }
 
-    /// Runs every seed once, and the first one twice. Returns the numbers of passed and failed runs. The second run of the
-    /// first seed passes if its trace is that of the first run.
-    fn short(&self, options: &Options) -> (u64, u64) {
-        let seeds = options.first..options.first + options.seeds;
-        let seeds: Vec<u64> = seeds.chain([options.first]).collect();
-        let mut outcomes = self.outcomes(options, &seeds);
+    /// Runs each of these once with its first seed, and the last one twice. Returns the numbers of passed and failed runs.
+    /// The second run passes if its trace is that of the first.
+    fn short(&self, runs: &[Options]) -> (u64, u64) {
+        let runs: Vec<&Options> = runs.iter().chain(runs.last()).collect();
+        let mut outcomes = self.outcomes(&runs);
         let again = outcomes.pop().map(|outcome| outcome.trace());
-        let traces = [outcomes.first().map(Outcome::trace), again];
+        let traces = [outcomes.last().map(Outcome::trace), again];
         let traces = traces.map(Option::unwrap_or_default);
         console::say(&format!(
-            "traces of two runs of seed {}: {}",
-            options.first,
+            "traces of two runs of one seed: {}",
             traces.join(" and ")
         ));
         let mut harvest = Harvest::default();
-        for outcome in outcomes {
+        for (outcome, options) in outcomes.into_iter().zip(runs) {
             if outcome.is_failure() {
                 console::say(&outcome.report(&options.replay(outcome.seed())));
             }
@@ -157,15 +150,15 @@ impl Bench {
         (passed, harvest.failed() + 1 - repeats)
     }
 
-    /// Runs these seeds, and returns the outcomes in their order.
-    fn outcomes(&self, options: &Options, seeds: &[u64]) -> Vec<Outcome> {
-        let queue = Mutex::new(seeds.iter().enumerate());
+    /// Runs the first seed of each, and returns the outcomes in their order.
+    fn outcomes(&self, runs: &[&Options]) -> Vec<Outcome> {
+        let queue = Mutex::new(runs.iter().enumerate());
         let mut outcomes: Vec<(usize, Outcome)> = std::thread::scope(|scope| {
             let workers = [(); AT_ONCE].map(|()| {
                 scope.spawn(|| {
                     let next = || locked(&queue).next();
                     std::iter::from_fn(next)
-                        .map(|(place, seed)| (place, self.outcome(options, *seed, None)))
+                        .map(|(place, run)| (place, self.outcome(run, run.first, None)))
                         .collect::<Vec<_>>()
                 })
             });

@@ -146,7 +146,7 @@ impl Rule {
 }
 
 /// Returns a key without characters that would end its column or control the terminal.
-pub(super) fn printable(key: &str) -> String {
+pub(crate) fn printable(key: &str) -> String {
     let escaped = |one: char| match one.is_control() {
         true => one.escape_default().to_string(),
         false => one.to_string(),

@@ -6,7 +6,6 @@ use cairn_exchange::{
     Bandwidth, BucketOptions, Comparison, ConflictPage, OptionsChange, PeerReport, Policy, Report,
     State,
 };
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::Client;
@@ -17,21 +16,6 @@ use crate::{Fatal, console};
 
 /// A token is much shorter than this.
 const TOKEN_LEN_MAX: u64 = 16 << 10;
-
-impl Client {
-    fn fetch<T: DeserializeOwned>(&self, path: &str) -> Result<T, Fatal> {
-        read(&self.call("GET", path, Vec::new())?)
-    }
-
-    fn submit<T: DeserializeOwned>(
-        &self,
-        method: &str,
-        path: &str,
-        document: &Value,
-    ) -> Result<T, Fatal> {
-        read(&self.call(method, path, document.to_string().into_bytes())?)
-    }
-}
 
 fn of_bucket(bucket: &str, rest: &str) -> String {
     format!("/v1/buckets/{}/{rest}", encoded(bucket))

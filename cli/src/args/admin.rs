@@ -8,6 +8,7 @@ use clap::{ArgGroup, Parser, Subcommand};
 use super::accounts::{GroupCommand, KeyCommand, KmsKeysCommand, PolicyCommand, RoleCommand};
 use super::import::{ImportArgs, ImportIamArgs};
 use super::jobs::JobCommand;
+use super::receipts::{ReceiptsCommand, WitnessCommand};
 use super::replication::{ReplicationArgs, TargetCommand};
 use super::usage::{AccountQuotaArgs, BucketQuotaArgs};
 use super::{parse, setting};
@@ -74,6 +75,12 @@ pub(crate) enum AdminCommand {
     Target(TargetCommand),
     /// Show how far replication rules are, and deal with their failures
     Replication(ReplicationArgs),
+    /// Keep logs from which the changes of buckets and of the cluster can be proven
+    #[command(subcommand)]
+    Receipts(ReceiptsCommand),
+    /// Sign the checkpoints of the logs of other stores
+    #[command(subcommand)]
+    Witness(WitnessCommand),
     /// Give storage classes an erasure coding of their own
     #[command(subcommand)]
     StorageClass(StorageClassCommand),

@@ -66,6 +66,21 @@ pub(super) fn token_hours(text: &str) -> Result<u64, String> {
     whole(text, 3_600, "hours", 1..=168)
 }
 
+/// Parses a number of seconds.
+pub(super) fn seconds(text: &str) -> Result<u64, String> {
+    typed::seconds(text, 1)
+}
+
+/// Parses the length of the parts of a multipart upload.
+pub(super) fn part_size(text: &str) -> Result<u64, String> {
+    match typed::size(text)? {
+        size if size < cairn_model::limits::PART_LEN_MIN => {
+            Err("a part has at least 5MiB".to_owned())
+        }
+        size => Ok(size),
+    }
+}
+
 /// Parses a number of days.
 pub(super) fn days(text: &str) -> Result<u64, String> {
     whole(text, 86_400, "days", 0..=u64::MAX / 86_400)

@@ -247,6 +247,8 @@ queries! {
     changes(GetChanges) -> Changes: wire::ChangesAnswer;
     /// Returns where a reader of the change log is.
     reader(GetReader) -> Reader: wire::ReaderAnswer;
+    /// Returns a page of the rows of readers.
+    readers(ListReaders) -> Readers: wire::ReadersAnswer;
     /// Returns a page of the jobs.
     jobs(ListJobs) -> Jobs: wire::JobsAnswer;
     /// Returns a job and pages of its data.

@@ -3,11 +3,11 @@
 //! The cause belongs to the task that handles the request or does the work of the job, so that no operation has to pass
 //! it on or can forget it.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use cairn_digest::Salts;
-use cairn_model::limits;
+use cairn_model::{RowVersion, limits};
 use cairn_rpc::trace;
 use cairn_telemetry::RequestId;
 use cairn_wire::metadata as wire;
@@ -35,6 +35,8 @@ pub struct Cause {
     job: Option<String>,
     /// The caller, once its signature or token has been verified.
     caller: OnceLock<Arc<dyn Principal>>,
+    /// The position of the last change that the commands have made.
+    position: Mutex<Option<RowVersion>>,
 }
 
 impl Cause {
@@ -45,6 +47,7 @@ impl Cause {
             request,
             job: None,
             caller: OnceLock::new(),
+            position: Mutex::default(),
         })
     }
 
@@ -56,6 +59,7 @@ impl Cause {
             request: RequestId::new([0; 16]),
             job: Some(name.to_owned()),
             caller: OnceLock::from(principal),
+            position: Mutex::default(),
         })
     }
 
@@ -63,6 +67,12 @@ impl Cause {
     #[must_use]
     pub fn request(&self) -> RequestId {
         self.request
+    }
+
+    /// Returns the position of the last change that the commands have made so far.
+    #[must_use]
+    pub fn position(&self) -> Option<RowVersion> {
+        *self.position.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns what the change log calls the cause: the ID of the request, or the name of the job.
@@ -97,6 +107,21 @@ pub fn note_caller<P: Principal + 'static>(caller: &Arc<P>) {
     CAUSE
         .try_with(move |cause| cause.caller.set(caller).is_ok())
         .ok();
+}
+
+/// Notes the position in the reply to a command, if it has one.
+pub(crate) fn note_position(reply: &wire::Reply) {
+    let Some(position) = RowVersion::from_bytes(&reply.position) else {
+        return;
+    };
+    let note = |cause: &Arc<Cause>| {
+        let mut last = cause
+            .position
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        *last = Some(position).max(*last);
+    };
+    CAUSE.try_with(note).ok();
 }
 
 /// Names the cause in commands, together with a salt.

@@ -27,14 +27,34 @@ pub async fn put(
 ) -> Result<Option<Bytes>, S3Error> {
     let document = serde_json::to_vec(document);
     let document = document.map_err(|_| S3Error::new(Code::InternalError))?;
-    let command = Command::PutReader(wire::PutReader {
+    let command = wire::PutReader {
         name: name.to_owned(),
         revision: known.clone(),
         document: document.into(),
         position: position.clone(),
-    });
+    };
+    propose(sessions, command).await
+}
+
+/// Deletes the row of a reader, unless it has another revision than `known`. It needs the feature level of receipts.
+///
+/// # Errors
+/// As [`put`].
+pub async fn delete(sessions: &Arc<Sessions>, name: &str, known: &Bytes) -> Result<(), S3Error> {
+    let command = wire::PutReader {
+        name: name.to_owned(),
+        revision: known.clone(),
+        ..wire::PutReader::default()
+    };
+    propose(sessions, command).await.map(drop)
+}
+
+async fn propose(
+    sessions: &Arc<Sessions>,
+    command: wire::PutReader,
+) -> Result<Option<Bytes>, S3Error> {
     let session = sessions.enter().await.map_err(error::of_commit)?;
-    match session.propose(command).await {
+    match session.propose(Command::PutReader(command)).await {
         Ok(reply) => Ok(Some(reply.version)),
         Err(CommitError::Refused {
             refusal: Refusal::RowChanged,

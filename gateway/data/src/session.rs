@@ -34,7 +34,7 @@ use tokio::sync::{Notify, oneshot};
 
 use self::unstoppable::Unstoppable;
 use crate::metadata::{Backoff, CommitError, Metadata};
-use crate::origin::Origins;
+use crate::origin::{self, Origins};
 use crate::tuning;
 
 mod lease;
@@ -173,6 +173,12 @@ impl Entered {
         Ok(())
     }
 
+    /// Returns the generation of the cluster. A restore begins the next one, and ends all sessions.
+    #[must_use]
+    pub fn generation(&self) -> u16 {
+        self.session.generation
+    }
+
     /// Returns a new stamp, which identifies an incarnation, a manifest or an upload.
     pub fn stamp(&self, group: u16) -> Incarnation {
         Incarnation {
@@ -236,7 +242,7 @@ impl Entered {
         poll_fn(|context| {
             let ended = resolving.poll_unpin(context);
             match outcome.try_recv() {
-                Ok(outcome) => Poll::Ready(outcome),
+                Ok(outcome) => Poll::Ready(outcome.inspect(origin::note_position)),
                 Err(_) => ended.map(|()| Err(CommitError::Unknown)),
             }
         })

@@ -160,12 +160,8 @@ impl Exchange {
             options: Some(options.clone()),
             origin: None,
         });
-        self.service
-            .enter()
-            .await?
-            .propose(command)
-            .await
-            .map_err(error::of_commit)?;
+        let session = self.service.enter().await?;
+        session.propose(command).await.map_err(error::of_commit)?;
         Ok(shown(&members, &options))
     }
 

@@ -35,6 +35,11 @@ pub trait Kind: Debug + Send + Sync {
         false
     }
 
+    /// Returns whether the job of a permanent kind exists only once [`Jobs::require`](super::Jobs::require) has asked for it.
+    fn is_on_demand(&self) -> bool {
+        false
+    }
+
     /// Returns the part of the time in which a job of this kind works, in percent, unless the submitter has chosen
     /// another one. It pauses for the rest, so that requests do not wait for it.
     fn share(&self) -> u32 {

@@ -159,13 +159,23 @@ impl Jobs {
     async fn create_permanent_jobs(&self) -> Result<(), S3Error> {
         let all = rows::all(&self.service, false).await?;
         let kinds = self.kinds.values().map(|known| &known.kind);
-        for kind in kinds.filter(|kind| kind.is_permanent()) {
+        for kind in kinds.filter(|kind| kind.is_permanent() && !kind.is_on_demand()) {
             if all.iter().any(|job| job.name == kind.name()) {
                 continue;
             }
             let created = self.create_job(kind.name()).await;
             created.map_err(error::of_commit)?;
         }
+        Ok(())
+    }
+
+    /// Creates the job of a permanent kind, unless it exists.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn require(&self, kind: &str) -> Result<(), S3Error> {
+        self.create_job(kind).await.map_err(error::of_commit)?;
+        self.news.notify_one();
         Ok(())
     }
 

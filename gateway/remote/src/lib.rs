@@ -1,8 +1,8 @@
-//! Everything that calls other servers: S3 stores, the targets of notifications, Vault, identity providers and collectors
-//! of traces.
+//! Everything that calls other servers: S3 stores, the targets of notifications, Vault, identity providers, collectors
+//! of traces and witnesses.
 //!
 //! ```text
-//!   s3, notifications, vault, identity_providers, trace_collector
+//!   s3, notifications, vault, identity_providers, trace_collector, witnesses
 //!        │
 //!        ├── outbound   which addresses may be reached, and how a connection begins
 //!        └── trust      which certificates are accepted
@@ -21,6 +21,7 @@ mod trace_collector;
 mod trust;
 pub mod tuning;
 mod vault;
+pub mod witnesses;
 
 pub use secret::Secret;
 pub use trace_collector::{Collector, TraceExporter};

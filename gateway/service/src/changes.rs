@@ -8,6 +8,7 @@
 //! A reader continues at its position, which it can keep for as long as it likes. It gets every change
 //! once and in order, or learns that there is a gap.
 
+pub mod line;
 mod tail;
 
 use std::fmt;
@@ -198,7 +199,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
-    pub(crate) async fn end_of_changes(&self) -> Result<Bytes, S3Error> {
+    pub async fn end_of_changes(&self) -> Result<Bytes, S3Error> {
         let answer = self.path.metadata.changes(wire::GetChanges::default());
         Ok(answer.await.map_err(error::of_query)?.position)
     }

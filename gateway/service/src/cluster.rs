@@ -3,6 +3,7 @@
 //! ```text
 //!   info       nodes, disks and coding, with what the nodes reported last
 //!   leaving    removes disks and nodes
+//!   metrics    the same as gauges
 //!   refusal    says why a disk or a node cannot be removed yet, and what to do
 //!   survival   what the cluster survives, and which parts are missing
 //!   classes    the codings of storage classes
@@ -15,6 +16,7 @@ mod classes;
 mod clock;
 mod info;
 mod leaving;
+pub mod metrics;
 mod refusal;
 mod survival;
 

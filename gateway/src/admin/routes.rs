@@ -7,8 +7,8 @@ use axum::routing::{MethodRouter, any, delete, get, post, put};
 
 use super::{
     accounts, backup, caller, change_log, clock, cluster, description, disks, imports, jobs, keys,
-    limits, load, nodes, replication, replication_targets, restore, sites, storage_classes,
-    targets, usage, users,
+    limits, load, nodes, receipts, replication, replication_targets, restore, sites,
+    storage_classes, targets, usage, users, witness,
 };
 use crate::changes;
 use crate::state::AppState;
@@ -78,6 +78,24 @@ routes! {
     get "/v1/buckets/{bucket}/conflicts" sites::conflicts;
     get "/v1/buckets/{bucket}/site-options" sites::options;
     put "/v1/buckets/{bucket}/site-options" sites::change_options;
+    put "/v1/buckets/{bucket}/receipts" receipts::enable;
+    get "/v1/buckets/{bucket}/receipts" receipts::show;
+    post "/v1/buckets/{bucket}/receipts/erase" receipts::erase;
+    post "/v1/buckets/{bucket}/receipts/resume" receipts::resume;
+    delete "/v1/buckets/{bucket}/receipts" receipts::disable;
+    put "/v1/cluster/receipts" receipts::enable;
+    get "/v1/cluster/receipts" receipts::show;
+    post "/v1/cluster/receipts/resume" receipts::resume;
+    delete "/v1/cluster/receipts" receipts::disable;
+    get "/v1/receipts" receipts::prove;
+    get "/v1/receipts/logs" receipts::list;
+    put "/v1/receipts/witnesses" witness::choose;
+    get "/v1/receipts/witnesses" witness::chosen;
+    put "/v1/witness" witness::enable;
+    post "/v1/witness/logs" witness::trust;
+    get "/v1/witness" witness::show;
+    post "/v1/witness/add-checkpoint" witness::cosign;
+    get "/v1/witness/{origin}/checkpoint" witness::checkpoint;
     get "/v1/accounts" usage::accounts;
     get "/v1/accounts/{account}/usage" usage::account;
     put "/v1/accounts/{account}/quota" usage::limit_account;

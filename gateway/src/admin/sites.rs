@@ -6,6 +6,7 @@ use axum::body::Body;
 use axum::extract::{Path, State};
 use cairn_exchange::SiteError;
 use cairn_s3::Query;
+use cairn_service::BucketAccess;
 use http::{Request, Response, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -48,6 +49,17 @@ async fn read<T: DeserializeOwned>(
     what: &str,
 ) -> Result<T, JsonError> {
     json::read(&admit(gateway, request).await?, what).map_err(JsonError::invalid)
+}
+
+/// Admits a request for a page that names versions of a bucket.
+async fn admit_to_page(
+    gateway: &Arc<AppState>,
+    bucket: &str,
+    request: Request<Body>,
+) -> Result<(BucketAccess, Query), JsonError> {
+    let query = Query::parse(request.uri().query().unwrap_or_default())?;
+    let (access, _) = admit_with_document(gateway, bucket, LIST, request).await?;
+    Ok((access, query))
 }
 
 /// `GET /v1/sites`
@@ -119,8 +131,7 @@ pub(crate) async fn differences(
     Path((bucket, site)): Path<(String, String)>,
     request: Request<Body>,
 ) -> Answer {
-    let query = Query::parse(request.uri().query().unwrap_or_default())?;
-    let (access, _) = admit_with_document(&gateway, &bucket, LIST, request).await?;
+    let (access, query) = admit_to_page(&gateway, &bucket, request).await?;
     done(
         gateway
             .exchange
@@ -135,8 +146,7 @@ pub(crate) async fn conflicts(
     Path(bucket): Path<String>,
     request: Request<Body>,
 ) -> Answer {
-    let query = Query::parse(request.uri().query().unwrap_or_default())?;
-    let (access, _) = admit_with_document(&gateway, &bucket, LIST, request).await?;
+    let (access, query) = admit_to_page(&gateway, &bucket, request).await?;
     done(
         gateway
             .exchange

@@ -1,121 +1,19 @@
 //! Changes as lines of JSON.
 
-use cairn_s3::settings::Kind;
-use cairn_s3::{Timestamp, VersionId};
-use cairn_service::changes::{ChangePage, Position, event_name, record_name};
-use cairn_wire::metadata::{BucketPart, ChangeRecord, ObjectLock, RetentionMode};
-use serde::Serialize;
+use cairn_service::changes::{ChangePage, Position, line};
 
 /// The event of a line that only says where the reader continues.
 const POSITION: &str = "Position";
 /// The event of a line that says that changes before its position are missing.
 const GAP: &str = "Gap";
 
-/// One line. Fields without a value are left out.
-#[derive(Debug, Default, Serialize)]
-struct Line<'a> {
-    position: &'a str,
-    event: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    time: Option<String>,
-    #[serde(skip_serializing_if = "str::is_empty")]
-    bucket: &'a str,
-    #[serde(skip_serializing_if = "str::is_empty")]
-    key: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    version: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    size: Option<u64>,
-    #[serde(skip_serializing_if = "str::is_empty")]
-    etag: &'a str,
-    #[serde(skip_serializing_if = "str::is_empty")]
-    annotation: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    node: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    disk: Option<String>,
-    #[serde(skip_serializing_if = "str::is_empty")]
-    principal: &'a str,
-    #[serde(skip_serializing_if = "str::is_empty")]
-    request: &'a str,
-    /// What was changed about a bucket.
-    #[serde(skip_serializing_if = "str::is_empty")]
-    setting: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    lock: Option<Lock>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    digest: Option<String>,
-    /// The totals of the bucket, this change included.
-    #[serde(skip_serializing_if = "is_zero")]
-    changes: u64,
-    #[serde(skip_serializing_if = "is_zero")]
-    written: u64,
-    #[serde(skip_serializing_if = "str::is_empty")]
-    account: &'a str,
-    /// The kind of a record of an account.
-    #[serde(skip_serializing_if = "str::is_empty")]
-    record: &'a str,
-    #[serde(skip_serializing_if = "str::is_empty")]
-    name: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    quota: Option<Quota>,
-    #[serde(skip_serializing_if = "is_zero")]
-    generation: u64,
-}
-
-/// What protects a version after a change.
-#[derive(Debug, Serialize)]
-struct Lock {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    mode: Option<&'static str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    until: Option<String>,
-    legal_hold: bool,
-}
-
-impl Lock {
-    fn of(lock: &ObjectLock) -> Self {
-        let retention = lock.retention.as_ref();
-        let mode = retention.and_then(|retention| match retention.mode() {
-            RetentionMode::None => None,
-            RetentionMode::Governance => Some("GOVERNANCE"),
-            RetentionMode::Compliance => Some("COMPLIANCE"),
-        });
-        let until = retention.filter(|_| mode.is_some());
-        Self {
-            mode,
-            until: until.map(|until| Timestamp::from_millis(until.until_ms).to_iso8601()),
-            legal_hold: lock.legal_hold,
-        }
-    }
-}
-
-/// The limits of a bucket or an account. 0 means no limit.
-#[derive(Debug, Serialize)]
-struct Quota {
-    bytes: u64,
-    versions: u64,
-}
-
-#[expect(
-    clippy::trivially_copy_pass_by_ref,
-    reason = "serde passes a reference"
-)]
-fn is_zero(number: &u64) -> bool {
-    *number == 0
-}
-
-impl Line<'_> {
-    fn render(&self) -> String {
-        serde_json::to_string(self).unwrap_or_default()
-    }
-}
-
 /// Returns the lines of a page with their positions. `end` is where the reader continues after the page. The
 /// last line always has this position.
 pub(super) fn of_page(page: &ChangePage, end: &Position) -> Vec<(String, String)> {
     let changes = page.changes.iter();
-    let mut lines: Vec<_> = changes.map(|change| of_change(change)).collect();
+    let mut lines: Vec<_> = changes
+        .map(|change| (hex::encode(&change.position), line::of_change(change)))
+        .collect();
     let end = end.to_string();
     if page.is_gap {
         lines.push(of_position(end, GAP));
@@ -131,70 +29,15 @@ pub(super) fn position(position: &Position) -> String {
 }
 
 fn of_position(position: String, event: &str) -> (String, String) {
-    let line = Line {
-        position: &position,
-        event,
-        ..Line::default()
-    };
-    let line = line.render();
+    let line = format!(r#"{{"position":"{position}","event":"{event}"}}"#);
     (position, line)
-}
-
-fn of_change(change: &ChangeRecord) -> (String, String) {
-    let position = hex::encode(&change.position);
-    let is_object = !change.key.is_empty();
-    let hex = |id: &[u8]| (!id.is_empty()).then(|| hex::encode(id));
-    let line = Line {
-        position: &position,
-        event: event_name(change.event()),
-        time: Some(Timestamp::from_millis(change.time_ms).to_iso8601()),
-        bucket: &change.bucket_name,
-        key: &String::from_utf8_lossy(&change.key),
-        version: is_object
-            .then(|| VersionId::of_row(change.versioned, &change.version).to_string()),
-        size: is_object.then_some(change.length),
-        etag: &change.etag,
-        annotation: &change.annotation,
-        node: (change.node != 0).then(|| format!("{:016x}", change.node)),
-        disk: hex(&change.disk),
-        principal: &change.principal,
-        request: &change.request,
-        setting: setting_name(change.setting),
-        lock: change.lock.as_ref().map(Lock::of),
-        digest: hex(&change.digest),
-        changes: change.changes,
-        written: change.written,
-        account: &change.account,
-        record: record_name(change.record),
-        name: &change.name,
-        quota: change.quota.map(|quota| Quota {
-            bytes: quota.bytes,
-            versions: quota.versions,
-        }),
-        generation: change.generation.into(),
-    };
-    let line = line.render();
-    (position, line)
-}
-
-/// The name of a setting of a bucket, which is that of its query parameter in S3.
-fn setting_name(number: u32) -> &'static str {
-    match BucketPart::try_from(i32::try_from(number).unwrap_or_default()) {
-        Ok(BucketPart::Versioning) => "versioning",
-        Ok(BucketPart::ObjectLock) => "object-lock",
-        _ => {
-            let mut kinds = Kind::ALL.iter();
-            let kind = kinds.find(|kind| kind.number() == number);
-            kind.map_or("", |kind| kind.parameter())
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
-    use cairn_wire::metadata::ChangeEvent;
+    use cairn_wire::metadata::{ChangeEvent, ChangeRecord};
 
     use super::*;
 
@@ -270,14 +113,5 @@ mod tests {
         let disk = "07".repeat(16);
         let members = format!(r#""node":"000000000000002a","disk":"{disk}"}}"#);
         assert!(leaving.ends_with(&members), "{leaving}");
-    }
-
-    #[test]
-    fn settings_have_the_names_of_s3() {
-        let names = [0, 1, 5, 256, 257, 999].map(setting_name);
-        assert_eq!(
-            names,
-            ["", "cors", "policy", "versioning", "object-lock", ""]
-        );
     }
 }

@@ -236,6 +236,7 @@ fn apply_entry(txn: &mut Transaction<'_>, bytes: &Bytes) -> Result<Reply, ApplyE
         Ok(mut reply) => {
             txn.keep();
             reply.modified_ms = context.now_ms;
+            changes::add_position(txn, &context, &mut reply);
             reply
         }
         Err(Stop::Refused(refusal, detail)) => {

@@ -82,6 +82,7 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         Asked::ListVersions(query) => Kind::Versions(version_list::page(&rows, &query)?),
         Asked::GetAnnotations(query) => Kind::Annotations(annotations::get(&rows, &query)?),
         Asked::GetChanges(query) => Kind::Changes(changes::get(&rows, &query)?),
+        Asked::ListReaders(query) => Kind::Readers(changes::readers(&rows, query)?),
         Asked::GetReader(query) => Kind::Reader(changes::reader(&rows, query)?),
         Asked::ListJobs(query) => Kind::Jobs(jobs::list(&rows, &query)?),
         Asked::GetJob(query) => Kind::Job(jobs::get(&rows, query)?),

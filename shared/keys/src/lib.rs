@@ -1,5 +1,6 @@
 //! The master key of a cluster, and what it encrypts: the secret keys of users, the tokens of temporary
-//! credentials, and the keys that encrypt objects. Also checks signatures of identity providers.
+//! credentials, and the keys that encrypt objects. Also checks signatures of identity providers, and
+//! signs checkpoints.
 //!
 //! ```text
 //!   master key ─ HMAC ─┬─> check value     stored in the metadata; shows whether a process has the right key
@@ -18,6 +19,7 @@ mod minio;
 mod secret;
 mod session;
 mod signature;
+mod signing;
 
 pub use body::{BODY_ID_LEN, BodyCipher, TAG_LEN, mask_md5, part_digest};
 pub use data_key::{
@@ -28,3 +30,4 @@ pub use minio::{DOCUMENT_RANDOM_LEN, open_document, seal_document};
 pub use secret::{CannotOpen, open_user, seal_user};
 pub use session::{open_console_session, open_session, seal_console_session, seal_session};
 pub use signature::{Curve, PublicKey};
+pub use signing::SigningKey;

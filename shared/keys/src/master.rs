@@ -135,6 +135,20 @@ impl MasterKey {
         ))
     }
 
+    /// The seed of the Ed25519 key that signs the checkpoints of a log of receipts.
+    #[must_use]
+    pub fn of_log(&self, origin: &str) -> Zeroizing<[u8; 32]> {
+        let purpose = format!("cairn log key 1{origin}");
+        Zeroizing::new(hmac_sha256(self.as_bytes(), purpose.as_bytes()))
+    }
+
+    /// The seed of the Ed25519 key with which the cluster signs as a witness. Each new key has another random `id`.
+    #[must_use]
+    pub fn of_witness(&self, id: &str) -> Zeroizing<[u8; 32]> {
+        let purpose = format!("cairn witness key 1{id}");
+        Zeroizing::new(hmac_sha256(self.as_bytes(), purpose.as_bytes()))
+    }
+
     /// The key from which the keys of session tokens are derived.
     pub(crate) fn of_sessions(&self) -> Zeroizing<[u8; 32]> {
         Zeroizing::new(hmac_sha256(self.as_bytes(), b"cairn session tokens 1"))

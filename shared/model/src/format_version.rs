@@ -19,9 +19,10 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// parts in completed objects, encryption, lifecycle rules, storage classes with a coding,
 /// jobs, access logs, times of imported versions. Level 8: row versions that no other cluster can assign, stamps of
 /// changed attributes, complete change records, random account numbers. Level 9: replication of buckets. Level 10: sites.
+/// Level 11: replies with the position of their change, and receipts.
 ///
-/// All levels up to 9 have been released, so whatever changes the outcome of their entries needs a new level.
-pub const FEATURE_LEVEL: u32 = 10;
+/// All levels up to 10 have been released, so whatever changes the outcome of their entries needs a new level.
+pub const FEATURE_LEVEL: u32 = 11;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -53,6 +54,8 @@ pub const LEVEL_OF_STAMPS: u32 = 8;
 pub const LEVEL_OF_REPLICATION: u32 = 9;
 /// From this level on, a cluster can be one of several sites.
 pub const LEVEL_OF_SITES: u32 = 10;
+/// From this level on, replies have the position of their change, and the rows of readers can be listed and deleted.
+pub const LEVEL_OF_RECEIPTS: u32 = 11;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].

@@ -252,6 +252,38 @@ pub const CHANGES_KEPT_FOR_READERS: u64 = 4;
 pub const READER_NAME_LEN_MAX: usize = 128;
 /// Maximum length of what is stored about a reader of the change log.
 pub const READER_LEN_MAX: usize = 4 << 10;
+/// Rows of readers in one answer.
+pub const READERS_PER_ANSWER: usize = 128;
+/// Buckets that have or had receipts.
+pub const RECEIPT_BUCKETS_MAX: usize = 1_000;
+/// Those of them that belong to one account.
+pub const RECEIPT_BUCKETS_OF_ACCOUNT_MAX: usize = 250;
+/// Logs of one bucket that the store remembers. The files of older ones stay.
+pub const RECEIPT_LOGS_KEPT: usize = 8;
+/// Keys of one bucket that wait for the erasure of their entries.
+pub const RECEIPT_ERASURES_MAX: usize = 16;
+/// The longest time between two checkpoints of a log with changes, in seconds.
+pub const RECEIPT_EVERY_SECS_MAX: u64 = 3_600;
+/// The longest time after which entries can expire, in days.
+pub const RECEIPT_KEEP_DAYS_MAX: u64 = 36_500;
+/// Bundles that a search for the first change of a version reads.
+pub const RECEIPT_SEARCH_BUNDLES: u64 = 64;
+/// Logs that a gateway knows as a witness.
+pub const WITNESSED_LOGS_MAX: usize = 10_000;
+/// Maximum length of a receipt, a checkpoint or a request to a witness.
+pub const PROOF_LEN_MAX: usize = 128 << 10;
+/// Hashes in one proof.
+pub const PROOF_HASHES_MAX: usize = 63;
+/// Maximum length of the signed lines of a checkpoint.
+pub const CHECKPOINT_BODY_LEN_MAX: usize = 512;
+/// Signatures of one checkpoint.
+pub const CHECKPOINT_SIGNATURES_MAX: usize = 128;
+/// Maximum length of the name of a log or a witness.
+pub const LOG_KEY_NAME_LEN_MAX: usize = 255;
+/// Maximum length of a policy file.
+pub const LOG_POLICY_LEN_MAX: usize = 256 << 10;
+/// Witnesses and groups in a policy file.
+pub const LOG_POLICY_NAMES_MAX: usize = 100;
 /// Jobs that the metadata remembers. A new job takes the place of the one that ended first.
 pub const JOBS_MAX: usize = 1_000;
 /// Maximum length of the name of a job in bytes.

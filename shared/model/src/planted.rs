@@ -226,13 +226,43 @@ bugs! {
     ExchangeLifecycleEverywhere = "exchange-lifecycle-everywhere",
     /// A site keeps only one of two versions of a KMS key that have the same number.
     ExchangeKeyVersionLost = "exchange-key-version-lost",
+
+    // Receipts.
+    /// A log lacks one of the changes that were read together.
+    ReceiptEntrySkipped = "receipt-entry-skipped",
+    /// Two changes are in the wrong order in a log.
+    ReceiptEntriesSwapped = "receipt-entries-swapped",
+    /// A checkpoint is published before its tiles and its size are stored.
+    ReceiptSignedBeforeStored = "receipt-signed-before-stored",
+    /// A log goes on after a restore from a backup.
+    ReceiptLogOutlivesRestore = "receipt-log-outlives-restore",
+    /// A witness does not check that a checkpoint extends the last one.
+    WitnessSignsEveryHistory = "witness-signs-every-history",
+}
+
+/// The kind of simulation that can find a bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Area {
+    /// One cluster.
+    Cluster,
+    /// The model of the rules of sites. Several clusters find some of these bugs too.
+    SiteRules,
+    /// Several clusters that are sites of each other.
+    Exchange,
+    /// Several clusters that are witnesses of each other.
+    Receipts,
 }
 
 impl Bug {
-    /// Whether the bug is in the rules of several sites. Their own model finds it, and the simulation of one cluster cannot.
+    /// Returns where the bug is, by the first word of its name.
     #[must_use]
-    pub fn is_of_sites(self) -> bool {
-        self.name().starts_with("site-") || self.name().starts_with("exchange-")
+    pub fn area(self) -> Area {
+        match self.name().split('-').next() {
+            Some("site") => Area::SiteRules,
+            Some("exchange") => Area::Exchange,
+            Some("receipt" | "witness") => Area::Receipts,
+            _ => Area::Cluster,
+        }
     }
 }
 

@@ -17,7 +17,7 @@ mod site;
 
 use std::process::Command;
 
-use cairn_model::planted::{Bug, plant};
+use cairn_model::planted::{Area, Bug, plant};
 
 const SEED: &str = "CAIRN_SITES_SEED";
 /// The bug that a process of this test plants.
@@ -82,8 +82,6 @@ fn every_planted_bug_is_found() {
         false
     };
     // The bugs of the exchange are in gateways and the state machine, which the model does not run.
-    let bugs = Bug::ALL
-        .iter()
-        .filter(|bug| bug.name().starts_with("site-"));
+    let bugs = Bug::ALL.iter().filter(|bug| bug.area() == Area::SiteRules);
     assert_eq!(bugs.filter(is_missed).collect::<Vec<_>>(), [] as [&Bug; 0]);
 }

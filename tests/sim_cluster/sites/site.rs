@@ -26,24 +26,35 @@ const SETTLING: Duration = Duration::from_secs(20 * 60);
 /// How long a short change log keeps changes. It keeps them four times as long for a site that lacks them.
 pub(super) const SHORT_LOG: Duration = Duration::from_secs(120);
 
-pub(super) struct Site {
-    pub(super) cluster: Cluster,
-    pub(super) faults: Faults,
-    pub(super) door: Door,
+pub(crate) struct Site {
+    pub(crate) cluster: Cluster,
+    pub(crate) faults: Faults,
+    pub(crate) door: Door,
 }
 
 /// Where clients reach a site.
 #[derive(Clone)]
-pub(super) struct Door {
-    pub(super) place: usize,
-    pub(super) name: String,
+pub(crate) struct Door {
+    pub(crate) place: usize,
+    pub(crate) name: String,
     transport: Arc<dyn Transport>,
     time: TrueTime,
 }
 
 impl Door {
+    pub(crate) fn new(place: usize, name: String, cluster: &Cluster) -> Self {
+        let (gateways, time) = (Arc::clone(&cluster.gateways), cluster.time);
+        let transport = Arc::new(crate::clients::Clients { gateways, time });
+        Self {
+            place,
+            name,
+            transport,
+            time,
+        }
+    }
+
     /// Sends a request once, to the gateway that `choice` selects. Returns the response, if there was one.
-    pub(super) async fn send(&self, choice: u64, call: Call) -> Option<Answer> {
+    pub(crate) async fn send(&self, choice: u64, call: Call) -> Option<Answer> {
         let gateway = usize::try_from(choice % GATEWAYS).unwrap();
         match tokio::time::timeout(ANSWER, self.transport.send(gateway, call)).await {
             Ok(Received::Answer(answer)) => Some(answer),
@@ -52,7 +63,7 @@ impl Door {
     }
 
     /// Repeats a request until it has a response that is no error of a server.
-    pub(super) async fn ask(&self, call: Call) -> Result<Answer, String> {
+    pub(crate) async fn ask(&self, call: Call) -> Result<Answer, String> {
         let (begun, mut attempts) = (self.time.elapsed(), 0);
         loop {
             attempts += 1;
@@ -67,7 +78,7 @@ impl Door {
     }
 
     /// Like [`Door::ask`], for a request that must succeed.
-    pub(super) async fn must(&self, call: Call) -> Result<Answer, String> {
+    pub(crate) async fn must(&self, call: Call) -> Result<Answer, String> {
         match self.ask(call.clone()).await? {
             answer if answer.status < 300 => Ok(answer),
             refusal => Err(self.failed(&call, Some(refusal))),
@@ -83,7 +94,7 @@ impl Door {
     }
 
     /// Calls the JSON API.
-    pub(super) async fn admin<T: DeserializeOwned>(
+    pub(crate) async fn admin<T: DeserializeOwned>(
         &self,
         method: &str,
         path: &str,
@@ -95,7 +106,7 @@ impl Door {
             .map_err(|error| format!("{path}: {error}"))
     }
 
-    pub(super) async fn report(&self) -> Result<Report, String> {
+    pub(crate) async fn report(&self) -> Result<Report, String> {
         self.admin("GET", "v1/sites", None).await
     }
 }
@@ -110,16 +121,8 @@ impl World {
             .collect();
         cluster.create().await?;
         cluster.until_level().await?;
-        let transport = Arc::new(crate::clients::Clients {
-            gateways: Arc::clone(&cluster.gateways),
-            time: self.time,
-        });
-        let door = Door {
-            place,
-            name: format!("site-{place}-{}", self.time.elapsed().as_secs()),
-            transport,
-            time: self.time,
-        };
+        let name = format!("site-{place}-{}", self.time.elapsed().as_secs());
+        let door = Door::new(place, name, &cluster);
         // The gateways learn the feature level with their next view.
         tokio::time::sleep(Duration::from_secs(15)).await;
         if self.has_short_logs {

@@ -181,7 +181,7 @@ mod tests {
         harvest.add(Outcome::read(3, true, &format!("noise\n{GOOD}\n")));
         harvest.add(Outcome::read(4, true, GOOD));
         assert_eq!((harvest.runs(), harvest.failed()), (2, 0));
-        let mut options = Options::short();
+        let mut options = Options::parse(&[]).unwrap();
         options.seeds = 2;
         options.hours = 1;
         assert!(harvest.is_enough(&options) && harvest.is_green(&options));

@@ -2,8 +2,8 @@
 
 /// Help text of the command.
 pub(crate) const USAGE: &str = "usage: cargo xtask sim [--seeds N] [--hours H] [--first S] [--rounds N] [--minutes N] \
-[--plant BUG] [--sites N] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
-cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG] [--sites N] [--calm] [--restore] [--trace FILE] [--log FILTER]";
+[--plant BUG] [--sites N] [--receipts] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
+cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG] [--sites N] [--receipts] [--calm] [--restore] [--trace FILE] [--log FILTER]";
 
 /// Options of a sweep, of a hunt or of one run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,6 +28,8 @@ pub(crate) struct Options {
     pub(crate) plant: Option<String>,
     /// Runs this many clusters as sites of each other.
     pub(crate) sites: Option<u64>,
+    /// Runs four clusters with logs of receipts, which are witnesses of each other.
+    pub(crate) receipts: bool,
     /// Runs without faults.
     pub(crate) calm: bool,
     /// Restores the cluster from a backup after every storm.
@@ -49,31 +51,35 @@ impl Options {
             minutes: 3,
             plant: None,
             sites: None,
+            receipts: false,
             calm: false,
             restore: false,
             shown: Vec::new(),
         }
     }
 
-    /// The options of `cargo xtask test`.
-    pub(crate) fn short() -> Self {
-        Self {
-            seeds: 5,
+    /// The runs of `cargo xtask test`. The longest one is first, so that the others run beside it.
+    pub(crate) fn short() -> Vec<Self> {
+        let run = |first, minutes| Self {
+            first,
+            minutes,
             rounds: 1,
-            minutes: 2,
             ..Self::new()
-        }
-    }
-
-    /// The options with which `cargo xtask test` runs several sites.
-    pub(crate) fn short_of_sites() -> Self {
-        Self {
-            seeds: 1,
-            first: 2,
-            minutes: 1,
-            sites: Some(2),
-            ..Self::short()
-        }
+        };
+        let several = [
+            Self {
+                sites: Some(2),
+                ..run(2, 1)
+            },
+            Self {
+                receipts: true,
+                ..run(1, 1)
+            },
+        ];
+        several
+            .into_iter()
+            .chain((1..=4).map(|seed| run(seed, 2)))
+            .collect()
     }
 
     /// Parses the command line after `sim`.
@@ -83,6 +89,7 @@ impl Options {
         while let Some(word) = words.next() {
             match *word {
                 "--hunt" => options.hunt = true,
+                "--receipts" => options.receipts = true,
                 "--calm" => options.calm = true,
                 "--restore" => options.restore = true,
                 _ => {
@@ -139,6 +146,7 @@ impl Options {
                 .into_iter()
                 .flat_map(|sites| ["--sites".to_owned(), sites.to_string()]),
         );
+        words.extend(self.receipts.then(|| "--receipts".to_owned()));
         words.extend(self.calm.then(|| "--calm".to_owned()));
         words.extend(self.restore.then(|| "--restore".to_owned()));
         words

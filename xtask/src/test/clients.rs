@@ -51,13 +51,22 @@ const SOURCES: &str = "compat-suite/clients";
 const MINIO_JS: &str = "compat-suite/clients/minio-js";
 
 /// (file that shows that the package is installed, Debian package).
-const APT: [(&str, &str); 14] = [
+const APT: [(&str, &str); 17] = [
     ("/usr/bin/aws", "awscli"),
     ("/usr/bin/s3cmd", "s3cmd"),
     ("/usr/bin/s3fs", "s3fs"),
     (
         "/usr/lib/python3/dist-packages/boto3/__init__.py",
         "python3-boto3",
+    ),
+    (
+        "/usr/lib/python3/dist-packages/cryptography",
+        "python3-cryptography",
+    ),
+    ("/usr/bin/go", "golang-go"),
+    (
+        "/usr/share/gocode/src/golang.org/x/mod",
+        "golang-golang-x-mod-dev",
     ),
     ("/usr/bin/curl", "curl"),
     ("/usr/bin/chromium", "chromium"),

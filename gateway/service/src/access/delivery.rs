@@ -15,6 +15,7 @@ use cairn_policy::{Account, Acls, Caller, Context, Key, Plain, Policies, Request
 use cairn_wire::metadata as wire;
 
 use super::{BucketAccess, Granted};
+use crate::settings::BucketSettings;
 use crate::{Service, acls};
 
 /// A service of S3 that writes objects for itself.
@@ -24,6 +25,8 @@ pub(crate) enum Writer {
     AccessLogs,
     /// Writes the reports of inventories.
     Inventories,
+    /// Writes the logs of receipts.
+    Receipts,
 }
 
 impl Writer {
@@ -32,6 +35,7 @@ impl Writer {
         match self {
             Self::AccessLogs => "logging.s3.amazonaws.com",
             Self::Inventories => "s3.amazonaws.com",
+            Self::Receipts => "cairn",
         }
     }
 }
@@ -121,23 +125,60 @@ impl Service {
             context: circumstances.as_ref(),
         };
         require(&policies, &request)?;
-        let user = User {
-            id: bucket.owner.clone(),
-            domain: DomainId(bucket.domain),
-            identity: Identity::Root,
-            ..User::anonymous()
-        };
-        let granted = Granted {
-            origin: Origin {
-                user: Arc::new(user),
-                conditions: circumstances,
-            },
-            settings,
-            bucket,
-        };
-        Ok(BucketAccess {
-            granted: Arc::new(granted),
-            is_current: true,
-        })
+        Ok(of_owner(bucket, settings, circumstances))
+    }
+
+    /// Returns the access with which the store keeps a log of receipts in a bucket of the account that has asked for it.
+    /// No policy applies, so that one can deny all writes of users.
+    ///
+    /// # Errors
+    /// `NoSuchBucket`, also for a bucket of another account, and `ServiceUnavailable`.
+    pub async fn access_for_receipts(
+        &self,
+        target: &BucketName,
+        owner: &str,
+    ) -> Result<BucketAccess, S3Error> {
+        let found = self
+            .bucket(target)
+            .await?
+            .filter(|found| found.owner == owner);
+        let missing = || S3Error::new(Code::NoSuchBucket).with("BucketName", target.as_str());
+        let bucket = found.ok_or_else(missing)?;
+        let settings = self.settings(&bucket).await?;
+        let circumstances = Arc::new(Circumstances {
+            writer: Writer::Receipts,
+            source: String::new(),
+            source_account: owner_of(&bucket),
+            owner: owner_of(&bucket),
+            now: Timestamp::from_millis(self.clock.wall()),
+        });
+        Ok(of_owner(bucket, settings, circumstances))
+    }
+}
+
+/// Returns the access of the root user of the account that owns a bucket.
+fn of_owner(
+    bucket: wire::Bucket,
+    settings: Arc<BucketSettings>,
+    circumstances: Arc<Circumstances>,
+) -> BucketAccess {
+    let user = User {
+        id: bucket.owner.clone(),
+        number: bucket.owner_number,
+        domain: DomainId(bucket.domain),
+        identity: Identity::Root,
+        ..User::anonymous()
+    };
+    let granted = Granted {
+        origin: Origin {
+            user: Arc::new(user),
+            conditions: circumstances,
+        },
+        settings,
+        bucket,
+    };
+    BucketAccess {
+        granted: Arc::new(granted),
+        is_current: true,
     }
 }

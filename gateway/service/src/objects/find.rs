@@ -262,6 +262,48 @@ impl Service {
         Ok((access, answer, is_elsewhere))
     }
 
+    /// Finds a version for work of the store itself, which needs no permission. Returns `None` if there is no such
+    /// version, or if it is a delete marker.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn find_unchecked(
+        &self,
+        access: &BucketAccess,
+        key: &ObjectKey,
+        version: Version,
+    ) -> Result<Option<Found>, S3Error> {
+        let session = Some(self.enter().await?);
+        let query = wire::FindObject {
+            bucket: access.bucket().name.clone(),
+            key: to_bytes(key),
+            chunks: tuning::CHUNK_ROWS_FOUND,
+            bare: false,
+        };
+        let answer = match version {
+            Version::Newest => self
+                .path
+                .metadata
+                .find(query)
+                .await
+                .map_err(error::of_query)?,
+            _ => self.query_version(query, version).await?,
+        };
+        let is_same = answer
+            .bucket
+            .is_some_and(|found| found.id == access.bucket().id);
+        let object = answer
+            .object
+            .filter(|object| is_same && !object.delete_marker);
+        Ok(object.map(|object| Found {
+            session,
+            version,
+            object: Some(object),
+            chunks: answer.chunks,
+            is_elsewhere: false,
+        }))
+    }
+
     /// Queries a version, which can be a delete marker.
     async fn query_version(
         &self,

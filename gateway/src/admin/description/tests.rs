@@ -97,6 +97,10 @@ fn expected(operation: &Value) -> u16 {
         "otherBuckets" | "putReplicationTarget" => 400,
         // Therefore there is no target, and the bucket has no rules.
         "removeReplicationTarget" | "retryReplication" | "replicateExisting" => 404,
+        // Nothing was restored, no job writes the logs, and the witness has signed nothing.
+        "resumeReceipts" | "resumeReceiptsOfCluster" | "receipt" => 409,
+        "addCheckpoint" => 400,
+        "witnessedCheckpoint" => 404,
         "removeDisk" | "removeNode" => 409,
         // The cluster is no site.
         "siteToken" | "joinSites" | "removeSite" | "bucketDifferences" => 409,
@@ -155,8 +159,12 @@ fn check(value: &Value, schema: &Value, document: &Value, at: &str) {
 #[tokio::test]
 async fn every_route_answers_as_it_is_described() {
     let site = Site::new(2, 1);
-    let created = site.call(Method::PUT, "/photos", "").await;
-    assert_eq!(created.status, 200, "{}", created.text());
+    for bucket in ["/photos", "/logs"] {
+        let created = site.call(Method::PUT, bucket, "").await;
+        assert_eq!(created.status, 200, "{}", created.text());
+    }
+    let own = site.call_as("root", Method::PUT, "/cluster-logs", &[], "");
+    assert_eq!(own.await.status, 200);
     // The example restores the bucket to a time at which it existed.
     site.clock.advance(Duration::from_secs(3_600));
     let document = document();
@@ -183,7 +191,7 @@ async fn check_route(site: &Site, route: &Route, document: &Value, status: u16) 
     };
     let schema = &content[got.header("content-type")]["schema"];
     match got.header("content-type") {
-        "text/csv" | "application/octet-stream" => {}
+        "text/csv" | "text/plain; charset=utf-8" | "application/octet-stream" => {}
         "application/x-ndjson" => {
             for line in answer.lines() {
                 check(&serde_json::from_str(line).unwrap(), schema, document, &at);

@@ -7,6 +7,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_digest::Sha256;
+use cairn_model::format_version::LEVEL_OF_RECEIPTS;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{RowVersion, limits};
 use cairn_wire::metadata::{
@@ -148,7 +149,24 @@ pub(super) fn log_at(
     }
     txn.put(&ChangeKey(position), &row);
     txn.counters_mut().changes += 1;
+    txn.logged = Some(position);
     Ok(())
+}
+
+/// Adds the position of the last change of a command to its reply.
+pub(super) fn add_position(txn: &Transaction<'_>, context: &Context, reply: &mut Reply) {
+    if let Some(position) = txn.logged.filter(|_| has_receipts(context)) {
+        let position = position.to_bytes();
+        reply.position = match reply.version == position[..] {
+            true => reply.version.clone(),
+            false => Bytes::copy_from_slice(&position),
+        };
+    }
+}
+
+fn has_receipts(context: &Context) -> bool {
+    let cluster = context.cluster.as_ref();
+    cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_RECEIPTS))
 }
 
 /// Adds a change to the totals of its bucket. Readers know from the difference of two records how much is between them.
@@ -225,7 +243,7 @@ pub(super) fn trim(txn: &mut Transaction<'_>, command: &TrimChanges) -> Result<R
 }
 
 /// Stores where a reader of the log is, unless another gateway has done that since the sender has read
-/// the row.
+/// the row. From the level of receipts on, an empty document deletes the row.
 pub(super) fn put_reader(
     txn: &mut Transaction<'_>,
     context: &Context,
@@ -233,13 +251,18 @@ pub(super) fn put_reader(
 ) -> Result<Reply, Stop> {
     let has_name = (1..=limits::READER_NAME_LEN_MAX).contains(&command.name.len());
     let has_document = (1..=limits::READER_LEN_MAX).contains(&command.document.len());
-    if !has_name || !has_document {
+    let deletes = command.document.is_empty() && has_receipts(context);
+    if !has_name || !(has_document || deletes) {
         return malformed("the name or the document of a reader has a wrong length");
     }
     let key = ReaderKey(command.name);
     let known = txn.get(&key)?.unwrap_or_default();
     if known.revision != command.revision {
         return refuse(Refusal::RowChanged);
+    }
+    if deletes {
+        txn.delete(&key);
+        return Ok(Reply::default());
     }
     if !matches!(command.position.len(), 0 | RowVersion::LEN) {
         return malformed("a position is 12 bytes");

@@ -36,6 +36,8 @@ pub(crate) struct Transaction<'a> {
     counters_stored: CountersRow,
     numbering: Numbering,
     ordinal: u16,
+    /// The position of the last change that the command has logged.
+    pub(crate) logged: Option<RowVersion>,
 }
 
 /// What the row versions of an entry consist of, besides their ordinals.
@@ -83,6 +85,7 @@ impl<'a> Transaction<'a> {
             counters_stored: CountersRow::default(),
             numbering: Numbering::Counted { generation: 0 },
             ordinal: 0,
+            logged: None,
         };
         txn.counters = txn.get(&CountersKey)?.unwrap_or_default();
         txn.counters_stored = txn.counters;
@@ -310,6 +313,7 @@ impl<'a> Transaction<'a> {
     /// Drops the changes of the command.
     pub(crate) fn discard(&mut self) {
         self.open.clear();
+        self.logged = None;
         self.counters = self.counters_kept;
     }
 

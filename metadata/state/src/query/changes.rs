@@ -6,7 +6,8 @@ use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{
-    ChangeLogStatus, ChangeRecord, ChangesAnswer, GetChanges, GetReader, ReaderAnswer,
+    ChangeLogStatus, ChangeRecord, ChangesAnswer, GetChanges, GetReader, ListReaders, NamedReader,
+    ReaderAnswer, ReadersAnswer,
 };
 
 use super::{QueryError, Rows, page_size};
@@ -73,6 +74,33 @@ pub(super) fn reader(rows: &Rows<'_>, query: GetReader) -> Result<ReaderAnswer, 
         revision: row.revision,
         document: row.document,
     })
+}
+
+/// One page of the readers whose names have a prefix.
+pub(super) fn readers(rows: &Rows<'_>, query: ListReaders) -> Result<ReadersAnswer, ApplyError> {
+    let (prefix, after) = (
+        ReaderKey(query.prefix).encode(),
+        ReaderKey(query.after).encode(),
+    );
+    let from = match after < prefix {
+        true => Bound::Included(prefix.as_slice()),
+        false => Bound::Excluded(after.as_slice()),
+    };
+    let mut answer = ReadersAnswer::default();
+    for row in rows.scan_from::<ReaderKey>(from, &prefix) {
+        if answer.readers.len() == limits::READERS_PER_ANSWER {
+            answer.truncated = true;
+            break;
+        }
+        let (ReaderKey(name), row) = row?;
+        let (revision, document) = (row.revision, row.document);
+        answer.readers.push(NamedReader {
+            name,
+            revision,
+            document,
+        });
+    }
+    Ok(answer)
 }
 
 fn to_bytes(position: RowVersion) -> Bytes {

@@ -1,10 +1,11 @@
 //! The change log.
 
+use cairn_model::format_version::LEVEL_OF_RECEIPTS;
 use cairn_wire::metadata::{
     BucketSetting, BumpGeneration, ChangeEvent, ChangeLogLimits, ChangeLogStatus, ChangeRecord,
     ChangesAnswer, CreateBucket, DeleteBucket, DeleteBucketSetting, GetChanges, GetReader,
-    LeavingDisk, MarkDisk, Origin, PutBucketSetting, PutObjectTags, PutReader, PutSettings, Tag,
-    TrimChanges, Versioning,
+    LeavingDisk, ListReaders, MarkDisk, Origin, PutBucketSetting, PutObjectTags, PutReader,
+    PutSettings, Tag, TrimChanges, Versioning,
 };
 
 use super::*;
@@ -350,11 +351,97 @@ fn the_place_of_a_reader_changes_only_from_its_known_revision() {
         (second, &b"[]"[..])
     );
     let long = "x".repeat(limits::READER_LEN_MAX + 1);
-    for (name, document) in [("", "{}"), ("b", ""), ("b", &long), (&long, "{}")] {
+    for (name, document) in [("", "{}"), ("b", &long), (&long, "{}")] {
         let refused = state.run(put(name, &none, document));
         assert_eq!(refused.refusal(), Refusal::Malformed);
     }
     audit::check(&state);
+}
+
+fn put_reader(name: &str, revision: &Bytes, document: &str) -> Command {
+    Command::PutReader(PutReader {
+        name: name.to_owned(),
+        revision: revision.clone(),
+        document: document.to_owned().into(),
+        ..Default::default()
+    })
+}
+
+#[test]
+fn readers_are_listed_by_prefix_and_deleted_from_their_known_revision() {
+    let (mut state, none) = (State::with_versioning(Versioning::Enabled), Bytes::new());
+    let names = (0..=limits::READERS_PER_ANSWER).map(|number| format!("b/{number:03}"));
+    for name in names.chain(["a".to_owned(), "c".to_owned()]) {
+        state.done(put_reader(&name, &none, "{}"));
+    }
+    let list = |state: &State, after: &str| {
+        let (prefix, after) = ("b/".to_owned(), after.to_owned());
+        let Kind::Readers(page) = state.answer(Asked::ListReaders(ListReaders { prefix, after }))
+        else {
+            panic!("another answer");
+        };
+        page
+    };
+    let first = list(&state, "");
+    assert!(first.truncated && first.readers[0].name == "b/000");
+    let second = list(&state, &first.readers.last().unwrap().name);
+    let ([last], false) = (second.readers.as_slice(), second.truncated) else {
+        panic!("{second:?}");
+    };
+    assert_eq!(
+        state.run(put_reader(&last.name, &none, "")).refusal(),
+        Refusal::RowChanged
+    );
+    state.done(put_reader(&last.name, &last.revision, ""));
+    assert!(!list(&state, "").truncated);
+    audit::check(&state);
+}
+
+#[test]
+fn from_the_level_of_receipts_on_a_reply_has_the_position_of_its_last_change() {
+    for level in [LEVEL_OF_RECEIPTS - 1, LEVEL_OF_RECEIPTS] {
+        let (mut state, is_new) = (
+            State::with_bucket().raised_to(level),
+            level == LEVEL_OF_RECEIPTS,
+        );
+        let deletion = || {
+            Command::DeleteObjects(DeleteObjects {
+                bucket: 1,
+                items: ["a", "b"]
+                    .map(|key| DeleteItem {
+                        key: key.into(),
+                        conditions: None,
+                    })
+                    .into(),
+                ..Default::default()
+            })
+        };
+        for command in [put_inline("a", b"x"), put_inline("b", b"x"), deletion()] {
+            let position = state.done(command).position;
+            assert_eq!(
+                position,
+                if is_new {
+                    end_of_log(&state)
+                } else {
+                    Bytes::new()
+                }
+            );
+        }
+        assert_eq!(
+            state.done(deletion()).position,
+            "",
+            "nothing is left to delete"
+        );
+        let refusal = state.run(put_reader("a", &Bytes::new(), "")).refusal();
+        assert_eq!(
+            refusal,
+            if is_new {
+                Refusal::None
+            } else {
+                Refusal::Malformed
+            }
+        );
+    }
 }
 
 /// Puts an object, and returns the position of the change.

@@ -1,0 +1,118 @@
+//! `cairn receipt get`.
+
+use std::io::Read as _;
+use std::path::Path;
+
+use cairn_model::limits::PROOF_LEN_MAX;
+use cairn_objects::VersionId;
+use cairn_tlog::audit::CLUSTER;
+use cairn_tlog::{Files as _, Head, LogCopy, Receipt, Wanted};
+
+use super::Client;
+use super::usage::encoded;
+use crate::args::{AdminArgs, GetReceiptArgs, ReceiptCommand};
+use crate::log_files::{LogFolder, read_statement};
+use crate::{Fatal, console};
+
+/// The longest time for which one request waits. The client gives up a connection that is silent for longer.
+const WAIT_AT_ONCE: u64 = 20;
+
+/// Prints a receipt.
+pub(crate) fn run(args: &AdminArgs<ReceiptCommand>) -> Result<(), Fatal> {
+    let ReceiptCommand::Get(get) = &args.command;
+    let earlier = get.extends.as_deref().map(read_statement).transpose()?;
+    let earlier = earlier.as_ref().map(|earlier| earlier.checkpoint().head());
+    let receipt = match &get.copy {
+        Some(copy) => from_copy(copy, get, earlier)?,
+        None => from_store(&Client::new(args)?, get, earlier)?,
+    };
+    console::line(receipt.to_string().trim_end());
+    Ok(())
+}
+
+fn from_store(
+    client: &Client,
+    get: &GetReceiptArgs,
+    earlier: Option<&Head>,
+) -> Result<Receipt, Fatal> {
+    let parameters = [
+        ("bucket", get.log.bucket.clone()),
+        ("cluster", get.log.cluster.then(|| "true".to_owned())),
+        ("position", get.position.clone()),
+        ("key", get.key.clone()),
+        ("version", get.version_id.clone()),
+        ("extends", earlier.map(|head| head.size.to_string())),
+        ("log", earlier.map(|head| head.origin.clone())),
+    ];
+    let given = parameters
+        .into_iter()
+        .filter_map(|(name, value)| Some(format!("{name}={}&", encoded(&value?))));
+    let (query, mut left): (String, _) = (given.collect(), get.wait);
+    let answer = loop {
+        let wait = left.min(WAIT_AT_ONCE);
+        left -= wait;
+        match client.download(&format!("/v1/receipts?{query}wait={wait}")) {
+            Err(error) if left != 0 && error.to_string().starts_with("ReceiptPending:") => {}
+            answer => break answer?,
+        }
+    };
+    let mut text = String::new();
+    let read = answer
+        .take(PROOF_LEN_MAX as u64 + 1)
+        .read_to_string(&mut text);
+    read.map_err(|error| Fatal::new("the answer", error))?;
+    Receipt::parse(&text).map_err(|why| Fatal::new("the answer", why))
+}
+
+/// Returns what is looked for in a copy, which does not know which version is the current one.
+fn wanted(get: &GetReceiptArgs) -> Result<Wanted, Fatal> {
+    let id = |name, text: &str| match VersionId::parse(&text.to_ascii_lowercase()) {
+        Ok(id @ VersionId::Id(_)) => Ok(id.to_string()),
+        _ => Err(Fatal::new(name, "it needs 24 hexadecimal digits")),
+    };
+    Ok(match (get.key.clone(), &get.version_id) {
+        (Some(key), Some(version)) => {
+            let version = id("--version-id", version)?;
+            Wanted::Version {
+                key,
+                from: version.clone(),
+                version,
+            }
+        }
+        (Some(key), None) => Wanted::Newest(key),
+        (None, _) => Wanted::Position(id(
+            "--position",
+            get.position.as_deref().unwrap_or_default(),
+        )?),
+    })
+}
+
+/// Searches all logs of the bucket. If several have a receipt, that of the latest change is returned.
+fn from_copy(copy: &Path, get: &GetReceiptArgs, earlier: Option<&Head>) -> Result<Receipt, Fatal> {
+    let logs = copy.join(get.log.bucket.as_deref().unwrap_or(CLUSTER));
+    let failed = |error| Fatal::new(logs.display(), error);
+    let mut found = Vec::new();
+    for log in std::fs::read_dir(&logs).map_err(failed)? {
+        let folder = LogFolder(log.map_err(failed)?.path());
+        let checkpoint = folder.0.is_dir().then(|| folder.run(folder.checkpoint()));
+        let Some(checkpoint) = checkpoint.transpose()?.flatten() else {
+            continue;
+        };
+        found.extend(match earlier {
+            Some(earlier) if earlier.origin == checkpoint.head().origin => {
+                Some(folder.extension(earlier.size, &checkpoint)?)
+            }
+            Some(_) => None,
+            None => folder.run(
+                LogCopy::new(&folder, checkpoint.head().size).find(&wanted(get)?, &checkpoint),
+            )?,
+        });
+    }
+    let position = |receipt: &Receipt| {
+        cairn_tlog::Entry::parse(receipt.entry()?)
+            .ok()
+            .map(|entry| entry.position)
+    };
+    let latest = found.into_iter().max_by_key(position);
+    latest.ok_or_else(|| Fatal::new(logs.display(), "no log in this folder has such an entry"))
+}

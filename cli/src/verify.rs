@@ -1,0 +1,220 @@
+//! `cairn verify`. It needs no store.
+
+use std::fs::File;
+use std::io::{BufRead as _, BufReader};
+use std::path::{Path, PathBuf};
+
+use cairn_objects::Timestamp;
+use cairn_tlog::audit::audit;
+use cairn_tlog::conflict::{Evidence, Statement};
+use cairn_tlog::content::{Cut, Digest, likely_cuts};
+use cairn_tlog::{Checkpoint, Entry, Policy, Purpose, Receipt, Verifier};
+
+use crate::admin::printable;
+use crate::args::VerifyArgs;
+use crate::log_files::{LogFolder, read_statement, read_text};
+use crate::{Fatal, console};
+
+const READ_AT_ONCE: usize = 1 << 20;
+
+/// Prints what is proven. Nothing is printed unless all checks pass.
+pub(crate) fn run(args: &VerifyArgs) -> Result<(), Fatal> {
+    let policy = policy(args)?;
+    let lines = match &args.receipt {
+        Some(path) => verify(path, &policy, args)?,
+        None => conflict(&args.conflict, &policy, args.evidence.as_deref())?,
+    };
+    lines.iter().for_each(console::line);
+    Ok(())
+}
+
+fn policy(args: &VerifyArgs) -> Result<Policy, Fatal> {
+    let read = |path: &Path| {
+        Policy::parse(&cairn_node::text::read(path)?).map_err(|why| Fatal::new(path.display(), why))
+    };
+    let policy = args
+        .policy
+        .as_deref()
+        .map(read)
+        .transpose()?
+        .unwrap_or_default();
+    let keys: Result<Vec<_>, _> = args
+        .keys
+        .iter()
+        .map(|key| Verifier::parse(key, Purpose::Log))
+        .collect();
+    Ok(policy.with_logs(keys.map_err(|why| Fatal::new("--key", why))?))
+}
+
+fn verify(path: &Path, policy: &Policy, args: &VerifyArgs) -> Result<Vec<String>, Fatal> {
+    let statement = read_statement(path)?;
+    let (checkpoint, head) = (statement.checkpoint(), statement.checkpoint().head());
+    let witnesses = policy
+        .verify(checkpoint)
+        .map_err(|why| Fatal::new(path.display(), why))?;
+    let mut lines = vec![
+        format!("log\t{}", head.origin),
+        format!("entries\t{}", head.size),
+    ];
+    for (witness, seconds) in witnesses {
+        let time = Timestamp::from_millis(seconds.saturating_mul(1_000)).to_iso8601();
+        lines.push(format!("witness\t{}\t{time}", printable(&witness.name)));
+    }
+    if path.is_dir() {
+        let folder = LogFolder(path.to_owned());
+        let found = folder.run(audit(&folder, head))?;
+        lines.extend([
+            format!("removed\t{}", found.removed),
+            format!("gaps\t{}", found.gaps),
+        ]);
+    }
+    if let Some(earlier) = &args.extends {
+        let earlier = read_statement(earlier)?;
+        check_extends(path, &statement, earlier.checkpoint(), policy)?;
+        lines.push(format!("extends\t{}", earlier.checkpoint().head().size));
+    }
+    let entry = match &statement {
+        Statement::Receipt(receipt) => receipt.entry().map(|entry| (receipt.index(), entry)),
+        Statement::Checkpoint(_) => None,
+    };
+    if let Some((index, entry)) = entry {
+        lines.extend([
+            format!("index\t{index}"),
+            format!("entry\t{}", printable(&String::from_utf8_lossy(entry))),
+        ]);
+    }
+    if let Some(file) = &args.file {
+        let (_, entry) = entry
+            .ok_or_else(|| Fatal::new(path.display(), "it has no entry that a file could fit"))?;
+        let entry = Entry::parse(entry).map_err(|why| Fatal::new(path.display(), why))?;
+        check_file(file, &entry, args.part_size)?;
+        lines.push(format!(
+            "file\t{} has this content",
+            printable(&file.to_string_lossy())
+        ));
+    }
+    Ok(lines)
+}
+
+fn check_extends(
+    path: &Path,
+    later: &Statement,
+    earlier: &Checkpoint,
+    policy: &Policy,
+) -> Result<(), Fatal> {
+    policy
+        .signers(earlier)
+        .map_err(|why| Fatal::new("--extends", why))?;
+    let check = |receipt: &Receipt| {
+        receipt
+            .check_extends(earlier.head())
+            .map_err(|why| Fatal::new(path.display(), why))
+    };
+    match later {
+        Statement::Receipt(receipt) => check(receipt),
+        Statement::Checkpoint(later) if later.head() == earlier.head() => Ok(()),
+        Statement::Checkpoint(later) if path.is_dir() => {
+            check(&LogFolder(path.to_owned()).extension(earlier.head().size, later)?)
+        }
+        Statement::Checkpoint(_) => Err(Fatal::new(
+            path.display(),
+            "a checkpoint alone has no proof: use `cairn receipt get --extends`",
+        )),
+    }
+}
+
+fn check_file(path: &Path, entry: &Entry, part_size: Option<u64>) -> Result<(), Fatal> {
+    let failed = |why: &dyn std::fmt::Display| Fatal::new(path.display(), why);
+    let Some(size) = entry.size.filter(|_| !entry.digest.is_empty()) else {
+        return Err(failed(
+            &"the entry has no digest of a content. An encrypted object has one only if its client has sent x-amz-checksum-sha256",
+        ));
+    };
+    let found = path.metadata().map_err(|error| failed(&error))?;
+    if !found.is_file() || found.len() != size {
+        return Err(failed(&format_args!(
+            "it is not a file of {size} bytes, as the entry says"
+        )));
+    }
+    for cut in part_size.map_or_else(|| likely_cuts(entry), |length| vec![Cut::Parts(length)]) {
+        if digest(path, cut).map_err(|error| failed(&error))? == entry.digest {
+            return Ok(());
+        }
+    }
+    Err(match entry.etag.contains('-') && part_size.is_none() {
+        true => failed(
+            &"its content is not that of the entry, or the parts of the upload had another length: see --part-size",
+        ),
+        false => failed(&"its content is not that of the entry"),
+    })
+}
+
+fn digest(path: &Path, cut: Cut) -> std::io::Result<String> {
+    let (mut file, mut digest) = (
+        BufReader::with_capacity(READ_AT_ONCE, File::open(path)?),
+        Digest::new(cut),
+    );
+    loop {
+        let bytes = file.fill_buf()?;
+        if bytes.is_empty() {
+            return Ok(digest.finish());
+        }
+        digest.update(bytes);
+        let length = bytes.len();
+        file.consume(length);
+    }
+}
+
+/// Returns the statements of two histories. The folder of the longer one shows what it had at the size of the shorter one.
+fn compared(paths: [&Path; 2]) -> Result<Evidence, Fatal> {
+    let [one, other] = paths.map(|path| read_statement(path).map(|statement| (path, statement)));
+    let mut both = [one?, other?];
+    both.sort_by_key(|(_, statement)| statement.checkpoint().head().size);
+    let [(_, shorter), (path, mut longer)] = both;
+    let size = shorter.checkpoint().head().size;
+    if path.is_dir() && size != 0 {
+        longer =
+            Statement::Receipt(LogFolder(path.to_owned()).extension(size, longer.checkpoint())?);
+    }
+    Ok(Evidence([shorter, longer]))
+}
+
+fn conflict(
+    paths: &[PathBuf],
+    policy: &Policy,
+    saved: Option<&Path>,
+) -> Result<Vec<String>, Fatal> {
+    let evidence = match paths {
+        [one, other] => compared([one, other])?,
+        [file] => {
+            Evidence::parse(&read_text(file)?).map_err(|why| Fatal::new(file.display(), why))?
+        }
+        _ => {
+            return Err(Fatal::new(
+                "--conflict",
+                "it takes two histories, or one file with evidence",
+            ));
+        }
+    };
+    let conflict = evidence
+        .verify(policy)
+        .map_err(|why| Fatal::new("--conflict", why))?;
+    if let Some(path) = saved {
+        std::fs::write(path, evidence.to_string())
+            .map_err(|error| Fatal::new(path.display(), error))?;
+    }
+    let (first, last) = (
+        conflict.entries.start,
+        conflict.entries.end.saturating_sub(1),
+    );
+    let mut lines = vec![format!(
+        "conflict\tthe log {} has signed two histories of its entries {first} to {last}",
+        conflict.origin
+    )];
+    let names = conflict
+        .witnesses
+        .iter()
+        .map(|witness| printable(&witness.name));
+    lines.extend(names.map(|name| format!("witness\t{name} has signed both")));
+    Ok(lines)
+}

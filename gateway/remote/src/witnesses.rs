@@ -1,0 +1,109 @@
+//! Requests to the witnesses of transparency logs.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cairn_model::limits::PROOF_LEN_MAX;
+use http::header::{HOST, USER_AGENT};
+use http::{Method, Request, Uri};
+use http_body_util::{BodyExt as _, Full, Limited};
+
+use crate::{outbound, trust};
+
+/// The way to witnesses. The simulation has one without sockets.
+#[async_trait]
+pub trait WitnessNetwork: Debug + Send + Sync {
+    /// Sends a `POST` with a body, or a `GET` without one. Returns the status and the body of the response.
+    ///
+    /// # Errors
+    /// Why there is no response.
+    async fn call(&self, url: &str, body: Option<String>) -> Result<(u16, String), String>;
+}
+
+/// Reaches witnesses over HTTP and HTTPS.
+#[derive(Debug)]
+pub struct OverHttp {
+    /// Whether witnesses may have private addresses, or addresses of this machine.
+    pub allows_private: bool,
+}
+
+struct Address {
+    is_secure: bool,
+    host: String,
+    port: u16,
+    path: String,
+}
+
+fn address(url: &str) -> Result<Address, String> {
+    let uri: Uri = url.parse().map_err(|_| "its URL is not valid")?;
+    let (is_secure, port) = match uri.scheme_str() {
+        Some("http") => (false, 80),
+        Some("https") => (true, 443),
+        _ => return Err("its URL begins with http:// or https://".to_owned()),
+    };
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+    if host.is_empty() || url.contains(['@', '?', '#']) {
+        return Err("its URL has a host, and neither credentials nor a query".to_owned());
+    }
+    Ok(Address {
+        is_secure,
+        host: host.to_owned(),
+        port: uri.port_u16().unwrap_or(port),
+        path: uri.path().to_owned(),
+    })
+}
+
+/// Checks the URL of a witness.
+///
+/// # Errors
+/// What is wrong with it.
+pub fn check_url(url: &str) -> Result<(), String> {
+    address(url).map(drop)
+}
+
+#[async_trait]
+impl WitnessNetwork for OverHttp {
+    async fn call(&self, url: &str, body: Option<String>) -> Result<(u16, String), String> {
+        let Address {
+            is_secure,
+            host,
+            port,
+            path,
+        } = address(url)?;
+        let may_reach = |address| outbound::may_reach(address, self.allows_private);
+        let socket = outbound::connect(&host, port, may_reach).await;
+        let socket = socket.map_err(|why| match why == outbound::OUT_OF_REACH {
+            true => format!("{why}: private addresses need --witness-private-addresses"),
+            false => why,
+        })?;
+        let mut sender = match is_secure {
+            true => {
+                let config = trust::client_config(&[]).map_err(|error| error.to_string())?;
+                outbound::begin_http(outbound::secure(&host, Arc::new(config), socket).await?)
+                    .await?
+            }
+            false => outbound::begin_http(socket).await?,
+        };
+        let request = Request::builder()
+            .method(body.as_ref().map_or(Method::GET, |_| Method::POST))
+            .uri(path)
+            .header(HOST, outbound::authority(&host, port, is_secure))
+            .header(USER_AGENT, "Cairn")
+            .body(Full::new(Bytes::from(body.unwrap_or_default())));
+        let response = sender
+            .send_request(request.map_err(|error| error.to_string())?)
+            .await;
+        let response = response.map_err(|error| format!("HTTP failed: {error}"))?;
+        let status = response.status().as_u16();
+        let body = Limited::new(response.into_body(), PROOF_LEN_MAX)
+            .collect()
+            .await;
+        let body = body.map_err(|error| format!("its answer cannot be read: {error}"))?;
+        Ok((
+            status,
+            String::from_utf8_lossy(&body.to_bytes()).into_owned(),
+        ))
+    }
+}

@@ -1,0 +1,8 @@
+//! Receipts, their logs and their witnesses, with real servers and the command line.
+
+mod access;
+mod others;
+mod proofs;
+mod removal;
+mod store;
+mod witnesses;
