@@ -2,9 +2,9 @@
 //!
 //! ```text
 //!   every response ──> cairn_requests_total{operation,status}, cairn_request_seconds{operation}
-//!   every 15 s ──────> status of a metadata replica ──> cluster.rs: Raft, nodes, disks, pending work
+//!   every 15 s ──────> status of a metadata replica ──> Raft, nodes, disks, pending work
 //!              └─────> history.rs: the load of the last hour
-//!   every minute ────> the largest buckets and accounts ──> usage.rs
+//!   every minute ────> the largest buckets and accounts
 //! ```
 
 pub(crate) mod history;

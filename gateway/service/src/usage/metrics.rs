@@ -77,7 +77,7 @@ pub fn show(registry: &Registry, holders: Holders, usages: &[Usage]) {
 
 #[cfg(test)]
 mod tests {
-    use cairn_service::usage::Quota;
+    use crate::usage::Quota;
     use cairn_telemetry::prometheus;
 
     use super::*;
