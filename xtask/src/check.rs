@@ -7,11 +7,13 @@
 //! fmt ─ clippy ─ deny          external tools, judged by their exit code
 //! floors ─ dependencies        from cargo metadata: which crate may depend on which
 //! names ─ sizes ─ sources      paths of the tree, lengths of files and crates, and words reserved for some files
+//! fields                       the numbers in the .proto files
 //! manifests ─ documents        Cargo.toml, cargo settings, pages and references to them
 //! ```
 
 mod dependencies;
 mod documents;
+pub(crate) mod fields;
 mod floors;
 mod manifests;
 mod metadata;
@@ -159,6 +161,7 @@ fn rules_over_tree(repository: &Repository) -> Finding {
         }
         found.extend(manifests::violations(file));
     }
+    found.extend(fields::violations(repository));
     found.extend(sizes::of_crates(&files));
     found.extend(documents::violations(&files, &paths));
     breaches(&found)

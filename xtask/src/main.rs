@@ -5,6 +5,7 @@
 //! cargo xtask audit [DATABASE]           looks for known vulnerabilities in the dependencies
 //! cargo xtask clients [--long]           installs the S3 clients that the tests run
 //! cargo xtask clients --accept [--long]  runs them; writes compat-suite/results and the pages made from it
+//! cargo xtask fields --accept            adds the new fields of the .proto files to their list
 //! cargo xtask guard --accept             measures the cost of some requests and stores it as the new limit
 //! cargo xtask bench-peers ...            compares the speed of Cairn and of other servers, see `test::peers`
 //! cargo xtask bench-floor                compares the speed of Cairn and of hyper without a store behind it
@@ -32,7 +33,7 @@ use std::process::ExitCode;
 
 use repository::Repository;
 
-const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | clients [--accept] [--long] | guard --accept | bench-peers ... | bench-floor | package [--binary FILE] | sim ... | test [--long]";
+const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | clients [--accept] [--long] | fields --accept | guard --accept | bench-peers ... | bench-floor | package [--binary FILE] | sim ... | test [--long]";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -48,6 +49,9 @@ fn main() -> ExitCode {
         ["clients", "--accept", "--long"] => test::accept_clients(&repository, test::Length::Long),
         ["bench-peers", words @ ..] => bench_peers(&repository, words),
         ["bench-floor"] => test::bench_peers(&repository, &test::PeerOptions::floor()),
+        ["fields", "--accept"] => check::fields::accept(&repository)
+            .inspect_err(|why| console::say(why))
+            .is_ok(),
         ["guard", "--accept"] => test::accept_guard(&repository),
         ["package"] => package::run(&repository, None),
         ["package", "--binary", file] => package::run(&repository, Some(file)),
