@@ -4,6 +4,7 @@ mod accounts;
 mod admin;
 mod bench;
 mod console;
+mod cp;
 mod import;
 mod import_all;
 mod jobs;
@@ -36,12 +37,13 @@ pub(crate) use accounts::{
     KmsKeysCommand, PolicyCommand, RoleCommand,
 };
 pub(crate) use admin::{
-    AdminArgs, AdminCommand, BucketCommand, ChangeLogCommand, ClockCommand, DiskCommand,
-    LimitCommand, NewLimitArgs, NewUserArgs, NodeCommand, RestoreBucketArgs, StorageClassCommand,
-    UserCommand,
+    AdminArgs, AdminCommand, BucketCommand, ChangeLogCommand, ClockCommand, ConnectArgs,
+    DiskCommand, LimitCommand, NewLimitArgs, NewUserArgs, NodeCommand, RestoreBucketArgs,
+    StorageClassCommand, UserCommand,
 };
 pub(crate) use bench::{BenchArgs, Work};
 pub(crate) use console::ConsoleArgs;
+pub(crate) use cp::{CpArgs, Place};
 pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};
 pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
 pub(crate) use receipts::{
@@ -96,6 +98,8 @@ pub(crate) enum Command {
     Admin(AdminArgs),
     /// Keep clusters in several places equal, while all of them accept writes
     Site(AdminArgs<SiteCommand>),
+    /// Upload or download a file or a folder, and transfer only what the other side lacks
+    Cp(CpArgs),
     /// Get the proof that an object was stored, changed or deleted
     Receipt(AdminArgs<ReceiptCommand>),
     /// Check a receipt or the copy of a log, without the store. Exit code 1 if it proves nothing

@@ -61,6 +61,13 @@ pub(crate) fn notice(text: impl std::fmt::Display) {
     eprintln!("{text}");
 }
 
+/// Replaces the last line of the terminal, if standard error is one.
+pub(crate) fn status(text: impl std::fmt::Display) {
+    if std::io::stderr().is_terminal() {
+        let _ = write!(std::io::stderr().lock(), "\r\x1b[K{text}");
+    }
+}
+
 /// Asks a yes-or-no question. An empty answer means yes. Returns `None` if no person is at the terminal.
 pub(crate) fn confirm(question: impl std::fmt::Display) -> Option<bool> {
     ask(question, "Y/n").map(|answer| is_yes(&answer, true))

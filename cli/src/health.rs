@@ -16,7 +16,7 @@ use cairn_objects::Timestamp;
 use ureq::tls::{RootCerts, TlsConfig, TlsProvider};
 
 use crate::args::HealthArgs;
-use crate::{Fatal, admin, console};
+use crate::{Fatal, client, console};
 
 /// Timeout of a check. A gateway needs at most three seconds to check itself.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -88,7 +88,7 @@ pub(crate) fn date(endpoint: &str) -> Result<u64, Fatal> {
 fn agent(args: &HealthArgs, dir: Option<&Path>, endpoint: &str) -> Result<ureq::Agent, Fatal> {
     let roots = match args.insecure {
         true => Vec::new(),
-        false => admin::roots(endpoint, args.cacert.as_deref(), dir)?,
+        false => client::roots(endpoint, args.cacert.as_deref(), dir)?,
     };
     let tls = TlsConfig::builder()
         .provider(TlsProvider::Rustls)

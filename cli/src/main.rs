@@ -5,7 +5,9 @@
 mod admin;
 mod args;
 mod bench;
+mod client;
 mod console;
+mod cp;
 mod dev;
 mod directories;
 mod doctor;
@@ -64,6 +66,7 @@ fn main() -> ExitCode {
         Command::Dev(DevCommand::Cluster(arguments)) => dev::cluster(&arguments),
         Command::Admin(arguments) => admin::run(arguments),
         Command::Site(arguments) => admin::sites::run(arguments),
+        Command::Cp(arguments) => cp::run(&arguments),
         Command::Receipt(arguments) => admin::receipt::run(&arguments),
         Command::Verify(arguments) => verify::run(&arguments),
         Command::Witness(arguments) => {

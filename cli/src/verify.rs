@@ -13,7 +13,7 @@ use cairn_tlog::{Checkpoint, Entry, Policy, Purpose, Receipt, Verifier};
 use crate::admin::printable;
 use crate::args::VerifyArgs;
 use crate::log_files::{LogFolder, read_statement, read_text};
-use crate::{Fatal, console};
+use crate::{Fatal, console, cp};
 
 const READ_AT_ONCE: usize = 1 << 20;
 
@@ -140,6 +140,10 @@ fn check_file(path: &Path, entry: &Entry, part_size: Option<u64>) -> Result<(), 
         if digest(path, cut).map_err(|error| failed(&error))? == entry.digest {
             return Ok(());
         }
+    }
+    let by_rule = || cp::digest_by_rule(path).map_err(|error| failed(&error));
+    if entry.etag.contains('-') && by_rule()? == entry.digest {
+        return Ok(());
     }
     Err(match entry.etag.contains('-') && part_size.is_none() {
         true => failed(

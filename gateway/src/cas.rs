@@ -4,7 +4,8 @@
 //!   PUT  /cas/chunks/{sha256}           stores a chunk and leases it for a week
 //!   GET  /cas/chunks/{sha256}           returns the chunk or a range of it; HEAD describes it
 //!   POST /cas/missing                   says which of these chunks must be uploaded, and leases the others
-//!   POST /cas/objects/{bucket}/{key}    makes an S3 object of stored chunks
+//!   GET  /cas/objects/{bucket}/{key}    lists the chunks of an S3 object
+//!   POST /cas/objects/{bucket}/{key}    makes an S3 object, or a part of an upload, of stored chunks
 //!   POST /cas/token                     issues a bearer token for the requests above
 //!
 //!   request ── route ── admission ── handler ── cairn_service::chunks
@@ -12,8 +13,10 @@
 
 mod admission;
 mod chunk;
+mod cross_origin;
 mod documents;
 mod errors;
+mod list;
 mod missing;
 mod objects;
 mod route;
@@ -25,6 +28,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use cairn_telemetry::RequestId;
+use http::header::ORIGIN;
 use http::{Method, Request, Response, request};
 
 use self::errors::method_not_allowed;
@@ -41,6 +45,10 @@ pub(crate) async fn answer(
 ) -> Response<Body> {
     let begun = gateway.clock.monotonic();
     let (parts, body) = request.into_parts();
+    let is_of_page = parts.headers.contains_key(ORIGIN);
+    if is_of_page && parts.method == Method::OPTIONS {
+        return cross_origin::preflight();
+    }
     let is_head = parts.method == Method::HEAD;
     let id = parts
         .extensions
@@ -50,7 +58,7 @@ pub(crate) async fn answer(
     if operation != "refused" {
         trail::operation(operation);
     }
-    let response = outcome.unwrap_or_else(|refused| {
+    let mut response = outcome.unwrap_or_else(|refused| {
         refused.log(&id, operation);
         let mut response = refused.into_response();
         if is_head {
@@ -58,6 +66,9 @@ pub(crate) async fn answer(
         }
         response
     });
+    if is_of_page {
+        cross_origin::allow(&mut response);
+    }
     let status = response.status();
     let took = gateway.clock.monotonic().saturating_sub(begun);
     gateway.metrics.answered(operation, status.as_u16(), took);
@@ -79,7 +90,12 @@ async fn carry_out(
         Ok(Route::Chunk(sha256)) if method == Method::PUT => Some(*sha256),
         _ => None,
     };
-    let admitted = admission::admit(gateway, parts, named).await;
+    let parameters = match (&route, &method) {
+        (Ok(Route::Object(_)), &Method::GET) => list::PARAMETERS,
+        (Ok(Route::Object(_)), &Method::POST) => objects::PARAMETERS,
+        _ => &[],
+    };
+    let admitted = admission::admit(gateway, parts, named, parameters).await;
     let (caller, route) = match (admitted, route) {
         (Ok(caller), Ok(route)) => (caller, route),
         (Err(refused), _) | (_, Err(refused)) => return ("refused", Err(refused)),
@@ -96,11 +112,13 @@ async fn carry_out(
         (Route::Object(target), Method::POST) => {
             ("CasObject", objects::put(&caller, &target, body).await)
         }
+        (Route::Object(target), Method::GET) => {
+            ("CasListChunks", list::answer(&caller, &target).await)
+        }
         (Route::Token, Method::POST) => ("CasToken", token::issue(&caller, body).await),
         (Route::Chunk(_), _) => ("refused", Err(method_not_allowed("GET, HEAD, PUT"))),
-        (Route::Missing | Route::Object(_) | Route::Token, _) => {
-            ("refused", Err(method_not_allowed("POST")))
-        }
+        (Route::Object(_), _) => ("refused", Err(method_not_allowed("GET, POST"))),
+        (Route::Missing | Route::Token, _) => ("refused", Err(method_not_allowed("POST"))),
     }
 }
 

@@ -3,11 +3,10 @@
 //! ```text
 //!   every response ──> cairn_requests_total{operation,status}, cairn_request_seconds{operation}
 //!   every 15 s ──────> status of a metadata replica ──> Raft, nodes, disks, pending work
-//!              └─────> history.rs: the load of the last hour
+//!              └─────> the load of the last hour
 //!   every minute ────> the largest buckets and accounts
 //! ```
 
-pub(crate) mod history;
 pub(crate) mod names;
 
 use std::collections::BTreeMap;
@@ -16,6 +15,7 @@ use std::time::Duration;
 
 use cairn_model::NodeId;
 use cairn_s3::Timestamp;
+use cairn_service::cluster::history::{History, Totals};
 use cairn_service::cluster::metrics as cluster;
 use cairn_service::usage::{self, Holders, Usage};
 use cairn_telemetry::{Buckets, Counter, Gauge, Histogram, Registry};
@@ -23,8 +23,6 @@ use cairn_telemetry::{Buckets, Counter, Gauge, Histogram, Registry};
 use cairn_wire::metadata::StatusAnswer;
 
 use cairn_data::session::Occupied;
-
-use self::history::{History, Totals};
 
 /// The metrics of the gateway, in the registry of the process.
 #[derive(Debug)]

@@ -16,6 +16,7 @@ mod get_bucket_location;
 pub(crate) mod get_object;
 mod get_object_attributes;
 mod get_part;
+mod get_ranges;
 mod head_bucket;
 mod head_object;
 mod inventory;
@@ -70,7 +71,10 @@ pub(crate) async fn dispatch(
         Op::UploadPart => Box::pin(upload_part::upload(call, body)).await,
         Op::GetObject => {
             call.document(body).await?.0.finish()?;
-            get_object::get(call, found()?).await
+            match cairn_s3::byte_ranges::requested(&call.head)? {
+                Some(ranges) => Box::pin(get_ranges::get(call, found()?, ranges)).await,
+                None => get_object::get(call, found()?).await,
+            }
         }
         Op::HeadObject => {
             call.document(body).await?.0.finish()?;

@@ -12,7 +12,6 @@
 
 mod connection;
 mod expectation;
-mod framing;
 mod http1_body;
 mod http2;
 mod protocol;

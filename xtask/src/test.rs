@@ -1,7 +1,7 @@
 //! `cargo xtask test`: runs all checks and tests and counts the results.
 //!
 //! ```text
-//! check ─ build ─ clients ─ tests ─ simulation ─ doc tests ─ compat-suite ─ public suite ─ guard ─► N passed, …
+//! check ─ build ─ clients ─ tests ─ simulation ─ doc tests ─ compat-suite ─ libraries ─ public suite ─ guard
 //!                   │         │                                    │
 //!                   │         │                                    └ S3 clients against Cairn; `--long`: moto and Garage too
 //!                   │         └ a test that cannot run here writes the reason to CAIRN_SKIP_LOG
@@ -15,6 +15,7 @@ mod clients;
 mod compat;
 mod doc_tests;
 mod guard;
+mod libraries;
 mod peers;
 mod public_suite;
 mod skips;
@@ -101,7 +102,7 @@ impl<'r> Bench<'r> {
 /// Name and function of a stage.
 type Stage = (&'static str, fn(&Bench<'_>) -> Tally);
 
-const STAGES: [Stage; 9] = [
+const STAGES: [Stage; 10] = [
     ("check", checked),
     ("build", built),
     ("clients", clients::install),
@@ -109,6 +110,7 @@ const STAGES: [Stage; 9] = [
     ("simulation", simulated),
     ("doc tests", doc_tests::run),
     ("compat-suite", compat::run),
+    ("libraries", libraries::run),
     ("public suite", public_suite::run),
     ("guard", guard::run),
 ];

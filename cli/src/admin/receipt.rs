@@ -24,7 +24,7 @@ pub(crate) fn run(args: &AdminArgs<ReceiptCommand>) -> Result<(), Fatal> {
     let earlier = earlier.as_ref().map(|earlier| earlier.checkpoint().head());
     let receipt = match &get.copy {
         Some(copy) => from_copy(copy, get, earlier)?,
-        None => from_store(&Client::new(args)?, get, earlier)?,
+        None => from_store(&Client::new(&args.store)?, get, earlier)?,
     };
     console::line(receipt.to_string().trim_end());
     Ok(())

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Client;
 use crate::args::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs};
+pub(super) use crate::client::read;
 use crate::{Fatal, console};
 
 #[derive(Debug, Deserialize)]
@@ -105,10 +106,6 @@ fn limit(client: &Client, holders: &str, name: &str, args: QuotaArgs) -> Result<
     let body = serde_json::to_vec(&quota).map_err(|error| Fatal::new("quota", error))?;
     let path = format!("/v1/{holders}/{}/quota", encoded(name));
     print(&client.call("PUT", &path, body)?)
-}
-
-pub(super) fn read<'a, T: Deserialize<'a>>(answer: &'a str) -> Result<T, Fatal> {
-    serde_json::from_str(answer).map_err(|error| Fatal::new("the answer", error))
 }
 
 fn print(answer: &str) -> Result<(), Fatal> {

@@ -15,6 +15,14 @@ use super::{parse, setting};
 
 #[derive(Debug, Parser)]
 pub(crate) struct AdminArgs<C: Subcommand = AdminCommand> {
+    #[command(flatten)]
+    pub(crate) store: ConnectArgs,
+    #[command(subcommand)]
+    pub(crate) command: C,
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct ConnectArgs {
     /// Address of the store. By default the address in --dir, or http://127.0.0.1:9000
     #[arg(long, global = true, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
     pub(crate) endpoint: Option<String>,
@@ -33,8 +41,6 @@ pub(crate) struct AdminArgs<C: Subcommand = AdminCommand> {
         value_parser = setting::path()
     )]
     pub(crate) dir: Option<PathBuf>,
-    #[command(subcommand)]
-    pub(crate) command: C,
 }
 
 #[derive(Debug, Subcommand)]

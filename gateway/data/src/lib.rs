@@ -28,6 +28,7 @@ pub mod manifest;
 pub mod metadata;
 pub mod nodes;
 pub mod origin;
+pub mod pieces;
 mod proven;
 pub mod read_body;
 pub mod reader;

@@ -1,5 +1,5 @@
-//! The `Range` header. Only a single byte range is supported. If the header has several ranges,
-//! another unit or invalid text, the whole object is sent. HTTP allows this, and AWS does the same.
+//! The `Range` header with a single byte range. If the header has another unit or invalid text, the whole
+//! object is sent. HTTP allows this, and AWS does the same. `cairn_s3::byte_ranges` reads several ranges.
 
 use std::ops::Range;
 

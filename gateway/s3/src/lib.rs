@@ -22,6 +22,7 @@
 
 pub mod api;
 pub mod as_of;
+pub mod byte_ranges;
 pub mod chunked;
 pub mod client;
 pub mod conditions;

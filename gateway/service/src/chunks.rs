@@ -4,7 +4,8 @@
 //!   put       stores a chunk and leases it
 //!   get       reads a chunk, or describes it
 //!   missing   says which chunks must be uploaded
-//!   object    makes an object of stored chunks
+//!   list      lists the chunks of an object
+//!   object    makes an object or a part of stored chunks
 //!   rows      looks chunks up, decides whether they are fit, leases them
 //!   body      verifies the bytes of a chunk as they arrive
 //! ```
@@ -17,6 +18,7 @@
 
 mod body;
 mod get;
+mod list;
 mod missing;
 mod object;
 mod put;
@@ -27,6 +29,7 @@ use cairn_model::Sha256;
 use cairn_objects::S3Error;
 
 pub use get::{ChunkInfo, ReadChunk};
+pub use list::{ChunkListing, ChunkPage};
 pub use object::OwnBucket;
 
 /// The SHA-256 of no bytes (FIPS 180-4).

@@ -4,6 +4,7 @@
 //!   info       nodes, disks and coding, with what the nodes reported last
 //!   leaving    removes disks and nodes
 //!   metrics    the same as gauges
+//!   history    the load of the last hour
 //!   refusal    says why a disk or a node cannot be removed yet, and what to do
 //!   survival   what the cluster survives, and which parts are missing
 //!   classes    the codings of storage classes
@@ -14,6 +15,7 @@
 mod change_log;
 mod classes;
 mod clock;
+pub mod history;
 mod info;
 mod leaving;
 pub mod metrics;

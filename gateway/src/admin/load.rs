@@ -6,12 +6,12 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::State;
 use cairn_s3::Timestamp;
+use cairn_service::cluster::history::{Sample, end_of_repair};
 use http::{Request, Response, StatusCode};
 use serde_json::{Value, json};
 
 use super::admit;
 use crate::json::{self, JsonError};
-use crate::metrics::history::{Sample, end_of_repair};
 use crate::state::AppState;
 
 fn render(sample: &Sample) -> Value {

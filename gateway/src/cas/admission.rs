@@ -4,7 +4,7 @@
 //! the hash of an upload, or the hash of an empty body, without sending it. Both are accepted for a PUT of a chunk,
 //! because the signed path contains the hash of the body.
 //!
-//! Query parameters, and `x-amz-*` headers without a meaning for chunks, are refused.
+//! Query parameters and `x-amz-*` headers without a meaning for the request are refused.
 
 use std::sync::Arc;
 
@@ -35,7 +35,8 @@ const AMZ_HEADERS: [&str; 5] = [
     "x-amz-user-agent",
 ];
 
-/// Admits a request by its head alone. `named` is the SHA-256 of the body, if the path contains it.
+/// Admits a request by its head alone. `named` is the SHA-256 of the body, if the path contains it. `parameters`
+/// are those that the query may have.
 ///
 /// # Errors
 /// 401 and 403 if the user is not known; 400 and 501 for a head that is not valid.
@@ -43,12 +44,13 @@ pub(super) async fn admit(
     gateway: &Arc<AppState>,
     parts: request::Parts,
     named: Option<Sha256>,
+    parameters: &[&str],
 ) -> Result<Caller, JsonError> {
     let caller = match bearer(&parts.headers)? {
         Some(token) => by_token(gateway, &token, parts).await?,
         None => by_signature(gateway, parts, named).await?,
     };
-    check_head(&caller.head)?;
+    check_head(&caller, parameters)?;
     let account = caller.origin.user.account();
     let chunks = format!("arn:aws:cairn::{account}:chunks");
     let resource = Resource::Other(&chunks);
@@ -68,9 +70,6 @@ async fn by_token(
     let head = Head::new(parts.method, &parts.uri, parts.headers)?;
     let caller = Caller::with_token(gateway, head, client, token).await;
     let mut caller = caller.map_err(unauthenticated)?;
-    if caller.head.query().pairs().next().is_some() {
-        return Err(no_parameters());
-    }
     caller.sha256 = match caller.head.header(CONTENT_SHA256.as_str())? {
         None | Some("UNSIGNED-PAYLOAD") => None,
         Some(text) => Some(Sha256::from_hex(text).map(|hash| hash.0).ok_or_else(|| {
@@ -136,7 +135,8 @@ async fn by_unsent_hash(
     Err(JsonError::from(mismatch).with("hint", hint))
 }
 
-fn check_head(head: &Head) -> Result<(), JsonError> {
+fn check_head(caller: &Caller, parameters: &[&str]) -> Result<(), JsonError> {
+    let head = &caller.head;
     for name in head.headers().keys().map(HeaderName::as_str) {
         let is_unknown = name.starts_with("x-amz-") && !AMZ_HEADERS.contains(&name);
         if is_unknown || name == "content-md5" {
@@ -146,10 +146,18 @@ fn check_head(head: &Head) -> Result<(), JsonError> {
         }
     }
     // The parameters of a presigned URL have been verified with its signature.
-    let is_unknown = |name: &str| !name.to_ascii_lowercase().starts_with("x-amz-");
-    match head.query().pairs().any(|(name, _)| is_unknown(name)) {
-        true => Err(no_parameters()),
-        false => Ok(()),
+    let is_signed =
+        |name: &str| caller.signature.is_some() && name.to_ascii_lowercase().starts_with("x-amz-");
+    let mut names = head.query().pairs().map(|(name, _)| name);
+    match names.find(|name| !is_signed(name) && !parameters.contains(name)) {
+        Some(name) => {
+            let message = "a query parameter has no meaning here";
+            Err(
+                JsonError::new(StatusCode::NOT_IMPLEMENTED, "NotImplemented", message)
+                    .with("parameter", name),
+            )
+        }
+        None => Ok(()),
     }
 }
 
@@ -167,9 +175,4 @@ fn bearer(headers: &HeaderMap) -> Result<Option<String>, JsonError> {
         return Err(JsonError::invalid("more than one Authorization header"));
     }
     Ok(Some(token.trim().to_owned()))
-}
-
-fn no_parameters() -> JsonError {
-    let message = "query parameters have no meaning under /cas";
-    JsonError::new(StatusCode::NOT_IMPLEMENTED, "NotImplemented", message)
 }

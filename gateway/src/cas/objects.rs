@@ -1,7 +1,8 @@
-//! `POST /cas/objects/{bucket}/{key}`: makes an S3 object of stored chunks.
+//! `POST /cas/objects/{bucket}/{key}`: makes an S3 object of stored chunks, or with `uploadId` and `partNumber` a part.
 
 use axum::body::Body;
 use cairn_model::limits;
+use cairn_s3::api::upload_part::UploadPart;
 use cairn_s3::conditions::WriteConditions;
 use cairn_s3::head::FromHead;
 use cairn_s3::{BucketName, ObjectKey};
@@ -15,6 +16,7 @@ use super::documents::{self, ObjectQuery};
 use crate::caller::Caller;
 use crate::json::{self, JsonError};
 
+pub(super) const PARAMETERS: &[&str] = &["uploadId", "partNumber"];
 const VERSION_ID: HeaderName = HeaderName::from_static("x-amz-version-id");
 
 pub(super) async fn put(
@@ -34,6 +36,18 @@ pub(super) async fn put(
     let access = service.authorize_object_of_chunks(&request).await?;
     let (document, _memory) = documents::read(caller, body, limits::CAS_OBJECT_LEN_MAX).await?;
     let ObjectQuery { chunks, headers } = ObjectQuery::parse(&document)?;
+    if PARAMETERS.iter().any(|name| caller.head.query().has(name)) {
+        let part = UploadPart::from_head(&caller.head)?;
+        if headers != Default::default() || !conditions.is_empty() {
+            return Err(JsonError::invalid(
+                "a part has neither a content type, metadata nor conditions",
+            ));
+        }
+        let made =
+            service.put_part_of_chunks(&access, key, (&part.upload_id, part.part_number), &chunks);
+        let (etag, size) = made.await?;
+        return Ok(answer(&etag, size));
+    }
     let object = PutObject {
         key,
         headers,
@@ -44,15 +58,19 @@ pub(super) async fn put(
     };
     let made = service.put_object_of_chunks(&access, object, &chunks);
     let (output, size) = made.await?;
-    let answer = json!({ "etag": output.etag, "size": size });
-    let mut response = json::answer(StatusCode::OK, &answer);
-    if let Ok(tag) = HeaderValue::try_from(format!("\"{}\"", output.etag)) {
-        response.headers_mut().insert(ETAG, tag);
-    }
+    let mut response = answer(&output.etag, size);
     if let Some(version) = output.version_id
         && let Ok(version) = HeaderValue::try_from(version.to_string())
     {
         response.headers_mut().insert(VERSION_ID, version);
     }
     Ok(response)
+}
+
+fn answer(etag: &str, size: u64) -> Response<Body> {
+    let mut response = json::answer(StatusCode::OK, &json!({ "etag": etag, "size": size }));
+    if let Ok(tag) = HeaderValue::try_from(format!("\"{etag}\"")) {
+        response.headers_mut().insert(ETAG, tag);
+    }
+    response
 }

@@ -25,6 +25,7 @@ mod objects;
 mod part_copies;
 mod past;
 mod policies;
+mod ranges;
 mod refusals;
 mod shares;
 mod slow;

@@ -18,11 +18,12 @@ use crate::subprocess::{Finished, cargo, on_path, run_quiet};
 
 /// (environment under `target/clients`, its list of packages). The pip of the first environment installs into
 /// the others.
-const ENVIRONMENTS: [(&str, &str); 4] = [
+const ENVIRONMENTS: [(&str, &str); 5] = [
     ("venv", "boto3.txt"),
     ("minio-py", "minio-py.txt"),
     ("obstore", "obstore.txt"),
     ("s5cmd", "s5cmd.txt"),
+    ("libraries", "libraries.txt"),
 ];
 /// The same for the servers with which the long run and `bench-peers` compare Cairn.
 const MOTO: (&str, &str) = ("moto", "moto.txt");

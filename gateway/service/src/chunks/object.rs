@@ -1,4 +1,4 @@
-//! Makes an object of stored chunks.
+//! Makes an object, or a part of a multipart upload, of stored chunks.
 //!
 //! Afterwards the object is like any other. Its checksum is the CRC-64/NVME of its bytes, which is combined from those
 //! of its chunks. Its ETag is `hex(SHA-256(the SHA-256s of its N chunks, in order))-N`. Clients do not take it for an
@@ -10,11 +10,13 @@ use bytes::Bytes;
 use cairn_data::metadata::CommitError;
 use cairn_data::writer::{Stored, Written};
 use cairn_data::{WriteError, content_digest, error};
-use cairn_model::{DomainId, Sha256};
+use cairn_model::{DomainId, Sha256, limits};
 use cairn_objects::digest::{Algorithm, Checksum, ObjectChecksum};
 use cairn_objects::object_headers::ObjectHeaders;
-use cairn_objects::{Code, S3Error};
+use cairn_objects::{Code, ObjectKey, S3Error};
+use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
+use cairn_wire::metadata::entry::Command;
 use crc_fast::CrcAlgorithm::Crc64Nvme;
 use crc_fast::checksum_combine;
 
@@ -23,12 +25,24 @@ use super::rows::{self, Rows};
 use crate::access::Request;
 use crate::acls::NewObject;
 use crate::objects::{PutObject, PutOutput, StoredObject};
-use crate::{BucketAccess, Service};
+use crate::{BucketAccess, Service, attributes};
 
 /// Access to a bucket that belongs to the user. The chunks of the bucket are therefore in the user's domain. Only this
 /// module makes it.
 #[derive(Clone, Debug)]
 pub struct OwnBucket(BucketAccess);
+
+/// Returns whether the chunks of a bucket are in the domain of the user.
+pub(super) fn is_own(access: &BucketAccess) -> bool {
+    let user = access.user();
+    access.bucket().owner == user.id && access.domain() == user.domain
+}
+
+/// Returns the checksum of stored bytes.
+fn checksum_of(written: &Written) -> Result<Checksum, S3Error> {
+    let checksum = Checksum::new(Algorithm::Crc64Nvme, &written.crc64nvme.to_be_bytes());
+    checksum.ok_or_else(|| S3Error::new(Code::InternalError))
+}
 
 impl Service {
     /// Authorizes an object of stored chunks. The chunks are looked up in the user's domain, so not even root may use
@@ -41,8 +55,7 @@ impl Service {
         request: &Request<'_>,
     ) -> Result<OwnBucket, S3Error> {
         let access = self.authorize(request).await?;
-        let user = access.user();
-        if access.bucket().owner != user.id || access.domain() != user.domain {
+        if !is_own(&access) {
             return Err(S3Error::new(Code::AccessDenied));
         }
         if self.chosen_encryption(access.settings(), None)?.is_some() {
@@ -67,11 +80,9 @@ impl Service {
         let rows = self.all_fit(access.domain(), chunks).await?;
         let written = gather(chunks, &rows)?;
         let size = written.length;
-        let checksum = Checksum::new(Algorithm::Crc64Nvme, &written.crc64nvme.to_be_bytes());
-        let checksum = checksum.ok_or_else(|| S3Error::new(Code::InternalError))?;
         let output = PutOutput {
             etag: etag(chunks),
-            checksum: ObjectChecksum::full(checksum),
+            checksum: ObjectChecksum::full(checksum_of(&written)?),
             version_id: None,
             expiry: None,
             encryption: None,
@@ -101,11 +112,70 @@ impl Service {
                 };
                 Ok((output, size))
             }
-            Err(WriteError::Commit(CommitError::Refused {
+            Err(failed) => Err(self.explain(access, chunks, failed).await),
+        }
+    }
+
+    /// Makes chunks a part of an upload. Returns its ETag, which has the length of an MD5, and its size.
+    ///
+    /// # Errors
+    /// `Missing`, `WrongLength`; `NoSuchUpload`, `EntityTooLarge`, `ServiceUnavailable`; `InvalidRequest` for an upload that
+    /// is encrypted, or has a checksum that cannot be combined from those of the chunks.
+    pub async fn put_part_of_chunks(
+        &self,
+        OwnBucket(access): &OwnBucket,
+        key: &ObjectKey,
+        (upload_id, number): (&str, u32),
+        chunks: &[(Sha256, u32)],
+    ) -> Result<(String, u64), ChunkError> {
+        let upload = self.find_upload(access, key, upload_id).await?;
+        if upload.encryption().is_some() || upload.checksum().algorithm() != Algorithm::Crc64Nvme {
+            let message = "A part of stored chunks needs an upload without encryption, and with no other checksum than CRC64NVME.";
+            return Err(S3Error::because(Code::InvalidRequest, message).into());
+        }
+        let size: u64 = chunks.iter().map(|(_, length)| u64::from(*length)).sum();
+        if size > limits::PUT_LEN_MAX {
+            return Err(S3Error::new(Code::EntityTooLarge).into());
+        }
+        let written = gather(chunks, &self.all_fit(access.domain(), chunks).await?)?;
+        self.check_quotas(access, &upload.row.key, size).await?;
+        let (etag, session) = (
+            etag(chunks).chars().take(32).collect::<String>(),
+            self.enter().await?,
+        );
+        let mut command = wire::PutPart {
+            bucket: access.bucket().id,
+            key: upload.row.key,
+            upload: upload.row.upload,
+            number,
+            checksums: attributes::of_one_piece(&checksum_of(&written)?, written.crc64nvme),
+            digest: written.digest.clone(),
+            content: None,
+            etag: etag.clone(),
+        };
+        let committing = async {
+            command.content = Some(self.stage(access, &session, written).await?);
+            Ok(session.propose(Command::PutPart(command)).await?)
+        };
+        match committing.await {
+            Ok(_) => Ok((etag, size)),
+            Err(failed) => Err(self.explain(access, chunks, failed).await),
+        }
+    }
+
+    /// Returns the error of a commit of chunks.
+    async fn explain(
+        &self,
+        access: &BucketAccess,
+        chunks: &[(Sha256, u32)],
+        failed: WriteError,
+    ) -> ChunkError {
+        match failed {
+            WriteError::Commit(CommitError::Refused {
                 refusal: Refusal::NoSuchChunk,
                 detail,
-            })) => Err(self.missing_now(access.domain(), chunks, &detail).await),
-            Err(failed) => Err(error::of_write(failed).into()),
+            }) => self.missing_now(access.domain(), chunks, &detail).await,
+            failed => error::of_write(failed).into(),
         }
     }
 

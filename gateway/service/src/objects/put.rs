@@ -217,7 +217,8 @@ impl Service {
         content.map_err(error::of_write)
     }
 
-    async fn stage(
+    /// As [`Service::content`], with the error of the commit.
+    pub(crate) async fn stage(
         &self,
         access: &BucketAccess,
         session: &Entered,

@@ -273,7 +273,7 @@ async fn the_world_is_closed() {
         (Method::DELETE, path(named), "GET, HEAD, PUT"),
         (Method::POST, path(named), "GET, HEAD, PUT"),
         (Method::GET, "/cas/missing".to_owned(), "POST"),
-        (Method::PUT, "/cas/objects/bucket/k".to_owned(), "POST"),
+        (Method::PUT, "/cas/objects/bucket/k".to_owned(), "GET, POST"),
         (Method::GET, "/cas/token".to_owned(), "POST"),
     ] {
         let got = site.call(method.clone(), &target, "").await;

@@ -5,52 +5,56 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use cairn_model::limits::STATUS_COUNT_MAX;
-use cairn_s3::Timestamp;
+use cairn_objects::Timestamp;
 
 /// The maximum number of samples. There is one whenever the status of the cluster is read, so they span an hour.
-pub(crate) const SAMPLES_MAX: usize = 240;
+pub const SAMPLES_MAX: usize = 240;
 /// The number of samples from which the end of a repair is estimated: ten minutes.
 const TREND: usize = 40;
 
 /// What happened since the previous sample.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Sample {
+pub struct Sample {
     /// When the sample was taken.
-    pub(crate) at_ms: u64,
+    pub at_ms: u64,
     /// The number of answered requests.
-    pub(crate) requests: u64,
+    pub requests: u64,
     /// Those that failed because of the server.
-    pub(crate) errors: u64,
+    pub errors: u64,
     /// The object bytes received in uploads.
-    pub(crate) received: u64,
+    pub received: u64,
     /// The object bytes announced in responses.
-    pub(crate) sent: u64,
+    pub sent: u64,
     /// The time within which half of the responses began.
-    pub(crate) median: Option<Duration>,
+    pub median: Option<Duration>,
     /// The time within which 99 % of the responses began.
-    pub(crate) p99: Option<Duration>,
+    pub p99: Option<Duration>,
     /// The chunks with missing or suspect shards, if the metadata answered.
-    pub(crate) owed: Option<u64>,
+    pub owed: Option<u64>,
 }
 
 /// The counters since the start of the process.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Totals {
-    pub(crate) requests: u64,
-    pub(crate) errors: u64,
-    pub(crate) received: u64,
-    pub(crate) sent: u64,
+pub struct Totals {
+    /// The number of answered requests.
+    pub requests: u64,
+    /// Those that failed because of the server.
+    pub errors: u64,
+    /// The object bytes received in uploads.
+    pub received: u64,
+    /// The object bytes announced in responses.
+    pub sent: u64,
     /// The number of responses that began within each time in nanoseconds.
-    pub(crate) took: Vec<(u64, u64)>,
+    pub took: Vec<(u64, u64)>,
 }
 
 /// The samples, and the counters at the last one.
 #[derive(Debug, Default)]
-pub(crate) struct History(Mutex<(Totals, VecDeque<Sample>)>);
+pub struct History(Mutex<(Totals, VecDeque<Sample>)>);
 
 impl History {
     /// Adds a sample.
-    pub(crate) fn add(&self, at: Timestamp, totals: Totals, owed: Option<u64>) {
+    pub fn add(&self, at: Timestamp, totals: Totals, owed: Option<u64>) {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let (last, samples) = &mut *kept;
         let took = totals.took.iter().enumerate().map(|(index, (bound, all))| {
@@ -76,7 +80,7 @@ impl History {
     }
 
     /// Returns the samples, the oldest first.
-    pub(crate) fn samples(&self) -> Vec<Sample> {
+    pub fn samples(&self) -> Vec<Sample> {
         let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         kept.1.iter().cloned().collect()
     }
@@ -102,7 +106,7 @@ fn quantile(took: &[(u64, u64)], all: u64, percent: u64) -> Option<Duration> {
 
 /// Estimates when all missing shards will have been repaired, from the last ten minutes. Returns `None` if nothing is
 /// missing, if the number does not fall, or if it is too high to be counted.
-pub(crate) fn end_of_repair(samples: &[Sample]) -> Option<Timestamp> {
+pub fn end_of_repair(samples: &[Sample]) -> Option<Timestamp> {
     let is_counted = |owed: &u64| *owed < STATUS_COUNT_MAX as u64;
     let recent = samples.get(samples.len().saturating_sub(TREND)..)?;
     let known = recent.iter().filter_map(|sample| {

@@ -1,0 +1,71 @@
+package cairnstore
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"io"
+	"time"
+)
+
+// Change is a line of the change log, or the entry of a receipt.
+type Change struct {
+	Position, Event, Bucket, Key, Version string
+	Etag, Digest, Principal               string
+	Size                                  int64
+	Time                                  time.Time
+	// Line has all members.
+	Line json.RawMessage `json:"-"`
+}
+
+func parseChange(line []byte) (change Change, err error) {
+	change.Line = line
+	err = json.Unmarshal(line, &change)
+	return change, err
+}
+
+// Changes reads the change log, gaps included.
+type Changes struct {
+	// Position is where another reader would continue. Store it together with what was done for the changes.
+	Position string
+	client   *Client
+	bucket   string
+	follow   bool
+	ahead    [][]byte
+}
+
+// Changes returns a reader of the changes after a position, after "now", or of all changes if it is empty. With follow,
+// the reader waits at the end of the log.
+func (c *Client) Changes(bucket, after string, follow bool) *Changes {
+	return &Changes{Position: after, client: c, bucket: bucket, follow: follow}
+}
+
+// Next returns the next change. A reader that does not follow returns io.EOF at the end of the log.
+func (r *Changes) Next(ctx context.Context) (Change, error) {
+	for {
+		before, query := r.Position, values{"bucket": r.bucket, "after": r.Position}
+		if r.follow {
+			query["wait"] = "20"
+		}
+		isFresh := len(r.ahead) == 0
+		if isFresh {
+			got, err := r.client.send(ctx, call{method: "GET", path: "/v1/changes", query: query})
+			if err != nil {
+				return Change{}, err
+			}
+			r.ahead = bytes.FieldsFunc(got.body, func(letter rune) bool { return letter == '\n' })
+		}
+		for len(r.ahead) > 0 {
+			change, err := parseChange(r.ahead[0])
+			if err != nil {
+				return Change{}, err
+			}
+			if r.Position, r.ahead = change.Position, r.ahead[1:]; change.Event != "Position" {
+				return change, nil
+			}
+		}
+		if isFresh && !r.follow && r.Position == before {
+			return Change{}, io.EOF
+		}
+	}
+}

@@ -1,0 +1,233 @@
+package cairnstore
+
+import (
+	"bytes"
+	"context"
+	"hash"
+	"hash/crc32"
+	"hash/crc64"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+)
+
+var crc32C, crc64NVME = crc32.MakeTable(crc32.Castagnoli), crc64.MakeTable(0x9A6C9329AC4BC9B5)
+
+type download struct {
+	object
+	target string
+	// old is the file that the download replaces, and info describes it. Both can be nil.
+	old   *os.File
+	info  os.FileInfo
+	count *counter
+}
+
+func downloadFile(ctx context.Context, next pair, count *counter) (err error) {
+	d := download{object: next.object, target: next.path, count: count}
+	if info, absent := os.Stat(d.target); absent == nil {
+		if !info.Mode().IsRegular() {
+			return failure("InvalidArgument", "%s is not a file", d.target)
+		}
+		if d.old, err = os.Open(d.target); err != nil {
+			return err
+		}
+		defer d.old.Close()
+		d.info = info
+	}
+	listed, err := d.list(ctx)
+	switch {
+	case err != nil:
+		return err
+	case listed.Etag == "":
+		return d.inRanges(ctx)
+	}
+	return d.inChunks(ctx, listed)
+}
+
+// found returns the bytes at an offset if they are those of the piece.
+func found(file *os.File, offset int64, wanted piece) []byte {
+	if file == nil {
+		return nil
+	}
+	if content, err := readAt(file, offset, wanted.Length); err == nil && digest(content) == wanted.Sha256 {
+		return content
+	}
+	return nil
+}
+
+// replace fills a partial file, and gives it the name of the target once it is durable.
+func (d download) replace(etag string, size int64, fill func(*os.File) error) error {
+	path, mode := partialPath(d.target, etag), os.FileMode(0o666)
+	if d.info != nil {
+		mode = d.info.Mode().Perm()
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o777); err != nil {
+		return err
+	}
+	// The owner has to be able to resume.
+	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, mode|0o600)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	steps := []func() error{func() error { return file.Truncate(size) }, func() error { return fill(file) }, file.Sync}
+	if d.info != nil {
+		// Windows does not replace an open file.
+		steps = append(steps, func() error { return file.Chmod(mode) }, d.old.Close)
+	}
+	for _, step := range append(steps, file.Close) {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return os.Rename(path, d.target)
+}
+
+// byChunk returns the pieces of each chunk.
+func byChunk(listed listing) (groups [][]piece, _ error) {
+	numbers, end := map[string]int{}, int64(0)
+	for _, next := range listed.Chunks {
+		if next.Offset != end || next.Length <= 0 || next.Length > answerMax || next.ChunkOffset < 0 {
+			break
+		}
+		if _, isKnown := numbers[next.Sha256]; !isKnown {
+			numbers[next.Sha256], groups = len(groups), append(groups, nil)
+		}
+		groups[numbers[next.Sha256]], end = append(groups[numbers[next.Sha256]], next), end+next.Length
+	}
+	if end != listed.Size {
+		return nil, failure("InvalidAnswer", "the listed chunks do not cover the object")
+	}
+	return groups, nil
+}
+
+func (d download) isEqual(listed listing) bool {
+	isEqual := d.info != nil && d.info.Size() == listed.Size
+	for _, next := range listed.Chunks {
+		isEqual = isEqual && found(d.old, next.Offset, next) != nil
+	}
+	return isEqual
+}
+
+func (d download) inChunks(ctx context.Context, listed listing) error {
+	groups, err := byChunk(listed)
+	if err != nil {
+		return err
+	}
+	if d.isEqual(listed) {
+		d.count.add(Progress{Bytes: listed.Size})
+		return nil
+	}
+	offsets := map[string]int64{}
+	if d.old != nil {
+		for chunks, end := Chunks(d.old), int64(0); ctx.Err() == nil && chunks.Scan(); end += int64(len(chunks.Bytes())) {
+			offsets[digest(chunks.Bytes())] = end
+		}
+	}
+	_, absent := os.Stat(partialPath(d.target, listed.Etag))
+	return d.replace(listed.Etag, listed.Size, func(partial *os.File) error {
+		return each(groups, func(_ int, pieces []piece) error {
+			var chunk []byte
+			first := pieces[0]
+			offset, isCut := offsets[first.Sha256]
+			if !isCut {
+				offset = first.Offset
+			}
+			if absent == nil {
+				chunk = found(partial, first.Offset, first)
+			}
+			if chunk == nil {
+				chunk = found(d.old, offset, first)
+			}
+			if chunk == nil {
+				chunk = d.fetch(ctx, first)
+			}
+			return d.place(ctx, partial, listed.Etag, pieces, chunk)
+		})
+	})
+}
+
+// fetch returns the verified chunk of a piece, if the chunk API delivers it.
+func (d download) fetch(ctx context.Context, wanted piece) []byte {
+	chunk := wanted.Data
+	if chunk == nil {
+		got, err := d.client.send(ctx, call{method: "GET", path: "/cas/chunks/" + wanted.Sha256})
+		if err != nil {
+			return nil
+		}
+		chunk = got.body
+	}
+	d.count.add(Progress{Transferred: int64(len(chunk))})
+	if digest(chunk) != wanted.Sha256 {
+		return nil
+	}
+	return chunk
+}
+
+func (d download) place(ctx context.Context, partial *os.File, etag string, pieces []piece, chunk []byte) (err error) {
+	for _, next := range pieces {
+		var content []byte
+		done := Progress{Bytes: next.Length}
+		if next.ChunkOffset <= int64(len(chunk))-next.Length {
+			content = chunk[next.ChunkOffset:][:next.Length]
+		} else if content, err = d.readRange(ctx, etag, next); err != nil {
+			return err
+		} else if done.Transferred = next.Length; digest(content) != next.Sha256 {
+			return failure("BadDigest", "the bytes at offset %d do not have the SHA-256 of their chunk", next.Offset)
+		}
+		if _, err := partial.WriteAt(content, next.Offset); err != nil {
+			return err
+		}
+		d.count.add(done)
+	}
+	return ctx.Err()
+}
+
+func (d download) inRanges(ctx context.Context) error {
+	head, err := d.read(ctx, "HEAD", values{"x-amz-checksum-mode": "ENABLED"})
+	if err != nil {
+		// Only the answer to a GET names the cause.
+		if _, cause := d.read(ctx, "GET", values{"range": "bytes=0-0"}); cause != nil {
+			return cause
+		}
+		return err
+	}
+	etag := strings.Trim(head.headers.Get("etag"), `"`)
+	size, err := strconv.ParseInt(head.headers.Get("content-length"), 10, 64)
+	if err != nil {
+		return err
+	}
+	return d.replace(etag, size, func(partial *os.File) error {
+		err := each(spans(size, partLength), func(_ int, next piece) error {
+			content, err := d.readRange(ctx, etag, next)
+			if err == nil {
+				d.count.add(Progress{Bytes: next.Length, Transferred: next.Length})
+				_, err = partial.WriteAt(content, next.Offset)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		return checkChecksum(partial, head.headers)
+	})
+}
+
+func checkChecksum(content io.Reader, headers http.Header) error {
+	for name, checksum := range map[string]hash.Hash{"crc32": crc32.NewIEEE(), "crc32c": crc32.New(crc32C), "crc64nvme": crc64.New(crc64NVME)} {
+		// The checksum of a multipart upload can be composed of those of its parts, and is then skipped.
+		expected := decode(headers.Get("x-amz-checksum-" + name))
+		if len(expected) == 0 {
+			continue
+		}
+		_, err := io.Copy(checksum, content)
+		if err == nil && !bytes.Equal(checksum.Sum(nil), expected) {
+			return failure("BadDigest", "the bytes do not have the checksum of the object")
+		}
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,3 @@
+module cairnstore
+
+go 1.19

@@ -1,0 +1,142 @@
+package cairnstore
+
+import (
+	"context"
+	"encoding/xml"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+)
+
+// partLength is the length of the parts and ranges of objects that do not travel as chunks.
+const partLength = 8 << 20
+
+type object struct {
+	client               *Client
+	bucket, key, version string
+}
+
+// piece is all or a range of one chunk in an object.
+type piece struct {
+	Offset, Length int64
+	Sha256         string
+	ChunkOffset    int64 `json:"chunk_offset"`
+	Data           []byte
+}
+
+// listing is what the chunk API says about a key. The ETag is empty if the chunks of the object are not known.
+type listing struct {
+	AcceptsChunks bool `json:"accepts_chunks"`
+	Encrypted     bool
+	Etag          string
+	Size, Next    int64
+	Chunks        []piece
+}
+
+type listed struct {
+	Key  string
+	Size int64
+}
+
+func (c *Client) object(address string) (object, error) {
+	scheme, path, _ := strings.Cut(address, "://")
+	bucket, key, _ := strings.Cut(path, "/")
+	if !strings.EqualFold(scheme, "s3") || bucket == "" {
+		return object{}, failure("InvalidArgument", "%q is not an address such as s3://bucket/key", address)
+	}
+	return object{client: c, bucket: bucket, key: key}, nil
+}
+
+func (o object) path() string { return "/" + o.bucket + "/" + o.key }
+
+// folder returns the key as a prefix.
+func (o object) folder() string {
+	if o.key == "" || strings.HasSuffix(o.key, "/") {
+		return o.key
+	}
+	return o.key + "/"
+}
+
+func (o object) with(key string) object {
+	o.key = key
+	return o
+}
+
+// spans divides a size into pieces of one length.
+func spans(size, step int64) (pieces []piece) {
+	for offset := int64(0); offset < size; offset += step {
+		pieces = append(pieces, piece{Offset: offset, Length: step})
+	}
+	if len(pieces) > 0 {
+		last := &pieces[len(pieces)-1]
+		last.Length = size - last.Offset
+	}
+	return pieces
+}
+
+func (o object) read(ctx context.Context, method string, headers values) (answer, error) {
+	return o.client.send(ctx, call{method: method, path: o.path(), query: values{"versionId": o.version}, headers: headers})
+}
+
+// readRange reads a piece through S3, if the object still has this ETag.
+func (o object) readRange(ctx context.Context, etag string, wanted piece) ([]byte, error) {
+	span := fmt.Sprintf("bytes=%d-%d", wanted.Offset, wanted.Offset+wanted.Length-1)
+	got, err := o.read(ctx, "GET", values{"range": span, "if-match": `"` + etag + `"`})
+	if got.status == 412 {
+		return nil, &Error{"PreconditionFailed", "the object was replaced during the download", got.status}
+	}
+	if err == nil && int64(len(got.body)) != wanted.Length {
+		return nil, failure("InvalidAnswer", "the answer is not the range that was asked for")
+	}
+	return got.body, err
+}
+
+// list lists all chunks. Any refusal leads to S3, whose answer then names the cause.
+func (o object) list(ctx context.Context) (whole listing, _ error) {
+	for {
+		var page listing
+		query := values{"versionId": o.version, "offset": strconv.FormatInt(whole.Next, 10)}
+		got, err := o.client.exchange(ctx, call{method: "GET", path: "/cas/objects" + o.path(), query: query}, nil, &page)
+		switch {
+		case err != nil && got.status == 0:
+			return listing{}, err
+		case err != nil:
+			return listing{AcceptsChunks: got.refusal().Details.AcceptsChunks}, nil
+		case page.Encrypted || (whole.Next != 0 && page.Etag != whole.Etag):
+			return listing{AcceptsChunks: page.AcceptsChunks}, nil
+		}
+		page.Chunks = append(whole.Chunks, page.Chunks...)
+		if whole = page; whole.Next == 0 {
+			return whole, nil
+		}
+	}
+}
+
+// below returns the objects whose keys begin with this one.
+func (o object) below(ctx context.Context) (all []listed, _ error) {
+	query := values{"list-type": "2", "encoding-type": "url", "prefix": o.key}
+	for {
+		var page struct {
+			Contents              []listed
+			NextContinuationToken string
+		}
+		got, err := o.client.send(ctx, call{method: "GET", path: "/" + o.bucket, query: query})
+		if err != nil {
+			return nil, err
+		}
+		if err := xml.Unmarshal(got.body, &page); err != nil {
+			return nil, err
+		}
+		for _, found := range page.Contents {
+			if found.Key, err = url.QueryUnescape(found.Key); err != nil {
+				return nil, err
+			}
+			all = append(all, found)
+		}
+		if page.NextContinuationToken == "" {
+			return all, nil
+		}
+		query["continuation-token"] = page.NextContinuationToken
+	}
+}

@@ -1,0 +1,46 @@
+import { type Bytes, text } from "./bytes.js";
+import { CairnError } from "./error.js";
+
+const ENTITIES: Record<string, string> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
+
+interface Refusal {
+  code?: string;
+  message?: string;
+  details?: { accepts_chunks?: boolean; missing?: string[] };
+}
+
+export class Answer {
+  constructor(
+    readonly status: number,
+    readonly headers: Headers,
+    readonly body: Bytes,
+  ) {}
+
+  json<T>(): T {
+    return JSON.parse(text(this.body));
+  }
+
+  /** Returns the texts of the XML elements with a name. */
+  elements(name: string): string[] {
+    const found = text(this.body).matchAll(new RegExp(`<${name}>([^<]*)</`, "g"));
+    return Array.from(found, ([, inner = ""]) => inner.replace(/&(\w+);/g, (all, entity) => ENTITIES[entity] ?? all));
+  }
+
+  refusal(): Refusal {
+    try {
+      return this.json<{ error?: Refusal }>().error ?? {};
+    } catch {
+      return { code: this.elements("Code")[0], message: this.elements("Message")[0] };
+    }
+  }
+
+  failure(): CairnError {
+    const { code = "Refused", message = `the store answers ${this.status}` } = this.refusal();
+    return new CairnError(code, message, this.status);
+  }
+
+  success(): this {
+    if (this.status < 200 || this.status >= 300) throw this.failure();
+    return this;
+  }
+}

@@ -1,0 +1,41 @@
+import { text } from "./bytes.js";
+import type { Store } from "./store.js";
+
+/** A line of the change log, or the entry of a receipt. */
+export interface Change {
+  position: string;
+  event: string;
+  time?: string;
+  bucket?: string;
+  key?: string;
+  version?: string;
+  size?: number;
+  etag?: string;
+  digest?: string;
+  [member: string]: unknown;
+}
+
+/** Iterates over the change log, gaps included. */
+export class Changes implements AsyncIterable<Change> {
+  constructor(
+    private readonly store: Store,
+    private readonly bucket: string | undefined,
+    /** Where another reader would continue. Store it together with what was done for the changes. */
+    public position: string | undefined,
+    private readonly follow: boolean,
+  ) {}
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<Change> {
+    let after: string | undefined;
+    do {
+      after = this.position;
+      const query = { bucket: this.bucket, after, wait: this.follow ? 20 : 0 };
+      const answer = (await this.store.send("GET", "/v1/changes", { query })).success();
+      for (const line of text(answer.body).split("\n").filter(Boolean)) {
+        const change: Change = JSON.parse(line);
+        this.position = change.position;
+        if (change.event !== "Position") yield change;
+      }
+    } while (this.follow || after !== this.position);
+  }
+}

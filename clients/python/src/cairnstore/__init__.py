@@ -1,0 +1,10 @@
+"""A client of the Cairn object store that transfers only what has changed."""
+
+from ._changes import Changes
+from ._client import Client
+from ._errors import CairnError
+from ._jobs import Jobs
+from ._progress import Progress
+from ._receipts import verify
+
+__all__ = ["CairnError", "Changes", "Client", "Jobs", "Progress", "verify"]

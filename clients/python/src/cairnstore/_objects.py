@@ -1,0 +1,100 @@
+"""Reads objects and listings."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from urllib.parse import unquote_plus
+
+from ._errors import CairnError
+from ._store import Answer, Json, Query, Store
+
+# The length of the parts and ranges of objects that do not travel as chunks.
+PART_LENGTH = 8 << 20
+
+
+@dataclass(frozen=True)
+class Listing:
+    """What the chunk API says about a key. The ETag is missing if the chunks of the object are not known."""
+
+    accepts_chunks: bool
+    etag: str | None = None
+    size: int = 0
+    chunks: list[Json] = field(default_factory=list)
+
+
+@dataclass(frozen=True)
+class Object:
+    store: Store
+    bucket: str
+    key: str
+    version_id: str | None = None
+
+    @classmethod
+    def at(cls, store: Store, url: str, version_id: str | None = None) -> "Object":
+        scheme, _, path = url.partition("://")
+        bucket, _, key = path.partition("/")
+        if scheme.lower() not in ("s3", "cairn") or not bucket:
+            raise CairnError("InvalidArgument", f"{url!r} is not an address such as s3://bucket/key")
+        return cls(store, bucket, key, version_id)
+
+    @property
+    def path(self) -> str:
+        return f"/{self.bucket}/{self.key}"
+
+    @property
+    def folder(self) -> str:
+        """The key as a prefix."""
+        return self.key if not self.key or self.key.endswith("/") else self.key + "/"
+
+    def read(self, method: str, headers: dict[str, str]) -> Answer:
+        return self.store.send(method, self.path, {"versionId": self.version_id}, headers)
+
+    def head(self) -> Answer:
+        answer = self.read("HEAD", {"x-amz-checksum-mode": "ENABLED"})
+        if answer.status >= 300:
+            # Only the answer to a GET names the cause.
+            self.read("GET", {"range": "bytes=0-0"}).success()
+        return answer.success()
+
+    def range(self, etag: str, offset: int, length: int) -> bytes:
+        """Read a range, if the object still has this ETag."""
+        answer = self.read("GET", {"range": f"bytes={offset}-{offset + length - 1}", "if-match": f'"{etag}"'})
+        if answer.status == 412:
+            raise CairnError("PreconditionFailed", "the object was replaced during the download", 412)
+        if len(answer.success().body) != length:
+            raise CairnError("InvalidAnswer", "the answer is not the range that was asked for")
+        return answer.body
+
+    def listing(self) -> Listing:
+        """List all chunks. Any refusal leads to S3, whose answer then names the cause."""
+        chunks: list[Json] = []
+        etag, offset = None, 0
+        while offset is not None:
+            query = {"versionId": self.version_id, "offset": str(offset)}
+            answer = self.store.send("GET", f"/cas/objects{self.path}", query)
+            page = answer.json()
+            if answer.status != 200 or "chunks" not in page:
+                return Listing(answer.detail("accepts_chunks") is True)
+            if page["encrypted"] or etag not in (None, page["etag"]):
+                return Listing(page["accepts_chunks"])
+            chunks += page["chunks"]
+            etag, offset = page["etag"], page["next"]
+        return Listing(page["accepts_chunks"], etag, page["size"], chunks)
+
+    def below(self, delimiter: str | None = None, limit: int | None = None) -> Iterator[Json]:
+        """Yield the objects in this folder, and with a delimiter its folders, which have only a key."""
+        query: Query = {"list-type": 2, "encoding-type": "url", "max-keys": limit}
+        names = {"prefix": self.folder, "delimiter": delimiter}
+        while True:
+            page = self.store.send("GET", f"/{self.bucket}", {**query, **names}).success().xml()
+            for found in page.iterfind("{*}Contents"):
+                yield {
+                    "key": unquote_plus(found.findtext("{*}Key", "")),
+                    "size": int(found.findtext("{*}Size", "0")),
+                    "etag": found.findtext("{*}ETag", "").strip('"'),
+                    "modified": found.findtext("{*}LastModified", ""),
+                }
+            for found in page.iterfind("{*}CommonPrefixes/{*}Prefix"):
+                yield {"key": unquote_plus(found.text or "")}
+            names["continuation-token"] = page.findtext("{*}NextContinuationToken")
+            if not names["continuation-token"]:
+                return

@@ -1,0 +1,111 @@
+"""Installs each client from its folder. `with-server` provides the server."""
+
+import itertools
+import os
+import shutil
+import sys
+from pathlib import Path
+
+import boto3
+import pytest
+from programs import CLIENTS, Program, run
+from proxy import Proxy, serving
+
+ENDPOINT = os.environ["CAIRN_ENDPOINT"]
+DRIVERS = CLIENTS / "tests/drivers"
+NUMBERS = itertools.count()
+
+for name in ["http_proxy", "https_proxy", "HTTP_PROXY", "HTTPS_PROXY", "AWS_PROFILE", "AWS_SESSION_TOKEN"]:
+    os.environ.pop(name, None)
+os.environ.update(
+    AWS_ACCESS_KEY_ID=os.environ["CAIRN_ACCESS_KEY"],
+    AWS_SECRET_ACCESS_KEY=os.environ["CAIRN_SECRET_KEY"],
+    AWS_DEFAULT_REGION="us-east-1",
+    AWS_EC2_METADATA_DISABLED="true",
+    GOCACHE=f"{os.environ['CAIRN_CLIENTS']}/go-cache",
+    GOFLAGS="-buildvcs=false",
+    GOPROXY="off",
+)
+
+
+@pytest.fixture(scope="session")
+def python_home():
+    pip = [Path(os.environ["CAIRN_CLIENTS"]) / "venv/bin/python", "-m", "pip", "--python", sys.executable, "install"]
+    run(*pip, "--no-index", "--no-deps", "--no-build-isolation", "--force-reinstall", CLIENTS / "python")
+
+
+@pytest.fixture(scope="session")
+def js_home(tmp_path_factory):
+    """A project that depends on a copy of the package."""
+    root = tmp_path_factory.mktemp("js")
+    package, home = root / "clients/js", root / "home"
+    shutil.copytree(CLIENTS / "js", package, ignore=shutil.ignore_patterns("node_modules", "dist"))
+    (root / "docs").symlink_to(CLIENTS.parent / "docs")
+    run("npm", "ci", "--prefer-offline", "--no-audit", "--no-fund", cwd=package)
+    home.mkdir()
+    (home / "package.json").write_text("{}")
+    run("npm", "install", "--offline", "--no-audit", "--no-fund", package, cwd=home)
+    shutil.copy(DRIVERS / "driver.mjs", home)
+    return home
+
+
+@pytest.fixture(scope="session")
+def go_home(tmp_path_factory):
+    """A module that depends on the package."""
+    home = tmp_path_factory.mktemp("go")
+    run("go", "mod", "init", "driver", cwd=home)
+    run("go", "mod", "edit", "-require", "cairnstore@v0.0.0", "-replace", f"cairnstore={CLIENTS / 'go'}", cwd=home)
+    shutil.copy(DRIVERS / "driver.go", home)
+    run("go", "build", cwd=home)
+    return home
+
+
+@pytest.fixture
+def proxy():
+    with serving(Proxy(ENDPOINT)) as proxy:
+        yield proxy
+
+
+def program(request, proxy):
+    commands = {
+        "cp": lambda _: [os.environ["CAIRN_BIN"]],
+        "python": lambda _: [sys.executable, DRIVERS / "driver.py"],
+        "js": lambda home: ["node", home / "driver.mjs"],
+        "go": lambda home: [home / "driver"],
+    }
+    home = request.param != "cp" and request.getfixturevalue(f"{request.param}_home")
+    return Program(request.param, commands[request.param](home), proxy.endpoint)
+
+
+@pytest.fixture(params=["cp", "python", "js", "go"])
+def client(request, proxy):
+    return program(request, proxy)
+
+
+@pytest.fixture(params=["python", "js", "go"])
+def library(request, proxy):
+    return program(request, proxy)
+
+
+@pytest.fixture(scope="session")
+def s3():
+    return boto3.client("s3", endpoint_url=ENDPOINT)
+
+
+@pytest.fixture
+def bucket(s3):
+    name = f"bucket-{next(NUMBERS)}"
+    s3.create_bucket(Bucket=name)
+    return name
+
+
+@pytest.fixture
+def stored(s3, bucket):
+    return lambda key: s3.get_object(Bucket=bucket, Key=key)["Body"].read()
+
+
+def pytest_unconfigure(config):
+    """Print the line that `cargo xtask test` reads."""
+    outcomes = config.pluginmanager.get_plugin("terminalreporter").stats
+    passed, failed, errors, skipped = (len(outcomes.get(name, [])) for name in ["passed", "failed", "error", "skipped"])
+    print(f"{passed} passed, {failed + errors} failed, {skipped} skipped")

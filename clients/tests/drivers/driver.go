@@ -1,0 +1,81 @@
+// This program makes one call of the Go client.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"log"
+	"os"
+	"time"
+
+	"cairnstore"
+)
+
+type order struct {
+	Do, Path, URL, Bucket, Type, Version, After, Receipt, Key string
+	Witnesses                                                 []string
+	Timeout                                                   time.Duration
+	AsOf                                                      *time.Time `json:"as_of"`
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}
+
+func changes(reader *cairnstore.Changes) any {
+	keys := []string{}
+	for {
+		change, err := reader.Next(context.Background())
+		if err == io.EOF {
+			return map[string]any{"keys": keys, "position": reader.Position}
+		}
+		if must(change, err).Key != "" {
+			keys = append(keys, change.Key)
+		}
+	}
+}
+
+func call(o order) any {
+	ctx, client := context.Background(), must(cairnstore.New(cairnstore.Config{Timeout: o.Timeout * time.Second}))
+	if o.AsOf != nil {
+		client = client.AsOf(*o.AsOf)
+	}
+	var total, seen cairnstore.Progress
+	see := func(progress cairnstore.Progress) { seen = progress }
+	switch o.Do {
+	case "verify":
+		return must(cairnstore.Verify(o.Receipt, o.Key, cairnstore.VerifyOptions{File: o.Path, Witnesses: o.Witnesses})).Key
+	case "receipt":
+		return must(client.Receipt(ctx, o.URL, cairnstore.ReceiptOptions{}))
+	case "changes":
+		return changes(client.Changes(o.Bucket, o.After, false))
+	case "delete":
+		objects := map[string]any{"objects": map[string]string{"bucket": o.Bucket, "prefix": ""}}
+		job := must(client.SubmitJob(ctx, cairnstore.Submission{Kind: "delete", Specification: objects}))
+		result := []any{must(client.WaitForJob(ctx, job.Name)).Status}
+		for _, listed := range must(client.Jobs(ctx)) {
+			if listed.Name == job.Name {
+				result = append(result, listed.Objects)
+			}
+		}
+		return result
+	case "upload":
+		total = must(client.Upload(ctx, o.Path, o.URL, cairnstore.UploadOptions{ContentType: o.Type, Progress: see}))
+	case "download":
+		total = must(client.Download(ctx, o.URL, o.Path, cairnstore.DownloadOptions{VersionID: o.Version, Progress: see}))
+	}
+	if seen != total {
+		log.Fatal("the last progress is not the total")
+	}
+	return map[string]int64{"files": total.Files, "bytes": total.Bytes, "transferred": total.Transferred}
+}
+
+func main() {
+	var given order
+	must(0, json.Unmarshal([]byte(os.Args[1]), &given))
+	must(0, json.NewEncoder(os.Stdout).Encode(call(given)))
+}

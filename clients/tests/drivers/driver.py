@@ -1,0 +1,34 @@
+"""Makes one call of the Python client. The other drivers take the same JSON argument."""
+
+import dataclasses
+import json
+import sys
+
+import cairnstore
+
+
+def call(order):
+    if order["do"] == "verify":
+        witnesses = order.get("witnesses", [])
+        return cairnstore.verify(order["receipt"], order["key"], order["path"], witnesses=witnesses)["key"]
+    client = cairnstore.Client(timeout=order.get("timeout", 30))
+    if "as_of" in order:
+        client = client.as_of(order["as_of"])
+    seen = [cairnstore.Progress()]
+    if order["do"] == "upload":
+        total = client.upload(order["path"], order["url"], content_type=order.get("type"), progress=seen.append)
+    elif order["do"] == "download":
+        total = client.download(order["url"], order["path"], version_id=order.get("version"), progress=seen.append)
+    elif order["do"] == "changes":
+        changes = client.changes(order["bucket"], after=order.get("after"), follow=False)
+        return {"keys": [change["key"] for change in changes if "key" in change], "position": changes.position}
+    elif order["do"] == "receipt":
+        return client.receipt(order["url"])
+    else:
+        name = client.jobs.submit("delete", {"objects": {"bucket": order["bucket"], "prefix": ""}})["name"]
+        return [client.jobs.wait(name)["status"], *(job["objects"] for job in client.jobs.all() if job["name"] == name)]
+    assert seen[-1] == total
+    return dataclasses.asdict(total)
+
+
+print(json.dumps(call(json.loads(sys.argv[1]))))

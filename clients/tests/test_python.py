@@ -1,0 +1,104 @@
+"""What only the Python client has."""
+
+import hashlib
+import importlib
+import io
+import json
+import pickle
+
+import pandas
+import pytest
+from programs import CLIENTS, MIB, noise
+
+
+@pytest.fixture
+def cairnstore(python_home):
+    importlib.invalidate_caches()
+    return importlib.import_module("cairnstore")
+
+
+@pytest.fixture
+def files(cairnstore, proxy):
+    # fsspec reads the entry points when it is imported, which has to follow the installation.
+    return importlib.import_module("fsspec").filesystem("cairn", endpoint=proxy.endpoint)
+
+
+def piece(seed, blocks, length):
+    block = b"".join(hashlib.sha256(f"{seed}{number}".encode()).digest() for number in range(blocks))
+    return (block * (length // len(block) + 1))[:length]
+
+
+def test_the_chunks_are_those_of_the_published_vectors(cairnstore):
+    vectors = json.loads((CLIENTS.parent / "docs/formats/cutting-vectors.json").read_text())
+    assert len(vectors) >= 8
+    for vector in vectors:
+        content = io.BytesIO(b"".join(piece(**part) for part in vector["content"]))
+        assert [len(chunk) for chunk in cairnstore.cutting.chunks(content)] == vector["lengths"], vector["name"]
+
+
+def test_a_file_with_too_many_chunks_for_one_request_is_uploaded_in_parts(
+    cairnstore, s3, bucket, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(cairnstore._upload, "OBJECT_CHUNKS_MAX", 20)
+    monkeypatch.setattr(cairnstore._upload, "PART_CHUNKS", 20)
+    (tmp_path / "file").write_bytes(content := noise("parts", 20 * MIB))
+    cairnstore.Client().upload(tmp_path / "file", f"s3://{bucket}/")
+    found = s3.get_object(Bucket=bucket, Key="file")
+    assert found["ETag"].endswith('-2"') and found["Body"].read() == content
+
+
+def test_the_state_file_repeats_only_the_change_that_was_not_finished(cairnstore, s3, bucket, tmp_path):
+    def keys():
+        changes = cairnstore.Client().changes(bucket, follow=False, state=state)
+        return (change["key"] for change in changes if "key" in change)
+
+    state = tmp_path / "state"
+    for key in "abc":
+        s3.put_object(Bucket=bucket, Key=key, Body=b"")
+    interrupted = keys()
+    assert [next(interrupted), next(interrupted)] == ["a", "b"]
+    state.write_text(f"\ufeff {state.read_text().strip().upper()}\r\n\r\n")
+    assert (list(keys()), list(keys())) == (["b", "c"], [])
+
+
+def test_pandas_writes_and_reads_urls(files, bucket):
+    table = pandas.DataFrame({"number": range(100_000)})
+    table.to_csv(f"cairn://{bucket}/a/table.csv", index=False)
+    assert pandas.read_csv(f"cairn://{bucket}/a/table.csv").equals(table)
+
+
+def test_the_file_system_lists_copies_and_removes(files, bucket, tmp_path):
+    files.pipe({f"{bucket}/a/{name}": name.encode() for name in ["x.txt", "b/y.txt", "b/z"]})
+    files = pickle.loads(pickle.dumps(files))
+    assert bucket in files.ls("", detail=False) and files.isdir(f"{bucket}/a") and not files.exists(f"{bucket}/b")
+    assert files.ls(f"{bucket}/a", detail=False) == [f"{bucket}/a/x.txt", f"{bucket}/a/b"]
+    assert files.glob(f"cairn://{bucket}/**/*.txt") == [f"{bucket}/a/b/y.txt", f"{bucket}/a/x.txt"]
+    files.mv(f"{bucket}/a/b", f"{bucket}/c", recursive=True)
+    files.get(f"{bucket}/c", f"{tmp_path}/c", recursive=True)
+    files.put(f"{tmp_path}/c", f"{bucket}/d", recursive=True)
+    files.rm(f"{bucket}/c", recursive=True)
+    assert files.cat(bucket, recursive=True, on_error="omit") == {
+        f"{bucket}/a/x.txt": b"x.txt",
+        f"{bucket}/d/y.txt": b"b/y.txt",
+        f"{bucket}/d/z": b"b/z",
+    }
+    with pytest.raises(FileNotFoundError):
+        files.open(f"{bucket}/absent")
+
+
+def test_many_ranges_need_one_request(files, proxy, bucket):
+    files.pipe_file(path := f"{bucket}/file", content := noise(bucket, MIB))
+    spans = [(900_000, 900_010), (0, 5), (3, 70_000), (-8, None), (7, 7), (MIB - 100, 2 * MIB)]
+    proxy.requests.clear()
+    starts, ends = map(list, zip(*spans, strict=True))
+    assert files.cat_ranges([path] * len(spans), starts, ends) == [content[start:end] for start, end in spans]
+    assert proxy.requests == [f"HEAD /{path}", f"GET /{path}"]
+
+
+def test_a_reader_never_mixes_two_versions(files, bucket):
+    files.pipe_file(path := f"{bucket}/file", b"old content")
+    with files.open(path, cache_type="none") as file:
+        assert file.read(3) == b"old"
+        files.pipe_file(path, b"new content")
+        with pytest.raises(OSError, match="replaced"):
+            file.read()

@@ -1,0 +1,167 @@
+//! Lists the chunks of an object.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use cairn_data::error;
+use cairn_data::layout::Layout;
+use cairn_data::pieces::{self, Piece};
+use cairn_model::Sha256;
+use cairn_objects::digest::Algorithm;
+use cairn_objects::{Code, S3Error};
+use serde::Serialize;
+
+use super::object::is_own;
+use crate::access::Request;
+use crate::objects::{Version, shown_id};
+use crate::{Service, attributes};
+
+/// What a client needs to transfer an object in chunks, or to choose S3 instead.
+#[derive(Clone, Debug)]
+pub struct ChunkListing {
+    /// Whether a new object with this key can be made of chunks. It cannot if new objects are encrypted.
+    pub accepts_chunks: bool,
+    /// A page of the object, or why there is no such object.
+    pub page: Result<ChunkPage, S3Error>,
+}
+
+/// A page of the chunks of an object.
+#[derive(Clone, Debug, Serialize)]
+pub struct ChunkPage {
+    etag: String,
+    version_id: Option<String>,
+    size: u64,
+    /// The CRC-64/NVME of all bytes, as S3 encodes it, if it is stored.
+    crc64nvme: Option<String>,
+    /// Whether the chunks are ciphertext, and therefore not listed.
+    encrypted: bool,
+    chunks: Vec<ListedChunk>,
+    /// The offset of the next page.
+    next: Option<u64>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+struct ListedChunk {
+    offset: u64,
+    length: u64,
+    sha256: String,
+    /// Where the bytes begin in the chunk, and its length, if the object has only a range of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    chunk_offset: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    chunk_length: Option<u64>,
+    /// The bytes in base64, if they are stored in the metadata and are no chunk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data: Option<String>,
+}
+
+impl ListedChunk {
+    fn at(offset: u64, piece: Piece) -> Self {
+        let (sha256, length, range, data) = match piece {
+            Piece::Chunk {
+                sha256,
+                chunk_length,
+                chunk_offset,
+                length,
+            } => (
+                sha256,
+                length,
+                (length != chunk_length).then_some((chunk_offset, chunk_length)),
+                None,
+            ),
+            Piece::Inline(bytes) => {
+                let sha256 = Sha256(cairn_digest::Sha256::of(&bytes));
+                (
+                    sha256,
+                    bytes.len() as u64,
+                    None,
+                    Some(STANDARD.encode(bytes)),
+                )
+            }
+        };
+        let (sha256, (chunk_offset, chunk_length)) = (sha256.to_string(), range.unzip());
+        Self {
+            offset,
+            length,
+            sha256,
+            chunk_offset,
+            chunk_length,
+            data,
+        }
+    }
+}
+
+impl Service {
+    /// Authorizes a read of an object, and lists at most `limit` of its chunks from a byte offset on.
+    ///
+    /// # Errors
+    /// `NoSuchBucket`; `AccessDenied`, also for the bucket of another account, whose chunks the user cannot read;
+    /// `InvalidArgument` for an offset beyond the object; `ServiceUnavailable`.
+    pub async fn list_chunks(
+        &self,
+        request: &Request<'_>,
+        version: Version,
+        offset: u64,
+        limit: usize,
+    ) -> Result<ChunkListing, S3Error> {
+        // The session keeps the pages of the manifest.
+        let _session = self.enter().await?;
+        let (access, found) = self.query_object(request, version, 0, false).await?;
+        let key = request.key.filter(|_| is_own(&access));
+        let key = key.ok_or_else(|| {
+            S3Error::because(
+                Code::AccessDenied,
+                "The chunks of this bucket belong to another account.",
+            )
+        })?;
+        let accepts_chunks = matches!(self.chosen_encryption(access.settings(), None), Ok(None));
+        let object = match self.present(&access, key, version, found.object).await {
+            Ok(object) => object,
+            Err(absent) if absent.status() < 500 => {
+                return Ok(ChunkListing {
+                    accepts_chunks,
+                    page: Err(absent),
+                });
+            }
+            Err(error) => return Err(error),
+        };
+        if offset > object.length {
+            return Err(S3Error::argument(
+                "offset",
+                offset.to_string(),
+                "The object ends before this offset.",
+            ));
+        }
+        let row = object.attributes.clone().unwrap_or_default();
+        let (encrypted, mut chunks, mut end) = (row.encryption.is_some(), Vec::new(), offset);
+        let layout = Layout::new(
+            self.path.pages.clone(),
+            access.domain(),
+            &object,
+            offset..object.length,
+        );
+        for piece in pieces::first(layout, if encrypted { 0 } else { limit })
+            .await
+            .map_err(error::of_query)?
+        {
+            let chunk = ListedChunk::at(end, piece);
+            end += chunk.length;
+            chunks.push(chunk);
+        }
+        // The checksum of an encrypted object is only for those who can decrypt it.
+        let checksum =
+            attributes::of_whole(&row.checksums, Algorithm::Crc64Nvme).filter(|_| !encrypted);
+        let page = ChunkPage {
+            version_id: shown_id(access.bucket(), &object).map(|id| id.to_string()),
+            size: object.length,
+            crc64nvme: checksum.map(|checksum| checksum.to_base64()),
+            next: (!encrypted && end < object.length).then_some(end),
+            etag: row.etag,
+            encrypted,
+            chunks,
+        };
+        Ok(ChunkListing {
+            accepts_chunks,
+            page: Ok(page),
+        })
+    }
+}

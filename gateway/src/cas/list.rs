@@ -1,0 +1,60 @@
+//! `GET /cas/objects/{bucket}/{key}`: lists the chunks of an object.
+
+use axum::body::Body;
+use cairn_model::limits::CAS_MISSING_MAX;
+use cairn_s3::api::configuration;
+use cairn_s3::{BucketName, ObjectKey, Op, as_of};
+use cairn_service::access::Request;
+use cairn_service::objects::Version;
+use http::{Response, StatusCode};
+use serde_json::json;
+
+use crate::caller::Caller;
+use crate::json::{self, JsonError};
+
+pub(super) const PARAMETERS: &[&str] = &["versionId", "offset", "limit"];
+const ACCEPTS_CHUNKS: &str = "accepts_chunks";
+
+pub(super) async fn answer(
+    caller: &Caller,
+    (bucket, key): &(BucketName, ObjectKey),
+) -> Result<Response<Body>, JsonError> {
+    let (head, op) = (&caller.head, Op::GetObject);
+    let (version, actions) = match as_of::requested(head, op, head.now)? {
+        Some(time) => (Version::AsOf(time), op.past_actions()),
+        None => (
+            Version::named(configuration::version_id(head)?.as_deref())?,
+            op.actions(head.query()),
+        ),
+    };
+    let offset = head.query().get("offset").map_or(Ok(0), str::parse);
+    let offset = offset.map_err(|_| JsonError::invalid("offset is a number of bytes"))?;
+    // A page fits into one question for missing chunks.
+    let limit = head
+        .query()
+        .get("limit")
+        .map_or(Ok(CAS_MISSING_MAX), str::parse)
+        .ok();
+    let limit = limit.filter(|limit| (1..=CAS_MISSING_MAX).contains(limit));
+    let limit =
+        limit.ok_or_else(|| JsonError::invalid(format!("limit is from 1 to {CAS_MISSING_MAX}")))?;
+    let request = Request {
+        origin: &caller.origin,
+        actions,
+        bucket,
+        key: Some(key),
+        expected_owner: head.header("x-amz-expected-bucket-owner")?,
+    };
+    let listing = caller
+        .service()
+        .list_chunks(&request, version, offset, limit)
+        .await?;
+    let page = listing
+        .page
+        .map_err(|absent| JsonError::from(absent).with(ACCEPTS_CHUNKS, listing.accepts_chunks));
+    let mut page = json!(page?);
+    if let Some(members) = page.as_object_mut() {
+        members.insert(ACCEPTS_CHUNKS.to_owned(), listing.accepts_chunks.into());
+    }
+    Ok(json::answer(StatusCode::OK, &page))
+}
