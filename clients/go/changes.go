@@ -43,7 +43,7 @@ func (c *Client) Changes(bucket, after string, follow bool) *Changes {
 // Next returns the next change. A reader that does not follow returns io.EOF at the end of the log.
 func (r *Changes) Next(ctx context.Context) (Change, error) {
 	for {
-		before, query := r.Position, values{"bucket": r.bucket, "after": r.Position}
+		query := values{"bucket": r.bucket, "after": r.Position}
 		if r.follow {
 			query["wait"] = "20"
 		}
@@ -64,7 +64,8 @@ func (r *Changes) Next(ctx context.Context) (Change, error) {
 				return change, nil
 			}
 		}
-		if isFresh && !r.follow && r.Position == before {
+		// Only the page at the end of the log has no change.
+		if isFresh && !r.follow {
 			return Change{}, io.EOF
 		}
 	}

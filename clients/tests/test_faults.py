@@ -6,7 +6,7 @@ import threading
 from collections import Counter
 
 import pytest
-from programs import MIB, noise
+from programs import IS_LONG, MIB, noise
 
 SIZE = 16 * MIB
 
@@ -83,6 +83,14 @@ def test_a_stalled_or_refused_request_is_repeated(client, proxy, bucket, order):
     order["path"].unlink()
     client("download", **order, timeout=1)
     assert order["path"].read_bytes() == content and seen["PUT", True] > 1 and seen["GET", True] > 1
+
+
+@pytest.mark.skipif(not IS_LONG, reason="it waits for five timeouts in each client")
+def test_a_chunk_that_always_stalls_is_read_through_s3(client, proxy, s3, bucket, order):
+    s3.put_object(Bucket=bucket, Key="file", Body=(content := noise(bucket, MIB)))
+    proxy.after = lambda exchange: is_chunk(exchange) and exchange.stall()
+    client("download", **order, timeout=1)
+    assert order["path"].read_bytes() == content
 
 
 def test_damaged_bytes_never_reach_the_file(client, proxy, s3, bucket, order):

@@ -17,6 +17,13 @@ def test_changes_continue_at_their_position(library, s3, bucket):
     assert (first["keys"], library("changes", bucket=bucket, after=first["position"])["keys"]) == (["a", "b"], ["c"])
 
 
+def test_a_reader_reaches_the_end_while_other_buckets_change(library, proxy, s3, bucket):
+    s3.create_bucket(Bucket="busy")
+    proxy.before = lambda _: len(proxy.requests) < 5 and s3.put_object(Bucket="busy", Key="a", Body=b"")
+    assert library("changes", bucket=bucket)["keys"] == []
+    assert len(proxy.requests) == 2
+
+
 def test_a_job_is_submitted_and_awaited(library, s3, bucket):
     s3.put_object(Bucket=bucket, Key="a", Body=b"")
     assert library("delete", bucket=bucket) == ["done", 1]

@@ -26,16 +26,18 @@ export class Changes implements AsyncIterable<Change> {
   ) {}
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Change> {
-    let after: string | undefined;
-    do {
-      after = this.position;
-      const query = { bucket: this.bucket, after, wait: this.follow ? 20 : 0 };
+    // Only the page at the end of the log has no change.
+    for (let hasChanges = true; this.follow || hasChanges; ) {
+      hasChanges = false;
+      const query = { bucket: this.bucket, after: this.position, wait: this.follow ? 20 : 0 };
       const answer = (await this.store.send("GET", "/v1/changes", { query })).success();
       for (const line of text(answer.body).split("\n").filter(Boolean)) {
         const change: Change = JSON.parse(line);
         this.position = change.position;
-        if (change.event !== "Position") yield change;
+        if (change.event === "Position") continue;
+        hasChanges = true;
+        yield change;
       }
-    } while (this.follow || after !== this.position);
+    }
   }
 }

@@ -28,26 +28,22 @@ class Changes:
         return self
 
     def __next__(self) -> Json:
+        has_ended = False
         while True:
             self.save()
-            if not self._ahead and not self._fetch():
+            if self._ahead:
+                line = self._ahead.popleft()
+                self.position = line["position"]
+                if line["event"] != "Position":
+                    return line
+            elif has_ended:
                 raise StopIteration
-            line = self._ahead.popleft()
-            self.position = line["position"]
-            if line["event"] != "Position":
-                return line
-
-    def _fetch(self) -> bool:
-        """Read the next lines, and return whether the reader goes on."""
-        while True:
-            query = {"bucket": self._bucket, "after": self.position, "wait": str(_WAIT if self._follow else 0)}
-            body = self._store.send("GET", "/v1/changes", query).success().body
-            self._ahead.extend(json.loads(line) for line in body.splitlines())
-            if any(line["event"] != "Position" or line["position"] != self.position for line in self._ahead):
-                return True
-            self._ahead.clear()
-            if not self._follow:
-                return False
+            else:
+                query = {"bucket": self._bucket, "after": self.position, "wait": str(_WAIT if self._follow else 0)}
+                body = self._store.send("GET", "/v1/changes", query).success().body
+                self._ahead.extend(json.loads(line) for line in body.splitlines())
+                # Only the page at the end of the log has no change.
+                has_ended = not self._follow and all(line["event"] == "Position" for line in self._ahead)
 
     def save(self) -> None:
         """Note in the state file that the last change is done. A loop that ends with `break` calls this."""
