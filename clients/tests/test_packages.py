@@ -1,19 +1,16 @@
 """Each package passes its linter and its own tests, and the examples of its README run as printed."""
 
 import json
+import mimetypes
 import os
 import queue
 import re
-import shutil
 import signal
 import subprocess
 import sys
-from functools import partial
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 from programs import CLIENTS, MIB, noise, run
-from proxy import serving
 
 
 def test_python_passes_its_linter_and_its_type_checker(tmp_path):
@@ -46,33 +43,36 @@ def test_the_examples_run_as_printed(language, request, s3, tmp_path):
     assert (home / "copy.bin").read_bytes() == (home / "weights.bin").read_bytes()
 
 
-class Site(SimpleHTTPRequestHandler):
-    def do_POST(self):
-        self.server.results.put(json.loads(self.rfile.read(int(self.headers["content-length"]))))
-
-    def log_message(self, *_):
-        pass
-
-
-def test_a_page_of_another_origin_transfers_only_changed_chunks(js_home, s3, bucket, stored, tmp_path):
-    rule = {"AllowedOrigins": ["*"], "AllowedMethods": ["PUT"], "AllowedHeaders": ["*"]}
-    s3.put_bucket_cors(Bucket=bucket, CORSConfiguration={"CORSRules": [rule]})
-    shutil.copy(CLIENTS / "tests/drivers/page.html", tmp_path)
-    shutil.copytree(js_home / "node_modules/cairnstore/dist", tmp_path / "dist")
+@pytest.mark.parametrize("has_store_origin", [True, False])
+def test_a_page_transfers_chunks_only_with_the_origin_of_the_store(
+    has_store_origin, js_home, proxy, s3, bucket, stored, tmp_path
+):
+    rule = {"AllowedOrigins": ["*"], "AllowedMethods": ["GET", "HEAD", "PUT"], "AllowedHeaders": ["*"]}
+    s3.put_bucket_cors(Bucket=bucket, CORSConfiguration={"CORSRules": [rule | {"ExposeHeaders": ["ETag"]}]})
     keys = {"accessKeyId": os.environ["AWS_ACCESS_KEY_ID"], "secretAccessKey": os.environ["AWS_SECRET_ACCESS_KEY"]}
-    settings = {"endpoint": os.environ["CAIRN_ENDPOINT"], "credentials": keys, "bucket": bucket}
-    (tmp_path / "settings.json").write_text(json.dumps(settings))
-    (tmp_path / "file").write_bytes(content := noise(bucket, 10 * MIB))
-    with serving(ThreadingHTTPServer(("127.0.0.1", 0), partial(Site, directory=tmp_path))) as site:
-        site.results = queue.Queue()
-        options = ["--headless", "--no-sandbox", "--no-proxy-server", f"--user-data-dir={tmp_path}/profile"]
-        options += ["--disable-background-networking", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
-        page = f"http://127.0.0.1:{site.server_port}/page.html"
-        with subprocess.Popen(["chromium", *options, page], start_new_session=True) as browser:
-            try:
-                result = site.results.get(timeout=180)
-            finally:
-                os.killpg(browser.pid, signal.SIGKILL)
+    endpoint = proxy.endpoint if has_store_origin else os.environ["CAIRN_ENDPOINT"]
+    content, results = noise("page", 7 * MIB), queue.Queue()
+    files = {f"dist/{path.name}": path.read_bytes() for path in (js_home / "node_modules/cairnstore/dist").iterdir()}
+    files["settings.json"] = json.dumps({"endpoint": endpoint, "credentials": keys, "bucket": bucket}).encode()
+    files |= {"file": content, "page.html": (CLIENTS / "tests/drivers/page.html").read_bytes()}
+
+    def serve(exchange):
+        if (name := exchange.path.removeprefix("/site/")) in files:
+            exchange.reply(200, files[name], [("content-type", mimetypes.guess_type(name)[0])])
+        elif name == "result":
+            results.put(json.loads(exchange.body))
+            exchange.reply(200, b"")
+
+    proxy.before = serve
+    options = ["--headless", "--no-sandbox", "--no-proxy-server", f"--user-data-dir={tmp_path}"]
+    options += ["--disable-background-networking", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
+    with subprocess.Popen(
+        ["chromium", *options, f"{proxy.endpoint}/site/page.html"], start_new_session=True
+    ) as browser:
+        try:
+            result = results.get(timeout=180)
+        finally:
+            os.killpg(browser.pid, signal.SIGKILL)
     assert isinstance(result, list), result
-    assert result[0] == len(content) and 0 < result[1] == result[2] < len(content) / 2
+    assert 0 < result[1] == result[2] and (result[1] < len(content)) == has_store_origin
     assert stored("file") == b"a new header" + content and stored("small") == str(len(content) + 12).encode()

@@ -78,6 +78,8 @@ export class StoredObject {
   /** Lists all chunks. Any refusal leads to S3, whose answer then names the cause. */
   async listing(): Promise<Listing> {
     let whole: Listing = { accepts_chunks: false, chunks: [] };
+    // The chunk API does not answer pages of other origins.
+    if ((globalThis.location?.origin ?? this.store.origin) !== this.store.origin) return whole;
     for (let offset: number | null = 0; offset !== null; ) {
       const answer = await this.store.send("GET", `/cas/objects${this.path}`, {
         query: { versionId: this.versionId, offset },

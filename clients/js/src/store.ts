@@ -39,6 +39,10 @@ export class Store {
     private readonly asOf?: string,
   ) {}
 
+  get origin(): string {
+    return new URL(this.settings.endpoint).origin;
+  }
+
   /** Sends a request until it gets an answer that another attempt would not change. */
   async send(method: string, path: string, { query, headers, body }: Call = {}): Promise<Answer> {
     if (/\/\.\.?(\/|$)/.test(path)) throw new CairnError("InvalidArgument", `${path}: fetch cannot send this key`);
