@@ -13,7 +13,6 @@
 
 mod admission;
 mod chunk;
-mod cross_origin;
 mod documents;
 mod errors;
 mod list;
@@ -28,7 +27,6 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use cairn_telemetry::RequestId;
-use http::header::ORIGIN;
 use http::{Method, Request, Response, request};
 
 use self::errors::method_not_allowed;
@@ -45,10 +43,6 @@ pub(crate) async fn answer(
 ) -> Response<Body> {
     let begun = gateway.clock.monotonic();
     let (parts, body) = request.into_parts();
-    let is_of_page = parts.headers.contains_key(ORIGIN);
-    if is_of_page && parts.method == Method::OPTIONS {
-        return cross_origin::preflight();
-    }
     let is_head = parts.method == Method::HEAD;
     let id = parts
         .extensions
@@ -58,7 +52,7 @@ pub(crate) async fn answer(
     if operation != "refused" {
         trail::operation(operation);
     }
-    let mut response = outcome.unwrap_or_else(|refused| {
+    let response = outcome.unwrap_or_else(|refused| {
         refused.log(&id, operation);
         let mut response = refused.into_response();
         if is_head {
@@ -66,9 +60,6 @@ pub(crate) async fn answer(
         }
         response
     });
-    if is_of_page {
-        cross_origin::allow(&mut response);
-    }
     let status = response.status();
     let took = gateway.clock.monotonic().saturating_sub(begun);
     gateway.metrics.answered(operation, status.as_u16(), took);
