@@ -42,10 +42,13 @@ struct Refusal {
     error: RefusalBody,
 }
 
+/// An error of the JSON APIs or of S3.
 #[derive(Debug, Deserialize)]
-struct RefusalBody {
-    code: String,
-    message: String,
+pub(crate) struct RefusalBody {
+    #[serde(alias = "Code")]
+    pub(crate) code: String,
+    #[serde(alias = "Message")]
+    pub(crate) message: String,
 }
 
 /// The trusted certificates for an https endpoint: those of `cacert`, or the self-signed one in the server's directory,

@@ -1,4 +1,4 @@
-//! The admin API: JSON below `/v1`. Requests are signed as for S3.
+//! The admin API: JSON below `/v1`. Requests are signed as for S3. Those for jobs and changes can have a bearer token instead.
 //!
 //! `openapi.json` describes it. Most routes are for the operator of the cluster. Every caller can ask for its identity
 //! and what it may do, manage its own account and its jobs as far as policies allow, and read the usage and the changes
@@ -34,14 +34,14 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use bytes::Bytes;
-use cairn_identity::{Origin, User, check_operator};
-use cairn_s3::{Head, S3Error};
+use cairn_identity::{Origin, Scope, User, check_operator};
+use cairn_s3::S3Error;
 use http::{Method, Request};
 
 use crate::audit::trail;
 use crate::caller::Caller;
 use crate::json::JsonError;
-use crate::state::{AppState, Client};
+use crate::state::AppState;
 
 pub(crate) use self::routes::router;
 
@@ -69,15 +69,24 @@ async fn admit_if(
     request: Request<Body>,
     longest: u64,
 ) -> Result<(Bytes, Origin), JsonError> {
+    admit_in_scope(check, None, gateway, request, longest).await
+}
+
+/// As [`admit_if`], and also admits a bearer token with this scope.
+async fn admit_in_scope(
+    check: fn(&User) -> Result<(), S3Error>,
+    scope: Option<Scope>,
+    gateway: &Arc<AppState>,
+    request: Request<Body>,
+    longest: u64,
+) -> Result<(Bytes, Origin), JsonError> {
     let (parts, body) = request.into_parts();
     if !matches!(parts.method, Method::GET | Method::HEAD) {
         trail::change();
     }
-    let client = Client::of(&parts.extensions);
-    let head = Head::new(parts.method, &parts.uri, parts.headers)?;
-    let caller = Caller::signed(gateway, head, client).await?;
+    let caller = Caller::admit(gateway, parts, scope).await?;
     check(&caller.origin.user)?;
-    if caller.sha256.is_none() {
+    if caller.sha256.is_none() && caller.token.is_none() {
         return Err(JsonError::invalid("the payload must be signed"));
     }
     match caller.document(body, longest).await? {

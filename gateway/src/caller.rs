@@ -5,26 +5,33 @@ use std::sync::Arc;
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use cairn_data::read_body::ReadBody;
-use cairn_identity::{Origin, User};
+use cairn_identity::{Origin, Scope, User};
+use cairn_model::Sha256;
 use cairn_s3::sigv4::{Authenticated, PayloadSigning};
 use cairn_s3::{Code, Head, S3Error};
 use cairn_service::Service;
 use cairn_service::account_shares::Reservation;
+use http::header::{AUTHORIZATION, HeaderMap, HeaderName};
+use http::request;
 
 use crate::audit::trail;
 use crate::body::Incoming;
 use crate::conditions::HttpConditions;
+use crate::json::JsonError;
 use crate::response_body::ResponseBody;
 use crate::state::{AppState, Client};
 
+pub(crate) const CONTENT_SHA256: HeaderName = HeaderName::from_static("x-amz-content-sha256");
+
 /// An authenticated request.
-#[derive(Debug)]
 pub(crate) struct Caller {
     gateway: Arc<AppState>,
     pub(crate) head: Arc<HttpConditions>,
     pub(crate) origin: Origin,
     /// The signature. A request with a bearer token has none.
     pub(crate) signature: Option<Authenticated>,
+    /// The bearer token, if the request has no signature.
+    pub(crate) token: Option<String>,
     /// The SHA-256 that the body must have, if the head announces one.
     pub(crate) sha256: Option<[u8; 32]>,
 }
@@ -61,32 +68,64 @@ impl Caller {
             head,
             origin,
             signature: Some(signature),
+            token: None,
             sha256,
         })
     }
 
-    /// Admits a request with a bearer token.
+    /// Admits a request with a bearer token that has this scope.
     ///
     /// # Errors
-    /// `InvalidToken`, `ExpiredToken`; `SlowDown` beyond a rate limit; `ServiceUnavailable` if users cannot be read.
+    /// 401 for a token that is not valid, 403 for one without the scope, 429 beyond a rate limit, and 503 if users cannot
+    /// be read.
     pub(crate) async fn with_token(
         gateway: &Arc<AppState>,
-        head: Head,
-        client: Client,
-        token: &str,
-    ) -> Result<Self, S3Error> {
+        parts: request::Parts,
+        token: String,
+        scope: Scope,
+    ) -> Result<Self, JsonError> {
+        let client = Client::of(&parts.extensions);
+        let head = Head::new(parts.method, &parts.uri, parts.headers)?;
         let identities = &gateway.service.identities;
-        let user = identities.authenticate_token(token).await?;
+        let authenticated = identities.authenticate_token(&token).await;
+        let (user, scopes) = authenticated.map_err(JsonError::unauthenticated)?;
         trail::user(&user);
         identities.admit(&user)?;
+        scopes.require(scope)?;
+        let sha256 = match head.header(CONTENT_SHA256.as_str())? {
+            None | Some("UNSIGNED-PAYLOAD") => None,
+            Some(text) => Some(Sha256::from_hex(text).map(|hash| hash.0).ok_or_else(|| {
+                JsonError::invalid("x-amz-content-sha256 must be UNSIGNED-PAYLOAD or a SHA-256")
+            })?),
+        };
         let (head, origin) = origin(gateway, head, client, user);
         Ok(Self {
             gateway: Arc::clone(gateway),
             head,
             origin,
             signature: None,
-            sha256: None,
+            token: Some(token),
+            sha256,
         })
+    }
+
+    /// Admits a request that is signed, or that has a bearer token if the route has a scope.
+    ///
+    /// # Errors
+    /// As [`Caller::signed`] and [`Caller::with_token`].
+    pub(crate) async fn admit(
+        gateway: &Arc<AppState>,
+        parts: request::Parts,
+        scope: Option<Scope>,
+    ) -> Result<Self, JsonError> {
+        if let Some(scope) = scope
+            && let Some(token) = bearer(&parts.headers)?
+        {
+            return Self::with_token(gateway, parts, token, scope).await;
+        }
+        let client = Client::of(&parts.extensions);
+        let head = Head::new(parts.method, &parts.uri, parts.headers)?;
+        Ok(Self::signed(gateway, head, client).await?)
     }
 
     /// Returns the object service.
@@ -150,4 +189,20 @@ impl Caller {
         self.check_sha256(&cairn_digest::Sha256::of(&document))?;
         Ok(Some((document.freeze(), memory)))
     }
+}
+
+/// Returns the bearer token, if the request has one.
+pub(crate) fn bearer(headers: &HeaderMap) -> Result<Option<String>, JsonError> {
+    let mut values = headers.get_all(AUTHORIZATION).iter();
+    let first = values.next().and_then(|value| value.to_str().ok());
+    let Some((scheme, token)) = first.and_then(|text| text.split_once(' ')) else {
+        return Ok(None);
+    };
+    if !scheme.eq_ignore_ascii_case("bearer") {
+        return Ok(None);
+    }
+    if values.next().is_some() {
+        return Err(JsonError::invalid("more than one Authorization header"));
+    }
+    Ok(Some(token.trim().to_owned()))
 }

@@ -6,7 +6,7 @@
 //!   POST /cas/missing                   says which of these chunks must be uploaded, and leases the others
 //!   GET  /cas/objects/{bucket}/{key}    lists the chunks of an S3 object
 //!   POST /cas/objects/{bucket}/{key}    makes an S3 object, or a part of an upload, of stored chunks
-//!   POST /cas/token                     issues a bearer token for the requests above
+//!   POST /cas/token                     issues a bearer token for the requests above, for changes or for jobs
 //!
 //!   request ── route ── admission ── handler ── cairn_service::chunks
 //! ```
@@ -27,7 +27,7 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::IntoResponse;
 use cairn_telemetry::RequestId;
-use http::{Method, Request, Response, request};
+use http::{HeaderValue, Method, Request, Response, request};
 
 use self::errors::method_not_allowed;
 use self::route::Route;
@@ -54,8 +54,10 @@ pub(crate) async fn answer(
     }
     let response = outcome.unwrap_or_else(|refused| {
         refused.log(&id, operation);
+        let code = HeaderValue::from_static(refused.code());
         let mut response = refused.into_response();
         if is_head {
+            response.headers_mut().insert(cairn_grpc::ERROR_CODE, code);
             *response.body_mut() = Body::empty();
         }
         response
@@ -87,6 +89,11 @@ async fn carry_out(
         _ => &[],
     };
     let admitted = admission::admit(gateway, parts, named, parameters).await;
+    // The permission for a token depends on its scopes.
+    let admitted = admitted.and_then(|caller| match route {
+        Ok(Route::Token) => Ok(caller),
+        _ => admission::check_permission(&caller).map(|()| caller),
+    });
     let (caller, route) = match (admitted, route) {
         (Ok(caller), Ok(route)) => (caller, route),
         (Err(refused), _) | (_, Err(refused)) => return ("refused", Err(refused)),

@@ -30,7 +30,8 @@ use std::sync::atomic::Ordering;
 
 use axum::body::Body;
 use axum::extract::State;
-use cairn_s3::{Head, S3Error};
+use cairn_identity::Scope;
+use cairn_s3::S3Error;
 use cairn_service::changes::{ChangePage, ChangeReader};
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
 use http::{HeaderMap, Request, Response};
@@ -41,7 +42,7 @@ pub(crate) use self::listening::listen;
 use self::permission::Permission;
 use crate::caller::Caller;
 use crate::json::JsonError;
-use crate::state::{AppState, Client};
+use crate::state::AppState;
 use crate::tuning;
 
 /// `GET /v1/changes`
@@ -88,9 +89,7 @@ async fn admit(
     request: Request<Body>,
 ) -> Result<(Permission, ChangeReader, Asked), JsonError> {
     let (parts, _) = request.into_parts();
-    let client = Client::of(&parts.extensions);
-    let head = Head::new(parts.method, &parts.uri, parts.headers)?;
-    let caller = Caller::signed(gateway, head, client).await?;
+    let caller = Caller::admit(gateway, parts, Some(Scope::Changes)).await?;
     let asked = Asked::parse(&caller.head)?;
     let (permission, reader) = Permission::check(gateway, &caller, &asked).await?;
     Ok((permission, reader, asked))

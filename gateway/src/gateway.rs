@@ -39,13 +39,13 @@ use crate::metrics::Metrics;
 use crate::receipts_job::ReceiptsJob;
 use crate::settings::Settings;
 use crate::state::AppState;
-use crate::{app, loopback, tuning};
+use crate::{app, grpc, loopback, tuning};
 
 /// A gateway. Clones are cheap and share the same state.
 #[derive(Clone, Debug)]
 pub struct Gateway {
     pub(crate) inner: Arc<AppState>,
-    router: axum::Router,
+    pub(crate) router: axum::Router,
 }
 
 /// Prepares the notifications and the imports of a gateway.
@@ -128,6 +128,7 @@ impl Gateway {
                 settings.replication_private_addresses,
             )),
             exchange: Arc::new(Exchange::new(Arc::clone(&service), settings.name.clone())),
+            grpc: cairn_grpc::Server::new(Arc::clone(&service)),
             service,
             anonymous: Arc::new(User::anonymous()),
             issuers: Issuers::new(Box::new(Network(Arc::clone(&clock))), Arc::clone(&clock)),
@@ -191,6 +192,9 @@ impl Gateway {
         B: http_body::Body<Data = Bytes> + Send + 'static,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
+        if cairn_grpc::is_call(&request) {
+            return grpc::answer(self, request.map(Body::new)).await;
+        }
         app::respond(&self.inner, &self.router, request.map(Body::new)).await
     }
 

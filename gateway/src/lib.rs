@@ -8,6 +8,7 @@
 //!                 ├─ admin ──────────────┤
 //!                 ├─ changes ────────────┘
 //!                 └─ health, metrics
+//!   grpc ── calls become requests to the app
 //!   console ── pages for people. Their requests become signed requests to the app
 //! ```
 //!
@@ -30,6 +31,7 @@ mod console;
 mod control;
 mod cors;
 mod gateway;
+mod grpc;
 mod health;
 mod iam;
 mod json;

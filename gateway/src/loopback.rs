@@ -15,7 +15,7 @@ use crate::app;
 use crate::state::{AppState, Client};
 
 /// A host that names no bucket.
-const HOST: &str = "127.0.0.1";
+pub(crate) const HOST: &str = "127.0.0.1";
 
 /// The user of a request that the gateway sends to itself. A request from a socket cannot have this extension.
 #[derive(Clone, Debug)]

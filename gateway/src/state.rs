@@ -40,6 +40,8 @@ pub(crate) struct AppState {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) ids: RequestIds,
     pub(crate) service: Arc<Service>,
+    /// The gRPC services.
+    pub(crate) grpc: cairn_grpc::Server,
     /// The long-running work.
     pub(crate) jobs: Jobs,
     /// The user of requests without a signature.

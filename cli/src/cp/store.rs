@@ -16,7 +16,7 @@ use super::workers::WORKERS;
 use crate::Fatal;
 use crate::admin::printable;
 use crate::args::{CpArgs, Location};
-use crate::client::Client;
+use crate::client::{Client, RefusalBody};
 
 const ATTEMPTS: u32 = 5;
 const FIRST_PAUSE: Duration = Duration::from_millis(200);
@@ -99,14 +99,7 @@ impl Answer {
 
     /// Returns the error in the body, which is JSON or XML.
     pub(super) fn refusal(&self) -> Option<Fatal> {
-        #[derive(Deserialize)]
-        struct Refusal {
-            #[serde(alias = "Code")]
-            code: String,
-            #[serde(alias = "Message")]
-            message: String,
-        }
-        let Refusal { code, message } = match self.json("/error") {
+        let RefusalBody { code, message } = match self.json("/error") {
             Some(error) => serde_json::from_value(error).ok()?,
             None => quick_xml::de::from_reader(&self.body[..]).ok()?,
         };

@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 
 use cairn_cutting::{CHUNK_LEN_MIN, Chunks, PART_CHUNKS};
 use cairn_digest::Sha256;
-use cairn_model::limits::{CAS_OBJECT_CHUNKS_MAX, MIB};
+use cairn_model::limits::{CAS_OBJECT_CHUNKS_MAX, MIB, PARTS_MAX};
 use serde_json::json;
 
 use super::files::{self, about, sha256};
@@ -16,9 +16,6 @@ use super::plain::{self, PART_LEN};
 use super::store::{Listing, Object, Piece};
 use super::{Transfer, workers};
 use crate::Fatal;
-
-/// The number of parts that S3 allows.
-const PARTS_MAX: u64 = 10_000;
 
 struct Upload<'a> {
     transfer: &'a Transfer<'a>,
@@ -98,7 +95,10 @@ impl Upload<'_> {
 
     fn in_parts(&self) -> Result<(), Fatal> {
         let size = self.opened.len();
-        let step = size.div_ceil(PARTS_MAX).next_multiple_of(MIB).max(PART_LEN);
+        let step = size
+            .div_ceil(PARTS_MAX.into())
+            .next_multiple_of(MIB)
+            .max(PART_LEN);
         plain::multipart(self.transfer, self.object, |upload| {
             let etags = workers::map(0..size.div_ceil(step), |number| {
                 let length = step.min(size - number * step);

@@ -6,7 +6,7 @@
 //!        ├── users            accounts by their access keys, and the secret keys
 //!        ├── iam              users, groups, roles and policies of an account
 //!        ├── sts              temporary credentials, and sessions of the web console
-//!        ├── bearer_token     tokens of the chunk API
+//!        ├── bearer_token     tokens for chunks, changes and jobs
 //!        └── rates            rate limits of accounts and access keys
 //! ```
 //!
@@ -38,6 +38,7 @@ use cairn_world::{Clock, Entropy};
 
 pub use access::{Circumstances, Denied, check_operator, own_policies, require};
 pub use authentication::Credentials;
+pub use bearer_token::{Scope, Scopes};
 pub use caller::{
     Conditions, Identity, Limited, LimitedKind, Origin, Session, account_of_user, owner_of,
 };

@@ -31,6 +31,7 @@ use cairn_objects::S3Error;
 pub use get::{ChunkInfo, ReadChunk};
 pub use list::{ChunkListing, ChunkPage};
 pub use object::OwnBucket;
+pub use put::StoredChunk;
 
 /// The SHA-256 of no bytes (FIPS 180-4).
 pub const EMPTY: Sha256 = Sha256([

@@ -5,20 +5,18 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use bytes::Bytes;
-use cairn_identity::Origin;
+use cairn_identity::{Origin, Scope};
 use cairn_jobs::{Destination, JobError, JobInfo, NewJob, Steer};
+use cairn_model::limits;
 use cairn_s3::Timestamp;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Request, Response, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::admit_if;
+use super::admit_in_scope;
 use crate::json::{self, JsonError, typed};
 use crate::state::AppState;
-
-/// The maximum length of a document. It can contain a list of objects.
-const JOB_LEN_MAX: u64 = 12 << 20;
 
 /// The document that submits a job.
 #[derive(Debug, Deserialize)]
@@ -59,7 +57,14 @@ async fn admit(
     gateway: &Arc<AppState>,
     request: Request<Body>,
 ) -> Result<(Bytes, Origin), JsonError> {
-    admit_if(|_| Ok(()), gateway, request, JOB_LEN_MAX).await
+    admit_in_scope(
+        |_| Ok(()),
+        Some(Scope::Jobs),
+        gateway,
+        request,
+        limits::JOB_SUBMISSION_LEN_MAX,
+    )
+    .await
 }
 
 fn render(job: &JobInfo) -> Value {

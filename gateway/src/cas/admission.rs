@@ -8,23 +8,22 @@
 
 use std::sync::Arc;
 
+use cairn_identity::Scope;
 use cairn_model::Sha256;
 use cairn_policy::Resource;
 use cairn_s3::sigv4::PayloadSigning;
 use cairn_s3::{Code, Head, S3Error};
 use cairn_service::chunks::EMPTY;
-use http::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
+use http::header::{AUTHORIZATION, HeaderName, HeaderValue};
 use http::{StatusCode, request};
 
-use super::errors::{unauthenticated, unauthorized};
-use crate::caller::Caller;
+use crate::caller::{CONTENT_SHA256, Caller, bearer};
 use crate::json::JsonError;
 use crate::state::{AppState, Client};
 
-/// The permission for all requests below `/cas`. A chunk may belong to any object of the account, so only its root user
+/// The permission for all requests about chunks. A chunk may belong to any object of the account, so only its root user
 /// has the permission without a policy.
 const USE_CHUNKS: &str = "cairn:UseChunks";
-const CONTENT_SHA256: HeaderName = HeaderName::from_static("x-amz-content-sha256");
 
 /// The `x-amz-*` headers that requests may have.
 const AMZ_HEADERS: [&str; 5] = [
@@ -47,36 +46,22 @@ pub(super) async fn admit(
     parameters: &[&str],
 ) -> Result<Caller, JsonError> {
     let caller = match bearer(&parts.headers)? {
-        Some(token) => by_token(gateway, &token, parts).await?,
+        Some(token) => Caller::with_token(gateway, parts, token, Scope::Chunks).await?,
         None => by_signature(gateway, parts, named).await?,
     };
     check_head(&caller, parameters)?;
-    let account = caller.origin.user.account();
-    let chunks = format!("arn:aws:cairn::{account}:chunks");
-    let resource = Resource::Other(&chunks);
-    caller
-        .service()
-        .identities
-        .check_own(&caller.origin, USE_CHUNKS, resource)?;
     Ok(caller)
 }
 
-async fn by_token(
-    gateway: &Arc<AppState>,
-    token: &str,
-    parts: request::Parts,
-) -> Result<Caller, JsonError> {
-    let client = Client::of(&parts.extensions);
-    let head = Head::new(parts.method, &parts.uri, parts.headers)?;
-    let caller = Caller::with_token(gateway, head, client, token).await;
-    let mut caller = caller.map_err(unauthenticated)?;
-    caller.sha256 = match caller.head.header(CONTENT_SHA256.as_str())? {
-        None | Some("UNSIGNED-PAYLOAD") => None,
-        Some(text) => Some(Sha256::from_hex(text).map(|hash| hash.0).ok_or_else(|| {
-            JsonError::invalid("x-amz-content-sha256 must be UNSIGNED-PAYLOAD or a SHA-256")
-        })?),
-    };
-    Ok(caller)
+/// Checks that a user may use chunks.
+///
+/// # Errors
+/// 403.
+pub(super) fn check_permission(caller: &Caller) -> Result<(), JsonError> {
+    let account = caller.origin.user.account();
+    let chunks = format!("arn:aws:cairn::{account}:chunks");
+    let identities = &caller.service().identities;
+    Ok(identities.check_own(&caller.origin, USE_CHUNKS, Resource::Other(&chunks))?)
 }
 
 async fn by_signature(
@@ -95,9 +80,9 @@ async fn by_signature(
     let caller = caller.map_err(|refused| {
         if !is_signed && refused.code() == Code::AccessDenied {
             let message = "sign the request (SigV4, service s3) or send a bearer token";
-            return unauthorized("Unauthorized", message);
+            return JsonError::unauthorized("Unauthorized", message);
         }
-        unauthenticated(refused)
+        JsonError::unauthenticated(refused)
     })?;
     let payload = caller.signature.as_ref().map(|signed| signed.payload());
     match payload {
@@ -128,7 +113,7 @@ async fn by_unsent_hash(
                 return Ok(caller);
             }
             Err(refused) if refused.code() == Code::SignatureDoesNotMatch => mismatch = refused,
-            Err(refused) => return Err(unauthenticated(refused)),
+            Err(refused) => return Err(JsonError::unauthenticated(refused)),
         }
     }
     let hint = "curl: -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD'";
@@ -159,20 +144,4 @@ fn check_head(caller: &Caller, parameters: &[&str]) -> Result<(), JsonError> {
         }
         None => Ok(()),
     }
-}
-
-/// Returns the bearer token, if the request has one.
-fn bearer(headers: &HeaderMap) -> Result<Option<String>, JsonError> {
-    let mut values = headers.get_all(AUTHORIZATION).iter();
-    let first = values.next().and_then(|value| value.to_str().ok());
-    let Some((scheme, token)) = first.and_then(|text| text.split_once(' ')) else {
-        return Ok(None);
-    };
-    if !scheme.eq_ignore_ascii_case("bearer") {
-        return Ok(None);
-    }
-    if values.next().is_some() {
-        return Err(JsonError::invalid("more than one Authorization header"));
-    }
-    Ok(Some(token.trim().to_owned()))
 }

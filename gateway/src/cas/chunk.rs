@@ -5,7 +5,7 @@ use cairn_model::{Sha256, limits};
 use cairn_s3::conditions::EtagMatch;
 use cairn_s3::range::{ByteRange, Span};
 use cairn_s3::{Code, Head, S3Error};
-use cairn_service::chunks::{ChunkInfo, EMPTY, ReadChunk};
+use cairn_service::chunks::{ChunkInfo, EMPTY, ReadChunk, StoredChunk};
 use http::header::{
     ACCEPT_RANGES, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, HeaderMap, HeaderName,
     HeaderValue, IF_MATCH, IF_NONE_MATCH, IF_RANGE, RANGE,
@@ -75,13 +75,24 @@ pub(super) async fn put(
     caller.check_sha256(&hash.0)?;
     let service = caller.service();
     let stored = service.put_chunk(&caller.origin.user, hash, length, caller.incoming(body));
-    let status = match stored.await? {
+    let StoredChunk {
+        is_new,
+        durable,
+        needed,
+        total,
+    } = stored.await?;
+    let status = match is_new {
         true => StatusCode::CREATED,
         false => StatusCode::OK,
     };
     let answer = json!({ "sha256": hash.to_string(), "size": length });
     let mut response = json::answer(status, &answer);
     describe(response.headers_mut(), hash, length);
+    if let Ok(shards) = format!("durable={durable}, needed={needed}, total={total}").try_into() {
+        response
+            .headers_mut()
+            .insert(cairn_grpc::CHUNK_SHARDS, shards);
+    }
     if let Some(index) = index {
         response.headers_mut().insert(CHUNK_INDEX, index.into());
     }

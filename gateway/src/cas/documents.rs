@@ -2,6 +2,7 @@
 
 use axum::body::Body;
 use bytes::Bytes;
+use cairn_identity::{Scope, Scopes};
 use cairn_model::{Sha256, limits};
 use cairn_s3::object_headers::ObjectHeaders;
 use cairn_service::account_shares::Reservation;
@@ -226,11 +227,12 @@ fn twice(sorted: &[(String, String)]) -> Option<&str> {
     })
 }
 
-/// `{"expires_in": seconds}`, or an empty document.
+/// `{"expires_in": seconds, "scopes": ["chunks", "changes", "jobs"]}`, or an empty document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TokenQuery {
     /// The lifetime in seconds, from 1 to `TOKEN_SECS_MAX`.
     pub(super) expires_in: u64,
+    pub(super) scopes: Scopes,
 }
 
 impl TokenQuery {
@@ -244,6 +246,8 @@ impl TokenQuery {
         struct Wire {
             #[serde(default)]
             expires_in: Option<u64>,
+            #[serde(default)]
+            scopes: Option<Vec<Scope>>,
         }
         let wire: Wire = match document {
             [] => Wire::default(),
@@ -254,7 +258,11 @@ impl TokenQuery {
             let refused = JsonError::invalid("a token lives from a second to seven days");
             return Err(refused.with("longest", limits::TOKEN_SECS_MAX));
         }
-        Ok(Self { expires_in })
+        if wire.scopes.as_ref().is_some_and(Vec::is_empty) {
+            return Err(JsonError::invalid("a token has at least one scope"));
+        }
+        let scopes = wire.scopes.map_or(Scopes::DEFAULT, Scopes::from_iter);
+        Ok(Self { expires_in, scopes })
     }
 }
 

@@ -1,11 +1,9 @@
 //! The errors of the chunk API.
 
-use std::borrow::Cow;
-
 use cairn_s3::{Code, S3Error};
 use cairn_service::chunks::ChunkError;
 use http::StatusCode;
-use http::header::{ALLOW, CONTENT_RANGE, HeaderValue, WWW_AUTHENTICATE};
+use http::header::{ALLOW, CONTENT_RANGE, HeaderValue};
 
 use crate::json::JsonError;
 
@@ -19,22 +17,6 @@ pub(super) fn method_not_allowed(allowed: &'static str) -> JsonError {
 /// Creates a 413 that says how long a body may be.
 pub(super) fn too_long(longest: u64) -> JsonError {
     JsonError::from(S3Error::new(Code::EntityTooLarge)).with("longest", longest)
-}
-
-/// Creates a 401, which names the ways to authenticate.
-pub(super) fn unauthorized(code: &'static str, message: impl Into<Cow<'static, str>>) -> JsonError {
-    let ways = HeaderValue::from_static("Bearer, AWS4-HMAC-SHA256");
-    JsonError::new(StatusCode::UNAUTHORIZED, code, message).header(WWW_AUTHENTICATE, ways)
-}
-
-/// Converts the error of a signature or a token. Tokens get a 401, for which clients request a new one.
-pub(super) fn unauthenticated(error: S3Error) -> JsonError {
-    match error.code() {
-        Code::InvalidToken | Code::ExpiredToken => {
-            unauthorized(error.code().as_str(), error.message().to_owned())
-        }
-        _ => error.into(),
-    }
 }
 
 impl From<ChunkError> for JsonError {

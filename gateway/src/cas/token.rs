@@ -6,11 +6,13 @@
 //! access forever. If a presigned URL could, the logs of every proxy would contain the right to request tokens.
 
 use axum::body::Body;
+use cairn_identity::Scope;
 use cairn_s3::{Code, S3Error};
 use http::header::{CACHE_CONTROL, HeaderValue};
 use http::{Response, StatusCode};
 use serde_json::json;
 
+use super::admission;
 use super::documents::{self, TokenQuery};
 use crate::caller::Caller;
 use crate::json::{self, JsonError};
@@ -30,12 +32,17 @@ pub(super) async fn issue(caller: &Caller, body: Body) -> Result<Response<Body>,
         return Err(S3Error::because(Code::AccessDenied, message).into());
     }
     let (document, _memory) = documents::read(caller, body, DOCUMENT_LEN_MAX).await?;
-    let lifetime = TokenQuery::parse(&document)?.expires_in;
+    let TokenQuery { expires_in, scopes } = TokenQuery::parse(&document)?;
+    if scopes.require(Scope::Chunks).is_ok() {
+        admission::check_permission(caller)?;
+    }
     let service = caller.service();
-    let (token, end) =
-        service
-            .identities
-            .issue_token(signature.access_key(), &caller.origin.user, lifetime);
+    let (token, end) = service.identities.issue_token(
+        signature.access_key(),
+        &caller.origin.user,
+        expires_in,
+        scopes,
+    );
     let answer = json!({ "token": token, "expires": end.to_iso8601() });
     let mut response = json::answer(StatusCode::OK, &answer);
     let secret = HeaderValue::from_static("no-store");

@@ -23,14 +23,19 @@ const LISTEN: &str = "s3:ListenBucketNotification";
 /// The actions that show what protects a version.
 const ON_LOCKS: [&str; 2] = ["s3:GetObjectRetention", "s3:GetObjectLegalHold"];
 
+/// How a reader has proven who it is.
+enum Credentials {
+    /// The access key that signed the request, and the session token of temporary credentials.
+    Key(String, Option<String>),
+    /// A bearer token. The stream ends with it.
+    Bearer(String),
+}
+
 /// The permission of a reader.
 pub(super) struct Permission {
     pub(super) gateway: Arc<AppState>,
     origin: Origin,
-    /// The access key that signed the request.
-    access_key: String,
-    /// The session token of temporary credentials.
-    token: Option<String>,
+    credentials: Credentials,
     /// The bucket and the access to it. `None` means everything.
     bucket: Option<(BucketName, BucketAccess)>,
     /// The action that the caller needs on the bucket.
@@ -56,12 +61,14 @@ impl Permission {
                 (Some((name.clone(), access)), reader)
             }
         };
-        let signature = caller.signature.as_ref();
+        let credentials = match &caller.signature {
+            Some(one) => Credentials::Key(one.access_key().to_owned(), session_token(&caller.head)),
+            None => Credentials::Bearer(caller.token.clone().unwrap_or_default()),
+        };
         let permission = Self {
             gateway: Arc::clone(gateway),
             origin: caller.origin.clone(),
-            access_key: signature.map_or_else(String::new, |one| one.access_key().to_owned()),
-            token: session_token(&caller.head),
+            credentials,
             bucket,
             action: READ_CHANGES,
         };
@@ -93,8 +100,7 @@ impl Permission {
         let permission = Self {
             gateway: Arc::clone(&call.gateway),
             origin: call.origin.clone(),
-            access_key: access_key.to_owned(),
-            token: session_token(&call.head),
+            credentials: Credentials::Key(access_key.to_owned(), session_token(&call.head)),
             bucket,
             action: LISTEN,
         };
@@ -145,17 +151,14 @@ impl Permission {
     /// The reason why the caller may no longer read, or `ServiceUnavailable`.
     pub(super) async fn renew(&mut self) -> Result<(), S3Error> {
         let service = &self.gateway.service;
-        self.origin.user = match &self.token {
-            Some(token) => {
-                service
-                    .identities
-                    .session_user(&self.access_key, token)
-                    .await?
-            }
-            None => {
-                let user = service.identities.read_user(&self.access_key).await?;
+        let identities = &service.identities;
+        self.origin.user = match &self.credentials {
+            Credentials::Key(key, Some(token)) => identities.session_user(key, token).await?,
+            Credentials::Key(key, None) => {
+                let user = identities.read_user(key).await?;
                 user.ok_or_else(|| S3Error::new(Code::InvalidAccessKeyId))?
             }
+            Credentials::Bearer(token) => identities.authenticate_token(token).await?.0,
         };
         let Some((name, known)) = &mut self.bucket else {
             return check_operator(&self.origin.user);

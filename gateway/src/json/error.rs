@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use axum::body::Body;
 use axum::response::IntoResponse;
 use cairn_s3::{Code, S3Error};
-use http::header::{HeaderName, HeaderValue};
+use http::header::{HeaderName, HeaderValue, WWW_AUTHENTICATE};
 use http::{Response, StatusCode};
 use serde_json::{Map, Value, json};
 
@@ -58,6 +58,26 @@ impl JsonError {
     pub(crate) fn header(mut self, name: HeaderName, value: HeaderValue) -> Self {
         self.headers.push((name, value));
         self
+    }
+
+    /// Creates a 401, which names the ways to authenticate.
+    pub(crate) fn unauthorized(code: &'static str, message: impl Into<Cow<'static, str>>) -> Self {
+        let ways = HeaderValue::from_static("Bearer, AWS4-HMAC-SHA256");
+        Self::new(StatusCode::UNAUTHORIZED, code, message).header(WWW_AUTHENTICATE, ways)
+    }
+
+    /// Converts the error of a signature or a token. Tokens get a 401, for which clients request a new one.
+    pub(crate) fn unauthenticated(error: S3Error) -> Self {
+        match error.code() {
+            Code::InvalidToken | Code::ExpiredToken => {
+                Self::unauthorized(error.code().as_str(), error.message().to_owned())
+            }
+            _ => error.into(),
+        }
+    }
+
+    pub(crate) fn code(&self) -> &'static str {
+        self.code
     }
 
     #[cfg(test)]

@@ -128,6 +128,7 @@ impl Handler {
             place,
             rest: Bytes::new(),
             is_last: false,
+            trailers: None,
         };
         response.map(|body| Answer {
             body,
@@ -243,6 +244,8 @@ struct Stream {
     rest: Bytes,
     /// Whether the body has no more frames.
     is_last: bool,
+    /// The trailers end the stream, so they wait until all pieces have been sent.
+    trailers: Option<Box<HeaderMap>>,
 }
 
 impl Stream {
@@ -296,7 +299,10 @@ impl http_body::Body for Answer {
             match ready!(pin!(&mut this.body).poll_frame(context)) {
                 Some(Ok(frame)) => match frame.into_data() {
                     Ok(data) => stream.rest = data,
-                    Err(trailers) => return Poll::Ready(Some(Ok(trailers))),
+                    Err(frame) => {
+                        stream.trailers = frame.into_trailers().ok().map(Box::new);
+                        stream.is_last = true;
+                    }
                 },
                 None => stream.is_last = true,
                 failed => return Poll::Ready(failed),
@@ -304,13 +310,21 @@ impl http_body::Body for Answer {
         }
         if stream.is_last {
             let now = stream.clock.monotonic();
-            return stream.pace.poll_sent(now, context).map(|()| None);
+            ready!(stream.pace.poll_sent(now, context));
+            return Poll::Ready(
+                stream
+                    .trailers
+                    .take()
+                    .map(|last| Ok(Frame::trailers(*last))),
+            );
         }
         Poll::Ready(Some(Ok(Frame::data(stream.piece()))))
     }
 
     fn is_end_stream(&self) -> bool {
-        let is_sent = |stream: &Stream| stream.rest.is_empty() && stream.pace.is_sent();
+        let is_sent = |stream: &Stream| {
+            stream.rest.is_empty() && stream.trailers.is_none() && stream.pace.is_sent()
+        };
         self.stream.as_ref().is_none_or(is_sent) && self.body.is_end_stream()
     }
 

@@ -149,6 +149,12 @@ pub const CAS_MISSING_LEN_MAX: u64 = 128 * KIB;
 pub const CAS_OBJECT_CHUNKS_MAX: usize = 10_000;
 /// Maximum body of a `/cas/objects` request.
 pub const CAS_OBJECT_LEN_MAX: u64 = 2 * MIB;
+/// Bytes of a chunk in one gRPC message.
+pub const GRPC_FRAME_LEN: u64 = 256 * KIB;
+/// gRPC streams of one gateway that need no token: those of reflection and health.
+pub const GRPC_ANONYMOUS_STREAMS_MAX: usize = 1_000;
+/// Maximum length of the document that submits a job. It can contain a list of objects.
+pub const JOB_SUBMISSION_LEN_MAX: u64 = 12 * MIB;
 /// Default lifetime of a bearer token in seconds.
 pub const TOKEN_SECS_DEFAULT: u64 = 24 * 3_600;
 /// Maximum lifetime of a bearer token in seconds.

@@ -14,14 +14,16 @@ const RULE: &str = "dependencies";
 ///
 /// `aws-sigv4` and `reed-solomon-erasure` check the product's own implementations in tests. `cairn admin` and
 /// `cairn bench` sign their requests with `aws-sigv4`. Random numbers come from `cairn_world::Entropy`.
-const ONLY: [(&str, &[&str]); 15] = [
+const ONLY: [(&str, &[&str]); 16] = [
     ("quinn", &["cairn-rpc"]),
+    ("tonic", &["cairn-grpc"]),
     ("axum", &["cairn-gateway"]),
     (
         "http",
         &[
             "cairn",
             "cairn-gateway",
+            "cairn-grpc",
             "cairn-jobs",
             "cairn-remote",
             "cairn-replication",

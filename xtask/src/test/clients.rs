@@ -37,6 +37,8 @@ const MINIO: &[&str] = &[
 ];
 /// The tests manage buckets and users with Terraform's AWS provider.
 const TERRAFORM: &[&str] = &["terraform=1.15.5", "terraform-provider-aws=6.46.0"];
+/// The tests ask for reflection and health with it.
+const GRPCURL: &[&str] = &["grpcurl=1.9.3"];
 /// Arguments of cargo for Garage: with one database, and with bundled C libraries.
 const GARAGE: [&str; 8] = [
     "install",
@@ -52,7 +54,7 @@ const SOURCES: &str = "compat-suite/clients";
 const MINIO_JS: &str = "compat-suite/clients/minio-js";
 
 /// (file that shows that the package is installed, Debian package).
-const APT: [(&str, &str); 17] = [
+const APT: [(&str, &str); 21] = [
     ("/usr/bin/aws", "awscli"),
     ("/usr/bin/s3cmd", "s3cmd"),
     ("/usr/bin/s3fs", "s3fs"),
@@ -69,6 +71,16 @@ const APT: [(&str, &str); 17] = [
         "/usr/share/gocode/src/golang.org/x/mod",
         "golang-golang-x-mod-dev",
     ),
+    (
+        "/usr/share/gocode/src/google.golang.org/grpc",
+        "golang-google-grpc-dev",
+    ),
+    (
+        "/usr/share/gocode/src/google.golang.org/protobuf",
+        "golang-google-protobuf-dev",
+    ),
+    ("/usr/bin/protoc-gen-go", "protoc-gen-go"),
+    ("/usr/bin/protoc-gen-go-grpc", "protoc-gen-go-grpc"),
     ("/usr/bin/curl", "curl"),
     ("/usr/bin/chromium", "chromium"),
     ("/usr/bin/chromedriver", "chromium-driver"),
@@ -104,6 +116,7 @@ pub(super) fn problems(bench: &Bench<'_>) -> Vec<String> {
             scope.spawn(|| from_npm(bench)),
             scope.spawn(|| from_conda(bench, "minio", MINIO)),
             scope.spawn(|| from_conda(bench, "terraform", TERRAFORM)),
+            scope.spawn(|| from_conda(bench, "grpcurl", GRPCURL)),
         ];
         let compiled = [from_cargo(bench), garage(bench)];
         let mut results: Vec<Result<(), String>> = others

@@ -13,9 +13,34 @@ use super::body::ChunkBody;
 use super::rows;
 use crate::Service;
 
+/// What an upload has stored. All counts are 0 for the empty chunk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StoredChunk {
+    /// Whether the chunk was not stored before.
+    pub is_new: bool,
+    /// The number of shards that are durable.
+    pub durable: usize,
+    /// The number of shards that a read needs.
+    pub needed: usize,
+    /// The number of all its shards.
+    pub total: usize,
+}
+
+impl StoredChunk {
+    fn of(coding: Option<wire::Coding>, missing: &[wire::MissingShard]) -> Self {
+        let coding = coding.and_then(|coding| coding.read());
+        coding.map_or_else(Self::default, |coding| Self {
+            is_new: false,
+            durable: coding.shards().saturating_sub(missing.len()),
+            needed: coding.data(),
+            total: coding.shards(),
+        })
+    }
+}
+
 impl Service {
-    /// Stores a chunk in the user's domain and leases it. Returns whether the chunk is new. The whole body is verified,
-    /// even if the chunk is already stored.
+    /// Stores a chunk in the user's domain and leases it. The whole body is verified, even if the chunk is already
+    /// stored.
     ///
     /// # Errors
     /// `BadDigest`, `IncompleteBody` and `InvalidRequest` for a body with another hash or length; `SlowDown`,
@@ -26,49 +51,53 @@ impl Service {
         hash: Sha256,
         length: u64,
         frames: impl Frames,
-    ) -> Result<bool, S3Error> {
+    ) -> Result<StoredChunk, S3Error> {
         let _place = self.reserve_upload(user.domain, length)?;
         let session = self.enter().await?;
         let body = ChunkBody::new(frames, length, hash);
-        let is_new = if length == 0 {
+        let stored = if length == 0 {
             body.verify().await?;
-            false
-        } else if self.has_fit_chunk(user.domain, hash, length).await? {
+            StoredChunk::default()
+        } else if let Some(row) = self.fit_chunk(user.domain, hash, length).await? {
             body.verify().await?;
             renew_lease(&session, user.domain, hash, length).await?;
-            false
+            StoredChunk::of(row.coding, &row.missing)
         } else {
             self.write_chunk(&session, user.domain, body).await?
         };
         self.traffic.received.add(length);
-        Ok(is_new)
+        Ok(stored)
     }
 
-    /// Returns whether a fit chunk with this length is stored. Its bytes need not be written again.
-    async fn has_fit_chunk(
+    /// Returns the row of a fit chunk with this length. Its bytes need not be written again.
+    async fn fit_chunk(
         &self,
         domain: DomainId,
         hash: Sha256,
         length: u64,
-    ) -> Result<bool, S3Error> {
-        let rows = self.chunk_rows(domain, &BTreeSet::from([hash])).await?;
+    ) -> Result<Option<wire::Chunk>, S3Error> {
+        let mut rows = self.chunk_rows(domain, &BTreeSet::from([hash])).await?;
         let view = self.path.views.get().await.map_err(error::of_query)?;
         let is_fit =
             |row: &wire::Chunk| u64::from(row.length) == length && rows::is_fit(&view, row);
-        Ok(rows.get(&hash).is_some_and(is_fit))
+        Ok(rows.remove(&hash).filter(is_fit))
     }
 
-    /// Writes a chunk and leases it. Returns whether the chunk is new.
+    /// Writes a chunk and leases it.
     async fn write_chunk<F: Frames>(
         &self,
         session: &Entered,
         domain: DomainId,
         body: ChunkBody<F>,
-    ) -> Result<bool, S3Error> {
+    ) -> Result<StoredChunk, S3Error> {
         let written = writer::write_chunk(&self.path, session, domain, body).await;
         let (extent, ()) = written.map_err(error::of_write)?;
+        let stored = StoredChunk::of(extent.coding, &extent.missing);
         let reply = rows::lease(session, domain, vec![extent]).await?;
-        Ok(reply.number > 0)
+        Ok(StoredChunk {
+            is_new: reply.number > 0,
+            ..stored
+        })
     }
 }
 

@@ -1,0 +1,91 @@
+//! The standard service `grpc.health.v1.Health`. All services are serving if `/health/ready` succeeds.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::stream;
+use http::{HeaderMap, Method};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tonic::Status;
+use tonic_health::pb::health_check_response::ServingStatus;
+use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
+
+use crate::call::{Call, SHORT};
+use crate::counterpart::{Counterpart, Sender};
+use crate::reply::{self, Reply};
+use crate::{reflection, refusal};
+
+pub(crate) const SERVICE: &str = "grpc.health.v1.Health";
+
+/// The time between two checks for a client that watches.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+pub(crate) async fn answer(mut call: Call, method: &str, places: &Arc<Semaphore>) -> Reply {
+    if !matches!(method, "Check" | "Watch") {
+        return Err(refusal::unknown(method));
+    }
+    let HealthCheckRequest { service } = call.message(SHORT).await?;
+    let mut sender = call.sender;
+    // A check needs no token, and a request with a signature would belong to a bucket named `health`.
+    sender.headers.clear();
+    if method == "Watch" {
+        let watch = Watch {
+            _place: refusal::unless_crowded(places)?,
+            sender,
+            service,
+            last: None,
+        };
+        return Ok(reply::many(
+            &HeaderMap::new(),
+            stream::try_unfold(watch, Watch::next),
+        ));
+    }
+    match check(&sender, &service).await {
+        ServingStatus::ServiceUnknown => Err(Status::not_found("There is no such service.")),
+        status => Ok(reply::one(&HeaderMap::new(), message(status))),
+    }
+}
+
+async fn check(sender: &Sender, service: &str) -> ServingStatus {
+    if !service.is_empty() && !reflection::SERVICES.contains(&service) {
+        return ServingStatus::ServiceUnknown;
+    }
+    match sender
+        .send(Counterpart::new(Method::GET, "/health/ready"))
+        .await
+    {
+        Ok(_) => ServingStatus::Serving,
+        Err(_) => ServingStatus::NotServing,
+    }
+}
+
+fn message(status: ServingStatus) -> HealthCheckResponse {
+    HealthCheckResponse {
+        status: status.into(),
+    }
+}
+
+struct Watch {
+    sender: Sender,
+    service: String,
+    last: Option<ServingStatus>,
+    _place: OwnedSemaphorePermit,
+}
+
+impl Watch {
+    /// Returns the status at first, and then waits until it has changed.
+    async fn next(mut self) -> Result<Option<(HealthCheckResponse, Self)>, Status> {
+        loop {
+            // A client learns that the gateway is no longer serving before its stream ends.
+            let is_stopping = self.sender.host.is_stopping();
+            let status = check(&self.sender, &self.service).await;
+            if self.last.replace(status) != Some(status) {
+                return Ok(Some((message(status), self)));
+            }
+            if is_stopping {
+                return Err(reply::stopping());
+            }
+            self.sender.service.clock.sleep(CHECK_EVERY).await;
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! Connects the gRPC services with the router, which answers the HTTP counterparts of their calls.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use async_trait::async_trait;
+use axum::body::Body;
+use cairn_grpc::Host;
+use futures_util::future::BoxFuture;
+use http::header::{HOST, HeaderValue};
+use http::{Request, Response};
+
+use crate::gateway::Gateway;
+use crate::state::Client;
+use crate::{app, loopback};
+
+/// The gateway as one call reaches it.
+struct Reached {
+    gateway: Gateway,
+    client: Client,
+}
+
+/// Answers a call.
+pub(crate) fn answer(gateway: &Gateway, request: Request<Body>) -> BoxFuture<'_, Response<Body>> {
+    let host = Arc::new(Reached {
+        gateway: gateway.clone(),
+        client: Client::of(request.extensions()),
+    });
+    let answered = gateway
+        .inner
+        .grpc
+        .respond(host, request.map(cairn_grpc::Body::new));
+    Box::pin(async { answered.await.map(Body::new) })
+}
+
+#[async_trait]
+impl Host for Reached {
+    async fn respond(&self, mut request: Request<cairn_grpc::Body>) -> Response<cairn_grpc::Body> {
+        // Policies see the address and the TLS of the client. The host that it has called could name a bucket.
+        request.extensions_mut().insert(self.client);
+        request
+            .headers_mut()
+            .insert(HOST, HeaderValue::from_static(loopback::HOST));
+        let Gateway { inner, router } = &self.gateway;
+        let response = app::respond(inner, router, request.map(Body::new)).await;
+        response.map(cairn_grpc::Body::new)
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.gateway.inner.is_stopping.load(Ordering::Relaxed)
+    }
+}
+
+#[cfg(test)]
+mod tests;
