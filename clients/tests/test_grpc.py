@@ -4,6 +4,7 @@ import hashlib
 import json
 import os
 import re
+import statistics
 import sys
 import threading
 from pathlib import Path
@@ -13,7 +14,7 @@ import grpc
 import pytest
 from google.protobuf.json_format import ParseDict
 from grpc_callers import ADDRESS, PROTO, Caller, GoCaller, generate, over_http, token
-from programs import CLIENTS, MIB, cairn, noise, run
+from programs import CLIENTS, IS_LONG, MIB, cairn, noise, run
 
 FRAME = 256 << 10
 ABSENT = "ab" * 32
@@ -277,3 +278,29 @@ def test_a_call_without_a_token_is_told_how_to_get_one():
     with grpc.insecure_channel(ADDRESS) as channel, pytest.raises(grpc.RpcError) as refused:
         channel.unary_unary("/cairn.v1.Jobs/ListJobs")(b"", timeout=60)
     assert refused.value.code() == grpc.StatusCode.UNAUTHENTICATED and "POST /cas/token" in refused.value.details()
+
+
+def server_seconds():
+    threads = Path(f"/proc/{os.environ['CAIRN_SERVER_PID']}/task").iterdir()
+    return sum(int((thread / "schedstat").read_text().split()[0]) for thread in threads) / 1e9
+
+
+@pytest.mark.skipif(not IS_LONG, reason="measures processor time")
+def test_a_download_costs_the_server_little_more_than_a_get(call):
+    chunk = upload(call, noise("cost", 64 * MIB)).chunk
+    curl = ["curl", "-sf", "-o", os.devnull, "-H", f"authorization: {call.token}"]
+    url, asked = f"http://{ADDRESS}/cas/chunks/{chunk.sha256}", [{"sha256": chunk.sha256}]
+    ways = {
+        "HTTP/1.1": lambda: run(*curl, url),
+        "HTTP/2": lambda: run(*curl, "--http2-prior-knowledge", url),
+        "gRPC": lambda: call("DownloadChunk", *asked).messages[255],
+    }
+    costs = {name: [] for name in ways}
+    for _ in range(15):
+        for name, way in ways.items():
+            before = server_seconds()
+            way()
+            costs[name].append((server_seconds() - before) * 1e9 / chunk.length)
+    medians = {name: round(statistics.median(values), 3) for name, values in costs.items()}
+    print(type(call).__name__, "ns per byte:", medians)
+    assert medians["gRPC"] <= 1.3 * medians["HTTP/2"]

@@ -143,6 +143,26 @@ async fn a_response_that_is_not_read_is_abandoned_and_others_continue() {
 }
 
 #[tokio::test]
+async fn a_response_with_trailers_is_abandoned_if_its_last_piece_is_not_read() {
+    let served = served(1, 0).await;
+    let (mut client, _connection) = client(&served, 2).await;
+    let request = Request::post("http://localhost/grpc.health.v1.Health/Check");
+    let request = request.header("content-type", "application/grpc");
+    let (response, mut sending) = begin(&mut client, request.body(()).unwrap(), false).await;
+    sending
+        .send_data(Bytes::from_static(&[0; 5]), true)
+        .unwrap();
+    let mut body = response.await.unwrap().into_body();
+    assert_eq!(body.data().await.unwrap().unwrap().len(), 2);
+    settle().await;
+    let patience = Duration::from_secs(limits::BODY_RATE_WINDOW_SECS + 1);
+    served.site.clock.advance(patience);
+    let ended = tokio::time::timeout(Duration::from_secs(10), body.data()).await;
+    let error = ended.expect("an end in time").unwrap().unwrap_err();
+    assert_eq!(error.reason(), Some(Reason::CANCEL), "{error}");
+}
+
+#[tokio::test]
 async fn a_slow_body_is_refused_and_others_continue() {
     let served = served(1, 0).await;
     let (mut client, _connection) = client(&served, 1 << 20).await;
