@@ -11,6 +11,7 @@
 mod harvest;
 mod hunt;
 mod options;
+mod short;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -24,6 +25,7 @@ use harvest::{Harvest, Outcome};
 use options::Options;
 
 pub(crate) use options::USAGE;
+pub(crate) use short::Short;
 
 /// Number of simulations that run at the same time. Each uses one CPU.
 const AT_ONCE: usize = 2;
@@ -47,26 +49,12 @@ pub(crate) fn run(repository: &Repository, words: &[&str]) -> bool {
     let bench = Bench {
         program,
         root: repository.root().to_owned(),
+        nice: None,
     };
     match options.seed {
         Some(seed) => bench.show(&options, seed),
         None if options.hunt => hunt::run(&bench, &options),
         None => bench.sweep(&options).is_green(&options),
-    }
-}
-
-/// Runs the seeds that every change must pass, and runs one seed twice to check that it is deterministic.
-/// Returns the numbers of passed and failed runs.
-pub(crate) fn short(repository: &Repository) -> (u64, u64) {
-    match build(repository) {
-        Ok(program) => {
-            let root = repository.root().to_owned();
-            Bench { program, root }.short(&Options::short())
-        }
-        Err(why) => {
-            console::say(&why);
-            (0, 1)
-        }
     }
 }
 
@@ -98,11 +86,16 @@ fn executable(line: &str) -> Option<PathBuf> {
 struct Bench {
     program: PathBuf,
     root: PathBuf,
+    /// The path of `nice`, if the simulation is to yield to all other processes.
+    nice: Option<PathBuf>,
 }
 
 impl Bench {
     fn command(&self, options: &Options, seed: u64, plant: Option<&str>) -> Command {
-        let mut command = Command::new(&self.program);
+        let mut command = Command::new(self.nice.as_ref().unwrap_or(&self.program));
+        if self.nice.is_some() {
+            command.args(["-n", "19"]).arg(&self.program);
+        }
         command.args(options.of_run(seed));
         if let Some(bug) = plant.or(options.plant.as_deref()) {
             command.args(["--plant", bug]);
@@ -122,51 +115,6 @@ impl Bench {
     fn outcome(&self, options: &Options, seed: u64, plant: Option<&str>) -> Outcome {
         let finished = run_quiet(&mut self.command(options, seed, plant), &self.root);
         Outcome::read(seed, finished.success, &finished.output)
-    }
-
-    /// Runs each of these once with its first seed, and the last one twice. Returns the numbers of passed and failed runs.
-    /// The second run passes if its trace is that of the first.
-    fn short(&self, runs: &[Options]) -> (u64, u64) {
-        let runs: Vec<&Options> = runs.iter().chain(runs.last()).collect();
-        let mut outcomes = self.outcomes(&runs);
-        let again = outcomes.pop().map(|outcome| outcome.trace());
-        let traces = [outcomes.last().map(Outcome::trace), again];
-        let traces = traces.map(Option::unwrap_or_default);
-        console::say(&format!(
-            "traces of two runs of one seed: {}",
-            traces.join(" and ")
-        ));
-        let mut harvest = Harvest::default();
-        for (outcome, options) in outcomes.into_iter().zip(runs) {
-            if outcome.is_failure() {
-                console::say(&outcome.report(&options.replay(outcome.seed())));
-            }
-            harvest.add(outcome);
-        }
-        harvest.lines().iter().for_each(|line| console::say(line));
-        let [one, other] = traces;
-        let repeats = u64::from(one == other && !one.is_empty());
-        let passed = harvest.runs() - harvest.failed() + repeats;
-        (passed, harvest.failed() + 1 - repeats)
-    }
-
-    /// Runs the first seed of each, and returns the outcomes in their order.
-    fn outcomes(&self, runs: &[&Options]) -> Vec<Outcome> {
-        let queue = Mutex::new(runs.iter().enumerate());
-        let mut outcomes: Vec<(usize, Outcome)> = std::thread::scope(|scope| {
-            let workers = [(); AT_ONCE].map(|()| {
-                scope.spawn(|| {
-                    let next = || locked(&queue).next();
-                    std::iter::from_fn(next)
-                        .map(|(place, run)| (place, self.outcome(run, run.first, None)))
-                        .collect::<Vec<_>>()
-                })
-            });
-            let done = workers.into_iter().filter_map(|worker| worker.join().ok());
-            done.flatten().collect()
-        });
-        outcomes.sort_by_key(|(place, _)| *place);
-        outcomes.into_iter().map(|(_, outcome)| outcome).collect()
     }
 
     /// Runs consecutive seeds until the limits of `options` are reached.

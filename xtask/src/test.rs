@@ -1,9 +1,9 @@
 //! `cargo xtask test`: runs all checks and tests and counts the results.
 //!
 //! ```text
-//! check ─ build ─ clients ─ tests ─ simulation ─ doc tests ─ compat-suite ─ libraries ─ public suite ─ guard
-//!                   │         │                                    │
-//!                   │         │                                    └ S3 clients against Cairn; `--long`: moto and Garage too
+//!               ┌─────────────────── simulation, at the lowest priority ─┐
+//! check ─ build ┴ clients ─ tests ─ doc tests ─ compat-suite ─ libraries ┴ public suite ─ guard
+//!                   │         │                       └ S3 clients against Cairn; `--long`: moto and Garage too
 //!                   │         └ a test that cannot run here writes the reason to CAIRN_SKIP_LOG
 //!                   └ installed with pip, npm and micromamba (under target/) and apt; `--long`: with cargo too
 //! ```
@@ -26,6 +26,7 @@ pub(crate) use peers::Options as PeerOptions;
 
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::Mutex;
 
 use crate::cargo_metadata;
 use crate::console;
@@ -51,6 +52,8 @@ struct Bench<'r> {
     target: PathBuf,
     /// Whether `CI=true` is set. Tests and clients that a developer may skip are then required.
     strict: bool,
+    /// The simulation, while it runs beside other stages.
+    simulation: Mutex<Option<sim::Short>>,
 }
 
 impl<'r> Bench<'r> {
@@ -63,6 +66,7 @@ impl<'r> Bench<'r> {
                 length,
                 target,
                 strict,
+                simulation: Mutex::default(),
             }),
             Err(why) => {
                 console::say(&why);
@@ -104,13 +108,13 @@ type Stage = (&'static str, fn(&Bench<'_>) -> Tally);
 
 const STAGES: [Stage; 10] = [
     ("check", checked),
-    ("build", built),
+    ("build", built_and_simulating),
     ("clients", clients::install),
     ("tests", workspace_tests::run),
-    ("simulation", simulated),
     ("doc tests", doc_tests::run),
     ("compat-suite", compat::run),
     ("libraries", libraries::run),
+    ("simulation", simulated),
     ("public suite", public_suite::run),
     ("guard", guard::run),
 ];
@@ -195,9 +199,21 @@ fn checked(bench: &Bench<'_>) -> Tally {
     }
 }
 
-/// Runs the short set of simulation seeds. Each seed counts as a test.
+/// Builds everything, and starts the short set of simulation seeds.
+fn built_and_simulating(bench: &Bench<'_>) -> Tally {
+    let tally = built(bench);
+    match (sim::Short::start(bench.repository), bench.simulation.lock()) {
+        (Ok(started), Ok(mut simulation)) => *simulation = Some(started),
+        (Err(why), _) => console::say(&why),
+        (Ok(_), Err(_)) => {}
+    }
+    tally
+}
+
+/// Waits for the simulation. Each seed counts as a test, and a simulation that has not started as a failure.
 fn simulated(bench: &Bench<'_>) -> Tally {
-    let (passed, failed) = sim::short(bench.repository);
+    let started = bench.simulation.lock().ok().and_then(|mut one| one.take());
+    let (passed, failed) = started.map_or((0, 1), sim::Short::finish);
     Tally {
         passed,
         failed,
