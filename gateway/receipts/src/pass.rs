@@ -53,6 +53,14 @@ impl Pass {
             }
             (pass.end, pass.is_complete) = (page.position, !page.more);
             count += page.changes.len();
+            if let Some(all) = pass
+                .changes
+                .get_mut(&bucket)
+                .filter(|_| bucket != 0 && page.more && query == 0)
+            {
+                // Records are large, and growing would copy them several times.
+                all.reserve(tuning::PASS_CHANGES + CHANGES_PER_ANSWER as usize);
+            }
             page.changes.into_iter().for_each(|change| pass.add(change));
             if pass.is_complete || count >= tuning::PASS_CHANGES {
                 break;

@@ -51,7 +51,8 @@ impl Growth {
         tile::push_entry(&mut self.bundle, entry)?;
         self.push_hash(tree::leaf_hash(entry));
         if self.size.is_multiple_of(WIDTH) {
-            let next = Vec::with_capacity(self.bundle.len());
+            // A bundle that is one byte longer than its capacity would be copied.
+            let next = Vec::with_capacity(self.bundle.len() + self.bundle.len() / 8);
             let bundle = std::mem::replace(&mut self.bundle, next);
             self.full
                 .push((Tile::of_entries(self.size / WIDTH - 1), bundle));
