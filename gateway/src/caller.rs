@@ -89,6 +89,7 @@ impl Caller {
         let identities = &gateway.service.identities;
         let authenticated = identities.authenticate_token(&token).await;
         let (user, scopes) = authenticated.map_err(JsonError::unauthenticated)?;
+        trail::access_key(&user.access_key);
         trail::user(&user);
         identities.admit(&user)?;
         scopes.require(scope)?;

@@ -273,3 +273,17 @@ async fn dropped_lines_are_counted_in_the_log_and_in_a_metric() {
     assert_eq!(events[0]["count"], 5);
     assert_eq!(audit.dropped.get(), 15);
 }
+
+#[tokio::test]
+async fn a_line_names_the_access_key_for_which_a_token_was_issued() {
+    let (site, lines) = audited().await;
+    let issued = site.call(Method::POST, "/cas/token", "").await;
+    let issued: Value = serde_json::from_slice(&issued.body).unwrap();
+    let bearer = format!("Bearer {}", issued["token"].as_str().unwrap());
+    let request = Request::get("/v1/jobs").header("authorization", bearer);
+    let got = site.send(request.body("".into()).unwrap(), "".into()).await;
+    assert_eq!(got.status, 403);
+    let line = parse(&written(&site, &lines).await).pop().unwrap();
+    assert_eq!(line["access_key"], "alicekey");
+    assert_eq!(line["reason"], "The token lacks the scope jobs.");
+}
