@@ -38,10 +38,8 @@ pub(crate) const STREAM_WINDOW: u32 = 1 << 20;
 /// The flow-control window of an HTTP/2 connection. It is larger than the window of a stream, so that one stalled
 /// upload does not stop the others.
 pub(crate) const CONNECTION_WINDOW: u32 = 2 << 20;
-/// The length of the first pieces in which hyper gets the response on an HTTP/2 stream.
+/// The maximum length of the pieces in which hyper gets the response on an HTTP/2 stream.
 pub(crate) const STREAM_PIECE_LEN: usize = 16 << 10;
-/// The length to which they grow. Each piece costs a switch between two tasks, and at least one write.
-pub(crate) const STREAM_PIECE_LEN_MAX: usize = 256 << 10;
 /// The maximum number of unsent bytes that hyper buffers for an HTTP/2 stream.
 pub(crate) const STREAM_SEND_LEN: usize = 64 << 10;
 /// The maximum number of HTTP/2 streams that a client has reset before the server accepted them. One more ends the

@@ -58,8 +58,6 @@ struct Taken {
     /// The sizes of the last two pieces passed to hyper. The first of them may not have been sent
     /// yet either.
     given: [usize; 2],
-    /// The size of all pieces so far.
-    total: usize,
     /// The number of pieces that have not been sent yet.
     unsent: usize,
     /// The task that waits until all pieces have been sent.
@@ -76,19 +74,12 @@ impl Pace {
         self.taken().since = None;
     }
 
-    /// Returns the maximum length of the next piece. A longer piece gives the client more time, so
-    /// it has to receive four times as much before.
-    pub(super) fn piece_len(&self) -> usize {
-        (self.taken().total / 4).clamp(tuning::STREAM_PIECE_LEN, tuning::STREAM_PIECE_LEN_MAX)
-    }
-
     /// Records that hyper got a piece. It asks for the next one when the client has received the
     /// previous one.
     pub(super) fn gave(&self, length: usize, now: Duration) {
         let mut taken = self.taken();
         let [_, last] = taken.given;
         taken.given = [last, length];
-        taken.total = taken.total.saturating_add(length);
         taken.since = Some(now);
         taken.unsent += 1;
     }

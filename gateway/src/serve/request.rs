@@ -23,10 +23,10 @@ use super::proxies;
 use super::spelling::Spelling;
 use super::takeover::Takeover;
 use super::unread::LingeringBody;
-use crate::app;
 use crate::console::Console;
 use crate::gateway::Gateway;
 use crate::state::Client;
+use crate::{app, tuning};
 
 /// How the client reached the gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -252,7 +252,7 @@ impl Stream {
     /// Returns the next piece of the current frame. The piece holds the place of the request until
     /// it has been sent.
     fn piece(&mut self) -> Bytes {
-        let length = self.rest.len().min(self.pace.piece_len());
+        let length = self.rest.len().min(tuning::STREAM_PIECE_LEN);
         let bytes = self.rest.split_to(length);
         self.pace.gave(length, self.clock.monotonic());
         Bytes::from_owner(Piece {

@@ -17,20 +17,6 @@ fn the_time_limit_depends_on_the_unsent_pieces() {
 }
 
 #[test]
-fn pieces_grow_without_giving_a_client_more_time_than_its_bytes_earn() {
-    let (pace, mut total) = (Pace::default(), 0);
-    assert_eq!(pace.piece_len(), tuning::STREAM_PIECE_LEN);
-    for _ in 0..20 {
-        let length = pace.piece_len();
-        pace.gave(length, Duration::ZERO);
-        let patience = pace.deadline().unwrap().as_secs() - limits::BODY_RATE_WINDOW_SECS;
-        assert!(patience <= 32.max(total / limits::BODY_RATE_MIN), "{total}");
-        total += length as u64;
-    }
-    assert_eq!(pace.piece_len(), tuning::STREAM_PIECE_LEN_MAX);
-}
-
-#[test]
 fn an_answer_ends_once_all_of_it_is_sent_and_each_piece_has_its_time() {
     let pace = Pace::default();
     let context = Context::from_waker(Waker::noop());
