@@ -4,22 +4,15 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_s3::uri;
 use cairn_service::Service;
 use http::header::{CONTENT_LENGTH, HeaderMap, HeaderName, HeaderValue};
 use http::{Method, Request, Response, Version};
 use http_body_util::Full;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use tonic::Status;
 
 use crate::{Body, Host, refusal};
-
-const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
-const KEY: &AsciiSet = &SEGMENT.remove(b'/');
 
 /// The metadata of a call that its counterparts get as headers, besides those that begin with `x-amz-`.
 const PASSED: [&str; 5] = [
@@ -50,12 +43,12 @@ impl Counterpart {
 
     /// Appends a segment to the path.
     pub(crate) fn segment(self, text: &str) -> Self {
-        self.append("/", text, SEGMENT)
+        self.append("/", &uri::encode(text))
     }
 
     /// Appends the key of an object to the path.
     pub(crate) fn key(self, key: &str) -> Self {
-        self.append("/", key, KEY)
+        self.append("/", &uri::encode_path(key))
     }
 
     /// Appends a parameter to the query, unless it has the default value of its type, as a field that is not set has.
@@ -64,12 +57,14 @@ impl Counterpart {
             return self;
         }
         let separator = if self.target.contains('?') { '&' } else { '?' };
-        self.append(&format!("{separator}{name}="), &value.to_string(), SEGMENT)
+        self.append(
+            &format!("{separator}{name}="),
+            &uri::encode(&value.to_string()),
+        )
     }
 
-    fn append(mut self, before: &str, text: &str, encoded: &'static AsciiSet) -> Self {
-        self.target.push_str(before);
-        self.target.extend(utf8_percent_encode(text, encoded));
+    fn append(mut self, before: &str, encoded: &str) -> Self {
+        self.target.extend([before, encoded]);
         self
     }
 
