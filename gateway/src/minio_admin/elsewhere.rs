@@ -3,7 +3,7 @@
 use super::error::{AdminError, short};
 
 /// The beginnings of operations, with what does the same. The first one that fits counts.
-const INSTEAD: [(&[&str], &str); 24] = [
+const INSTEAD: [(&[&str], &str); 25] = [
     (
         &["heal", "background-heal"],
         "damaged and missing data is repaired by itself. cairn admin cluster shows the disks, and cairn admin job submit \
@@ -51,8 +51,12 @@ const INSTEAD: [(&[&str], &str); 24] = [
         "cairn admin disk leave empties a disk, and cairn admin node remove removes a node",
     ),
     (
+        &["site-replication"],
+        "cairn site token and cairn site join connect sites that share buckets, users and settings, and cairn site list \
+         shows their state",
+    ),
+    (
         &[
-            "site-replication",
             "replication",
             "set-remote-target",
             "list-remote-targets",
@@ -148,6 +152,8 @@ mod tests {
             ("heal/photos/2026", "cairn admin cluster"),
             ("get-config-kv", "cairn server"),
             ("pools/decommission", "cairn admin disk leave"),
+            ("site-replication/add", "cairn site join"),
+            ("set-remote-target", "cairn admin target add"),
             ("import-iam-v2", "cairn admin import-iam"),
             ("log", "log"),
             ("invented", "cairn admin --help"),
