@@ -1,8 +1,9 @@
 //! Compiles the `.proto` files with protox, so that `protoc` need not be installed.
 
+/// Imported files are compiled too, and `metadata/calls.proto` leads to all others in its folder.
 const FILES: [&str; 6] = [
     "proto/control.proto",
-    "proto/metadata.proto",
+    "proto/metadata/calls.proto",
     "proto/raft.proto",
     "proto/sites.proto",
     "proto/storage.proto",

@@ -1,7 +1,7 @@
 //! The data that processes exchange: the frame header and the messages.
 //!
 //! This crate only encodes and decodes; it does no I/O. The messages are generated from
-//! `proto/*.proto`, which also documents them.
+//! the files in `proto`, which also document them.
 //!
 //! ```text
 //!   header 8 B | payload: one protobuf message, or raw bytes where the protocol allows it
@@ -29,7 +29,7 @@ mod generated {
 
 /// The messages of `proto/control.proto`.
 pub use generated::cairn::control::v1 as control;
-/// The messages of `proto/metadata.proto`.
+/// The messages of the files in `proto/metadata`.
 pub use generated::cairn::metadata::v1 as metadata;
 /// The messages of `proto/raft.proto`.
 pub use generated::cairn::raft::v1 as raft;

@@ -212,6 +212,18 @@ mod tests {
     }
 
     #[test]
+    fn a_message_may_move_to_another_file_of_its_package() {
+        let files = [
+            SourceFile::new("a.proto", "package a.v1; import \"a/rows.proto\";"),
+            SourceFile::new("a/rows.proto", PROTO),
+        ];
+        let numbers = Numbers::of(&files).unwrap();
+        assert!(compare(&read_list(LISTED), &numbers).is_empty());
+        let in_another_package = after("a.v1", "b.v1").unwrap();
+        assert!(in_another_package.contains(&"1 of a.v1.Row is gone".to_owned()));
+    }
+
+    #[test]
     fn syntax_that_the_check_does_not_know_is_refused() {
         assert_eq!(
             after("= 1;", "= 1 [packed = true];"),
