@@ -21,7 +21,14 @@ const PAGE: &str = "docs/s3-compatibility.md";
 const HEAD: &str = "# S3 compatibility\n\n\
     `cargo xtask clients --accept` writes this page from `compat-suite/results/` and `compat-suite/reasons.toml`; do not \
     edit it. `cargo xtask test` runs all cases again and fails if one ends differently. With `--long` it also runs the \
-    Rust SDKs, moto and Garage. `compat-suite/results/` has the result of each case.\n\n";
+    Rust SDKs, moto and Garage. `compat-suite/results/` has the result of each case.\n\n\
+    [Supported operations](s3-operations.md) is the plain list of what Cairn has.\n\n";
+/// How the tests of the public suite were chosen.
+const SELECTION: &str = "The suite has more tests than Cairn runs. These are a fixed selection of 473 tests from \
+    the areas below, which `compat-suite/results/public-suite/http.tsv` names. It was fixed before most of these \
+    features were built, and no test was dropped because it fails. Cairn was developed against this selection, so \
+    its score says less about the other tests and cannot be compared with scores for the whole suite. The list \
+    `core` has those that need no access control lists, anonymous access, versioning or encryption.";
 
 /// The lines to print and the counts.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -171,7 +178,7 @@ impl Given {
         };
         let readme = self.root.join("README.md");
         let table = in_place(&read(&readme)?, &clients.summary())?;
-        let page = format!("{HEAD}{ours}\n## Public test suite\n\n{theirs}");
+        let page = format!("{HEAD}{ours}\n## Public test suite\n\n{SELECTION}\n\n{theirs}");
         Ok(Ok(vec![(self.root.join(PAGE), page), (readme, table)]))
     }
 

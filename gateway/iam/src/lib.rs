@@ -221,3 +221,24 @@ async fn last_use(
         }),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::OPERATIONS;
+
+    #[test]
+    fn the_manual_lists_exactly_the_operations_that_exist() {
+        let page = include_str!("../../../docs/s3-operations.md");
+        let mut sections = page.split("\n## ");
+        let section = sections.find(|section| section.starts_with("IAM\n"));
+        let lines = section.expect("the page has this heading").lines();
+        let rows = lines.filter(|line| line.starts_with('|'));
+        let listed: BTreeSet<&str> = rows
+            .flat_map(|row| row.split('`').skip(1).step_by(2))
+            .collect();
+        let existing: BTreeSet<&str> = OPERATIONS.iter().map(|row| row.name).collect();
+        assert_eq!(listed, existing);
+    }
+}

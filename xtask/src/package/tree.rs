@@ -27,10 +27,11 @@ const EXAMPLES: &str = "usr/share/doc/cairn/examples";
 pub(super) const DOCUMENTS: &str = "usr/share/doc/cairn";
 
 /// The manual and the pages that it refers to.
-const MANUAL: [&str; 4] = [
+const MANUAL: [&str; 5] = [
     "docs/operations",
     "docs/limits.md",
     "docs/s3-compatibility.md",
+    "docs/s3-operations.md",
     "docs/semantics.md",
 ];
 

@@ -309,6 +309,29 @@ fn the_table_is_whole_and_unambiguous() {
     assert_eq!(Op::all().filter(|op| op.is_built()).count(), 97);
 }
 
+/// Returns the operations that the manual lists in the tables below a heading.
+fn listed_in_the_manual(heading: &str) -> BTreeSet<&'static str> {
+    let page = include_str!("../../../../docs/s3-operations.md");
+    let mut sections = page.split("\n## ");
+    let section = sections.find(|section| section.lines().next() == Some(heading));
+    let lines = section.expect("the page has this heading").lines();
+    let rows = lines.filter(|line| line.starts_with('|'));
+    rows.flat_map(|row| row.split('`').skip(1).step_by(2))
+        .collect()
+}
+
+#[test]
+fn the_manual_says_of_each_operation_whether_it_is_supported() {
+    let built = Op::all().filter(|op| op.is_built()).map(Op::name);
+    let aliases = ALIASES.iter().map(|(name, _)| *name);
+    let supported: BTreeSet<&str> = built.chain(aliases).collect();
+    assert_eq!(listed_in_the_manual("S3"), supported);
+
+    let absent = Op::all().filter(|op| !op.is_built()).map(Op::name);
+    let unsupported: BTreeSet<&str> = absent.chain(ELSEWHERE).collect();
+    assert_eq!(listed_in_the_manual("Not supported"), unsupported);
+}
+
 #[test]
 fn only_objects_stream_and_documents_are_bounded() {
     assert!(Op::PutObject.takes_object() && Op::UploadPart.takes_object());
