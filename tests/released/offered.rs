@@ -1,26 +1,60 @@
-//! Checks that all commands, options, variables, routes and metrics of the released build still exist.
+//! Checks that all commands, options, variables, routes and metrics of every release still exist. New ones are allowed.
 //!
-//! New ones are allowed. The lists contain `<>` for arguments, because their names may change.
+//! The folder of a release has four lists:
+//!
+//! | list | a line is |
+//! |---|---|
+//! | `commands.txt` | a command, or a command with an option, a variable or an argument. Arguments are `<>`, because their names may change |
+//! | `variables.txt` | a variable, also one that no help text shows |
+//! | `routes.txt` | a method and a path, see [`routes`] |
+//! | `metrics.txt` | the name and the type of a metric |
+//!
+//! With the commit of a new release in `CAIRN_RECORD_RELEASE`, the tests first write its lists from what the program
+//! offers. `CONTRIBUTING.md` has the steps.
+
+mod command_line;
+mod lists;
+mod metrics;
+mod routes;
+mod variables;
 
 use std::collections::BTreeSet;
-use std::process::{Command, Stdio};
-use std::time::Duration;
 
-use cairn_compat_suite::{Call, Signing};
-use cairn_tests::binary;
-use cairn_tests::patience::eventually;
+use cairn_compat_suite::Call;
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Site};
+use cairn_tests::skip;
+use cairn_tests::tools::Tool;
 
-use crate::release;
+use self::lists::ReleaseList;
+use self::routes::Ports;
 
-/// Prefix of the metrics of the metadata audit. A leader reports them one hour after its election.
-const OF_A_MARK: &str = "cairn_mark_";
+#[test]
+fn every_release_has_all_lists() {
+    let commits = lists::released_commits();
+    assert!(!commits.is_empty(), "releases.tsv names no release");
+    for commit in commits {
+        for list in ReleaseList::ALL {
+            let lines = list.of_release(&commit);
+            assert!(lines.len() > 20, "{commit} lacks the list {list:?}");
+        }
+    }
+}
 
 #[test]
 fn every_command_option_and_variable() {
-    let mut offered = BTreeSet::new();
-    collect_help(&[], &mut offered);
-    must_offer("commands.txt", |line| offered.contains(line));
+    let offered = command_line::offered();
+    ReleaseList::Commands.record(|| offered.clone());
+    ReleaseList::Commands.must_be_offered(|line| offered.contains(line));
+}
+
+#[test]
+fn every_variable_also_without_a_help_text() {
+    ReleaseList::Variables.record(variables::all);
+    let mut asked = ReleaseList::Variables.of_all_releases();
+    asked.push("CAIRN_INVENTED".to_owned());
+    let known = variables::known_among(&asked);
+    assert!(!known.contains("CAIRN_INVENTED"));
+    ReleaseList::Variables.must_be_offered(|line| known.contains(line));
 }
 
 /// Tests the variables that no help text mentions. The other tests use the plain variables for the keys.
@@ -55,107 +89,31 @@ fn variables_of_the_log_and_of_files_with_keys() {
 }
 
 #[test]
-fn every_route_and_metric() {
-    let site = Site::new(1);
-    let server = site.start();
-    // Keep the order of the list, because some routes need the results of earlier ones.
-    must_offer("routes.txt", |line| {
-        let mut words = line.splitn(4, ' ');
-        let mut word = || words.next().unwrap_or_default();
-        let (method, path, status, body) = (word(), word(), word(), word());
-        let mut call = Call::new(method, path).body(body);
-        if path.starts_with("/health/") || path == "/metrics" {
-            call = call.signing(Signing::None);
-        }
-        let answer = server.client.send(&call).expect("the server answers");
-        answer.status.to_string() == status
-    });
-
-    // Metrics of disks and nodes appear after the gateway has read the state of the cluster, which it does
-    // every 15 seconds.
-    let metrics = eventually(
-        "the metrics of disks appear",
-        Duration::from_secs(60),
-        || {
-            let call = Call::new("GET", "metrics").signing(Signing::None);
-            let text = server
-                .client
-                .send(&call)
-                .expect("the server answers")
-                .text();
-            let has_disks = text.contains("cairn_disk_ready");
-            has_disks.then_some(text).ok_or_else(|| "none".to_owned())
-        },
-    );
-    let told: BTreeSet<&str> = metrics
-        .lines()
-        .filter_map(|line| line.strip_prefix("# TYPE "))
-        .collect();
-    let program = std::fs::read(binary::cairn()).expect("the binary is readable");
-    let names = |name: &str| {
-        program
-            .windows(name.len())
-            .any(|bytes| bytes == name.as_bytes())
+fn every_route() {
+    let Some(curl) = Tool::Curl.find() else {
+        return skip::missing_tool("curl");
     };
-    must_offer("metrics.txt", |line| {
-        let name = line.split(' ').next().unwrap_or_default();
-        told.contains(line) || (name.starts_with(OF_A_MARK) && names(name))
+    let mut site = Site::new(1);
+    let ports = Ports::open(&mut site, curl);
+    for invented in routes::INVENTED {
+        assert!(!ports.offers(invented), "{invented} counts as offered");
+    }
+    ReleaseList::Routes.record(|| {
+        // The program describes only its JSON API. The other routes are taken over from the earlier lists.
+        let earlier = ReleaseList::Routes.of_all_releases().into_iter();
+        let earlier = earlier.filter(|line| !routes::has_status(line));
+        earlier.chain(ports.described()).collect()
     });
+    ReleaseList::Routes.must_be_offered(|line| ports.offers(line));
 }
 
-fn must_offer(list: &str, mut is_offered: impl FnMut(&str) -> bool) {
-    let list = release::text(list);
-    assert!(list.lines().count() > 20);
-    let missing: Vec<&str> = list.lines().filter(|line| !is_offered(line)).collect();
-    assert!(
-        missing.is_empty(),
-        "these existed in a released build and are missing:\n{}",
-        missing.join("\n")
-    );
-}
-
-/// Collects the help of `cairn WORDS` and of all its subcommands.
-fn collect_help(words: &[&str], offered: &mut BTreeSet<String>) {
-    let mut command = Command::new(binary::cairn());
-    let output = command
-        .args(words)
-        .arg("--help")
-        .stdin(Stdio::null())
-        .output();
-    let help =
-        String::from_utf8(output.expect("cairn starts").stdout).expect("the output is UTF-8");
-    let below_words = |what: &str| [words, &[what]].concat().join(" ");
-    let mut commands = Vec::new();
-    let mut section = "";
-    for line in help.lines() {
-        if !line.starts_with(' ') {
-            section = line;
-            continue;
-        }
-        let (what, _) = line.trim().split_once("  ").unwrap_or((line.trim(), ""));
-        match section {
-            "Commands:" => commands.push(what),
-            // The description of an argument can be on the next line.
-            "Arguments:" if !what.starts_with(['<', '[']) => {}
-            "Arguments:" => offered.extend([below_words(&without_name(what))]),
-            _ => {
-                let options = what.split([' ', ',']).filter(|word| word.starts_with('-'));
-                offered.extend(options.map(below_words));
-            }
-        }
-        if let Some((_, variable)) = line.split_once("[env: ") {
-            let variable = variable.split(['=', ']']).next();
-            offered.extend(variable.map(below_words));
-        }
-    }
-    for name in commands.into_iter().filter(|name| *name != "help") {
-        offered.insert(below_words(name));
-        collect_help(&[words, &[name]].concat(), offered);
-    }
-}
-
-/// Converts `<DIRS>...` to `<>...`.
-fn without_name(argument: &str) -> String {
-    let is_name = |letter: &char| letter.is_ascii_uppercase() || *letter == '_';
-    argument.chars().filter(|letter| !is_name(letter)).collect()
+#[test]
+fn every_metric() {
+    let listed: BTreeSet<String> = ReleaseList::Metrics.of_all_releases().into_iter().collect();
+    // Without a list to wait for, it is not known when the last metric has appeared.
+    let awaited = (!lists::is_recording()).then_some(&listed);
+    let mut offered = metrics::exported(awaited);
+    offered.extend(listed.into_iter().filter(|line| metrics::comes_later(line)));
+    ReleaseList::Metrics.record(|| offered.clone());
+    ReleaseList::Metrics.must_be_offered(|line| offered.contains(line));
 }

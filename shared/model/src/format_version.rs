@@ -21,7 +21,7 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// changed attributes, complete change records, random account numbers. Level 9: replication of buckets. Level 10: sites.
 /// Level 11: replies with the position of their change, and receipts.
 ///
-/// All levels up to 10 have been released, so whatever changes the outcome of their entries needs a new level.
+/// All levels up to 11 have been released, so whatever changes the outcome of their entries needs a new level.
 pub const FEATURE_LEVEL: u32 = 11;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
