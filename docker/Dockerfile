@@ -2,7 +2,7 @@
 # podman or buildah.
 #
 #   Compile Cairn, in the root of the repository:
-#     docker build -f docker/Dockerfile -t cairn .
+#     docker build -f docker/Dockerfile -t cairn --build-arg CAIRN_COMMIT=$(git rev-parse HEAD) .
 #   Use an existing binary; the context is its directory:
 #     docker build -f docker/Dockerfile -t cairn --build-arg BINARY=prebuilt target/release
 #   podman and buildah keep the health check only in images with `--format docker`.
@@ -22,6 +22,8 @@ ARG BINARY=build
 FROM ${RUST} AS build
 WORKDIR /source
 COPY . .
+# The commit for `cairn --version`, because the context has no repository.
+ARG CAIRN_COMMIT=
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \
     cargo build --locked --release --package cairn \
@@ -37,7 +39,7 @@ FROM scratch AS layout
 WORKDIR /empty
 
 FROM ${BASE}
-ARG VERSION=0.1.0
+ARG VERSION=0.2.0
 LABEL org.opencontainers.image.title="Cairn" \
       org.opencontainers.image.description="An S3-compatible object store: acknowledged means durable." \
       org.opencontainers.image.version="${VERSION}" \

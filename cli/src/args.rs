@@ -31,7 +31,7 @@ use cairn_rpc::quic::{Roles, TcpPort};
 use clap::{ArgAction, Parser, Subcommand};
 use clap_complete::Shell;
 
-use crate::{Fatal, notices};
+use crate::{Fatal, notices, version};
 pub(crate) use accounts::{
     AccountArgs, GroupCommand, Holder, HolderArgs, KeyArgs, KeyCommand, KmsKeyCommand,
     KmsKeysCommand, PolicyCommand, RoleCommand,
@@ -59,7 +59,7 @@ pub(crate) use usage::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs};
 
 /// An S3-compatible object store
 #[derive(Debug, Parser)]
-#[command(name = "cairn", version)]
+#[command(name = "cairn", version = version::TEXT)]
 pub(crate) struct Args {
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -405,6 +405,7 @@ impl ServerArgs {
             bootstrap: self.bootstrap,
             coding: self.coding,
             master_key_file: self.master_key.file,
+            build: version::build_name(),
             notify: notices::show,
         }
     }
@@ -506,6 +507,7 @@ impl StorageNodeArgs {
             token: self.join.token(),
             // Gateways decide which requests are traced.
             traces: self.traces.settings(0.0),
+            build: version::build_name(),
             notify: notices::show,
         })
     }
@@ -548,6 +550,7 @@ impl GatewayArgs {
             dir: self.dir,
             serve: self.serve.settings(ConsoleAddress::Off),
             zone: self.zone,
+            build: version::build_name(),
             notify: notices::show,
         }
     }

@@ -25,6 +25,7 @@ mod systemd;
 mod token;
 mod variables;
 mod verify;
+mod version;
 
 use std::process::ExitCode;
 use std::time::Duration;

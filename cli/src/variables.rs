@@ -26,14 +26,16 @@ const WITHOUT_OPTION: [&str; 16] = [
     "CAIRN_VAULT_CREDENTIALS",
 ];
 
-/// Variables of `docker/compose.yaml` and of the project's own tests.
-const OF_OTHERS: [&str; 11] = [
+/// Variables of `docker/compose.yaml`, of the build and of the project's own tests.
+const OF_OTHERS: [&str; 13] = [
     "CAIRN_BIN",
     "CAIRN_CLIENTS",
+    "CAIRN_COMMIT",
     "CAIRN_CONSOLE_PORT",
     "CAIRN_IMAGE",
     "CAIRN_LONG",
     "CAIRN_NOFILE",
+    "CAIRN_RECORD_RELEASE",
     "CAIRN_RELEASED",
     "CAIRN_SEED",
     "CAIRN_SEEDS",

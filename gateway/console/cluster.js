@@ -50,11 +50,24 @@ const survival = ({ survival: known }) => {
 const warning = ({ title, text, command: line, isBad }) =>
   h('li', { class: isBad ? 'note bad' : 'note warn' }, h('p', {}, h('strong', {}, title)), h('p', {}, text), line && command(line))
 
+const WITHOUT_VERSION = {
+  unreported: 'not reported: 0.1.0 or older',
+  away: 'unknown: the process is away',
+  unknown: 'unknown: a metadata node of 0.1.0 or older answered',
+}
+
+// A gateway of 0.1.0 behind the same load balancer says nothing about builds.
+const version = ({ build }) => {
+  if (!build?.version) return WITHOUT_VERSION[build?.state] ?? '–'
+  return [build.version, h('div', { class: 'quiet small' }, build.commit ? h('code', {}, build.commit) : 'unknown commit')]
+}
+
 const NODES = [
   ['Node', (node) => [node.address || 'without an address', h('div', { class: 'quiet small' }, h('code', {}, node.id))], 'name'],
   ['Zone', (node) => node.zone || '–'],
   ['Roles', (node) => node.roles.join(', ')],
   ['Metadata', (node) => (node.leads ? h('span', { class: 'badge good' }, 'leader') : node.votes ? 'votes' : '–')],
+  ['Version', version],
   ['Last report', (node) => (node.silent_ms === null ? '–' : `${duration(node.silent_ms / 1000)} ago`), 'number'],
 ]
 

@@ -11,6 +11,7 @@
 //! This crate does not depend on HTTP or on the erasure code.
 
 mod backup;
+mod builds;
 pub mod journal;
 pub mod keys;
 pub mod mirror;

@@ -23,14 +23,15 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    Answer, Chunk, ChunkKey, ChunkPage, ClusterAnswer, DiskStatus, Entry, GetChunkRows, GetChunks,
-    GetCluster, GetMembers, GetSessions, MarkStatus, MembersAnswer, Query, RaftStatus, Reply,
-    SessionsAnswer, StatusAnswer,
+    Answer, BuildName, Chunk, ChunkKey, ChunkPage, ClusterAnswer, DiskStatus, Entry, GetChunkRows,
+    GetChunks, GetCluster, GetMembers, GetSessions, MarkStatus, MembersAnswer, Query, RaftStatus,
+    Reply, SessionsAnswer, StatusAnswer,
 };
 use cairn_world::{Clock, buggify};
 use prost::Message as _;
 
 use crate::backup::Backups;
+use crate::builds::RunningBuilds;
 use crate::journal::LogPosition;
 use crate::keys::Keys;
 use crate::raft::{
@@ -110,6 +111,7 @@ pub struct Metadata {
     salts: Salts,
     calls: Sessions,
     reports: Reports,
+    builds: RunningBuilds,
     backups: Backups,
     audited: Mutex<Option<MarkStatus>>,
     /// The master key of this process.
@@ -134,6 +136,7 @@ impl Metadata {
             host,
             salts: Salts::new(secret),
             reports: Reports::new(clock.monotonic()),
+            builds: RunningBuilds::default(),
             clock,
             calls: Sessions::default(),
             backups: Backups::default(),
@@ -141,6 +144,13 @@ impl Metadata {
             keys: None,
             clear_text: tokio::sync::RwLock::default(),
         }
+    }
+
+    /// Names the program of this process in the answers about the status.
+    #[must_use]
+    pub fn with_build(mut self, build: BuildName) -> Self {
+        self.builds = RunningBuilds::new(NodeId(self.host.metrics().node_id), build);
+        self
     }
 
     /// The Raft host of this replica.
@@ -180,6 +190,7 @@ impl Metadata {
             raft: Some(raft_status(&metrics)),
             work,
             change_log,
+            builds: self.builds.list(now),
             ..reported
         }
     }
@@ -486,5 +497,9 @@ impl MetadataService for Metadata {
 impl HeartbeatSink for Metadata {
     fn note_disks(&self, node: NodeId, disks: Vec<DiskStatus>) {
         self.note_status(node, disks);
+    }
+
+    fn note_build(&self, node: NodeId, build: Option<BuildName>) {
+        self.builds.note(node, build, self.clock.monotonic());
     }
 }

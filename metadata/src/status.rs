@@ -122,7 +122,7 @@ fn add_unreported(nodes: &mut Vec<NodeStatus>, disks: &[Disk], waited: Duration)
     }
 }
 
-fn millis(duration: Duration) -> u64 {
+pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

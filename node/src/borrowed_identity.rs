@@ -32,7 +32,7 @@ fn open(dir: &Path) -> Result<NodeDir, Fatal> {
 fn connect(node_dir: NodeDir, world: &World) -> Result<Member, Fatal> {
     let members = Arc::new(Members::of_guest(node_dir.members()?));
     let anywhere: SocketAddr = (Ipv4Addr::UNSPECIFIED, 0).into();
-    Member::connect(node_dir, anywhere, None, None, members, world)
+    Member::connect(node_dir, anywhere, None, None, members, None, world)
 }
 
 /// Connects with the identity of the metadata node in `dir`.

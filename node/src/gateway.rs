@@ -42,7 +42,8 @@ pub async fn run(settings: GatewaySettings) -> Result<(), Fatal> {
     )?;
     let members = Arc::new(Members::new(node_dir.profile.node, node_dir.members()?));
     let anywhere: SocketAddr = (Ipv4Addr::UNSPECIFIED, 0).into();
-    let member = Member::connect(node_dir, anywhere, None, None, members, &world)?;
+    let build = Some(settings.build.clone());
+    let member = Member::connect(node_dir, anywhere, None, None, members, build, &world)?;
     let gateway = open(s3, &member, &world);
     gateway.watch_members(Arc::new(member.peers.clone()));
     let process = ("cairn-gateway", member.node);

@@ -27,7 +27,7 @@ use cairn_metadata::Metadata;
 use cairn_model::NodeId;
 use cairn_rpc::MetadataService;
 use cairn_rpc::quic::{Dispatcher, Endpoint, LocalNode, Pool, Versions};
-use cairn_wire::metadata::MembersAnswer;
+use cairn_wire::metadata::{BuildName, MembersAnswer};
 use cairn_world::real::{OsEntropy, RealClock};
 use cairn_world::{Clock, Entropy};
 
@@ -74,13 +74,15 @@ impl World {
 
 impl Member {
     /// Connects a process to the network. It listens at `listen` and answers calls with `dispatcher`; without one it
-    /// only makes calls. `own` is the metadata replica of this process.
+    /// only makes calls. `own` is the metadata replica of this process, and `build` the program that its heartbeats
+    /// name.
     pub(crate) fn connect(
         node_dir: NodeDir,
         listen: SocketAddr,
         dispatcher: Option<Dispatcher>,
         own: Option<Arc<dyn MetadataService>>,
         members: Arc<Members>,
+        build: Option<BuildName>,
         world: &World,
     ) -> Result<Self, Fatal> {
         let node = node_dir.profile.node;
@@ -88,6 +90,7 @@ impl Member {
             identity: node_dir.identity()?,
             members: Arc::clone(&members) as _,
             versions: Versions::HERE,
+            build,
             clock: Arc::clone(&world.clock),
             entropy: Arc::clone(&world.entropy),
         };

@@ -53,7 +53,7 @@ pub async fn run(settings: ServerSettings) -> Result<(), Fatal> {
     let dir = directories.first()?;
     let certificate = certificate::asked(&settings.serve, port.address, dir, world.clock.as_ref())?;
     let master_key = master_key::given(settings.master_key_file.as_deref())?;
-    let parts = parts::open(&directories, settings.keep_free, master_key, &world).await?;
+    let parts = parts::open(&directories, &settings, master_key, &world).await?;
     let disks = parts.disks();
     let notify = settings.notify;
     let metadata = parts.metadata.as_ref();

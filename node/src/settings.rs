@@ -11,6 +11,8 @@ use cairn_rpc::quic::{Roles, TcpPort};
 
 use crate::{Fatal, Notify};
 
+pub use cairn_wire::metadata::BuildName;
+
 /// Where and how S3 is served.
 #[derive(Clone, Debug)]
 pub struct ServeSettings {
@@ -118,6 +120,8 @@ pub struct ServerSettings {
     pub coding: Option<Coding>,
     /// A file with the master key. Without it the key comes from the environment, or is generated.
     pub master_key_file: Option<PathBuf>,
+    /// The program that the process runs.
+    pub build: BuildName,
     /// Receives what the operator is told.
     pub notify: Notify,
 }
@@ -150,6 +154,8 @@ pub struct StorageNodeSettings {
     pub token: Option<TokenSource>,
     /// Where traces are sent. `None` sends none.
     pub traces: Option<TraceSettings>,
+    /// The program that the process runs.
+    pub build: BuildName,
     /// Receives what the operator is told.
     pub notify: Notify,
 }
@@ -196,6 +202,8 @@ pub struct GatewaySettings {
     pub zone: String,
     /// The join token of a gateway that is not a member yet.
     pub token: Option<TokenSource>,
+    /// The program that the process runs.
+    pub build: BuildName,
     /// Receives what the operator is told.
     pub notify: Notify,
 }

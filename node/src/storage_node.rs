@@ -136,6 +136,7 @@ impl Node {
             Some(dispatcher),
             own,
             members,
+            Some(settings.build.clone()),
             world,
         )?;
         // These values are set only here, so `set` cannot fail.
@@ -263,7 +264,9 @@ async fn replica(
     }
     let recorded = recorded_check(&host);
     let keys = master_key::keys(given, key_dirs, recorded.as_deref(), &world.entropy)?;
-    let metadata = Metadata::new(host, Arc::clone(&world.clock)).with_keys(Arc::new(keys));
+    let metadata = Metadata::new(host, Arc::clone(&world.clock))
+        .with_keys(Arc::new(keys))
+        .with_build(options.build.clone());
     check_key(&metadata)?;
     Ok(Arc::new(metadata))
 }

@@ -298,6 +298,7 @@ fn join(
         identity: Identity::new(&issued, &key, ca.certificate())?,
         members,
         versions: Versions::HERE,
+        build: None,
         clock: Arc::new(RealClock::new()),
         entropy: Arc::new(OsEntropy),
     };

@@ -4,7 +4,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use cairn_tests::binary;
-use cairn_tests::cluster::Cluster;
+use cairn_tests::cluster::{Cluster, GATEWAYS, NODES};
 use cairn_tests::patience::eventually;
 use cairn_tests::server::give_credentials;
 
@@ -52,6 +52,10 @@ fn the_operator_learns_which_nodes_do_not_answer() {
     let one_missing = [&format!("missing: {address}"), "not heard of for"];
     let one_missing: Vec<&str> = one_missing.iter().map(AsRef::as_ref).collect();
     wait_for(&cluster, "a node is missing", true, &one_missing);
+    let version = binary::version(binary::cairn());
+    let mut versions = [version.as_str(); NODES];
+    versions[plain] = "version unknown: the process is away";
+    cluster.must_show_versions(&versions, &[version.as_str(); GATEWAYS]);
 
     for voter in cluster.voters().into_iter().take(2) {
         cluster.node(voter).process.kill_nine();

@@ -45,4 +45,5 @@ mod start;
 mod tls;
 mod traces;
 mod usage;
+mod version;
 mod virtual_host;

@@ -1,10 +1,11 @@
 //! Finds the `cairn` binaries that the tests run.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 
 use crate::skip;
+use crate::tools::must_run;
 
 /// Returns the binary under test: `CAIRN_BIN`, or the one in the target folder of this test. The latter is
 /// built first, so that it is never older than its sources.
@@ -31,6 +32,17 @@ pub fn released() -> Option<PathBuf> {
         );
     }
     path
+}
+
+/// Returns what `--version` prints after the name of the program, such as `0.2.0 (1a2b3c4d)`.
+///
+/// # Panics
+/// The program prints something else.
+#[must_use]
+pub fn version(program: &Path) -> String {
+    let printed = must_run(Command::new(program).arg("--version"));
+    let version = printed.trim_end().strip_prefix("cairn ");
+    version.expect("the program says its name").to_owned()
 }
 
 /// The folder with the built binaries.

@@ -15,6 +15,7 @@ mod description;
 mod leader;
 mod member;
 mod placed;
+mod versions;
 mod whole;
 
 use std::fs::File;

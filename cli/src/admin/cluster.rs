@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::Deserialize;
 
-use super::Client;
+use super::{Client, printable};
 use crate::args::DiskCommand;
 use crate::{Fatal, console};
 
@@ -50,6 +50,15 @@ struct Node {
     votes: bool,
     leads: bool,
     silent_ms: Option<u64>,
+    /// The program of the process. Older gateways do not report it.
+    build: Option<Build>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Build {
+    state: String,
+    version: Option<String>,
+    commit: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -90,6 +99,13 @@ pub(super) fn show(client: &Client) -> Result<(), Fatal> {
         return Err(Fatal::new("the majority of the voters is lost", LOST));
     }
     print(&client.call("GET", "/v1/cluster", Vec::new())?)
+}
+
+/// Prints the answer of the JSON API. Without a majority of the voters there is none, and the command fails.
+pub(super) fn show_json(client: &Client) -> Result<(), Fatal> {
+    let answer = client.call("GET", "/v1/cluster", Vec::new())?;
+    console::line(answer.trim_end());
+    Ok(())
 }
 
 /// What to do without a majority of the voters.
@@ -185,15 +201,34 @@ fn lines(cluster: &Cluster) -> Vec<String> {
             |ms| format!("{}.{} s ago", ms / 1_000, ms % 1_000 / 100),
         );
         lines.push(format!(
-            "node {}\t{}\t{}\t{}\t{vote}\theard {received}",
+            "node {}\t{}\t{}\t{}\t{vote}\theard {received}\t{}",
             node.id,
             node.roles.join("+"),
             or_dash(&node.address),
             or_dash(&node.zone),
+            version(node.build.as_ref()),
         ));
     }
     lines.extend(cluster.disks.iter().map(|disk| disk_line(cluster, disk)));
     lines
+}
+
+/// The version and the commit of a process, or why they are not known.
+fn version(build: Option<&Build>) -> String {
+    let Some(build) = build else {
+        return "version unknown: a gateway of 0.1.0 or older answered".to_owned();
+    };
+    if let Some(version) = &build.version {
+        let commit = build.commit.as_deref().unwrap_or("unknown commit");
+        return printable(&format!("{version} ({commit})"));
+    }
+    let reason = match build.state.as_str() {
+        "unreported" => "version not reported: 0.1.0 or older",
+        "away" => "version unknown: the process is away",
+        "unknown" => "version unknown: a metadata node of 0.1.0 or older answered",
+        _ => "version unknown",
+    };
+    reason.to_owned()
 }
 
 fn word(text: &Option<String>) -> String {
@@ -269,6 +304,22 @@ mod tests {
             ["1+1: survives", "metadata: fine", "WARNING: missing: n1:1"]
         );
         assert!(lines[5].contains("not heard of for 12 s"), "{}", lines[5]);
+    }
+
+    #[test]
+    fn a_process_is_shown_with_its_version_or_with_the_reason_why_it_has_none() {
+        let shown = |build| {
+            let build: Option<Build> = serde_json::from_str(build).unwrap();
+            version(build.as_ref())
+        };
+        let complete = r#"{"state":"reported","version":"0.2.0","commit":"1a2b3c4d"}"#;
+        assert_eq!(shown(complete), "0.2.0 (1a2b3c4d)");
+        let of_archive = r#"{"state":"reported","version":"0.2.0","commit":null}"#;
+        assert_eq!(shown(of_archive), "0.2.0 (unknown commit)");
+        assert!(shown(r#"{"state":"unreported"}"#).ends_with("not reported: 0.1.0 or older"));
+        assert!(shown(r#"{"state":"away"}"#).ends_with("the process is away"));
+        assert!(shown(r#"{"state":"unknown"}"#).contains("a metadata node of 0.1.0"));
+        assert!(shown("null").contains("a gateway of 0.1.0"));
     }
 
     #[test]

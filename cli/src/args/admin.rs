@@ -101,8 +101,12 @@ pub(crate) enum AdminCommand {
         /// File to write, or - for standard output
         file: PathBuf,
     },
-    /// Show nodes and disks with their state
-    Cluster,
+    /// Show nodes and disks with their state, and the version of each process
+    Cluster {
+        /// Print the answer of the JSON API
+        #[arg(long)]
+        json: bool,
+    },
     /// Take disks out of the cluster
     #[command(subcommand)]
     Disk(DiskCommand),

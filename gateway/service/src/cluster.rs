@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   info       nodes, disks and coding, with what the nodes reported last
+//!   build      which program a process runs
 //!   leaving    removes disks and nodes
 //!   metrics    the same as gauges
 //!   history    the load of the last hour
@@ -12,6 +13,7 @@
 //!   change_log how much the change log keeps
 //! ```
 
+mod build;
 mod change_log;
 mod classes;
 mod clock;
@@ -27,6 +29,7 @@ use cairn_objects::S3Error;
 pub use cairn_placement::Survival;
 use cairn_wire::metadata as wire;
 
+pub use build::BuildInfo;
 pub use change_log::{ChangeLogInfo, KeepChanges};
 pub use classes::ClassCoding;
 pub use clock::ClockInfo;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::State;
 use cairn_service::cluster::{
-    AuditInfo, ClusterError, ClusterInfo, DiskInfo, Leaving, NodeInfo, ReportInfo, Survival,
+    AuditInfo, BuildInfo, ClusterError, ClusterInfo, DiskInfo, Leaving, NodeInfo, ReportInfo,
+    Survival,
 };
 use http::{Request, Response, StatusCode};
 use serde_json::{Value, json};
@@ -86,7 +87,20 @@ fn render_node(node: &NodeInfo) -> Value {
         "votes": node.votes,
         "leads": node.leads,
         "silent_ms": node.silent_ms,
+        "build": render_build(&node.build),
     })
+}
+
+fn render_build(build: &BuildInfo) -> Value {
+    let state = match build {
+        BuildInfo::Reported { version, commit } => {
+            return json!({ "state": "reported", "version": version, "commit": commit });
+        }
+        BuildInfo::Unreported => "unreported",
+        BuildInfo::Away => "away",
+        BuildInfo::Unknown => "unknown",
+    };
+    json!({ "state": state, "version": null, "commit": null })
 }
 
 fn render_disk(disk: &DiskInfo) -> Value {

@@ -55,7 +55,16 @@ fn run_node() -> Running {
     let loopback: SocketAddr = (Ipv4Addr::LOCALHOST, 0).into();
     let heartbeats = Arc::new(HeartbeatHandler::new(NODE));
     let serves = Some(Dispatcher::default().with(FrameType::Control, heartbeats));
-    let member = Member::connect(node_dir, loopback, serves, None, known, &World::real()).unwrap();
+    let member = Member::connect(
+        node_dir,
+        loopback,
+        serves,
+        None,
+        known,
+        None,
+        &World::real(),
+    )
+    .unwrap();
     let address = member.address().unwrap().to_string();
     let members = member.node_dir(|node_dir| members(node_dir, &address));
     member.peers.learn(&members);

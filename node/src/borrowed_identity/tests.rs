@@ -73,6 +73,7 @@ fn run_voter(dir: &Path) -> (Member, Arc<Replica>) {
         Some(serves),
         None,
         known,
+        None,
         &World::real(),
     )
     .unwrap();

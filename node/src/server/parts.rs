@@ -20,6 +20,7 @@ use super::survival;
 use crate::identity::Directories;
 use crate::master_key::{self, KeyDirs};
 use crate::member::World;
+use crate::settings::ServerSettings;
 use crate::{Fatal, Notify, data_dirs};
 
 /// Interval at which the state of the metadata is checked.
@@ -41,10 +42,11 @@ pub(super) struct Parts {
 /// Opens the storage node and the metadata replica of a server.
 pub(super) async fn open(
     directories: &Directories,
-    keep_free: u8,
+    server: &ServerSettings,
     master_key: Option<MasterKey>,
     world: &World,
 ) -> Result<Parts, Fatal> {
+    let keep_free = server.keep_free;
     let node = data_dirs::storage_node(directories, keep_free, &world.entropy)?;
     let mut settings = RaftSettings::new(directories.cluster, directories.node.0);
     settings.delays_level = true;
@@ -76,7 +78,9 @@ pub(super) async fn open(
     let key_dirs = KeyDirs::new(dirs, &source, move |place| with_copy.is_on(place));
     let recorded = recorded_check(&host);
     let keys = master_key::keys(master_key, key_dirs, recorded.as_deref(), &world.entropy)?;
-    let metadata = Metadata::new(host, Arc::clone(&world.clock)).with_keys(Arc::new(keys));
+    let metadata = Metadata::new(host, Arc::clone(&world.clock))
+        .with_keys(Arc::new(keys))
+        .with_build(server.build.clone());
     Ok(Parts {
         metadata: Arc::new(metadata),
         source,

@@ -78,6 +78,8 @@ pub const METADATA_COPIES: usize = 3;
 pub const ADDRESS_LEN_MAX: usize = 256;
 /// Maximum length of a zone name in bytes.
 pub const ZONE_LEN_MAX: usize = 64;
+/// Maximum length in bytes of the version and the commit together that a process names in its heartbeats.
+pub const BUILD_NAME_LEN_MAX: usize = 128;
 /// Join tokens that are valid at the same time.
 pub const JOIN_TOKENS_MAX: usize = 256;
 /// Processes without a certificate that one member serves at the same time.

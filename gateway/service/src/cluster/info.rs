@@ -7,7 +7,7 @@ use cairn_objects::S3Error;
 use cairn_placement::Survival;
 use cairn_wire::metadata as wire;
 
-use super::survival;
+use super::{BuildInfo, survival};
 use crate::{Service, tuning};
 
 /// The cluster.
@@ -67,6 +67,8 @@ pub struct NodeInfo {
     pub leads: bool,
     /// The time since its last report in milliseconds, if there was one.
     pub silent_ms: Option<u64>,
+    /// The program that it runs.
+    pub build: BuildInfo,
 }
 
 /// A disk.
@@ -180,6 +182,7 @@ impl NodeInfo {
             votes: status.voters.contains(&node.node),
             leads: status.leader == node.node,
             silent_ms: report.map(|report| report.silent_ms),
+            build: BuildInfo::of(node.node, status),
         }
     }
 }

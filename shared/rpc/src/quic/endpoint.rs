@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use cairn_model::{NodeId, limits};
+use cairn_wire::metadata::BuildName;
 use cairn_world::{Clock, Entropy};
 use quinn::rustls::pki_types::CertificateDer;
 use quinn::{Connection, Incoming};
@@ -30,6 +31,8 @@ pub struct LocalNode {
     pub members: Arc<dyn Membership>,
     /// The supported protocol versions, normally [`Versions::HERE`].
     pub versions: Versions,
+    /// The program of this process, which its heartbeats name. A command that borrows the identity of a node has none.
+    pub build: Option<BuildName>,
     /// The clock for deadlines and backoff.
     pub clock: Arc<dyn Clock>,
     /// The source of jitter for backoff.

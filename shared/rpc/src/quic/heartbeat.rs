@@ -6,17 +6,20 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cairn_model::{NodeId, limits};
 use cairn_wire::control::{Control, Heartbeat, control::Body};
-use cairn_wire::metadata::DiskStatus;
+use cairn_wire::metadata::{BuildName, DiskStatus};
 use prost::Message as _;
 
 use super::dispatch::{Abort, Handler, ServerCall};
 use super::error::Refusal;
 use super::identity::Peer;
 
-/// Receives the disk reports of storage nodes.
+/// Receives what heartbeats say: the state of the disks of storage nodes, and the program of each process.
 pub trait HeartbeatSink: Send + Sync + fmt::Debug {
     /// Called when `node` has reported the state of its disks.
     fn note_disks(&self, node: NodeId, disks: Vec<DiskStatus>);
+
+    /// Called for each heartbeat of another process. `build` is `None` if the process runs 0.1.0 or older.
+    fn note_build(&self, node: NodeId, build: Option<BuildName>);
 }
 
 /// Serves the control frames that follow HELLO.
@@ -27,14 +30,14 @@ pub struct HeartbeatHandler {
 }
 
 impl HeartbeatHandler {
-    /// Creates a handler that answers as `node`. It ignores disk reports until [`Self::reporting`]
+    /// Creates a handler that answers as `node`. It ignores what heartbeats say until [`Self::reporting`]
     /// is called.
     #[must_use]
     pub fn new(node: NodeId) -> Self {
         Self { node, sink: None }
     }
 
-    /// Passes the disk reports of storage nodes to `sink`.
+    /// Passes what heartbeats say to `sink`.
     #[must_use]
     pub fn reporting(mut self, sink: Arc<dyn HeartbeatSink>) -> Self {
         self.sink = Some(sink);
@@ -54,6 +57,11 @@ impl Handler for HeartbeatHandler {
         if beat.node != peer.node.0 {
             return Err(malformed());
         }
+        // A heartbeat with this node's own identity comes from `cairn health --node`, which may be another program.
+        let names_its_build = peer.node != self.node && beat.build.as_ref().is_none_or(is_short);
+        if let Some(sink) = self.sink.as_ref().filter(|_| names_its_build) {
+            sink.note_build(peer.node, beat.build);
+        }
         let speaks_of_disks = !beat.disks.is_empty() && beat.disks.len() <= limits::DISKS_MAX;
         if let Some(sink) = self.sink.as_ref().filter(|_| speaks_of_disks) {
             sink.note_disks(peer.node, beat.disks);
@@ -62,7 +70,12 @@ impl Handler for HeartbeatHandler {
             node: self.node.0,
             number: beat.number,
             disks: Vec::new(),
+            build: None,
         }));
         call.send(Control { body }.encode_to_vec().into()).await
     }
+}
+
+fn is_short(build: &BuildName) -> bool {
+    build.version.len() + build.commit.len() <= limits::BUILD_NAME_LEN_MAX
 }

@@ -149,6 +149,7 @@ impl RemotePeer {
             node,
             number,
             disks,
+            build: self.dialer.local.build.clone(),
         }));
         let begun = self.dialer.local.clock.monotonic();
         let question = Control { body }.encode_to_vec();

@@ -2,6 +2,7 @@
 
 mod admission;
 mod bounds;
+mod builds;
 mod calls;
 mod garbage;
 mod join;

@@ -69,6 +69,7 @@ impl Cluster {
             identity: Identity::new(&issued, &key, self.ca.certificate()).unwrap(),
             members: self.members.clone(),
             versions: Versions::HERE,
+            build: None,
             clock: Arc::new(RealClock::new()),
             entropy: Arc::new(OsEntropy),
         };

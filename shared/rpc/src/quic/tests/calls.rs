@@ -95,6 +95,7 @@ async fn refuses_a_heartbeat_in_anothers_name() {
         node: 1,
         number: 1,
         disks: Vec::new(),
+        build: None,
     }));
     let false_words = Control { body }.encode_to_vec();
     for request in [

@@ -49,6 +49,7 @@ impl Cluster {
             identity,
             members: self.members.clone(),
             versions: Versions::HERE,
+            build: None,
             clock: Arc::new(RealClock::new()),
             entropy: Arc::new(OsEntropy),
         }

@@ -1,0 +1,26 @@
+//! The program and a running server name their version and their commit.
+
+use cairn_tests::binary;
+use cairn_tests::server::Site;
+use cairn_tests::tools::must_run;
+use serde_json::Value;
+
+#[test]
+fn a_server_is_shown_with_the_version_and_the_commit_of_its_program() {
+    let version = binary::version(binary::cairn());
+    let commit = version.strip_prefix(concat!(env!("CARGO_PKG_VERSION"), " ("));
+    let commit = commit.and_then(|rest| rest.strip_suffix(')'));
+    let commit = commit.unwrap_or_else(|| panic!("{version} is no version with a commit"));
+
+    let site = Site::new(1);
+    let server = site.start();
+    let text = must_run(&mut server.admin(&["cluster"]));
+    assert!(text.contains(&format!("\t{version}\n")), "{text}");
+    let json = must_run(&mut server.admin(&["cluster", "--json"]));
+    let answer: Value = serde_json::from_str(&json).unwrap();
+    let build = &answer["nodes"][0]["build"];
+    assert_eq!(build["state"], "reported", "{json}");
+    assert_eq!(build["version"], env!("CARGO_PKG_VERSION"));
+    assert_eq!(build["commit"].as_str().unwrap_or("unknown commit"), commit);
+    server.stop();
+}
