@@ -16,11 +16,13 @@ const AWAY: Duration = Duration::from_secs(3);
 const TRIES: usize = 3;
 
 #[test]
+#[ignore = "takes a cluster of its own for up to minutes"]
 fn a_released_leader_is_followed_by_new_voters() {
     with_a_leader_of(Build::Released);
 }
 
 #[test]
+#[ignore = "takes a cluster of its own for up to minutes"]
 fn a_new_leader_is_followed_by_released_voters() {
     with_a_leader_of(Build::New);
 }

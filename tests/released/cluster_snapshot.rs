@@ -26,11 +26,13 @@ const KEYS: usize = 1_000;
 const KEY_LEN: usize = 1_000;
 
 #[test]
+#[ignore = "takes a cluster of its own for up to minutes"]
 fn a_released_leader_sends_its_snapshot_to_a_new_voter() {
     sent_by(Build::Released);
 }
 
 #[test]
+#[ignore = "takes a cluster of its own for up to minutes"]
 fn a_new_leader_sends_its_snapshot_to_a_released_voter() {
     sent_by(Build::New);
 }

@@ -1,17 +1,21 @@
 //! The processes of a released cluster are upgraded one after the other while clients write and read.
 
+use std::path::Path;
 use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client};
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_tests::binary;
-use cairn_tests::cluster::{Cluster, Member, NODES, VOTERS};
+use cairn_tests::cluster::{Cluster, Member, VOTERS};
 use cairn_tests::content::{Content, Piece};
 use cairn_tests::objects::{LENGTHS, Objects};
 use cairn_tests::oracle::{Answer, Observation};
 use cairn_tests::patience::eventually;
 use cairn_tests::s3;
 use cairn_tests::steady_load::{BEFORE_RETRY, SDK_ATTEMPTS, SteadyLoad};
+
+use crate::Build;
+use crate::cluster_versions::MixedBuilds;
 
 const CLIENTS: u64 = 4;
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -29,7 +33,7 @@ fn every_process_is_replaced_under_load_and_nothing_is_lost() {
     let upload = Upload::begin(&clients[0], "before/in-parts");
 
     let mut load = SteadyLoad::new(&clients[0], "meanwhile", CLIENTS, SDK_ATTEMPTS);
-    load.run_during(&clients, || upgrade(&mut cluster));
+    load.run_during(&clients, || upgrade(&mut cluster, &released));
     let calls = load.calls();
     assert!(
         calls > 300,
@@ -43,6 +47,7 @@ fn every_process_is_replaced_under_load_and_nothing_is_lost() {
         load.must_be_there(client);
         objects.must_be_there(client, PATIENCE, "after the upgrade");
     }
+    // If the release knows the level of this build, there is nothing to wait for.
     eventually(
         "the feature level is raised automatically",
         PATIENCE,
@@ -56,27 +61,50 @@ fn every_process_is_replaced_under_load_and_nothing_is_lost() {
 }
 
 /// Upgrades one gateway first and the other one last, so that gateways and nodes of both builds are combined.
-fn upgrade(cluster: &mut Cluster) {
-    replace(&mut cluster.gateway(0).process);
+fn upgrade(cluster: &mut Cluster, released: &Path) {
+    let mut builds = MixedBuilds::of_release(released);
+    replace(&mut cluster.gateway(0).process, binary::cairn());
     cluster.wait_whole();
-    for node in 0..NODES {
-        upgrade_node(cluster, node);
+    builds.gateways[0] = Build::New;
+    builds.must_be_shown(cluster, Build::Released);
+
+    for voter in cluster.voters() {
+        upgrade_node(cluster, voter);
+        *builds.node(voter) = Build::New;
     }
-    replace(&mut cluster.gateway(1).process);
+    builds.must_be_shown(cluster, Build::New);
+    for node in cluster.plain_nodes() {
+        upgrade_node(cluster, node);
+        *builds.node(node) = Build::New;
+    }
+
+    // Until the last process is upgraded, each one can go back.
+    let last = cluster.plain_nodes().pop().expect("a node has no vote");
+    builds.must_be_shown(cluster, Build::New);
+    replace(&mut cluster.node(last).process, released);
     cluster.wait_whole();
+    *builds.node(last) = Build::Released;
+    builds.must_be_shown(cluster, Build::New);
+    upgrade_node(cluster, last);
+    *builds.node(last) = Build::New;
+
+    replace(&mut cluster.gateway(1).process, binary::cairn());
+    cluster.wait_whole();
+    builds.gateways[1] = Build::New;
+    builds.must_be_shown(cluster, Build::New);
 }
 
 /// Restarts a node with this build and waits until the cluster is complete again.
 pub(crate) fn upgrade_node(cluster: &mut Cluster, node: usize) {
-    replace(&mut cluster.node(node).process);
+    replace(&mut cluster.node(node).process, binary::cairn());
     cluster.wait_whole();
 }
 
-fn replace(process: &mut Member) {
+fn replace(process: &mut Member, program: &Path) {
     // Clients that were refused by the previous process have repeated their requests by then.
     std::thread::sleep(4 * BEFORE_RETRY);
     process.stop();
-    process.change_binary(binary::cairn());
+    process.change_binary(program);
     process.start();
 }
 

@@ -1,15 +1,17 @@
 //! Checks that this build can use the data, the interfaces and the protocol of a released build.
 //!
-//! The upgrade tests need the binary of a released build in `CAIRN_RELEASED`. Without it they are skipped:
+//! The upgrade tests need the program of the newest release in `CAIRN_RELEASED`, which `cargo xtask test` sets. One of them
+//! always runs, and the others with `--long`. This runs all of them:
 //!
 //! ```text
-//! CAIRN_RELEASED=/path/to/the/released/cairn cargo nextest run --workspace -E 'binary(released)'
+//! CAIRN_RELEASED=/path/to/the/released/cairn cargo nextest run --workspace --run-ignored all -E 'binary(released)'
 //! ```
 
 mod additions;
 mod cluster_leaders;
 mod cluster_snapshot;
 mod cluster_upgrade;
+mod cluster_versions;
 mod contents;
 mod offered;
 mod receipts;
