@@ -15,10 +15,10 @@ fn a_server_is_shown_with_the_version_and_the_commit_of_its_program() {
     let site = Site::new(1);
     let server = site.start();
     let text = must_run(&mut server.admin(&["cluster"]));
-    assert!(text.contains(&format!("\t{version}\n")), "{text}");
+    assert!(text.contains(&format!("\nserver\t{version}\n")), "{text}");
     let json = must_run(&mut server.admin(&["cluster", "--json"]));
     let answer: Value = serde_json::from_str(&json).unwrap();
-    let build = &answer["nodes"][0]["build"];
+    let build = &answer["server_build"];
     assert_eq!(build["state"], "reported", "{json}");
     assert_eq!(build["version"], env!("CARGO_PKG_VERSION"));
     assert_eq!(build["commit"].as_str().unwrap_or("unknown commit"), commit);

@@ -21,6 +21,8 @@ struct Cluster {
     frozen_since: Option<u32>,
     /// The last metadata audit. There is none until the leader has finished one.
     mark: Option<Mark>,
+    /// The program of a server, which has no nodes. Older servers do not report it.
+    server_build: Option<Build>,
     nodes: Vec<Node>,
     disks: Vec<Disk>,
     /// What the store survives. Older gateways do not report it.
@@ -190,6 +192,11 @@ fn lines(cluster: &Cluster) -> Vec<String> {
         let warnings = survival.warnings.iter();
         lines.extend(warnings.map(|warning| format!("WARNING: {warning}")));
     }
+    if cluster.nodes.is_empty() && !cluster.disks.is_empty() {
+        let build = cluster.server_build.as_ref();
+        let shown = build.map_or_else(|| UNREPORTED.to_owned(), |build| version(Some(build)));
+        lines.push(format!("server\t{shown}"));
+    }
     for node in &cluster.nodes {
         let vote = match (node.leads, node.votes) {
             (true, _) => "leads",
@@ -213,6 +220,9 @@ fn lines(cluster: &Cluster) -> Vec<String> {
     lines
 }
 
+/// Shown for a process that runs and does not name its program.
+const UNREPORTED: &str = "version not reported: 0.1.0 or older";
+
 /// The version and the commit of a process, or why they are not known.
 fn version(build: Option<&Build>) -> String {
     let Some(build) = build else {
@@ -223,7 +233,7 @@ fn version(build: Option<&Build>) -> String {
         return printable(&format!("{version} ({commit})"));
     }
     let reason = match build.state.as_str() {
-        "unreported" => "version not reported: 0.1.0 or older",
+        "unreported" => UNREPORTED,
         "away" => "version unknown: the process is away",
         "unknown" => "version unknown: a metadata node of 0.1.0 or older answered",
         _ => "version unknown",

@@ -51,6 +51,7 @@ fn render(cluster: &ClusterInfo) -> Value {
         "moving": cluster.moving,
         "frozen_since": cluster.frozen_since,
         "mark": cluster.audit.as_ref().map(render_audit),
+        "server_build": cluster.server_build.as_ref().map(render_build),
         "nodes": cluster.nodes.iter().map(render_node).collect::<Vec<_>>(),
         "disks": cluster.disks.iter().map(render_disk).collect::<Vec<_>>(),
         "survival": cluster.survival.as_ref().map(render_survival),

@@ -11,7 +11,7 @@ use cairn_tests::tools::{must_run, must_run_and_say};
 
 const PREFIX: &str = "CAIRN_";
 /// The log leaves out warnings that follow too many of their kind.
-const WARNINGS_AT_ONCE: usize = 10;
+const WARNINGS_AT_ONCE: usize = 50;
 
 /// Returns the variables that the program proposes when each of `names` is mistyped.
 pub(super) fn known_among(names: &[String]) -> BTreeSet<String> {

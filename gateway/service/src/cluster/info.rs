@@ -29,6 +29,8 @@ pub struct ClusterInfo {
     pub frozen_since: Option<u32>,
     /// The result of the last metadata audit.
     pub audit: Option<AuditInfo>,
+    /// The program of a server, which is a whole store in one process and has no nodes.
+    pub server_build: Option<BuildInfo>,
     /// The nodes.
     pub nodes: Vec<NodeInfo>,
     /// The disks.
@@ -147,6 +149,9 @@ impl ClusterInfo {
             frozen_since: (cluster.frozen_since > 0).then_some(cluster.frozen_since),
             audit: status.mark.as_ref().map(AuditInfo::new),
             survival: class.and_then(|class| survival::of(class, &nodes, &disks, status)),
+            server_build: nodes
+                .is_empty()
+                .then(|| BuildInfo::of(status.leader, status)),
             nodes,
             disks,
         }
