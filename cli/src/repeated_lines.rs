@@ -15,10 +15,11 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fmt::{self, Debug, Write as _};
 use std::hash::{DefaultHasher, Hasher as _};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use cairn_world::Clock as _;
+use cairn_world::lock;
 use cairn_world::real::RealClock;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level};
@@ -68,10 +69,7 @@ impl RepeatedLines {
         let mut values = Values(DefaultHasher::new());
         event.record(&mut values);
         let now = self.clock.monotonic();
-        let mut statements = self
-            .statements
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut statements = lock(&self.statements);
         let statement = statements.entry(event.metadata().name()).or_default();
         statement.admit(values.0.finish(), now)
     }

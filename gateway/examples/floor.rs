@@ -9,10 +9,11 @@ use std::convert::Infallible;
 use std::fmt::Write as _;
 use std::io;
 use std::process::ExitCode;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use cairn_digest::{Md5, Sha256};
+use cairn_world::lock;
 use http_body_util::{BodyExt, Full, StreamBody, combinators::BoxBody};
 use hyper::body::{Frame, Incoming};
 use hyper::service::service_fn;
@@ -33,7 +34,7 @@ struct Lengths(Mutex<BTreeMap<String, usize>>);
 
 impl Lengths {
     fn with<T>(&self, work: impl FnOnce(&mut BTreeMap<String, usize>) -> T) -> T {
-        work(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        work(&mut lock(&self.0))
     }
 
     /// Returns a page of a listing, with the fields that AWS sends for each key.

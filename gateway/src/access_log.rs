@@ -12,7 +12,7 @@ mod lines;
 mod sent;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use cairn_model::limits;
@@ -20,7 +20,7 @@ use cairn_s3::{S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_service::access_logs::LoggedBucket;
 use cairn_telemetry::{Counter, Registry};
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 use tokio::sync::Notify;
 
 pub(crate) use self::lines::{Deletions, Lines};
@@ -78,7 +78,7 @@ impl AccessLogs {
     }
 
     fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.waiting)
     }
 
     /// Adds whole lines about requests of a day, given in days since 1970.

@@ -16,12 +16,12 @@ mod repeats;
 pub(crate) mod trail;
 
 use std::io::Write;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use cairn_s3::{Hosts, Timestamp};
 use cairn_telemetry::{Counter, Registry};
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 use http::StatusCode;
 use tokio::sync::Notify;
 
@@ -77,7 +77,7 @@ impl Audit {
     }
 
     fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.waiting)
     }
 
     fn time(&self) -> String {
@@ -145,7 +145,7 @@ impl Audit {
         let lines: String = notice.iter().chain(&events).map(Event::to_line).collect();
         let file = Arc::clone(&self.file);
         let writing = tokio::task::spawn_blocking(move || {
-            let mut file = file.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut file = lock(&file);
             file.write_all(lines.as_bytes()).and_then(|()| file.flush())
         });
         let error = match writing.await {

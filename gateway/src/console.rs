@@ -26,12 +26,13 @@ mod sign_in;
 mod unknown_host;
 mod visit;
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use axum::body::Body;
 use axum::response::IntoResponse;
 use cairn_identity::sts::ConsoleSession;
 use cairn_s3::sigv4::Credentials;
+use cairn_world::lock;
 use http::{Method, Request, Response, StatusCode};
 use tokio::net::TcpListener;
 
@@ -59,7 +60,7 @@ impl Console {
 
     /// Returns the port, which only the first caller gets.
     pub(crate) fn take_listener(&self) -> Option<TcpListener> {
-        let mut listener = self.listener.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut listener = lock(&self.listener);
         listener.take()
     }
 

@@ -10,7 +10,7 @@
 pub(crate) mod names;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
 use cairn_model::NodeId;
@@ -19,6 +19,7 @@ use cairn_service::cluster::history::{History, Totals};
 use cairn_service::cluster::metrics as cluster;
 use cairn_service::usage::{self, Holders, Usage};
 use cairn_telemetry::{Buckets, Counter, Gauge, Histogram, Registry};
+use cairn_world::{read_lock, write_lock};
 
 use cairn_wire::metadata::StatusAnswer;
 
@@ -73,7 +74,7 @@ impl Metrics {
         let key = (operation, status);
         let answers = self.known_answers(key).unwrap_or_else(|| {
             let made = self.answers_of(operation, status);
-            let mut all = self.answers.write().unwrap_or_else(PoisonError::into_inner);
+            let mut all = write_lock(&self.answers);
             all.entry(key).or_insert(made).clone()
         });
         answers.count.increment();
@@ -81,7 +82,7 @@ impl Metrics {
     }
 
     fn known_answers(&self, key: (&'static str, u16)) -> Option<Answers> {
-        let all = self.answers.read().unwrap_or_else(PoisonError::into_inner);
+        let all = read_lock(&self.answers);
         all.get(&key).cloned()
     }
 
@@ -106,7 +107,7 @@ impl Metrics {
             sent,
             ..Totals::default()
         };
-        let all = self.answers.read().unwrap_or_else(PoisonError::into_inner);
+        let all = read_lock(&self.answers);
         let mut counted = "";
         for ((operation, status), answers) in all.iter() {
             let count = answers.count.get();

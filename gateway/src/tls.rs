@@ -14,9 +14,10 @@ pub(crate) mod client;
 mod self_signed;
 
 use std::io;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 
 use cairn_digest::Sha256;
+use cairn_world::{read_lock, write_lock};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -77,7 +78,7 @@ impl Tls {
     /// The errors of [`Tls::new`]. The old certificate then stays in use.
     pub fn replace(&self, chain: &[u8], key: &[u8]) -> Result<(), TlsError> {
         let new = Current::read(chain, key)?;
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = new;
+        *write_lock(&self.current) = new;
         Ok(())
     }
 
@@ -89,7 +90,7 @@ impl Tls {
     }
 
     fn current(&self) -> Current {
-        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        let current = read_lock(&self.current);
         current.clone()
     }
 

@@ -7,11 +7,11 @@
 //! A backup is a snapshot, so all of its rows are from one moment. The file stays readable while it is open, also after
 //! a newer snapshot has replaced it. Only the replica that has written it can read it.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use cairn_wire::metadata::{BackupPiece, GetBackup};
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 
 use crate::raft::RaftHost;
 use crate::snapshot::SnapshotHandle;
@@ -53,7 +53,7 @@ fn failure(why: impl Into<String>) -> BackupPiece {
 
 impl Backups {
     fn current(&self) -> MutexGuard<'_, Option<Backup>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// Answers a query of a gateway. The first one begins the backup.

@@ -4,11 +4,12 @@
 //! replicating anything, and a new leader knows as much as the old one.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use cairn_model::{NodeId, limits};
 use cairn_wire::metadata::{BuildName, NodeBuild};
+use cairn_world::lock;
 
 use crate::status::millis;
 
@@ -41,7 +42,7 @@ impl RunningBuilds {
 
     /// Notes a heartbeat. One without a name replaces the name too, because the process has gone back to an old release.
     pub(crate) fn note(&self, node: NodeId, build: Option<BuildName>, now: Duration) {
-        let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut others = lock(&self.others);
         others.insert(node.0, LastHeartbeat { at: now, build });
         // Only removed nodes can make the list this long, and they are silent.
         if others.len() > limits::NODES_MAX {
@@ -54,7 +55,7 @@ impl RunningBuilds {
 
     /// All known programs at `now` of the monotonic clock.
     pub(crate) fn list(&self, now: Duration) -> Vec<NodeBuild> {
-        let others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
+        let others = lock(&self.others);
         let others = others.iter().map(|(node, last)| NodeBuild {
             node: *node,
             silent_ms: millis(now.saturating_sub(last.at)),

@@ -1,11 +1,11 @@
 //! The master key that this process holds.
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
 use bytes::Bytes;
 use cairn_keys::{CheckValue, MasterKey};
-use cairn_world::Entropy;
+use cairn_world::{Entropy, lock, read_lock, write_lock};
 
 /// Keeps the master key for the next start of the process.
 pub trait KeyStore: std::fmt::Debug + Send + Sync + 'static {
@@ -86,7 +86,7 @@ impl Keys {
     /// The key that the process has now.
     #[must_use]
     pub fn held(&self) -> Option<HeldKey> {
-        let held = self.held.read().unwrap_or_else(PoisonError::into_inner);
+        let held = read_lock(&self.held);
         held.clone()
     }
 
@@ -108,11 +108,11 @@ impl Keys {
     }
 
     fn changing(&self) -> MutexGuard<'_, u64> {
-        self.changing.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.changing)
     }
 
     fn hold(&self, held: HeldKey) {
-        *self.held.write().unwrap_or_else(PoisonError::into_inner) = Some(held);
+        *write_lock(&self.held) = Some(held);
     }
 
     /// Returns the key that the process has, or draws a new one. Stores it unless an operator provides it, because an

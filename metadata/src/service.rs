@@ -2,7 +2,7 @@
 //! linearizable reads.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -27,7 +27,7 @@ use cairn_wire::metadata::{
     GetChunks, GetCluster, GetMembers, GetSessions, MarkStatus, MembersAnswer, Query, RaftStatus,
     Reply, SessionsAnswer, StatusAnswer,
 };
-use cairn_world::{Clock, buggify};
+use cairn_world::{Clock, buggify, lock};
 use prost::Message as _;
 
 use crate::backup::Backups;
@@ -198,12 +198,12 @@ impl Metadata {
     /// The result of the last metadata audit that this replica has finished since its start.
     #[must_use]
     pub fn audit_status(&self) -> Option<MarkStatus> {
-        *self.audited.lock().unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.audited)
     }
 
     /// Notes the result of a metadata audit.
     pub(crate) fn note_audit(&self, status: MarkStatus) {
-        *self.audited.lock().unwrap_or_else(PoisonError::into_inner) = Some(status);
+        *lock(&self.audited) = Some(status);
     }
 
     /// The disks that may have lost shards, each with the `doubt` that its node has reported. After another crash the

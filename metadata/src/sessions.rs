@@ -2,12 +2,13 @@
 //! level its gateway knows.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use cairn_model::format_version::gateway_level;
 use cairn_model::limits;
 use cairn_wire::metadata::SessionsAnswer;
+use cairn_world::lock;
 
 #[derive(Clone, Copy, Debug)]
 struct Known {
@@ -23,7 +24,7 @@ pub(crate) struct Sessions(Mutex<BTreeMap<u64, Known>>);
 
 impl Sessions {
     fn known(&self) -> MutexGuard<'_, BTreeMap<u64, Known>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// Notes a call of these sessions, whose gateway reports `level`. Commands report none, which is 0.

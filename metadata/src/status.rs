@@ -4,12 +4,13 @@
 //! crash, and after a restore how long deletion stays frozen.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_model::{DiskId, limits};
 use cairn_wire::metadata::{Disk, DiskStatus, NodeStatus, StatusAnswer};
+use cairn_world::lock;
 
 use crate::planner::placement::disk_id;
 use crate::raft::{Member, Members};
@@ -42,7 +43,7 @@ impl Reports {
     }
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<u64, Report>> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.last)
     }
 
     /// Notes the status of the disks of `node`.

@@ -21,7 +21,7 @@ mod registration;
 pub mod timeouts;
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
@@ -29,7 +29,7 @@ use cairn_rpc::MetadataService;
 use cairn_rpc::quic::{Dispatcher, Endpoint, LocalNode, Pool, Versions};
 use cairn_wire::metadata::{BuildName, MembersAnswer};
 use cairn_world::real::{OsEntropy, RealClock};
-use cairn_world::{Clock, Entropy};
+use cairn_world::{Clock, Entropy, lock};
 
 use crate::Fatal;
 use node_dir::NodeDir;
@@ -123,7 +123,7 @@ impl Member {
 
     /// Runs `with` on the identity of the process.
     pub(crate) fn node_dir<T>(&self, with: impl FnOnce(&mut NodeDir) -> T) -> T {
-        with(&mut self.node_dir.lock().unwrap_or_else(PoisonError::into_inner))
+        with(&mut lock(&self.node_dir))
     }
 
     /// Sends heartbeats to the other members and reads the list of members, for as long as the future is polled. `own`
@@ -148,7 +148,7 @@ impl Member {
 
 impl MemberStore for Mutex<NodeDir> {
     fn store(&self, members: &MembersAnswer) {
-        let node_dir = self.lock().unwrap_or_else(PoisonError::into_inner);
+        let node_dir = lock(self);
         if let Err(error) = node_dir.keep_members(members) {
             tracing::error!(%error, "the list of members could not be written");
         }

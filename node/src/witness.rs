@@ -9,14 +9,14 @@
 use std::fs::File;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use cairn_gateway::witness_port::{self, Answer};
 use cairn_keys::MasterKey;
 use cairn_tlog::tile::CHECKPOINT;
 use cairn_tlog::witness::{Refusal, SUBMIT, Submission, TEXT, is_origin_hash, origin_hash};
 use cairn_tlog::{Checkpoint, Policy, Purpose, Signer, Verifier};
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 use tokio::net::TcpListener;
 
 use crate::member::World;
@@ -138,7 +138,7 @@ impl Witness {
         let Some(log) = known.max_by_key(|log| checkpoint.is_signed_by(log)) else {
             return Ok(Refusal::UnknownLog.response());
         };
-        let _alone = self.lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let _alone = lock(&self.lock);
         let hash = origin_hash(log.name());
         let cosigned = match submission.cosign(
             &self.signer,

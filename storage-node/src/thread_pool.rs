@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 
 use cairn_rpc::{ShardError, trace};
+use cairn_world::{ignore_poison, lock};
 use tokio::sync::oneshot;
 
 type Work = Box<dyn FnOnce() + Send>;
@@ -32,7 +33,7 @@ impl std::fmt::Debug for Shared {
 
 impl Shared {
     fn queue(&self) -> MutexGuard<'_, VecDeque<Work>> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.queue)
     }
 
     fn run(&self) {
@@ -45,10 +46,7 @@ impl Shared {
                 if self.stopped.load(Ordering::SeqCst) {
                     return;
                 }
-                queue = self
-                    .arrived
-                    .wait(queue)
-                    .unwrap_or_else(PoisonError::into_inner);
+                queue = ignore_poison(self.arrived.wait(queue));
             };
             drop(queue);
             work();
@@ -80,7 +78,7 @@ impl ThreadPool {
     }
 
     fn threads(&self) -> MutexGuard<'_, Vec<JoinHandle<()>>> {
-        self.threads.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.threads)
     }
 
     /// Adds a job to the queue. The receiver gets its result.

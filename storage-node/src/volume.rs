@@ -31,13 +31,13 @@ pub(crate) mod verify;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, Incarnation};
 use cairn_rpc::{ShardDelete, ShardError, ShardFound};
 use cairn_store::StoreError;
-use cairn_world::{Disk, DiskLock, Entropy};
+use cairn_world::{Disk, DiskLock, Entropy, lock};
 
 use crate::format::writer::Run;
 use crate::settings::Settings;
@@ -117,11 +117,11 @@ impl Volume {
     }
 
     pub(crate) fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.ledger)
     }
 
     pub(crate) fn punches(&self) -> MutexGuard<'_, VecDeque<Entry>> {
-        self.punches.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.punches)
     }
 
     /// Why the disk is read-only, if it is.

@@ -2,10 +2,11 @@
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use cairn_wire::traces::value::Value;
 use cairn_wire::traces::{Attribute, ExportRequest, Span};
+use cairn_world::lock;
 use prost::Message as _;
 
 /// A span with the service that has sent it.
@@ -34,7 +35,7 @@ impl Collector {
     pub fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let address = listener.local_addr().expect("the listener has an address");
-        let spans = Arc::<Mutex<_>>::default();
+        let spans = Arc::<Mutex<Vec<Collected>>>::default();
         let received = Arc::clone(&spans);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
@@ -54,10 +55,6 @@ impl Collector {
     pub fn spans(&self) -> Vec<Collected> {
         lock(&self.spans).clone()
     }
-}
-
-fn lock(spans: &Mutex<Vec<Collected>>) -> MutexGuard<'_, Vec<Collected>> {
-    spans.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Answers one request, and returns its body if it is what a collector accepts.

@@ -9,12 +9,13 @@
 //! ```
 
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cairn_compat_suite::checksums::etag;
 use cairn_compat_suite::{Call, Client, HttpError, Response};
+use cairn_world::lock;
 
 use crate::content::Piece;
 use crate::linear::{self, Operation, Outcome, Span, State, Value};
@@ -98,7 +99,7 @@ impl History {
     }
 
     fn keep(&self, key: &str, span: Span) {
-        let mut spans = locked(&self.spans);
+        let mut spans = lock(&self.spans);
         spans.entry(key.to_owned()).or_default().push(span);
     }
 
@@ -123,7 +124,7 @@ impl History {
     /// # Errors
     /// Describes the first key that cannot be read.
     pub fn read_everything(&self, client: &Client) -> Result<(), String> {
-        let keys: Vec<String> = locked(&self.spans).keys().cloned().collect();
+        let keys: Vec<String> = lock(&self.spans).keys().cloned().collect();
         for key in keys {
             let called = self.tick();
             let path = format!("{}/{key}", self.bucket);
@@ -149,15 +150,15 @@ impl History {
     /// Numbers of recorded keys and operations.
     #[must_use]
     pub fn size(&self) -> (usize, usize) {
-        let spans = locked(&self.spans);
+        let spans = lock(&self.spans);
         (spans.len(), spans.values().map(Vec::len).sum())
     }
 
     /// Returns all errors: keys whose history is not linearizable, and responses that are wrong in any case.
     #[must_use]
     pub fn violations(&self) -> Vec<String> {
-        let mut found = locked(&self.faults).clone();
-        for (key, spans) in locked(&self.spans).iter() {
+        let mut found = lock(&self.faults).clone();
+        for (key, spans) in lock(&self.spans).iter() {
             if let Err(violation) = linear::check(spans) {
                 let spans: Vec<String> = spans.iter().map(ToString::to_string).collect();
                 found.push(format!("{key}: {violation}\n{}", spans.join("\n")));
@@ -165,10 +166,6 @@ impl History {
         }
         found
     }
-}
-
-fn locked<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 struct Player<'h> {
@@ -197,7 +194,7 @@ impl Player<'_> {
             Heard::Nothing => std::thread::sleep(REST),
             Heard::Fault(what) => {
                 let what = format!("client {} at {key}, {operation:?}: {what}", self.name);
-                locked(&self.history.faults).push(what);
+                lock(&self.history.faults).push(what);
             }
             Heard::Outcome(outcome) => {
                 self.learn(&key, &operation, &outcome);

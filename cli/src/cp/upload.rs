@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::fs::{File, Metadata};
 use std::io;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use cairn_cutting::{CHUNK_LEN_MIN, Chunks, PART_CHUNKS};
 use cairn_digest::Sha256;
 use cairn_model::limits::{CAS_OBJECT_CHUNKS_MAX, MIB, PARTS_MAX};
+use cairn_world::lock;
 use serde_json::json;
 
 use super::files::{self, about, sha256};
@@ -155,10 +156,7 @@ impl Upload<'_> {
         let mut pieces = workers::map(Chunks::of(&self.file), |bytes| {
             let bytes = bytes.map_err(about(self.path))?;
             let (sha256, length) = (sha256(&bytes), bytes.len() as u64);
-            let is_new = known
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .insert(sha256.clone());
+            let is_new = lock(&known).insert(sha256.clone());
             if is_new {
                 let question = json!({ "chunks": [sha256] }).to_string();
                 let answer = self

@@ -1,6 +1,8 @@
 //! Runs steps on several threads.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
+
+use cairn_world::{ignore_poison, lock};
 
 use crate::Fatal;
 
@@ -17,7 +19,7 @@ pub(super) fn map<T: Send, R: Send>(
         .1
         .map_or(WORKERS, |count| count.min(WORKERS));
     let (queue, results) = (Mutex::new(Some(items.enumerate())), Mutex::new(Vec::new()));
-    let queue = || queue.lock().unwrap_or_else(PoisonError::into_inner);
+    let queue = || lock(&queue);
     let next = || queue().as_mut()?.next();
     let work = || {
         while let Some((number, item)) = next() {
@@ -25,10 +27,7 @@ pub(super) fn map<T: Send, R: Send>(
             if result.is_err() {
                 *queue() = None;
             }
-            results
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .push((number, result));
+            lock(&results).push((number, result));
         }
     };
     std::thread::scope(|scope| {
@@ -37,7 +36,7 @@ pub(super) fn map<T: Send, R: Send>(
         }
         work();
     });
-    let mut results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
+    let mut results = ignore_poison(results.into_inner());
     results.sort_by_key(|(number, _)| *number);
     results.into_iter().map(|(_, result)| result).collect()
 }

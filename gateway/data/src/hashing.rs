@@ -13,12 +13,13 @@
 //!
 //! Without threads, each upload hashes its body itself. Simulations need this, and short bodies are faster that way.
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use cairn_digest::{Addition, Chain, Rounds, add_both, has_both, md5, sha256};
 use cairn_model::limits;
 use cairn_objects::digest::Hashes;
+use cairn_world::{ignore_poison, lock};
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
@@ -208,7 +209,7 @@ struct Piece<R: Rounds> {
 
 impl Queue {
     fn waiting(&self) -> MutexGuard<'_, Waiting> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.waiting)
     }
 
     /// Adds pieces that one thread can take together.
@@ -242,7 +243,7 @@ impl Queue {
             if waiting.is_closed {
                 return None;
             }
-            waiting = (self.arrived.wait(waiting)).unwrap_or_else(PoisonError::into_inner);
+            waiting = ignore_poison(self.arrived.wait(waiting));
         }
     }
 

@@ -6,12 +6,12 @@ mod latency;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use cairn_model::{DiskId, limits};
 use cairn_rpc::{Distance, ShardError, ShardRoutes, ShardService};
-use cairn_world::{Clock, buggify};
+use cairn_world::{Clock, buggify, lock};
 use futures_util::future::poll_immediate;
 
 use self::latency::Latencies;
@@ -104,7 +104,7 @@ impl Nodes {
     }
 
     fn down(&self) -> MutexGuard<'_, BTreeMap<DiskId, Down>> {
-        self.down.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.down)
     }
 
     /// Returns whether a failure is still taken into account.
@@ -203,7 +203,7 @@ impl Nodes {
     }
 
     fn late(&self) -> MutexGuard<'_, BTreeMap<DiskId, (u32, Duration)>> {
-        self.late.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.late)
     }
 
     /// Records that the disk was late with a call that began at `begun`, and returns whether it is always late. Writes
@@ -238,7 +238,7 @@ impl Nodes {
     }
 
     fn accepted(&self) -> MutexGuard<'_, BTreeMap<DiskId, Duration>> {
-        self.accepted.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.accepted)
     }
 
     /// Waits for a call that sends cells to the disk. The wait continues while the disk accepts cells of any upload, up
@@ -299,9 +299,7 @@ impl Nodes {
     }
 
     fn latencies(&self) -> MutexGuard<'_, BTreeMap<DiskId, ReadLatency>> {
-        self.latencies
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.latencies)
     }
 
     /// Returns how long to wait for about `bytes` bytes from a disk before reading other shards too.

@@ -3,7 +3,7 @@
 //! The cause belongs to the task that handles the request or does the work of the job, so that no operation has to pass
 //! it on or can forget it.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use bytes::Bytes;
 use cairn_digest::Salts;
@@ -12,7 +12,7 @@ use cairn_rpc::trace;
 use cairn_telemetry::RequestId;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
-use cairn_world::Entropy;
+use cairn_world::{Entropy, lock};
 
 /// The principal of requests without a signature.
 const ANONYMOUS: &str = "anonymous";
@@ -72,7 +72,7 @@ impl Cause {
     /// Returns the position of the last change that the commands have made so far.
     #[must_use]
     pub fn position(&self) -> Option<RowVersion> {
-        *self.position.lock().unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.position)
     }
 
     /// Returns what the change log calls the cause: the ID of the request, or the name of the job.
@@ -115,10 +115,7 @@ pub(crate) fn note_position(reply: &wire::Reply) {
         return;
     };
     let note = |cause: &Arc<Cause>| {
-        let mut last = cause
-            .position
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut last = lock(&cause.position);
         *last = Some(position).max(*last);
     };
     CAUSE.try_with(note).ok();

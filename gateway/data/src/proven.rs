@@ -8,9 +8,10 @@
 //! CRC-64/NVME when it reads a whole chunk for the first time. After that the cell table alone vouches for the cells.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use cairn_model::Incarnation;
+use cairn_world::lock;
 
 use crate::tuning;
 
@@ -20,7 +21,7 @@ pub(crate) struct ProvenTables(Mutex<BTreeSet<Incarnation>>);
 
 impl ProvenTables {
     fn all(&self) -> MutexGuard<'_, BTreeSet<Incarnation>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// Whether the table of this incarnation is proven.

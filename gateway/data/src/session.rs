@@ -16,7 +16,7 @@
 
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ use cairn_rpc::{MetadataError, trace};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
-use cairn_world::{Clock, Entropy, buggify};
+use cairn_world::{Clock, Entropy, buggify, lock};
 use futures_util::FutureExt as _;
 use tokio::sync::{Notify, oneshot};
 
@@ -398,7 +398,7 @@ impl Sessions {
     }
 
     fn held(&self) -> MutexGuard<'_, Held> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.held)
     }
 
     /// Enters the current session, and begins one if there is none or it is too old. Work on a job enters the session

@@ -5,7 +5,7 @@
 //! refreshed regularly, and at once when a node reports that it is stale.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 
 use bytes::Bytes;
 use cairn_model::{Coding, DiskId, Incarnation, NodeId};
@@ -14,7 +14,7 @@ use cairn_objects::lifecycle::Day;
 use cairn_objects::storage_class::rank;
 use cairn_placement::{DomainLevel, PartitionRow, PartitionTable, Slot};
 use cairn_wire::metadata as wire;
-use cairn_world::{Clock, buggify};
+use cairn_world::{Clock, buggify, read_lock, write_lock};
 
 use crate::metadata::{Metadata, QueryError};
 use crate::{error, tuning};
@@ -273,10 +273,7 @@ impl Views {
     }
 
     fn cached(&self) -> Option<Arc<View>> {
-        self.current
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        read_lock(&self.current).clone()
     }
 
     /// Returns the cached view, and reads it if there is none yet.
@@ -305,7 +302,7 @@ impl Views {
         let view = Arc::new(View::read(
             self.metadata.cluster(wire::GetCluster {}).await?,
         )?);
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&view));
+        *write_lock(&self.current) = Some(Arc::clone(&view));
         Ok(view)
     }
 

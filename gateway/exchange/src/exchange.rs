@@ -16,6 +16,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{Request, Response};
+use cairn_world::lock;
 use prost::Message as _;
 use tokio::sync::{Notify, OnceCell, watch};
 use tokio::task::JoinSet;
@@ -23,7 +24,7 @@ use tokio::task::JoinSet;
 use crate::error::Fault;
 use crate::members::Members;
 use crate::sender::Sender;
-use crate::{SiteError, holder, lock, metrics, tuning};
+use crate::{SiteError, holder, metrics, tuning};
 
 /// The part of a gateway that knows other sites.
 #[derive(Debug)]

@@ -8,13 +8,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_service::notifications::Reader;
+use cairn_world::lock;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::error::Fault;
 use crate::line::{Line, LineState, Lines};
 use crate::members::Members;
 use crate::secrets::Keys;
-use crate::{Bandwidth, Exchange, conflicts, documents, lock, puller, tuning};
+use crate::{Bandwidth, Exchange, conflicts, documents, puller, tuning};
 
 /// The work of the gateway that pulls. It ends when this is dropped.
 struct Holder {

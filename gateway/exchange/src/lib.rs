@@ -44,9 +44,3 @@ pub use error::SiteError;
 pub use exchange::Exchange;
 pub use membership::{Joining, NewSite};
 pub use report::{PeerReport, Report, ShadowedBucket, SiteName, State};
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

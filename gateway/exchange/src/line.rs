@@ -11,6 +11,7 @@ use cairn_wire::metadata::{GetDelta, GetPages, Page, SharedMember, SiteDelta};
 use cairn_wire::sites::ReadPiece;
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
+use cairn_world::lock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedMutexGuard, Semaphore};
 
@@ -18,7 +19,7 @@ use crate::error::Fault;
 use crate::exchange::{Answer, UNEXPECTED, printable};
 use crate::pacer::Pacer;
 use crate::secrets::Keys;
-use crate::{Exchange, batch, lock, members, tuning};
+use crate::{Exchange, batch, members, tuning};
 
 /// What the lines to all peers share.
 pub(crate) struct Lines {

@@ -4,9 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use cairn_model::limits;
-use cairn_world::Clock;
-
-use crate::lock;
+use cairn_world::{Clock, lock};
 
 /// The shortest piece. Under a limit, a piece takes about a quarter of a second, so that a small object never waits long.
 const PIECE_MIN: u32 = 16 << 10;

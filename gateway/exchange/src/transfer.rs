@@ -9,6 +9,7 @@ use cairn_wire::metadata::{
     Content, ExamineVersions, ExaminedVersion, ExtentWrite, GetDelta, GetSiteProgress,
     SharedAnnotation, SharedVersion, SiteHead,
 };
+use cairn_world::lock;
 use tokio::sync::watch;
 
 use crate::contents::{Contents, has_chunks};
@@ -16,7 +17,7 @@ use crate::error::Fault;
 use crate::exchange::{UNEXPECTED, printable};
 use crate::line::Line;
 use crate::position::Position;
-use crate::{entries, lock, tuning};
+use crate::{entries, tuning};
 
 /// A version that is on its way.
 pub(crate) struct Transfer {

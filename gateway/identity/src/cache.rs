@@ -3,8 +3,10 @@
 //! The rows of users and buckets may therefore be outdated by a second. Keys below a KMS key are cached for longer.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
+
+use cairn_world::lock;
 
 use crate::tuning;
 
@@ -35,7 +37,7 @@ impl<T> Cache<T> {
 
 impl<T: Clone> Cache<T> {
     fn read(&self) -> MutexGuard<'_, BTreeMap<String, (Duration, T)>> {
-        self.read.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.read)
     }
 
     /// Returns the row if its query began recently enough.

@@ -31,7 +31,7 @@ mod plan;
 mod uploads;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use crate::{Failure, Kind, Prepared, Step, Submission, Tally, Work};
@@ -43,7 +43,7 @@ use cairn_s3::client::StoredVersion;
 use cairn_s3::sigv4::SecretKey;
 use cairn_s3::{BucketName, Code, S3Error, Timestamp};
 use cairn_service::Service;
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -304,13 +304,13 @@ impl Import {
 
     /// Returns what was changed here in the bucket of a job. Only a few jobs work at the same time.
     fn changed(&self, job: &str) -> Arc<Changed> {
-        let mut known = self.changed.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = lock(&self.changed);
         known.retain(|name, changed| name == job || Arc::strong_count(changed) > 1);
         Arc::clone(known.entry(job.to_owned()).or_default())
     }
 
     fn troubles(&self) -> MutexGuard<'_, BTreeMap<String, Trouble>> {
-        self.troubles.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.troubles)
     }
 
     fn forget_tries(&self, job: &str) {

@@ -1,9 +1,9 @@
 //! How fast a job works.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 
 /// The pauses of a step, and its end.
 #[derive(Debug)]
@@ -37,12 +37,12 @@ impl Pace {
             clock.sleep(pause).await;
         }
         let now = clock.monotonic();
-        *self.resumed.lock().unwrap_or_else(PoisonError::into_inner) = now;
+        *lock(&self.resumed) = now;
         now < self.end
     }
 
     fn resumed(&self) -> Duration {
-        *self.resumed.lock().unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.resumed)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Finds the jobs that no gateway works on, and works on them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
@@ -13,6 +13,7 @@ use cairn_telemetry::Registry;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
+use cairn_world::lock;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::{Notify, mpsc, watch};
@@ -77,7 +78,7 @@ impl Jobs {
     }
 
     fn active(&self) -> MutexGuard<'_, BTreeMap<String, bool>> {
-        self.active.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.active)
     }
 
     /// Returns whether this gateway should take a job, and notes that it does. Permanent jobs do not wait for those of

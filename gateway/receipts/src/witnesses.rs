@@ -1,13 +1,14 @@
 //! The witnesses that the logs of this cluster ask for signatures.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_model::limits::READER_LEN_MAX;
 use cairn_remote::witnesses::{WitnessNetwork, check_url};
 use cairn_tlog::Policy;
+use cairn_world::lock;
 use serde::{Deserialize, Serialize};
 
 use crate::documents::{self, Stored};
@@ -112,13 +113,7 @@ impl Receipts {
         body: Option<String>,
     ) -> Result<(u16, String), String> {
         let clock = &self.service.clock;
-        let silent = || {
-            self.writer
-                .silent
-                .0
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-        };
+        let silent = || lock(&self.writer.silent.0);
         silent().retain(|_, (since, _)| {
             clock.monotonic().saturating_sub(*since) < tuning::WITNESS_REST
         });

@@ -4,14 +4,14 @@
 //! private addresses need an option of the server.
 
 use std::borrow::Cow;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_s3::client::{self, StoredVersion};
 use cairn_s3::sigv4::{Credentials, SecretKey};
 use cairn_s3::{Code, S3Error, Timestamp};
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 use http::header::{HOST, RETRY_AFTER, SERVER, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Limited};
@@ -217,9 +217,7 @@ impl Store {
     }
 
     fn busy_until(&self) -> MutexGuard<'_, Duration> {
-        self.busy_until
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.busy_until)
     }
 
     /// Returns for how long the store has asked to send no more requests.
@@ -362,18 +360,14 @@ impl Store {
 
     /// Takes a connection whose last answer was read.
     fn idle(&self) -> Option<Sender> {
-        let connections = self.connections.lock();
-        let mut connections = connections.unwrap_or_else(PoisonError::into_inner);
+        let mut connections = lock(&self.connections);
         connections.retain(|sender| !sender.is_closed());
         let ready = connections.iter().position(SendRequest::is_ready)?;
         Some(connections.swap_remove(ready))
     }
 
     fn keep(&self, sender: Sender) {
-        let connections = self.connections.lock();
-        connections
-            .unwrap_or_else(PoisonError::into_inner)
-            .push(sender);
+        lock(&self.connections).push(sender);
     }
 
     fn request(&self, ask: Ask<'_>) -> Result<Request<Outgoing>, String> {

@@ -21,7 +21,7 @@ mod client;
 mod login;
 mod settings;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -34,7 +34,7 @@ use cairn_keys::DataKey;
 use cairn_model::kms_key::VAULT_PREFIX;
 use cairn_objects::encryption::EncryptionContext;
 use cairn_s3::{Code, S3Error};
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -119,7 +119,7 @@ impl Vault {
     }
 
     fn outage(&self) -> MutexGuard<'_, Option<(Duration, String)>> {
-        self.outage.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.outage)
     }
 
     /// Asks the transit engine. Returns why there is no answer, if there is none.

@@ -31,9 +31,3 @@ pub use line::Loopback;
 pub use replicator::Replicator;
 pub use report::{Ask, FailedVersion, FailurePage, PassReport, RuleReport};
 pub use targets::{MarkedKey, NewTarget, TargetError, TargetInfo};
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

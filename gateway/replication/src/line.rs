@@ -9,11 +9,11 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_identity::User;
 use cairn_remote::s3::{Answer, Call, Payload, Store};
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-use crate::{lock, tuning};
+use crate::tuning;
 
 /// The S3 API of this gateway, for destinations in the same cluster.
 #[async_trait]

@@ -14,6 +14,7 @@ use cairn_service::access::Request;
 use cairn_service::objects::{Found, FoundFor, Version};
 use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
+use cairn_world::lock;
 use http::HeaderMap;
 use tokio::sync::mpsc;
 
@@ -22,7 +23,7 @@ use crate::fault::Fault;
 use crate::key::rule_headers;
 use crate::line::Line;
 use crate::remote::{Permit, Remote};
-use crate::{lock, tuning};
+use crate::tuning;
 
 /// What a task tells its turn. The turn stores them in this order.
 #[derive(Debug)]

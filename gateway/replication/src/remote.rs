@@ -12,12 +12,11 @@ use cairn_objects::VersionId;
 use cairn_remote::s3::{Answer, Call, Payload};
 use cairn_s3::client::writes::{self, StoredPart, element};
 use cairn_s3::client::{StoredVersion, parse_page};
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 use http::{HeaderMap, HeaderValue, Method};
 
 use crate::fault::{Fault, Kind};
 use crate::line::Line;
-use crate::lock;
 
 /// The versions in the first page of a listing. Most keys have fewer, and the rest of a page belongs to other keys.
 const FIRST_PAGE: usize = 8;

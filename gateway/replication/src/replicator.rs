@@ -12,11 +12,12 @@ use cairn_objects::{Code, S3Error};
 use cairn_service::Service;
 use cairn_telemetry::Registry;
 use cairn_wire::metadata as wire;
+use cairn_world::lock;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::line::{Endpoint, Line, Loopback};
-use crate::{follower, lock, metrics, rows, tuning};
+use crate::{follower, metrics, rows, tuning};
 
 /// The replication of a gateway.
 #[derive(Debug)]

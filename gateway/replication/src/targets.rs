@@ -11,11 +11,12 @@ use cairn_remote::s3::{Address, Call, Store, thumbprint};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
+use cairn_world::lock;
 use serde::{Deserialize, Serialize};
 
 use crate::fault::Fault;
 use crate::line::{Endpoint, Line};
-use crate::{Replicator, lock, tuning};
+use crate::{Replicator, tuning};
 
 /// The lowest bandwidth limit. Stores close the connections of slower senders.
 const BANDWIDTH_MIN: u64 = 16 << 10;

@@ -25,6 +25,7 @@ use cairn_service::changes::{ChangePage, ChangeReader};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
+use cairn_world::lock;
 use prost::Message as _;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
@@ -37,7 +38,7 @@ use crate::link::{Link, Report};
 use crate::progress::{Existing, Progress, Rate};
 use crate::replicator::Runner;
 use crate::rows::{self, Look};
-use crate::{lock, tuning};
+use crate::tuning;
 
 pub(crate) use self::window::{Mark, is_sent};
 

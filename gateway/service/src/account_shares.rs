@@ -5,10 +5,11 @@
 //! it can therefore leaves a part to the next account, unless almost nothing was left.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use cairn_model::{DomainId, limits};
 use cairn_objects::{Code, S3Error};
+use cairn_world::lock;
 
 use crate::Service;
 
@@ -121,7 +122,7 @@ impl Shared {
     }
 
     fn held(&self) -> MutexGuard<'_, BTreeMap<DomainId, usize>> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.held)
     }
 }
 

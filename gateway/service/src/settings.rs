@@ -8,7 +8,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use cairn_data::error;
@@ -26,6 +26,7 @@ use cairn_objects::{BucketName, Code, S3Error};
 use cairn_policy::{Place, Policy, PublicAccessBlock};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
+use cairn_world::lock;
 
 use crate::buckets::ownership;
 use crate::{BucketAccess, Service, tuning};
@@ -112,7 +113,7 @@ pub(crate) struct KnownSettings {
 
 impl KnownSettings {
     fn all(&self) -> MutexGuard<'_, BTreeMap<String, Known>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.known)
     }
 
     fn get(&self, name: &str) -> Option<Known> {

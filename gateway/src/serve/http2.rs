@@ -11,12 +11,12 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use cairn_model::limits;
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 use hyper::rt::Executor;
 use hyper::server::conn::http2;
 use hyper_util::rt::TokioTimer;
@@ -66,7 +66,7 @@ struct Taken {
 
 impl Pace {
     fn taken(&self) -> MutexGuard<'_, Taken> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// Records that hyper asks for the next piece.
@@ -140,7 +140,7 @@ impl Streams {
     /// Registers a new stream. Its future follows in the same poll of the connection.
     pub(super) fn call(&self) -> Pace {
         let pace = Pace::default();
-        let mut called = self.called.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut called = lock(&self.called);
         *called = Some(pace.clone());
         pace
     }
@@ -151,7 +151,7 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     fn execute(&self, stream: F) {
-        let mut called = self.called.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut called = lock(&self.called);
         let guarded = Guarded {
             stream: Box::pin(stream),
             pace: called.take().unwrap_or_default(),

@@ -4,8 +4,9 @@
 //! therefore apply to it too.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
+use cairn_world::lock;
 use futures_util::future::BoxFuture;
 
 /// An extension of each request that asks for an upgrade over HTTP/1. A handler that agrees leaves here what
@@ -22,13 +23,13 @@ impl fmt::Debug for Takeover {
 impl Takeover {
     /// Sets what the connection does after the response, whose status must be 101.
     pub(crate) fn set(&self, successor: impl Future<Output = ()> + Send + 'static) {
-        let mut slot = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = lock(&self.0);
         *slot = Some(Box::pin(successor));
     }
 
     /// Takes what the connection has to do.
     pub(super) fn take(&self) -> Option<BoxFuture<'static, ()>> {
-        let mut slot = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slot = lock(&self.0);
         slot.take()
     }
 }

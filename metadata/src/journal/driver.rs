@@ -4,9 +4,9 @@
 //! [`Front`] has the state that callers and readers use, and [`Back`] the state that only the writing side uses. To
 //! lock both, lock the back first.
 
-use cairn_world::{DiskFile, DiskLock};
+use cairn_world::{DiskFile, DiskLock, ignore_poison, lock};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -38,18 +38,14 @@ pub(super) struct Back {
     pub(super) lock: Option<Box<dyn DiskLock>>,
 }
 
+/// After a panic of a thread the data behind the locks is still consistent. `Front::failed` says whether the journal
+/// can be used.
 pub(super) struct Shared {
     pub(super) settings: JournalSettings,
     pub(super) front: Mutex<Front>,
     pub(super) wake: Condvar,
     pub(super) back: Mutex<Back>,
     pub(super) groups: watch::Sender<u64>,
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // After a panic of another thread the data is still consistent. `Front::failed` says whether the journal can be
-    // used.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Shared {
@@ -231,10 +227,7 @@ impl Shared {
                 self.settings.seal_after
             };
             front.asleep = true;
-            let (guard, timeout) = self
-                .wake
-                .wait_timeout(front, limit)
-                .unwrap_or_else(PoisonError::into_inner);
+            let (guard, timeout) = ignore_poison(self.wake.wait_timeout(front, limit));
             front = guard;
             front.asleep = false;
             if timeout.timed_out() && !sealed && front.queue.is_empty() && !front.closing {

@@ -4,13 +4,13 @@
 //! the order of the calls.
 
 use cairn_model::planted::{Bug, planted};
-use cairn_world::{Disk, Entropy};
+use cairn_world::{Disk, Entropy, lock};
 use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use tokio::sync::watch;
 
-use super::driver::{self, Back, Front, Shared, lock};
+use super::driver::{self, Back, Front, Shared};
 use super::format::Record;
 use super::writer::Pending;
 use super::{Driver, JournalError, JournalSettings, LogEntry, LogPosition, Vote, opening};

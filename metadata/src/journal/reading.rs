@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use cairn_store::access::is_damage;
+use cairn_world::lock;
 use std::ops::Range;
 
-use super::driver::lock;
 use super::format::{self, Place};
 use super::index::{Found, Location};
 use super::log::Journal;

@@ -1,7 +1,9 @@
 //! Replaces the segment files. A segment that is used again keeps old entries until they are overwritten, so purging the
 //! log does not remove its contents from the disk.
 
-use super::driver::{files, lock};
+use cairn_world::lock;
+
+use super::driver::files;
 use super::{Journal, JournalError};
 
 impl Journal {

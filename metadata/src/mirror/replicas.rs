@@ -2,10 +2,10 @@
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cairn_world::{Capabilities, Disk, Entropy};
+use cairn_world::{Capabilities, Disk, Entropy, lock};
 
 use super::superblock::{self, Superblock};
 use super::writer_thread::{Job, WriterThread};
@@ -26,10 +26,6 @@ pub(super) fn has_room(disk: &dyn Disk) -> io::Result<()> {
         true => Err(io::ErrorKind::StorageFull.into()),
         false => Ok(()),
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A disk beside the first one. Every such disk has a superblock, but not every one holds a copy.

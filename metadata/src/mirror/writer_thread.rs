@@ -4,10 +4,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 
-use cairn_world::DiskFile;
+use cairn_world::{DiskFile, ignore_poison, lock};
 
 /// Most bytes and jobs in the queue. A snapshot is synced often enough to stay below them.
 const BYTES_MAX: usize = 16 << 20;
@@ -98,7 +98,7 @@ impl WriterThread {
                 .shared
                 .changed
                 .wait_timeout_while(queue, half, &mut waits);
-            let (after, waited) = waited.unwrap_or_else(PoisonError::into_inner);
+            let (after, waited) = ignore_poison(waited);
             queue = after;
             if !waited.timed_out() {
                 return queue;
@@ -121,7 +121,7 @@ impl Queue {
 
 impl Shared {
     fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.queue)
     }
 
     fn serve(&self) {
@@ -129,10 +129,7 @@ impl Shared {
         loop {
             let has_nothing = |queue: &mut Queue| queue.jobs.is_empty() && !queue.is_closed;
             let waited = self.changed.wait_while(self.queue(), has_nothing);
-            let next = waited
-                .unwrap_or_else(PoisonError::into_inner)
-                .jobs
-                .pop_front();
+            let next = ignore_poison(waited).jobs.pop_front();
             let Some((bytes, job)) = next else {
                 return;
             };

@@ -1,11 +1,11 @@
 //! Pauses between steps, time limits for calls, and disks that are left alone for a while.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use cairn_model::DiskId;
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 use tokio::sync::watch;
 
 /// Sleeps for `pause` and returns true, or returns false as soon as `stop` turns true.
@@ -39,7 +39,7 @@ pub(super) struct AvoidedDisks(Mutex<BTreeMap<DiskId, Duration>>);
 
 impl AvoidedDisks {
     fn all(&self) -> MutexGuard<'_, BTreeMap<DiskId, Duration>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// Avoids `disk` for `time` from `now` on.

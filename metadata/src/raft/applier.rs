@@ -1,12 +1,12 @@
 //! Implements openraft's state machine and snapshot builder.
 
 use cairn_store::View;
-use cairn_world::buggify;
+use cairn_world::{buggify, lock};
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use super::StateMachine;
 use super::network::RaftSnapshot;
@@ -18,10 +18,6 @@ use crate::journal::Journal;
 use crate::snapshot::{SnapshotHandle, SnapshotMeta};
 
 type SnapshotMetaOf = openraft::alias::SnapshotMetaOf<TypeConfig>;
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// Entries that are applied with one batch.
 #[derive(Default)]

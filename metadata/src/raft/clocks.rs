@@ -8,11 +8,11 @@
 //! middle, the one nearer to the previous median is taken. Otherwise one wrong clock of three would make both others
 //! look wrong as soon as one of them is away.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use cairn_model::limits;
-use cairn_world::WallMillis;
+use cairn_world::{WallMillis, lock};
 
 use super::errors::Member;
 use super::host::{RaftHost, WeakHost};
@@ -89,11 +89,11 @@ pub(super) struct Clocks(Mutex<Option<Anchor>>);
 
 impl Clocks {
     fn set(&self, anchor: Anchor) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(anchor);
+        *lock(&self.0) = Some(anchor);
     }
 
     fn anchor(&self) -> Option<Anchor> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.0)
     }
 }
 

@@ -7,11 +7,12 @@
 //! each of these events the feature level waits until all gateways in service have called again.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use cairn_model::format_version::LEVEL_OF_GATEWAYS;
 use cairn_state::query;
+use cairn_world::lock;
 
 use super::host::RaftHost;
 use super::stores::Stores;
@@ -59,7 +60,7 @@ impl Gateways {
     }
 
     fn heard(&self) -> MutexGuard<'_, Heard> {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.heard)
     }
 
     fn note(&self, gateway: u64, level: u32, now: Duration) {

@@ -1,12 +1,12 @@
 //! Opens a member of the Raft group, answers reads, and stops it.
 
 use cairn_store::{StoreError, View};
-use cairn_world::{Clock, Disk, Entropy};
+use cairn_world::{Clock, Disk, Entropy, lock};
 use openraft::errors::{InitializeError as RaftInitializeError, RaftError};
 use openraft::{BasicNode, Config, ServerState, SnapshotPolicy};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 use tokio::sync::{Semaphore, watch};
 
@@ -74,10 +74,6 @@ pub(super) struct Inner {
 fn are_all(membership: &RaftMembership, member: u64) -> bool {
     let mut voters = membership.get_joint_config().iter().flatten().peekable();
     voters.peek().is_some() && voters.all(|voter| *voter == member)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Drop for Inner {

@@ -4,8 +4,10 @@
 //! call it know. A member that has not answered recently may come back with any build, so it counts as the oldest one.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
+
+use cairn_world::lock;
 
 use super::host::RaftHost;
 use super::settings::REPORT_VALID;
@@ -26,13 +28,13 @@ impl<T> Default for Reported<T> {
 impl<T: Copy> Reported<T> {
     /// Notes a report of `member`.
     pub(super) fn note(&self, member: u64, report: T, now: Duration) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(&self.0);
         all.insert(member, (now, report));
     }
 
     /// The last report of `member`; `None` if it is too old.
     pub(super) fn of(&self, member: u64, now: Duration) -> Option<T> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = lock(&self.0);
         let (at, report) = all.get(&member)?;
         (now.saturating_sub(*at) < REPORT_VALID).then_some(*report)
     }

@@ -3,11 +3,11 @@
 //! A store that cannot write its tables fails for good. If that happened to a majority of the voters, not even deletes
 //! would be possible. So commands that need space are refused while any voter has too little.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use cairn_wire::commands::Space;
-use cairn_world::Disk;
+use cairn_world::{Disk, lock};
 
 use super::levels::Reported;
 
@@ -77,7 +77,7 @@ pub(super) struct Own(Mutex<Option<(Duration, Room)>>);
 impl Own {
     /// Returns the last measurement, or calls `measure` if it is too old.
     pub(super) fn room(&self, now: Duration, measure: impl FnOnce() -> Room) -> Room {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = lock(&self.0);
         let valid = last.filter(|(at, _)| now.saturating_sub(*at) < MEASUREMENT_VALID);
         let (_, room) = *last.insert(valid.unwrap_or_else(|| (now, measure())));
         room

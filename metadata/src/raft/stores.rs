@@ -2,10 +2,11 @@
 
 use bytes::Bytes;
 use cairn_store::{OldFiles, OrderedStore, StoreError, View};
+use cairn_world::{lock, read_lock, write_lock};
 use openraft::{EntryPayload, StoredMembership};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, RwLock};
 
 use super::commit::{self, Commit, Effect};
 use super::generations::Generations;
@@ -57,10 +58,6 @@ pub(super) struct Stores {
     pub(super) inline: bool,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Stores {
     pub(super) fn new(
         store: Arc<dyn OrderedStore>,
@@ -106,10 +103,7 @@ impl Stores {
 
     /// A view of all applied entries.
     pub(super) fn view(&self) -> Box<dyn View> {
-        self.serving
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .view()
+        read_lock(&self.serving).view()
     }
 
     /// The last applied entry.
@@ -307,7 +301,7 @@ impl Stores {
             failed: None,
         };
         *lock(&self.current) = next;
-        *self.serving.write().unwrap_or_else(PoisonError::into_inner) = serving;
+        *write_lock(&self.serving) = serving;
         Ok(())
     }
 

@@ -3,9 +3,9 @@
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
 use cairn_store::View;
-use cairn_world::{Access, Disk, DiskFile, OpenMode};
+use cairn_world::{Access, Disk, DiskFile, OpenMode, lock};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::{SnapshotError, SnapshotHandle, SnapshotMeta, writer};
 
@@ -98,7 +98,7 @@ impl Shelf {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// All usable snapshots, newest first.

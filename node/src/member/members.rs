@@ -1,12 +1,13 @@
 //! The members of the cluster as one process knows them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{RwLock, RwLockReadGuard};
 
 use cairn_model::{DiskId, NodeId};
 use cairn_rpc::quic::join::JoinToken;
 use cairn_rpc::quic::{Membership, Peer, Role, Roles};
 use cairn_wire::metadata::{MembersAnswer, Node};
+use cairn_world::{read_lock, write_lock};
 
 /// The nodes of the cluster and their disks. Every connection and every call consults them.
 #[derive(Debug)]
@@ -62,7 +63,7 @@ impl Members {
     }
 
     fn known(&self) -> RwLockReadGuard<'_, Known> {
-        self.known.read().unwrap_or_else(PoisonError::into_inner)
+        read_lock(&self.known)
     }
 
     /// Replaces the known members. Returns whether anything changed.
@@ -83,7 +84,7 @@ impl Members {
             disks: answer.disks.iter().filter_map(disk).collect(),
             answer,
         };
-        *self.known.write().unwrap_or_else(PoisonError::into_inner) = known;
+        *write_lock(&self.known) = known;
         true
     }
 

@@ -1,7 +1,7 @@
 //! The other members of the cluster, as one process sees and calls them.
 
 use std::fmt::Debug;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -12,7 +12,7 @@ use cairn_storage_node::{StorageNode, upkeep};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{DiskStatus, GetMembers, MembersAnswer, Query};
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 
 use super::clients::{DiskClients, ReplicaClients};
 use super::members::Members;
@@ -62,7 +62,7 @@ pub trait MemberStore: Debug + Send + Sync {
 /// A store in memory.
 impl MemberStore for Mutex<MembersAnswer> {
     fn store(&self, members: &MembersAnswer) {
-        *self.lock().unwrap_or_else(PoisonError::into_inner) = members.clone();
+        *lock(self) = members.clone();
     }
 }
 

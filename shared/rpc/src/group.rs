@@ -12,12 +12,12 @@
 
 use std::collections::VecDeque;
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Answer, Query, Reply};
-use cairn_world::buggify;
+use cairn_world::{buggify, lock};
 
 use crate::{MetadataError, MetadataService};
 
@@ -123,11 +123,11 @@ impl MetadataGroup {
     /// The replica that last answered as the leader or forwarded calls to it.
     #[must_use]
     pub fn leader(&self) -> Option<u64> {
-        *self.leader.lock().unwrap_or_else(PoisonError::into_inner)
+        *lock(&self.leader)
     }
 
     fn remember_leader(&self, leader: Option<u64>) {
-        *self.leader.lock().unwrap_or_else(PoisonError::into_inner) = leader;
+        *lock(&self.leader) = leader;
     }
 
     async fn call<T, F>(

@@ -17,10 +17,11 @@ mod recorder;
 use std::borrow::Cow;
 use std::fmt::{self, Debug, Write};
 use std::future::Future;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use cairn_telemetry::{RequestId, TraceParent};
 use cairn_wire::metadata as wire;
+use cairn_world::lock;
 use futures_util::future::Either;
 
 pub use recorder::{Batch, Kind, Recorder, Span, Value};
@@ -53,7 +54,7 @@ struct OpenSpan {
 
 impl OpenSpan {
     fn change(&self, change: impl FnOnce(&mut Span)) {
-        change(&mut self.span.lock().unwrap_or_else(PoisonError::into_inner));
+        change(&mut lock(&self.span));
     }
 }
 

@@ -12,9 +12,10 @@
 use std::hash::{DefaultHasher, Hasher as _};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use cairn_world::lock;
 
 use crate::{Batch, Change, OldFiles, OrderedStore, Scan, See, StoreError, View};
 
@@ -68,10 +69,6 @@ impl Slots {
             Change::Put(_) | Change::Delete => slot.row = None,
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl CachedRows {

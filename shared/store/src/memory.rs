@@ -13,10 +13,11 @@ mod scan;
 
 use crate::{Batch, Change, OrderedStore, Scan, StoreError, View};
 use bytes::Bytes;
+use cairn_world::{read_lock, write_lock};
 use scan::MemoryScan;
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 /// Number of superseded versions that are examined when a view closes or the store is persisted. A
 /// commit examines twice as many as it supersedes, so the backlog shrinks.
@@ -114,11 +115,11 @@ impl MemoryStore {
     }
 
     fn read(&self) -> RwLockReadGuard<'_, Versions> {
-        self.shared.read().unwrap_or_else(PoisonError::into_inner)
+        read_lock(&self.shared)
     }
 
     fn write(&self) -> RwLockWriteGuard<'_, Versions> {
-        self.shared.write().unwrap_or_else(PoisonError::into_inner)
+        write_lock(&self.shared)
     }
 }
 

@@ -14,10 +14,11 @@
 
 use crate::{Batch, Change, OrderedStore, Row, Scan, StoreError, View, bounds};
 use bytes::Bytes;
+use cairn_world::{read_lock, write_lock};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::path::Path;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 /// The size of sled's cache in bytes.
@@ -83,11 +84,11 @@ impl SledStore {
 
 impl Shared {
     fn read(&self) -> RwLockReadGuard<'_, History> {
-        self.history.read().unwrap_or_else(PoisonError::into_inner)
+        read_lock(&self.history)
     }
 
     fn write(&self) -> RwLockWriteGuard<'_, History> {
-        self.history.write().unwrap_or_else(PoisonError::into_inner)
+        write_lock(&self.history)
     }
 
     fn commit(&self, batch: &Batch) -> Result<(), StoreError> {

@@ -4,7 +4,9 @@
 //! reused. Otherwise the kernel would have to allocate and clear them each time, although they are
 //! overwritten at once.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
+
+use crate::lock;
 
 use bytemuck::{Pod, Zeroable};
 
@@ -39,7 +41,7 @@ struct Spare {
 }
 
 fn spare() -> MutexGuard<'static, Spare> {
-    SPARE.lock().unwrap_or_else(PoisonError::into_inner)
+    lock(&SPARE)
 }
 
 impl Spare {

@@ -26,10 +26,11 @@ pub const fn buggify(_name: &'static str) -> bool {
 
 #[cfg(debug_assertions)]
 mod points {
+    use crate::lock;
     use crate::sim::entropy::SeededRng;
     use std::collections::BTreeMap;
     use std::sync::atomic::{AtomicBool, Ordering};
-    use std::sync::{Mutex, MutexGuard, PoisonError};
+    use std::sync::{Mutex, MutexGuard};
 
     /// How many in ten points a seed enables.
     const ENABLED_OF_TEN: u64 = 3;
@@ -153,7 +154,7 @@ mod points {
     }
 
     fn run() -> MutexGuard<'static, Run> {
-        RUN.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&RUN)
     }
 
     /// FNV-1a. The hasher of the standard library may change between releases.

@@ -7,6 +7,8 @@
 //! Builds with debug assertions contain two kinds of switches for the simulation: planted bugs
 //! ([`mod@cairn_model::planted`]) and rare branches ([`mod@buggify`]). The interface to the network is in
 //! `cairn_rpc`, because the simulation replaces whole calls and not packets.
+//!
+//! The crate also has the functions with which all others take their locks, such as [`lock`].
 
 pub mod aligned;
 mod alignment;
@@ -14,6 +16,7 @@ pub mod buggify;
 pub mod clock;
 pub mod disk;
 pub mod entropy;
+mod locks;
 mod name;
 pub mod real;
 pub mod sim;
@@ -23,3 +26,4 @@ pub use buggify::buggify;
 pub use clock::{Clock, WallMillis};
 pub use disk::{Access, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space};
 pub use entropy::Entropy;
+pub use locks::{ignore_poison, lock, read_lock, write_lock};

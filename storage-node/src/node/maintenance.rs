@@ -1,8 +1,9 @@
 //! The background work of one disk, and the order in which its parts run.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use cairn_rpc::ShardError;
+use cairn_world::lock;
 
 use crate::background::{BackgroundStep, Compact, Progress, Reclaim, Scrub};
 use crate::volume::{ScrubCounts, Volume};
@@ -35,7 +36,7 @@ impl Maintenance {
     }
 
     fn steps(&self) -> MutexGuard<'_, Steps> {
-        self.steps.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.steps)
     }
 
     /// Alternates between reclaiming and compaction, because either can have work for hours.

@@ -10,10 +10,11 @@
 //! The table is kept in memory only. A node that has just started accepts any epoch. That is safe,
 //! because the metadata checks the epoch of each chunk when it is committed.
 
-use std::sync::{PoisonError, RwLock};
+use std::sync::RwLock;
 
 use cairn_model::{DiskId, Incarnation, limits};
 use cairn_rpc::ShardError;
+use cairn_world::{read_lock, write_lock};
 use tokio::sync::Notify;
 
 /// Rows of the partition table, all or some, as one metadata response returned them.
@@ -128,7 +129,7 @@ impl Partitions {
         {
             return Err(ShardError::Refused("the partition table is invalid"));
         }
-        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = write_lock(&self.known);
         if update.generation > known.generation {
             *known = Known {
                 generation: update.generation,
@@ -166,7 +167,7 @@ impl Partitions {
         epoch: u64,
         access: Access,
     ) -> Result<(), ShardError> {
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        let known = read_lock(&self.known);
         let newer = match known.row(incarnation) {
             Some(row) if epoch < row.epoch => {
                 let current = row.epoch;
@@ -190,7 +191,7 @@ impl Partitions {
     }
 
     fn want(&self, epoch: u64) {
-        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = write_lock(&self.known);
         known.wanted = known.wanted.max(Some(epoch));
         self.update_needed.notify_one();
     }
@@ -198,7 +199,7 @@ impl Partitions {
     /// Returns the highest epoch that a caller has used since the last update and that the node
     /// does not know, or `None` if no update is needed.
     pub(super) fn wanted(&self) -> Option<u64> {
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        let known = read_lock(&self.known);
         known.wanted
     }
 

@@ -1,9 +1,11 @@
 //! The threads of one disk. They only call the steps that the other modules provide.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
+
+use cairn_world::{ignore_poison, lock};
 
 use super::maintenance::Maintenance;
 use crate::background::Progress;
@@ -35,16 +37,17 @@ struct Signal {
 impl Signal {
     /// Sleeps for up to `pause`. Returns true if the flag is set.
     fn pause(&self, pause: Duration) -> bool {
-        let stopped = self.stopped.lock().unwrap_or_else(PoisonError::into_inner);
-        let (stopped, _) = self
-            .changed
-            .wait_timeout_while(stopped, pause, |stopped| !*stopped)
-            .unwrap_or_else(PoisonError::into_inner);
+        let stopped = lock(&self.stopped);
+        let (stopped, _) = ignore_poison(self.changed.wait_timeout_while(
+            stopped,
+            pause,
+            |stopped| !*stopped,
+        ));
         *stopped
     }
 
     fn stop(&self) {
-        *self.stopped.lock().unwrap_or_else(PoisonError::into_inner) = true;
+        *lock(&self.stopped) = true;
         self.changed.notify_all();
     }
 }
@@ -103,11 +106,11 @@ impl Drop for DiskThreads {
 }
 
 fn keep(slot: &Mutex<Option<JoinHandle<()>>>, thread: JoinHandle<()>) {
-    *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(thread);
+    *lock(slot) = Some(thread);
 }
 
 fn join(slot: &Mutex<Option<JoinHandle<()>>>) {
-    let thread = slot.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let thread = lock(slot).take();
     if let Some(thread) = thread {
         let _panicked = thread.join();
     }

@@ -18,9 +18,8 @@
 mod group;
 mod queue;
 
-use std::sync::PoisonError;
-
 use cairn_rpc::{ShardDelete, ShardError};
+use cairn_world::lock;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use super::index::{SegmentRow, StateRow};
@@ -78,10 +77,7 @@ impl Volume {
 
     /// Commits one group of jobs and returns their number.
     pub(crate) fn step(&self) -> usize {
-        let mut commit_state = self
-            .commit_state
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut commit_state = lock(&self.commit_state);
         let jobs = self.queue.take();
         let count = jobs.len();
         if count > 0 {
@@ -143,10 +139,7 @@ impl Volume {
             return Ok(());
         }
         while self.step() > 0 {}
-        let commit_state = self
-            .commit_state
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let commit_state = lock(&self.commit_state);
         if let Some(fault) = self.fault() {
             return Err(ShardError::Failed(fault.to_owned()));
         }

@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use cairn_model::{ChunkId, Incarnation};
 use cairn_store::access::is_damage;
+use cairn_world::lock;
 
 use crate::tuning::DAMAGE_KEPT;
 
@@ -64,7 +65,7 @@ pub(super) struct DamageLog(Mutex<VecDeque<Damage>>);
 
 impl DamageLog {
     pub(super) fn add(&self, damage: Damage) {
-        let mut log = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut log = lock(&self.0);
         log.retain(|old| (old.incarnation, old.shard) != (damage.incarnation, damage.shard));
         if log.len() == DAMAGE_KEPT {
             log.pop_front();
@@ -73,7 +74,7 @@ impl DamageLog {
     }
 
     pub(super) fn take(&self) -> Vec<Damage> {
-        let mut log = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut log = lock(&self.0);
         log.drain(..).collect()
     }
 }

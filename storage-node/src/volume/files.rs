@@ -6,10 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use cairn_store::access::is_damage;
-use cairn_world::{Access, Disk, DiskFile, OpenMode, buggify};
+use cairn_world::{Access, Disk, DiskFile, OpenMode, buggify, lock};
 
 use super::identity;
 use crate::tuning::{FILES_OPEN, UNIT};
@@ -71,7 +71,7 @@ impl Files {
     }
 
     fn open(&self) -> std::sync::MutexGuard<'_, Open> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.open)
     }
 
     /// Adds the path of a segment's file to an error.

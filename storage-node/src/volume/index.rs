@@ -17,10 +17,11 @@ mod edit;
 mod rows;
 
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use cairn_model::Incarnation;
 use cairn_store::{Batch, OrderedStore, StoreError, prefix_end};
+use cairn_world::lock;
 
 pub(crate) use edit::{Edit, Effect};
 pub(crate) use rows::{Entry, SegmentRow, StateRow, TombstoneRow};
@@ -196,7 +197,7 @@ impl Index {
         &self,
         change: impl FnOnce(&mut Edit) -> Result<(), E>,
     ) -> Result<Vec<Effect>, E> {
-        let _lock = self.changes.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = lock(&self.changes);
         let mut edit = Edit::new(self.store.view());
         change(&mut edit)?;
         let (batch, effects) = edit.into_parts();
@@ -213,7 +214,7 @@ impl Index {
 
     /// Deletes all rows, in bounded batches.
     pub(crate) fn clear(&self) -> Result<(), StoreError> {
-        let _lock = self.changes.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = lock(&self.changes);
         loop {
             let mut batch = Batch::default();
             let view = self.store.view();

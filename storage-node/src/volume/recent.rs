@@ -5,9 +5,10 @@
 //! shard it is, and if it does not, the index is asked.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use cairn_model::Incarnation;
+use cairn_world::lock;
 
 use super::index::Entry;
 use crate::tuning::RECENT_RECORDS;
@@ -39,7 +40,7 @@ fn key(entry: &Entry) -> (Incarnation, u8) {
 
 impl Recent {
     fn halves(&self) -> MutexGuard<'_, Halves> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     pub(super) fn get(&self, incarnation: Incarnation, shard: u8) -> Option<Entry> {

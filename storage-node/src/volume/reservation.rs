@@ -7,10 +7,10 @@
 //!     └─dropped: space is allocated again             └─dropped: space is garbage
 //! ```
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use cairn_rpc::ShardError;
-use cairn_world::buggify;
+use cairn_world::{buggify, lock};
 
 use super::index::Entry;
 use super::{Place, Purpose, Volume};
@@ -95,7 +95,7 @@ impl Reservation {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// From now on, dropping the reservation does not make the space available again.

@@ -2,11 +2,10 @@
 //! file system space the store uses.
 
 use std::io;
-use std::sync::PoisonError;
 
 use cairn_rpc::ShardError;
 use cairn_store::access::is_damage;
-use cairn_world::{DiskFile, Space};
+use cairn_world::{DiskFile, Space, lock};
 
 use super::files::DIR;
 use super::index::SegmentRow;
@@ -30,7 +29,7 @@ impl Volume {
             if let Some(place) = self.ledger().reserve(purpose) {
                 return Ok(place);
             }
-            let _lock = self.creation.lock().unwrap_or_else(PoisonError::into_inner);
+            let _lock = lock(&self.creation);
             if let Some(place) = self.ledger().reserve(purpose) {
                 return Ok(place);
             }
@@ -41,7 +40,7 @@ impl Volume {
     /// Starts a new segment although the current one still has space. If that fails, the current
     /// one stays in use.
     pub(super) fn roll(&self, purpose: Purpose) {
-        let _lock = self.creation.lock().unwrap_or_else(PoisonError::into_inner);
+        let _lock = lock(&self.creation);
         if let Err(error) = self.grow(purpose) {
             tracing::debug!(disk = %self.id(), %error, "no new segment could be created");
         }
@@ -161,26 +160,19 @@ impl Volume {
 
     /// Like [`Volume::is_full`], but uses the last measurement.
     pub(crate) fn was_full(&self) -> bool {
-        let seen = self.measured_space.lock();
-        seen.unwrap_or_else(PoisonError::into_inner).0 < self.settings.segment_len
+        lock(&self.measured_space).0 < self.settings.segment_len
     }
 
     /// Measures the free space. If that fails, the last measurement stays.
     pub(crate) fn measure_space(&self) {
         if let Ok(seen) = self.free_space() {
-            *self
-                .measured_space
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner) = seen;
+            *lock(&self.measured_space) = seen;
         }
     }
 
     /// The space available to clients and the total size, in bytes, as last measured.
     pub(crate) fn measured_space(&self) -> (u64, u64) {
-        let (free, total) = *self
-            .measured_space
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let (free, total) = *lock(&self.measured_space);
         (self.for_clients(free), total)
     }
 

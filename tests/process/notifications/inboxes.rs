@@ -3,12 +3,13 @@
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_nats::jetstream;
 use cairn_tests::patience::eventually;
 use cairn_tests::tools::must_run;
+use cairn_world::lock;
 use lapin::options::{BasicGetOptions, QueueDeclareOptions};
 use lapin::types::FieldTable;
 use rdkafka::consumer::{BaseConsumer, Consumer as _};
@@ -86,7 +87,7 @@ fn serve(socket: TcpStream, config: Arc<ServerConfig>, taken: &Mutex<Vec<String>
         let mut body = vec![0; length];
         stream.read_exact(&mut body).ok()?;
         let message = String::from_utf8(body).ok()?;
-        let mut all = taken.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = lock(taken);
         all.push(message);
         drop(all);
         let answer = b"HTTP/1.1 204 No Content\r\n\r\n";
@@ -96,7 +97,7 @@ fn serve(socket: TcpStream, config: Arc<ServerConfig>, taken: &Mutex<Vec<String>
 
 impl Inbox for Webhook {
     fn take(&mut self) -> Vec<String> {
-        std::mem::take(&mut *self.taken.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *lock(&self.taken))
     }
 }
 

@@ -20,7 +20,7 @@ mod uploads;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 pub use chunks::When;
 pub use event::{Ended, Event, Like, Made, Register, Sight, Thing, Time, What};
@@ -28,6 +28,7 @@ pub use forms::{Form, Forms};
 pub use listings::{Asked, Page, Row};
 
 use crate::linear::Value;
+use cairn_world::lock;
 use chunks::Chunks;
 use listings::{Listings, LostCreations};
 use registers::Registers;
@@ -121,7 +122,7 @@ impl History {
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// Sets whether the simulation injects faults. Without faults, every request must get the expected

@@ -1,10 +1,11 @@
 //! Reads the pages of manifests and caches where they end.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use cairn_wire::metadata as wire;
+use cairn_world::lock;
 
 use super::MALFORMED;
 use crate::metadata::{Metadata, QueryError};
@@ -56,7 +57,7 @@ impl Pages {
     }
 
     fn known(&self) -> MutexGuard<'_, BTreeMap<Bytes, Ends>> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.known)
     }
 
     /// Reads one page of a manifest.

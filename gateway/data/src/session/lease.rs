@@ -7,9 +7,10 @@
 //! A job can also end while its session stays open. [`Lease::settled`] therefore waits for the commands that are still
 //! under way.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use cairn_model::planted::{Bug, planted};
+use cairn_world::lock;
 use tokio::sync::watch;
 
 use super::Entered;
@@ -48,13 +49,12 @@ impl Lease {
 
     /// Returns a guard of the session.
     pub fn session(&self) -> Entered {
-        let session = self.session.lock();
-        session.unwrap_or_else(PoisonError::into_inner).clone()
+        lock(&self.session).clone()
     }
 
     /// Notes that a newer session holds the job. Work that goes on leaves the old one as long reads and uploads do.
     pub fn moved_to(&self, session: Entered) {
-        let mut held = self.session.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut held = lock(&self.session);
         let left = std::mem::replace(&mut *held, session);
         if planted(Bug::JobKeepsSession) {
             std::mem::forget(left);

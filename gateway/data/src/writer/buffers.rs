@@ -3,9 +3,10 @@
 //! The encryption can only write to memory that has been initialized, and to clear a new buffer takes a fifth of the
 //! time of the encryption. Buffers are therefore used again when the disks and the hashing threads are done with them.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use bytes::Bytes;
+use cairn_world::lock;
 
 /// The most buffers that are kept while they are not in use.
 const FREE_MAX: usize = 2;
@@ -15,10 +16,6 @@ const FREE_MAX: usize = 2;
 pub(super) struct Buffers(Arc<Free>);
 
 type Free = Mutex<Vec<Vec<u8>>>;
-
-fn lock(free: &Free) -> MutexGuard<'_, Vec<Vec<u8>>> {
-    free.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 impl Buffers {
     /// Returns a buffer of `length` bytes, which have any value, with room for `padding` more.

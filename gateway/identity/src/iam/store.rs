@@ -1,7 +1,7 @@
 //! Reads and changes the records of accounts, and remembers what was read.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use cairn_data::error;
@@ -12,6 +12,7 @@ use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
+use cairn_world::lock;
 
 use super::directory::{Directory, KeyChange};
 use super::documents::{
@@ -50,10 +51,6 @@ pub(crate) struct KnownAccounts {
     reading: Mutex<BTreeMap<String, Arc<tokio::sync::Mutex<()>>>>,
     /// Held while changes are stored. Without it, many changes at the same time would refuse each other.
     turn: tokio::sync::Mutex<()>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl KnownAccounts {

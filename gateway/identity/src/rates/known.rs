@@ -5,13 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
+use cairn_world::lock;
 
 use super::limiter::Limiter;
 use super::{RateLimit, RateLimits};
@@ -62,7 +63,7 @@ pub(crate) struct KnownLimits {
 
 impl KnownLimits {
     fn accounts(&self) -> MutexGuard<'_, BTreeMap<String, Known>> {
-        self.accounts.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.accounts)
     }
 
     /// Returns the limits for an access key, or `None` if those of its account have not been read at

@@ -1,9 +1,10 @@
 //! Grants what the limit of one account or access key allows.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex};
 use std::time::Duration;
 
 use cairn_objects::{Code, S3Error};
+use cairn_world::lock;
 
 use super::RateLimit;
 use super::bucket::{Rate, TokenBucket};
@@ -14,10 +15,6 @@ pub(super) struct Limiter {
     pub(super) limit: RateLimit,
     requests: Mutex<TokenBucket>,
     bytes: Mutex<TokenBucket>,
-}
-
-fn lock(bucket: &Mutex<TokenBucket>) -> MutexGuard<'_, TokenBucket> {
-    bucket.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Limiter {

@@ -1,7 +1,7 @@
 //! Records when access keys are used. A gateway collects the access keys and stores all of them with one command.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_ACCESS_CONTROL;
@@ -9,6 +9,7 @@ use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
+use cairn_world::lock;
 
 use super::User;
 use crate::{Identities, tuning};
@@ -19,7 +20,7 @@ pub(crate) struct KeyUses(Mutex<BTreeSet<String>>);
 
 impl KeyUses {
     fn all(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The gateway asks the metadata for the master key when it needs the key for the first time, and keeps it in memory.
 
-use std::sync::{PoisonError, RwLock};
+use std::sync::RwLock;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use cairn_objects::{Code, S3Error, SecretKey};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::answer::Answer;
 use cairn_wire::metadata::query::Query;
+use cairn_world::{read_lock, write_lock};
 
 use crate::Identities;
 
@@ -22,12 +23,12 @@ pub(crate) struct KnownKey(RwLock<Option<MasterKey>>);
 
 impl KnownKey {
     fn get(&self) -> Option<MasterKey> {
-        let known = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let known = read_lock(&self.0);
         known.clone()
     }
 
     fn set(&self, key: MasterKey) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Some(key);
+        *write_lock(&self.0) = Some(key);
     }
 }
 

@@ -1,7 +1,7 @@
 //! Live imports: requests for objects that are not transferred yet.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -13,6 +13,7 @@ use cairn_s3::{BucketName, ObjectKey, S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_service::listings::ListObjects;
 use cairn_service::old_store::{Fetched, OldObject, OldPage, OldStore};
+use cairn_world::lock;
 use serde_json::Value;
 
 use super::encryption::MissingKeys;
@@ -47,7 +48,7 @@ pub(super) struct Live {
 
 impl Import {
     fn known(&self) -> MutexGuard<'_, BTreeMap<String, Known>> {
-        self.live.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.live)
     }
 
     /// Returns a live import, or `None` if its job was cancelled.

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeSet;
 use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,6 +18,7 @@ use cairn_objects::S3Error;
 use cairn_remote::notifications::LANES;
 use cairn_service::Service;
 use cairn_service::notifications::{KnownBuckets, Notice, NoticePage, Reader};
+use cairn_world::{ignore_poison, lock};
 use futures_util::future::join_all;
 use tokio::sync::watch;
 
@@ -195,7 +196,7 @@ impl<'a> Delivery<'a> {
         let begin = position.clone();
         let taken = Mutex::new(std::mem::take(&mut self.taken));
         let outcome = self.send_lanes(page, position, &taken).await;
-        let mut taken = taken.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let mut taken = ignore_poison(taken.into_inner());
         let first = page
             .notices
             .iter()
@@ -317,8 +318,4 @@ impl Channel {
 async fn stopped(stop: &mut watch::Receiver<bool>) {
     // The sender lives as long as the gateway.
     drop(stop.wait_for(|stops| *stops).await);
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,9 +6,10 @@
 mod runtime;
 
 use std::fmt;
-use std::sync::{Arc, Mutex as StdMutex, PoisonError};
+use std::sync::{Arc, Mutex as StdMutex};
 
 use bytes::Bytes;
+use cairn_world::lock;
 use futures_util::future::BoxFuture;
 use lapin::options::{BasicPublishOptions, ConfirmSelectOptions};
 use lapin::uri::{AMQPAuthority, AMQPQueryString, AMQPScheme, AMQPUri, AMQPUserInfo};
@@ -136,7 +137,7 @@ async fn connect(uri: AMQPUri, socket: Socket) -> Result<Connection, Error> {
     // lapin calls this once, because it does not reconnect unless it is told to.
     let socket = StdMutex::new(Some(socket));
     let connect = async move |_, _| {
-        let opened = socket.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let opened = lock(&socket).take();
         let closed = || Error::from(std::io::Error::from(std::io::ErrorKind::NotConnected));
         opened.map(AsyncTcpStream::Plain).ok_or_else(closed)
     };

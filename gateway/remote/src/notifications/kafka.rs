@@ -4,10 +4,11 @@
 //! partition, in their order.
 
 use std::fmt;
-use std::sync::{Arc, Mutex as StdMutex, PoisonError};
+use std::sync::{Arc, Mutex as StdMutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_world::lock;
 use futures_util::future::BoxFuture;
 use rdkafka::client::ClientContext;
 use rdkafka::config::{ClientConfig, RDKafkaLogLevel};
@@ -57,7 +58,7 @@ impl ClientContext for Troubles {
         if facility == "FAIL" {
             // The name of a thread comes first.
             let (_, reason) = message.split_once("]: ").unwrap_or(("", message));
-            reason.clone_into(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner));
+            reason.clone_into(&mut lock(&self.0));
         }
     }
 
@@ -69,7 +70,7 @@ impl ClientContext for Troubles {
 impl Troubles {
     /// Adds the last trouble to an error.
     fn explain(&self, error: &KafkaError) -> String {
-        let last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = lock(&self.0);
         let error = match error.rdkafka_error_code() {
             Some(code) => code.to_string(),
             None => error.to_string(),

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 use cairn_digest::hmac_sha256 as mac;
 pub use cairn_objects::SecretKey;
+use cairn_world::lock;
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
@@ -70,7 +71,7 @@ impl KeyCache {
         secret: &SecretKey,
         scope: Scope<'_>,
     ) -> Option<SigningKey> {
-        let keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        let keys = lock(&self.keys);
         let cached = keys.get(&cache_key(access_key, scope))?;
         let same = cached.secret.as_bytes().ct_eq(secret.as_bytes());
         bool::from(same).then(|| cached.key.clone())
@@ -83,7 +84,7 @@ impl KeyCache {
         scope: Scope<'_>,
         key: &SigningKey,
     ) {
-        let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = lock(&self.keys);
         let cached = Cached {
             secret: secret.clone(),
             key: key.clone(),

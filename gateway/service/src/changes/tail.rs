@@ -4,11 +4,12 @@
 //! reads the log itself.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_wire::metadata::{ChangeRecord, ChangesAnswer};
+use cairn_world::lock;
 use tokio::sync::Notify;
 use tokio::sync::futures::Notified;
 
@@ -59,7 +60,7 @@ impl Newest {
 
 impl Tail {
     fn newest(&self) -> MutexGuard<'_, Newest> {
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.newest)
     }
 
     /// Completes when there are new changes.

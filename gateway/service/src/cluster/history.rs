@@ -1,11 +1,12 @@
 //! The load of the last hour, for a look at the server without a monitoring system.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use cairn_model::limits::STATUS_COUNT_MAX;
 use cairn_objects::Timestamp;
+use cairn_world::lock;
 
 /// The maximum number of samples. There is one whenever the status of the cluster is read, so they span an hour.
 pub const SAMPLES_MAX: usize = 240;
@@ -55,7 +56,7 @@ pub struct History(Mutex<(Totals, VecDeque<Sample>)>);
 impl History {
     /// Adds a sample.
     pub fn add(&self, at: Timestamp, totals: Totals, owed: Option<u64>) {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = lock(&self.0);
         let (last, samples) = &mut *kept;
         let took = totals.took.iter().enumerate().map(|(index, (bound, all))| {
             let before = last.took.get(index).map_or(0, |(_, before)| *before);
@@ -81,7 +82,7 @@ impl History {
 
     /// Returns the samples, the oldest first.
     pub fn samples(&self) -> Vec<Sample> {
-        let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let kept = lock(&self.0);
         kept.1.iter().cloned().collect()
     }
 }

@@ -5,11 +5,12 @@
 //! takes it for a complete archive.
 
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use cairn_s3::Timestamp;
+use cairn_world::lock;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http::header::{CONTENT_LENGTH, HeaderMap, LAST_MODIFIED};
 use http_body_util::BodyExt as _;
@@ -36,18 +37,18 @@ struct Output(Arc<Mutex<BytesMut>>);
 
 impl Output {
     fn len(&self) -> usize {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).len()
+        lock(&self.0).len()
     }
 
     fn take(&self) -> Bytes {
-        let mut written = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut written = lock(&self.0);
         written.split().freeze()
     }
 }
 
 impl Write for Output {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let mut written = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut written = lock(&self.0);
         written.extend_from_slice(bytes);
         Ok(bytes.len())
     }

@@ -16,9 +16,10 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{PoisonError, RwLock};
+use std::sync::RwLock;
 
 use cairn_model::NodeId;
+use cairn_world::{read_lock, write_lock};
 use rustls::SignatureScheme;
 use rustls::pki_types::CertificateDer;
 use webpki::EndEntityCert;
@@ -296,20 +297,20 @@ impl PinnedMembers {
     /// Accepts a node with this key and with any subset of these roles. This replaces the node's
     /// previous entry.
     pub fn pin(&self, node: NodeId, key: PublicKey, roles: Roles) {
-        let mut pins = self.pins.write().unwrap_or_else(PoisonError::into_inner);
+        let mut pins = write_lock(&self.pins);
         pins.insert(node, (key, roles));
     }
 
     /// Removes a node. Its next call is refused.
     pub fn remove(&self, node: NodeId) {
-        let mut pins = self.pins.write().unwrap_or_else(PoisonError::into_inner);
+        let mut pins = write_lock(&self.pins);
         pins.remove(&node);
     }
 }
 
 impl Membership for PinnedMembers {
     fn admits(&self, peer: &Peer) -> bool {
-        let pins = self.pins.read().unwrap_or_else(PoisonError::into_inner);
+        let pins = read_lock(&self.pins);
         pins.get(&peer.node)
             .is_some_and(|(key, roles)| *key == peer.key && peer.roles.within(*roles))
     }

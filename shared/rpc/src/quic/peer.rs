@@ -8,7 +8,7 @@
 //! ```
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -16,6 +16,7 @@ use cairn_model::{NodeId, limits};
 use cairn_wire::control::{Control, Heartbeat, control::Body};
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::DiskStatus;
+use cairn_world::{read_lock, write_lock};
 use prost::Message as _;
 use tokio::sync::{Mutex, OwnedSemaphorePermit};
 
@@ -76,10 +77,7 @@ impl RemotePeer {
 
     /// Changes the node's addresses. An open connection is kept.
     pub fn moved(&self, addresses: Vec<String>) {
-        *self
-            .addresses
-            .write()
-            .unwrap_or_else(PoisonError::into_inner) = addresses;
+        *write_lock(&self.addresses) = addresses;
     }
 
     /// The number of connections that were established so far.
@@ -244,11 +242,7 @@ impl RemotePeer {
         if slot.failures > 0 && local.clock.monotonic() < slot.not_before {
             return Err(NotConnected(slot.why.clone()));
         }
-        let addresses = self
-            .addresses
-            .read()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
+        let addresses = read_lock(&self.addresses).clone();
         let (dialer, node) = (self.dialer.clone(), self.node);
         let connections = Arc::clone(&self.connections);
         let is_on_this_machine = Arc::clone(&self.is_on_this_machine);

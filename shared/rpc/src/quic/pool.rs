@@ -7,11 +7,11 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 use std::time::Duration;
 
 use cairn_model::NodeId;
-use cairn_world::Clock;
+use cairn_world::{Clock, lock, read_lock, write_lock};
 
 use super::endpoint::Endpoint;
 use super::peer::RemotePeer;
@@ -52,7 +52,7 @@ impl Pool {
     /// dropped.
     pub fn learn(&self, members: &[(NodeId, String)]) {
         let now = self.clock.monotonic();
-        let mut current = self.members.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = write_lock(&self.members);
         current.retain(|node, _| members.iter().any(|(member, _)| member == node));
         for (node, address) in members {
             match current.get_mut(node) {
@@ -90,7 +90,7 @@ impl Pool {
     /// The connections to a member.
     #[must_use]
     pub fn connections(&self, node: NodeId) -> Option<Connections> {
-        let members = self.members.read().unwrap_or_else(PoisonError::into_inner);
+        let members = read_lock(&self.members);
         members
             .get(&node)
             .map(|(_, connections)| connections.clone())
@@ -114,7 +114,7 @@ impl Pool {
     /// Whether the last connection for pings went to an address of this machine.
     #[must_use]
     pub fn is_on_this_machine(&self, node: NodeId) -> bool {
-        let members = self.members.read().unwrap_or_else(PoisonError::into_inner);
+        let members = read_lock(&self.members);
         let member = members.get(&node);
         member.is_some_and(|(_, connections)| connections.commands.is_on_this_machine())
     }
@@ -125,7 +125,7 @@ impl Pool {
         loop {
             number += 1;
             let all: Vec<Connections> = {
-                let members = self.members.read().unwrap_or_else(PoisonError::into_inner);
+                let members = read_lock(&self.members);
                 let watched = members.iter().filter(|(node, _)| watched(**node));
                 watched
                     .map(|(_, (_, connections))| connections.clone())
@@ -142,9 +142,7 @@ impl Pool {
 
 impl Connections {
     fn last_answer(&self) -> MutexGuard<'_, LastAnswer> {
-        self.last_answer
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.last_answer)
     }
 
     async fn ping(&self, number: u64, clock: &dyn Clock) {

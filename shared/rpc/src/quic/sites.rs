@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_model::limits;
 use cairn_wire::frame::FrameType;
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 use quinn::rustls::pki_types::CertificateDer;
 use quinn::{
     AsyncUdpSocket as _, ClientConfig, Connection, ConnectionError, Endpoint, EndpointConfig,
@@ -126,13 +126,7 @@ impl SitePort {
     }
 
     async fn connection(&self, own: &NodeKey, to: &SiteAddress) -> Result<Connection, Unreachable> {
-        let link = Arc::clone(
-            self.links
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .entry(to.key)
-                .or_default(),
-        );
+        let link = Arc::clone(lock(&self.links).entry(to.key).or_default());
         let mut link = link.lock().await;
         if link.addresses != to.addresses {
             *link = Link {

@@ -2,11 +2,11 @@
 
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use cairn_model::limits;
 use cairn_telemetry::{RequestIds, TraceParent};
-use cairn_world::{Clock, Entropy};
+use cairn_world::{Clock, Entropy, lock};
 
 /// The role of a span in a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -175,6 +175,6 @@ impl Recorder {
     }
 
     fn ended(&self) -> MutexGuard<'_, Batch> {
-        self.ended.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.ended)
     }
 }

@@ -3,8 +3,9 @@
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, Mutex};
 
+use cairn_world::{ignore_poison, lock};
 use lsm_tree::compaction::Leveled;
 use lsm_tree::{AbstractTree, SequenceNumberCounter};
 
@@ -70,10 +71,6 @@ fn explained(home: &Path, error: lsm_tree::Error) -> StoreError {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Engine {
     /// Opens the trees in `home` at the state of the last checkpoint.
     pub(super) fn open(home: &Path, settings: &LsmSettings) -> Result<Self, StoreError> {
@@ -130,7 +127,7 @@ impl Engine {
     pub(super) fn commit(&self, batch: &Batch) -> Result<bool, StoreError> {
         let waits = |state: &mut CommitState| state.must_wait && state.failed.is_none();
         let state = self.can_continue.wait_while(lock(&self.state), waits);
-        let mut state = state.unwrap_or_else(PoisonError::into_inner);
+        let mut state = ignore_poison(state);
         state.check()?;
         state.unsaved = true;
         let number = self.next.next();

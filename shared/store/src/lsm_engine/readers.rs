@@ -1,8 +1,9 @@
 //! The open views, and the commits that they see.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
+use cairn_world::lock;
 use lsm_tree::SeqNo;
 
 /// The open views. A view sees rows with lower sequence numbers than its own.
@@ -18,7 +19,7 @@ struct Seen {
 
 impl Readers {
     fn seen(&self) -> MutexGuard<'_, Seen> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// Makes all commits below `next` visible to new views.

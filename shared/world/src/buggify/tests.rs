@@ -1,11 +1,12 @@
 use super::*;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use crate::lock;
+use std::sync::{Mutex, MutexGuard};
 
 /// Buggify points are global to the process, so the tests that use them must not run at the same
 /// time.
 fn alone() -> MutexGuard<'static, ()> {
     static LOCK: Mutex<()> = Mutex::new(());
-    LOCK.lock().unwrap_or_else(PoisonError::into_inner)
+    lock(&LOCK)
 }
 
 const NAMES: [&str; 12] = [

@@ -33,11 +33,11 @@ mod tree;
 
 use super::faults::{Fault, FaultOn};
 use crate::disk::{Access, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space};
-use crate::name;
+use crate::{lock, name};
 use file::SimFile;
 use state::{State, check_range};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The capacity of a new disk: 1 TiB.
 const CAPACITY: u64 = 1 << 40;
@@ -82,7 +82,7 @@ impl SimDisk {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// The number of changing calls so far: `open` with [`OpenMode::CreateNew`], `create_dir`,

@@ -1,7 +1,8 @@
 //! Random numbers from a seed.
 
 use crate::entropy::Entropy;
-use std::sync::{Arc, Mutex, PoisonError};
+use crate::lock;
+use std::sync::{Arc, Mutex};
 
 /// A small deterministic generator: xoshiro256**, seeded with splitmix64. It must not be used for
 /// secrets.
@@ -88,10 +89,7 @@ impl SimEntropy {
 
 impl Entropy for SimEntropy {
     fn fill(&self, bytes: &mut [u8]) {
-        self.rng
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .fill(bytes);
+        lock(&self.rng).fill(bytes);
     }
 }
 

@@ -1,10 +1,10 @@
 //! The queue of the committer.
 
 use std::collections::VecDeque;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard};
 
 use cairn_rpc::ShardError;
-use cairn_world::buggify;
+use cairn_world::{buggify, ignore_poison, lock};
 
 use super::Job;
 use crate::tuning::{GROUP_JOBS, QUEUE_JOBS};
@@ -18,7 +18,7 @@ pub(in crate::volume) struct Queue {
 
 impl Queue {
     fn jobs(&self) -> MutexGuard<'_, VecDeque<Job>> {
-        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.jobs)
     }
 
     /// Adds a job, or refuses it if the queue is full.
@@ -56,10 +56,7 @@ impl Queue {
     pub(super) fn wait(&self, stop: &dyn Fn() -> bool) {
         let mut jobs = self.jobs();
         while jobs.is_empty() && !stop() {
-            jobs = self
-                .arrived
-                .wait(jobs)
-                .unwrap_or_else(PoisonError::into_inner);
+            jobs = ignore_poison(self.arrived.wait(jobs));
         }
     }
 

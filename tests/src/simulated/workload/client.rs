@@ -1,10 +1,11 @@
 //! One client, which selects and sends requests.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use cairn_compat_suite::{Call, Payload, checksums};
+use cairn_world::lock;
 use cairn_world::sim::SeededRng;
 
 use super::uploads::Open;
@@ -94,7 +95,7 @@ impl Shared {
     }
 
     pub(super) fn board(&self) -> MutexGuard<'_, Board> {
-        self.board.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.board)
     }
 }
 

@@ -4,9 +4,10 @@
 //! connections end after a few seconds of silence, so the server closes the TCP connections with the last of them.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 use cairn_model::NodeId;
+use cairn_world::lock;
 use tokio::sync::watch;
 
 type Connected = watch::Sender<()>;
@@ -17,7 +18,7 @@ pub(crate) struct Callers(Mutex<BTreeMap<NodeId, Weak<Connected>>>);
 
 impl Callers {
     fn all(&self) -> MutexGuard<'_, BTreeMap<NodeId, Weak<Connected>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 
     /// Counts a QUIC connection of `node` until the result is dropped.

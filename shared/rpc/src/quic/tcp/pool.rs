@@ -1,9 +1,10 @@
 //! The TCP connections to one process.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
+use cairn_world::lock;
 use quinn::Connection;
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
@@ -79,7 +80,7 @@ impl Connections {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Returns an idle connection. If there is none, one is established in the background.

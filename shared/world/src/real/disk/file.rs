@@ -3,16 +3,16 @@
 use super::early_syncs::EarlySyncs;
 use super::full::full;
 use crate::aligned::AlignedBuf;
-use crate::alignment;
 use crate::clock::Clock as _;
 use crate::disk::{Access, Capabilities, DiskFile};
 use crate::real::clock::RealClock;
+use crate::{alignment, read_lock, write_lock};
 use rustix::fs::FallocateFlags;
 use rustix::io::{Errno, ReadWriteFlags};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, RwLock};
 
 /// Number of zeros per write, where space cannot be reserved.
 const ZEROS_LEN: usize = 1 << 20;
@@ -79,7 +79,7 @@ impl RealFile {
 
     /// Writes zeros from the end of the file to `end`. Existing data is kept.
     fn fill_with_zeros(&self, end: u64) -> io::Result<()> {
-        let _alone = self.growth.write().unwrap_or_else(PoisonError::into_inner);
+        let _alone = write_lock(&self.growth);
         let len = self.file.metadata()?.len();
         if end <= len {
             return Ok(());
@@ -152,7 +152,7 @@ impl DiskFile for RealFile {
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         self.check(offset, bytes)?;
-        let _beside_others = self.growth.read().unwrap_or_else(PoisonError::into_inner);
+        let _beside_others = read_lock(&self.growth);
         self.file.write_all_at(bytes, offset).map_err(full)
     }
 
@@ -180,7 +180,7 @@ impl DiskFile for RealFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let _beside_others = self.growth.read().unwrap_or_else(PoisonError::into_inner);
+        let _beside_others = read_lock(&self.growth);
         self.file.set_len(len).map_err(full)
     }
 

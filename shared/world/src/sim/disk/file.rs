@@ -3,12 +3,12 @@
 use super::super::faults::FaultOn;
 use super::state::{Power, State, check_range};
 use super::tree::FileNumber;
-use crate::alignment;
 use crate::buggify::buggify;
 use crate::disk::{Access, DiskFile};
+use crate::{alignment, lock};
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// An open file.
 pub(super) struct SimFile {
@@ -26,7 +26,7 @@ impl std::fmt::Debug for SimFile {
 
 impl SimFile {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     fn check(&self, state: &State, offset: u64, bytes: &[u8]) -> io::Result<()> {
