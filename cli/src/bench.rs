@@ -221,9 +221,10 @@ impl<'a> Bench<'a> {
             server: (!self.args.server_pid.is_empty()).then_some(costs.server),
             load: costs.load,
         });
-        match self.args.json {
-            true => console::line(serde_json::json!(report)),
-            false => console::line(report.line()),
+        if self.args.json {
+            console::line(serde_json::json!(report))
+        } else {
+            console::line(report.line())
         }
     }
 

@@ -147,9 +147,10 @@ impl Client {
             .body_mut()
             .read_to_string()
             .map_err(|error| Fatal::new(&self.endpoint.url, error))?;
-        match response.status().is_success() {
-            true => Ok(text),
-            false => Err(self.refusal(response.status(), &text)),
+        if response.status().is_success() {
+            Ok(text)
+        } else {
+            Err(self.refusal(response.status(), &text))
         }
     }
 

@@ -94,9 +94,10 @@ fn uploads(args: &CpArgs, from: &Path, to: &Location) -> Result<Vec<Pair>, Fatal
             "it is not a file. A folder needs --recursive",
         ));
     }
-    let key = match as_folder(to) == to.prefix {
-        true => as_folder(to) + files::name(from)?,
-        false => to.prefix.clone(),
+    let key = if as_folder(to) == to.prefix {
+        as_folder(to) + files::name(from)?
+    } else {
+        to.prefix.clone()
     };
     Ok(vec![pair(from.to_owned(), key, 0)])
 }
@@ -125,9 +126,10 @@ fn downloads(args: &CpArgs, store: &Store, from: &Location, to: &Path) -> Result
     if prefix == from.prefix {
         return Err(Fatal::new(object, "a prefix needs --recursive"));
     }
-    let path = match to.is_dir() || to.to_string_lossy().ends_with('/') {
-        true => files::inside(to, from.prefix.rsplit('/').next().unwrap_or_default())?,
-        false => to.to_owned(),
+    let path = if to.is_dir() || to.to_string_lossy().ends_with('/') {
+        files::inside(to, from.prefix.rsplit('/').next().unwrap_or_default())?
+    } else {
+        to.to_owned()
     };
     Ok(vec![Pair {
         path,
@@ -137,8 +139,9 @@ fn downloads(args: &CpArgs, store: &Store, from: &Location, to: &Path) -> Result
 }
 
 fn as_folder(Location { prefix, .. }: &Location) -> String {
-    match prefix.is_empty() || prefix.ends_with('/') {
-        true => prefix.clone(),
-        false => format!("{prefix}/"),
+    if prefix.is_empty() || prefix.ends_with('/') {
+        prefix.clone()
+    } else {
+        format!("{prefix}/")
     }
 }

@@ -86,9 +86,10 @@ pub(crate) fn date(endpoint: &str) -> Result<u64, Fatal> {
 }
 
 fn agent(args: &HealthArgs, dir: Option<&Path>, endpoint: &str) -> Result<ureq::Agent, Fatal> {
-    let roots = match args.insecure {
-        true => Vec::new(),
-        false => client::roots(endpoint, args.cacert.as_deref(), dir)?,
+    let roots = if args.insecure {
+        Vec::new()
+    } else {
+        client::roots(endpoint, args.cacert.as_deref(), dir)?
     };
     let tls = TlsConfig::builder()
         .provider(TlsProvider::Rustls)

@@ -26,9 +26,10 @@ pub(crate) fn read_text(path: &Path) -> Result<String, Fatal> {
 
 /// Reads a receipt, a checkpoint, or the checkpoint in the folder of a log.
 pub(crate) fn read_statement(path: &Path) -> Result<Statement, Fatal> {
-    let file = match path.is_dir() {
-        true => path.join(CHECKPOINT),
-        false => path.to_owned(),
+    let file = if path.is_dir() {
+        path.join(CHECKPOINT)
+    } else {
+        path.to_owned()
     };
     Statement::parse(&read_text(&file)?).map_err(|why| Fatal::new(file.display(), why))
 }

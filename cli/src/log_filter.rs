@@ -71,9 +71,10 @@ const PARTS: [(&str, &str); 3] = [
 /// Completes a filter: one for a service applies to its parts, and some libraries log less.
 fn directives(wanted: &str) -> String {
     // The parser refuses blanks. Only a filter for spans, in brackets, can contain a meaningful one.
-    let wanted = &match wanted.contains('[') {
-        true => wanted.to_owned(),
-        false => wanted.split_whitespace().collect(),
+    let wanted = &if wanted.contains('[') {
+        wanted.to_owned()
+    } else {
+        wanted.split_whitespace().collect()
     };
     let mut all = wanted.clone();
     for (service, part) in PARTS {

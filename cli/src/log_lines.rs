@@ -66,16 +66,18 @@ where
 fn complete(line: &str, is_json: bool, left_out: u64, request: Option<&Context>) -> String {
     let mut added = String::new();
     if left_out != 0 {
-        added = match is_json {
-            true => format!(r#","left_out":{left_out}"#),
-            false => format!(" left_out={left_out}"),
+        added = if is_json {
+            format!(r#","left_out":{left_out}"#)
+        } else {
+            format!(" left_out={left_out}")
         };
     }
     if let Some(request) = request {
         let (id, place) = (request.request(), request.place());
-        added += &match is_json {
-            true => format!(r#","request_id":"{id}","traceparent":"{place}""#),
-            false => format!(" request_id={id} traceparent={place}"),
+        added += &if is_json {
+            format!(r#","request_id":"{id}","traceparent":"{place}""#)
+        } else {
+            format!(" request_id={id} traceparent={place}")
         };
     }
     match line.strip_suffix('}').filter(|_| is_json) {
@@ -119,18 +121,19 @@ mod tests {
     fn logged(is_json: bool) -> Vec<String> {
         let lines = Lines::default();
         let builder = tracing_subscriber::fmt().with_writer(lines.clone());
-        let subscriber: Box<dyn Subscriber + Send + Sync> = match is_json {
-            true => Box::new(
+        let subscriber: Box<dyn Subscriber + Send + Sync> = if is_json {
+            Box::new(
                 builder
                     .json()
                     .map_event_format(|format| LogLines::new(format, is_json))
                     .finish(),
-            ),
-            false => Box::new(
+            )
+        } else {
+            Box::new(
                 builder
                     .map_event_format(|format| LogLines::new(format, is_json))
                     .finish(),
-            ),
+            )
         };
         let runtime = tokio::runtime::Builder::new_current_thread().build();
         tracing::subscriber::with_default(subscriber, || {

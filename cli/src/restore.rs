@@ -27,9 +27,10 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
         return Ok(());
     }
     let key = master_key::given(args.master_key.file.as_deref())?;
-    let clock = match args.clock_is_behind {
-        true => Clock::MayBeBehind,
-        false => Clock::MustBeRight,
+    let clock = if args.clock_is_behind {
+        Clock::MayBeBehind
+    } else {
+        Clock::MustBeRight
     };
     let (generation, key) = (args.generation, key.as_ref());
     let end = match &args.backup {

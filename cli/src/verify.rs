@@ -145,11 +145,12 @@ fn check_file(path: &Path, entry: &Entry, part_size: Option<u64>) -> Result<(), 
     if entry.etag.contains('-') && by_rule()? == entry.digest {
         return Ok(());
     }
-    Err(match entry.etag.contains('-') && part_size.is_none() {
-        true => failed(
+    Err(if entry.etag.contains('-') && part_size.is_none() {
+        failed(
             &"its content is not that of the entry, or the parts of the upload had another length: see --part-size",
-        ),
-        false => failed(&"its content is not that of the entry"),
+        )
+    } else {
+        failed(&"its content is not that of the entry")
     })
 }
 

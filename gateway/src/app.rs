@@ -181,9 +181,10 @@ fn route<'a>(
 /// Answers a request with a path of MinIO's admin API.
 async fn minio_admin(inner: &Arc<AppState>, request: Request<Body>) -> Response<Body> {
     let agent = minio_admin::agent(&request);
-    match minio_admin::is_asked(inner, agent).await {
-        true => minio_admin::answer(inner, request).await,
-        false => s3(State(Arc::clone(inner)), request).await,
+    if minio_admin::is_asked(inner, agent).await {
+        minio_admin::answer(inner, request).await
+    } else {
+        s3(State(Arc::clone(inner)), request).await
     }
 }
 

@@ -21,9 +21,10 @@ impl AppState {
         &self,
         head: &Head,
     ) -> Result<(Authenticated, Arc<User>), S3Error> {
-        match is_unsigned(head) {
-            true => Ok((Authenticated::anonymous(head)?, Arc::clone(&self.anonymous))),
-            false => self.authenticate(head).await,
+        if is_unsigned(head) {
+            Ok((Authenticated::anonymous(head)?, Arc::clone(&self.anonymous)))
+        } else {
+            self.authenticate(head).await
         }
     }
 

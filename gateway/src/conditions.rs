@@ -119,10 +119,12 @@ impl HttpConditions {
 
     /// Returns whether the request gives an object a legal hold or removes one.
     fn legal_hold(&self) -> Option<Cow<'_, str>> {
-        match self.lock().legal_hold {
-            true => Some("ON".into()),
-            false if self.op == Some(Op::PutObjectLegalHold) => Some("OFF".into()),
-            false => None,
+        if self.lock().legal_hold {
+            Some("ON".into())
+        } else if self.op == Some(Op::PutObjectLegalHold) {
+            Some("OFF".into())
+        } else {
+            None
         }
     }
 
@@ -202,9 +204,10 @@ impl HttpConditions {
         if is_unsigned(&self.head) {
             return None;
         }
-        Some(match self.head.headers().contains_key("authorization") {
-            true => "REST-HEADER",
-            false => "REST-QUERY-STRING",
+        Some(if self.head.headers().contains_key("authorization") {
+            "REST-HEADER"
+        } else {
+            "REST-QUERY-STRING"
         })
     }
 
@@ -215,9 +218,12 @@ impl HttpConditions {
             Some(Op::PostObject) => !self.head.headers().contains_key("x-amz-date"),
             _ => self.head.query().has("AWSAccessKeyId"),
         };
-        self.auth_type().map(|_| match is_version_2 {
-            true => "AWS",
-            false => "AWS4-HMAC-SHA256",
+        self.auth_type().map(|_| {
+            if is_version_2 {
+                "AWS"
+            } else {
+                "AWS4-HMAC-SHA256"
+            }
         })
     }
 

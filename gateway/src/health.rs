@@ -204,9 +204,10 @@ async fn check(inner: &AppState) -> Judged {
     let is_full = writes.is_err() && enough(with_full.len() + spare, needed).is_ok();
     Judged {
         reads: enough(readable.len(), coding.data()),
-        writes: match is_full {
-            true => Err("the disks are full: delete objects, or add disks".into()),
-            false => writes,
+        writes: if is_full {
+            Err("the disks are full: delete objects, or add disks".into())
+        } else {
+            writes
         },
     }
 }

@@ -12,12 +12,11 @@ use crate::query_api::{Call, Output};
 /// # Errors
 /// `AccessDenied`.
 pub(crate) fn check_session(user: &User) -> Result<(), S3Error> {
-    match user.is_user_session() {
-        false => Ok(()),
-        true => {
-            let message = "IAM cannot be called with the temporary credentials of a user.";
-            Err(S3Error::because(Code::AccessDenied, message))
-        }
+    if user.is_user_session() {
+        let message = "IAM cannot be called with the temporary credentials of a user.";
+        Err(S3Error::because(Code::AccessDenied, message))
+    } else {
+        Ok(())
     }
 }
 

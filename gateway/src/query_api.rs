@@ -198,14 +198,13 @@ async fn read(
     let parameters = Parameters::parse(&query, &body)?;
     // The audit log also names the operations of requests whose signature is wrong.
     note_operation(api, parameters.get("Action").unwrap_or_default());
-    let user = match is_unsigned(&head) {
-        true => Arc::clone(&gateway.anonymous),
-        false => {
-            let sha256 = Sha256::of(&body);
-            gateway
-                .authenticate_call(&head, api.name(), &sha256)
-                .await?
-        }
+    let user = if is_unsigned(&head) {
+        Arc::clone(&gateway.anonymous)
+    } else {
+        let sha256 = Sha256::of(&body);
+        gateway
+            .authenticate_call(&head, api.name(), &sha256)
+            .await?
     };
     Ok(Call {
         gateway: Arc::clone(gateway),

@@ -46,9 +46,10 @@ pub(crate) struct Shown {
 
 /// Logs a refused request of an API other than S3. Only faults of the server are warnings.
 pub(crate) fn refused(id: &str, operation: &str, status: StatusCode, code: &str, message: &str) {
-    match status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED {
-        true => tracing::warn!(id, operation, code, %message, "refused"),
-        false => tracing::debug!(id, operation, code, %message, "refused"),
+    if status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED {
+        tracing::warn!(id, operation, code, %message, "refused")
+    } else {
+        tracing::debug!(id, operation, code, %message, "refused")
     }
 }
 
@@ -220,9 +221,10 @@ impl Asked {
 
     /// Returns the target as logs show it.
     pub(crate) fn shown(&self, hosts: &Hosts) -> Shown {
-        let target = match self.is_control {
-            true => control::bucket(self.path()).map(Target::Bucket),
-            false => Target::parse(self.host(), self.path(), hosts),
+        let target = if self.is_control {
+            control::bucket(self.path()).map(Target::Bucket)
+        } else {
+            Target::parse(self.host(), self.path(), hosts)
         };
         match target {
             Ok(target) => Shown {

@@ -101,9 +101,6 @@ impl Client {
 
     /// Returns the scheme of URLs that lead the client to this gateway.
     pub(crate) fn scheme(self) -> &'static str {
-        match self.is_secure {
-            true => "https",
-            false => "http",
-        }
+        if self.is_secure { "https" } else { "http" }
     }
 }

@@ -18,9 +18,10 @@ pub(crate) fn context(
     request: &Request<Body>,
 ) -> (Context, Cow<'static, str>) {
     let context = Context::of_client(id, parent(request.headers()), inner.recorder.get());
-    let name = match context.is_recorded() {
-        true => Cow::Owned(request.method().as_str().to_owned()),
-        false => Cow::Borrowed(""),
+    let name = if context.is_recorded() {
+        Cow::Owned(request.method().as_str().to_owned())
+    } else {
+        Cow::Borrowed("")
     };
     (context, name)
 }

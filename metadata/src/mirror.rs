@@ -148,9 +148,10 @@ pub fn open(
         // The unreadable disk may have the only log, and a new cluster must not take its place.
         return Err(io::Error::other("a directory of the metadata cannot be read").into());
     }
-    let source = match complete.is_empty() {
-        true => readable.first().copied().unwrap_or_default(),
-        false => source(disks, &complete, &folders, ends)?,
+    let source = if complete.is_empty() {
+        readable.first().copied().unwrap_or_default()
+    } else {
+        source(disks, &complete, &folders, ends)?
     };
     let none = || io::Error::from(io::ErrorKind::NotFound);
     let first = disks.get(source).ok_or_else(none)?;
@@ -230,9 +231,10 @@ fn read_superblocks(
         }
         found.push(one.unwrap_or_default());
     }
-    match readable.is_empty() {
-        true => Err(io::Error::other("no disk of the metadata can be read").into()),
-        false => Ok((found, readable)),
+    if readable.is_empty() {
+        Err(io::Error::other("no disk of the metadata can be read").into())
+    } else {
+        Ok((found, readable))
     }
 }
 

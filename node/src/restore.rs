@@ -105,9 +105,10 @@ pub fn from_backup(
     let end = made?;
     // Nothing has changed for a start until here. If the machine fails between the two steps, the next start says that
     // the metadata is lost, and the command can be repeated.
-    let renamed = match old.exists() {
-        true => std::fs::rename(&old, &aside),
-        false => Ok(()),
+    let renamed = if old.exists() {
+        std::fs::rename(&old, &aside)
+    } else {
+        Ok(())
     };
     let renamed = renamed.and_then(|()| std::fs::rename(&unpacked, &old));
     let synced = renamed.and_then(|()| std::fs::File::open(dir)?.sync_all());
@@ -159,12 +160,13 @@ impl<'a> Stopped<'a> {
     fn open(dir: &'a Path) -> Result<Self, Fatal> {
         Self::with_metadata(dir, || {
             let metadata = dir.join(METADATA);
-            match metadata.is_dir() {
-                true => Ok(metadata),
-                false => Err(Fatal::new(
+            if metadata.is_dir() {
+                Ok(metadata)
+            } else {
+                Err(Fatal::new(
                     dir.display(),
                     "it holds no metadata: name the first directory of a voter, or add --backup",
-                )),
+                ))
             }
         })
     }

@@ -113,9 +113,10 @@ impl Node {
             &world.entropy,
         )?);
         let raft = RaftClient::default();
-        let metadata = match profile.roles.has(Role::MetadataVoter) {
-            true => Some(replica(&directories, settings, &node_dir, &raft, world).await?),
-            false => None,
+        let metadata = if profile.roles.has(Role::MetadataVoter) {
+            Some(replica(&directories, settings, &node_dir, &raft, world).await?)
+        } else {
+            None
         };
         let members = Arc::new(Members::new(profile.node, node_dir.members()?));
         let disks = LateDiskClients::default();

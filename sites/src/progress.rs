@@ -232,9 +232,10 @@ impl Progress {
         if now_ms < until_ms && !planted(Bug::SiteFutureAccepted) {
             return Err(Refusal::Ahead { until_ms });
         }
-        match planted(Bug::SiteClockIgnored) {
-            true => Ok(Stamp::default()),
-            false => Ok(newest),
+        if planted(Bug::SiteClockIgnored) {
+            Ok(Stamp::default())
+        } else {
+            Ok(newest)
         }
     }
 
@@ -275,9 +276,10 @@ impl Progress {
     pub fn may_purge(&self, position: Stamp) -> bool {
         let mut peers = self.peers.values();
         let has_it = |peer: &Peer| peer.confirmed.covers(position);
-        let is_confirmed = match planted(Bug::SiteTombstonePurgedEarly) {
-            true => peers.any(has_it),
-            false => peers.all(has_it),
+        let is_confirmed = if planted(Bug::SiteTombstonePurgedEarly) {
+            peers.any(has_it)
+        } else {
+            peers.all(has_it)
         };
         is_confirmed && self.accepts_writes()
     }
@@ -288,16 +290,18 @@ impl Progress {
     }
 
     fn check_peer(&self, member: Member) -> Result<(), Refusal> {
-        match self.peers.contains_key(&member) || planted(Bug::SiteRemovedStillHeard) {
-            true => Ok(()),
-            false => Err(Refusal::NoPeer),
+        if self.peers.contains_key(&member) || planted(Bug::SiteRemovedStillHeard) {
+            Ok(())
+        } else {
+            Err(Refusal::NoPeer)
         }
     }
 
     fn check_horizon(&self, vector: &Vector) -> Result<(), Refusal> {
-        match vector.covers_all(&self.horizon) || planted(Bug::SiteHorizonIgnored) {
-            true => Ok(()),
-            false => Err(Refusal::BehindHorizon),
+        if vector.covers_all(&self.horizon) || planted(Bug::SiteHorizonIgnored) {
+            Ok(())
+        } else {
+            Err(Refusal::BehindHorizon)
         }
     }
 }

@@ -66,9 +66,12 @@ impl Sum {
     /// Updates the sum of a bucket for the change of a row. Tombstones do not count, because sites purge them at
     /// different times.
     pub fn replace<R: Row>(&mut self, key: &SumKey, name: &[u8], old: Option<&R>, new: &R) {
-        let hash = |row: &R| match row.is_tombstone() {
-            true => 0,
-            false => key.hash_row(name, row),
+        let hash = |row: &R| {
+            if row.is_tombstone() {
+                0
+            } else {
+                key.hash_row(name, row)
+            }
         };
         if new.is_tombstone() && planted(Bug::SiteSumKeepsDeleted) {
             return;

@@ -89,9 +89,10 @@ impl<C: Content, V: Clone> Version<C, V> {
     /// Returns whether the version has got a protection that no deleting site knew. The times of the changes do not
     /// matter, because clocks differ.
     fn has_unseen_protection(&self) -> bool {
-        match planted(Bug::SiteOnlyNewerLockCounts) {
-            true => self.lock.protections.newest() > self.lifted.newest(),
-            false => !self.lifted.covers_all(&self.lock.protections),
+        if planted(Bug::SiteOnlyNewerLockCounts) {
+            self.lock.protections.newest() > self.lifted.newest()
+        } else {
+            !self.lifted.covers_all(&self.lock.protections)
         }
     }
 }

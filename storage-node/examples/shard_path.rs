@@ -212,9 +212,10 @@ impl Workload {
         for shard in self.shards() {
             let (load, service) = (self.clone(), Arc::clone(service));
             shards.spawn(async move {
-                match is_put {
-                    true => load.put_shard(service.as_ref(), counter, shard).await,
-                    false => load.get_shard(service.as_ref(), counter, shard).await,
+                if is_put {
+                    load.put_shard(service.as_ref(), counter, shard).await
+                } else {
+                    load.get_shard(service.as_ref(), counter, shard).await
                 }
             });
         }
@@ -348,9 +349,10 @@ async fn onto_disk(name: &str, path: PathBuf, is_quic: bool) -> Result<(), Fatal
     let node = disk(path.clone())?;
     let id = node.disks().first().and_then(|status| status.disk);
     let load = Workload::new(id.ok_or("no disk")?)?;
-    match is_quic {
-        true => over_quic(name, &load, &node).await?,
-        false => both_ways(name, &load, &(Arc::clone(&node) as _)).await?,
+    if is_quic {
+        over_quic(name, &load, &node).await?;
+    } else {
+        both_ways(name, &load, &(Arc::clone(&node) as _)).await?;
     }
     node.close()?;
     std::fs::remove_dir_all(path)?;
@@ -380,9 +382,10 @@ async fn main() -> Result<(), Fatal> {
         if !name.contains(only.as_ref()) {
             continue;
         }
-        match has_disk {
-            true => onto_disk(name, directory.path().join("disk"), is_quic).await?,
-            false => over_quic(name, &load, &nothing).await?,
+        if has_disk {
+            onto_disk(name, directory.path().join("disk"), is_quic).await?
+        } else {
+            over_quic(name, &load, &nothing).await?
         }
     }
     Ok(())

@@ -45,9 +45,10 @@ fn a_cluster_is_restored_from_the_directory_of_one_voter() {
         // A start with the old command line must be refused with an explanation.
         node.process.start();
         eventually("an old command line is refused", PATIENCE, || {
-            match node.process.is_running() {
-                true => Err("it is still running".to_owned()),
-                false => Ok(()),
+            if node.process.is_running() {
+                Err("it is still running".to_owned())
+            } else {
+                Ok(())
             }
         });
         let printed = node.process.printed();
@@ -150,9 +151,10 @@ fn is_taken(client: &Client) -> Result<(), String> {
 fn until_thawed(client: &Client) {
     eventually("deletion continues", THAW, || {
         let shown = admin(client, &["cluster"]);
-        match shown.contains("frozen") {
-            true => Err(shown),
-            false => Ok(()),
+        if shown.contains("frozen") {
+            Err(shown)
+        } else {
+            Ok(())
         }
     });
 }

@@ -46,9 +46,10 @@ fn an_upload_is_one_trace_from_the_gateway_to_the_disks() {
             .collect();
         let written = spans(&trace, node, "write shard").len();
         let committed = spans(&trace, node, "commit").len();
-        match written == NODES && committed > 0 {
-            true => Ok(trace),
-            false => Err(format!("{written} shards, {committed} commits")),
+        if written == NODES && committed > 0 {
+            Ok(trace)
+        } else {
+            Err(format!("{written} shards, {committed} commits"))
         }
     });
     let sent = spans(&trace, gateway, "write shard");

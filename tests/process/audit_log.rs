@@ -14,9 +14,10 @@ const PATIENCE: Duration = Duration::from_secs(20);
 fn wait_for(file: &Path, text: &str) -> String {
     eventually(text, PATIENCE, || {
         let lines = std::fs::read_to_string(file).map_err(|error| error.to_string())?;
-        match lines.contains(text) {
-            true => Ok(lines),
-            false => Err(lines),
+        if lines.contains(text) {
+            Ok(lines)
+        } else {
+            Err(lines)
         }
     })
 }

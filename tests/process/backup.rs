@@ -98,9 +98,10 @@ fn a_store_without_any_metadata_is_restored_from_a_backup() {
     );
     eventually("the audit finds no difference", THAW, || {
         let shown = must_run(&mut server.admin(&["cluster"]));
-        match shown.contains("frozen") {
-            true => Err(shown),
-            false => Ok(()),
+        if shown.contains("frozen") {
+            Err(shown)
+        } else {
+            Ok(())
         }
     });
     objects.must_be_there(client, PATIENCE, "after all disks were checked");

@@ -399,9 +399,10 @@ fn encrypted_objects_are_imported_once() {
             make_bucket(client, "photos");
         }
         let put = Call::new("PUT", "photos/a").body("text");
-        let put = match is_old_encrypted {
-            true => put.header(METHOD, "aws:kms"),
-            false => put,
+        let put = if is_old_encrypted {
+            put.header(METHOD, "aws:kms")
+        } else {
+            put
         };
         must(&source.client, &put);
         if !is_old_encrypted {

@@ -100,9 +100,10 @@ fn only(client: &Client, path: &str, list: &str) -> Value {
 /// Checks that a JSON object has these members, among others.
 fn has(object: &Value, members: &Value) -> Result<(), String> {
     let mut members = members.as_object().into_iter().flatten();
-    match members.all(|(name, value)| object.get(name) == Some(value)) {
-        true => Ok(()),
-        false => Err(object.to_string()),
+    if members.all(|(name, value)| object.get(name) == Some(value)) {
+        Ok(())
+    } else {
+        Err(object.to_string())
     }
 }
 

@@ -36,9 +36,10 @@ impl Beside {
             cluster.until_level().await?;
         }
         Ok(Self {
-            versions: match has_versions {
-                true => Some(Versions::begin(cluster, seed).await?),
-                false => None,
+            versions: if has_versions {
+                Some(Versions::begin(cluster, seed).await?)
+            } else {
+                None
             },
             jobs: has_jobs.then(|| Jobs::new(transport, seed)),
         })

@@ -149,9 +149,10 @@ impl World {
         }
         self.lines.set_down(None);
         self.show_two_histories().await?;
-        match options.restore || options.plant == Some(Bug::ReceiptLogOutlivesRestore) {
-            true => self.check_restore().await,
-            false => Ok(()),
+        if options.restore || options.plant == Some(Bug::ReceiptLogOutlivesRestore) {
+            self.check_restore().await
+        } else {
+            Ok(())
         }
     }
 

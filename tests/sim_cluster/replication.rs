@@ -95,9 +95,10 @@ pub(crate) async fn phase(
     buggify::end();
     own.heal(cluster).await?;
     let has_occurred = |kind: &Kind| own.counts.contains_key(kind.name());
-    let copies = match DELAYING.iter().any(has_occurred) {
-        true => Copies::Several,
-        false => Copies::One,
+    let copies = if DELAYING.iter().any(has_occurred) {
+        Copies::Several
+    } else {
+        Copies::One
     };
     for (name, count) in own.counts {
         *faults.counts.entry(name).or_default() += count;

@@ -112,9 +112,10 @@ impl Versions {
         };
         put_quota(cluster, id, quota).await?;
         let start = Bucket {
-            mode: match has_locks {
-                true => Mode::Enabled,
-                false => Mode::Unversioned,
+            mode: if has_locks {
+                Mode::Enabled
+            } else {
+                Mode::Unversioned
             },
             has_lock: has_locks,
             quota,

@@ -63,11 +63,10 @@ impl Tampering {
         command.args(["-p", &pid.to_string()]);
         command.stdin(Stdio::null()).stderr(Stdio::null());
         let tampering = Self(command.spawn().map_err(|why| why.to_string())?);
-        match is_traced(pid) {
-            true => Ok(tampering),
-            false => {
-                Err("strace has no permission to attach to a process on this machine".to_owned())
-            }
+        if is_traced(pid) {
+            Ok(tampering)
+        } else {
+            Err("strace has no permission to attach to a process on this machine".to_owned())
         }
     }
 }

@@ -146,9 +146,10 @@ impl Job {
         if !record.key.starts_with(self.prefix) {
             return Err("the object is none of the job");
         }
-        match (self.submitted_ms..=self.ended_ms).contains(&record.time_ms) {
-            true => Ok(()),
-            false => Err("the job was not at work"),
+        if (self.submitted_ms..=self.ended_ms).contains(&record.time_ms) {
+            Ok(())
+        } else {
+            Err("the job was not at work")
         }
     }
 }

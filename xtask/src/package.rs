@@ -117,9 +117,10 @@ fn tarball(release: &Release, repository: &Path, tree: &Path) -> Done<PathBuf> {
 fn output(command: &mut Command, directory: &Path) -> Done<String> {
     let program = command.get_program().to_string_lossy().into_owned();
     let finished = subprocess::run_quiet(command, directory);
-    match finished.success {
-        true => Ok(finished.output.trim().to_owned()),
-        false => Err(format!("{program} failed: {}", finished.output.trim())),
+    if finished.success {
+        Ok(finished.output.trim().to_owned())
+    } else {
+        Err(format!("{program} failed: {}", finished.output.trim()))
     }
 }
 

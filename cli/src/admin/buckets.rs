@@ -117,9 +117,10 @@ impl Tally {
 fn line(Key { key, change, error }: &Key) -> String {
     let mut line = format!("{change}\t");
     for character in key.chars() {
-        match character.is_control() {
-            true => line.extend(character.escape_default()),
-            false => line.push(character),
+        if character.is_control() {
+            line.extend(character.escape_default())
+        } else {
+            line.push(character)
         }
     }
     if let Some(error) = error {

@@ -35,9 +35,10 @@ pub(super) fn run(client: &Client, command: &ChangeLogCommand) -> Result<(), Fat
         serde_json::from_str(&answer).map_err(|error| Fatal::new("the answer", error))?;
     let oldest = log.oldest.unwrap_or_else(|| "-".to_owned());
     let hours = log.keep_seconds / 3_600;
-    let time = match hours.is_multiple_of(24) && hours > 24 {
-        true => format!("{} days", hours / 24),
-        false => format!("{hours} hours"),
+    let time = if hours.is_multiple_of(24) && hours > 24 {
+        format!("{} days", hours / 24)
+    } else {
+        format!("{hours} hours")
     };
     console::line(format_args!("changes\t{}", log.changes));
     console::line(format_args!("oldest\t{oldest}"));

@@ -116,9 +116,10 @@ const LOST: &str = "nothing can be read or written. Start the voters that do not
 
 fn member(member: &Member) -> String {
     let kind = if member.votes { "voter" } else { "node" };
-    let state = match member.answers {
-        true => "answers",
-        false => "does NOT answer",
+    let state = if member.answers {
+        "answers"
+    } else {
+        "does NOT answer"
     };
     format!("{kind} {}\t{state}", member.address)
 }

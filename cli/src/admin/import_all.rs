@@ -124,12 +124,13 @@ impl Move<'_> {
         let body = other.to_string().into_bytes();
         let answer = self.client.call("POST", "/v1/import/buckets", body)?;
         let Buckets { buckets } = read(&answer)?;
-        match buckets.is_empty() {
-            true => Err(Fatal::new(
+        if buckets.is_empty() {
+            Err(Fatal::new(
                 &self.args.from,
                 "it shows no buckets to this key",
-            )),
-            false => Ok(buckets),
+            ))
+        } else {
+            Ok(buckets)
         }
     }
 
@@ -315,9 +316,10 @@ pub(super) fn run(
     });
     let mut buckets: Vec<Bucket> = buckets.collect();
     moving.follow(&mut buckets)?;
-    let only_here = match args.scope.all {
-        true => moving.only_here(&buckets)?,
-        false => Vec::new(),
+    let only_here = if args.scope.all {
+        moving.only_here(&buckets)?
+    } else {
+        Vec::new()
     };
     let page = Page {
         from: &args.from,

@@ -433,11 +433,11 @@ impl<'a> Import<'a> {
     fn groups(&mut self) {
         for (name, group) in &self.export.groups {
             let new_name = self.names.groups.of(name);
-            let created = match group.is_active() {
-                true => self
-                    .account
-                    .call("CreateGroup", &json!({ "GroupName": new_name })),
-                false => Err(Fatal::new("MinIO", "the group is disabled")),
+            let created = if group.is_active() {
+                self.account
+                    .call("CreateGroup", &json!({ "GroupName": new_name }))
+            } else {
+                Err(Fatal::new("MinIO", "the group is disabled"))
             };
             if !self.note("group", &renamed(name, &new_name), created) {
                 continue;
@@ -473,9 +473,10 @@ impl<'a> Import<'a> {
 
 /// Returns the name of a record, and the one that it has here if it is another one.
 fn renamed(name: &str, new_name: &str) -> String {
-    match name == new_name {
-        true => name.to_owned(),
-        false => format!("{name} as {new_name}"),
+    if name == new_name {
+        name.to_owned()
+    } else {
+        format!("{name} as {new_name}")
     }
 }
 

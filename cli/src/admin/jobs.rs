@@ -55,14 +55,15 @@ pub(super) fn run(client: &Client, command: JobCommand) -> Result<(), Fatal> {
             jobs.iter().map(Job::line).for_each(console::line);
             Ok(())
         }
-        JobCommand::Show { name, failures } => match failures {
-            true => {
+        JobCommand::Show { name, failures } => {
+            if failures {
                 let report = client.call("GET", &path(&name, "/failures"), Vec::new())?;
                 report.lines().for_each(console::line);
                 Ok(())
+            } else {
+                print(&find(client, &name)?)
             }
-            false => print(&find(client, &name)?),
-        },
+        }
         JobCommand::Pause { name } => steer(client, &name, "/pause"),
         JobCommand::Resume { name } => steer(client, &name, "/resume"),
         JobCommand::Cancel { name } => steer(client, &name, "/cancel"),
@@ -109,9 +110,10 @@ fn submit(client: &Client, operation: Operation) -> Result<(), Fatal> {
     });
     let name = submit_document(client, &document)?;
     console::line(&name);
-    match args.wait {
-        true => wait(client, &name),
-        false => Ok(()),
+    if args.wait {
+        wait(client, &name)
+    } else {
+        Ok(())
     }
 }
 
@@ -163,9 +165,10 @@ fn wait(client: &Client, name: &str) -> Result<(), Fatal> {
         let job = find(client, name)?;
         if job.ended.is_some() {
             print(&job)?;
-            return match job.status == "done" && job.failures == 0 {
-                true => Ok(()),
-                false => Err(Fatal::new(&job.name, job.result())),
+            return if job.status == "done" && job.failures == 0 {
+                Ok(())
+            } else {
+                Err(Fatal::new(&job.name, job.result()))
             };
         }
         std::thread::sleep(LOOK_EVERY);

@@ -147,9 +147,12 @@ impl Rule {
 
 /// Returns a key without characters that would end its column or control the terminal.
 pub(crate) fn printable(key: &str) -> String {
-    let escaped = |one: char| match one.is_control() {
-        true => one.escape_default().to_string(),
-        false => one.to_string(),
+    let escaped = |one: char| {
+        if one.is_control() {
+            one.escape_default().to_string()
+        } else {
+            one.to_string()
+        }
     };
     key.chars().map(escaped).collect()
 }

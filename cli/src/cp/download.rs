@@ -242,15 +242,16 @@ impl Download<'_> {
             for (offset, length) in ranges {
                 digests.update(&files::read(partial, offset, length).map_err(&failed)?);
             }
-            match digests
+            if digests
                 .finish(&[])
                 .is_ok_and(|found| *found.checksum() == expected)
             {
-                true => Ok(()),
-                false => Err(Fatal::new(
+                Ok(())
+            } else {
+                Err(Fatal::new(
                     "BadDigest",
                     "the bytes do not have the checksum of the object",
-                )),
+                ))
             }
         })
     }

@@ -40,12 +40,13 @@ pub(super) fn partial(target: &Path, etag: &str) -> Result<PathBuf, Fatal> {
 
 /// Returns the path for the rest of a key, which must not lead out of the folder.
 pub(super) fn inside(folder: &Path, name: &str) -> Result<PathBuf, Fatal> {
-    match name.split('/').any(|part| matches!(part, "" | "." | "..")) {
-        true => Err(Fatal::new(
+    if name.split('/').any(|part| matches!(part, "" | "." | "..")) {
+        Err(Fatal::new(
             printable(name),
             "this key cannot be a path inside of the folder",
-        )),
-        false => Ok(folder.join(name)),
+        ))
+    } else {
+        Ok(folder.join(name))
     }
 }
 

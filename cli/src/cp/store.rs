@@ -107,11 +107,12 @@ impl Answer {
     }
 
     pub(super) fn success(self) -> Result<Self, Fatal> {
-        match self.status.is_success() {
-            true => Ok(self),
-            false => Err(self
+        if self.status.is_success() {
+            Ok(self)
+        } else {
+            Err(self
                 .refusal()
-                .unwrap_or_else(|| Fatal::new("the store answers", self.status))),
+                .unwrap_or_else(|| Fatal::new("the store answers", self.status)))
         }
     }
 }

@@ -61,11 +61,12 @@ impl Upload<'_> {
 
     fn check_unchanged(&self) -> Result<(), Fatal> {
         let now = self.file.metadata().map_err(about(self.path))?;
-        match (now.len(), now.modified().ok()) == (self.opened.len(), self.opened.modified().ok()) {
-            true => Ok(()),
-            false => Err(about(self.path)(io::Error::other(
+        if (now.len(), now.modified().ok()) == (self.opened.len(), self.opened.modified().ok()) {
+            Ok(())
+        } else {
+            Err(about(self.path)(io::Error::other(
                 "the file has changed during the upload",
-            ))),
+            )))
         }
     }
 

@@ -237,12 +237,13 @@ impl ChunkReader {
         drop(waves);
         self.decoder = gather.decoder.take();
         if !complete {
-            return Err(match gather.stale {
-                true => AttemptError::Stale,
-                false => AttemptError::Lost {
+            return Err(if gather.stale {
+                AttemptError::Stale
+            } else {
+                AttemptError::Lost {
                     missing: gather.missing,
                     damaged: !gather.damaged.is_empty(),
-                },
+                }
             });
         }
         if !gather.damaged.is_empty() {

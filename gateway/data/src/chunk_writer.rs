@@ -392,11 +392,12 @@ fn could_be_met(view: &View, coding: Coding, lanes: &[Lane]) -> bool {
 
 /// Returns the error for a chunk that cannot meet the ack rule: `Full` if it could be met with the full disks.
 fn too_few(path: &DataPath, view: &View, coding: Coding, lanes: &[Lane]) -> WriteError {
-    match meets(view, coding, lanes, |lane| {
+    if meets(view, coding, lanes, |lane| {
         lane.upload.is_some() || lane.is_full
     }) {
-        true => WriteError::Full,
-        false => path.not_enough_disks(),
+        WriteError::Full
+    } else {
+        path.not_enough_disks()
     }
 }
 

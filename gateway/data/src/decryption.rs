@@ -96,9 +96,10 @@ impl Decryption {
     fn segment_len(&self) -> Result<usize, CannotDecrypt> {
         let length = self.stored.min(limits::CELL_LEN.into());
         let length = usize::try_from(length).map_err(|_| CannotDecrypt)?;
-        match length > TAG_LEN {
-            true => Ok(length),
-            false => Err(CannotDecrypt),
+        if length > TAG_LEN {
+            Ok(length)
+        } else {
+            Err(CannotDecrypt)
         }
     }
 

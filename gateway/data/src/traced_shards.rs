@@ -24,9 +24,10 @@ struct TracedUpload {
 
 /// Returns the service of a disk, which records its calls if the current trace is recorded.
 pub(crate) fn record(shards: Arc<dyn ShardService>) -> Arc<dyn ShardService> {
-    match trace::is_recorded() {
-        true => Arc::new(TracedShards(shards)),
-        false => shards,
+    if trace::is_recorded() {
+        Arc::new(TracedShards(shards))
+    } else {
+        shards
     }
 }
 

@@ -330,12 +330,13 @@ impl Views {
         what: &str,
         refused: &str,
     ) -> Result<(), S3Error> {
-        match self.has_level(level).await? {
-            true => Ok(()),
-            false => Err(S3Error::not_implemented(format!(
+        if self.has_level(level).await? {
+            Ok(())
+        } else {
+            Err(S3Error::not_implemented(format!(
                 "{what} need feature level {level}. The cluster reaches it when all of its metadata nodes and \
                  gateways run this release. Until then {refused}"
-            ))),
+            )))
         }
     }
 

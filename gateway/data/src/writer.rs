@@ -410,9 +410,10 @@ impl BodyTask {
         let form = &self.destination.form;
         let length = source.length();
         // More bytes may belong to the last segment of an open-ended body.
-        let begun = match source.is_open_ended() {
-            true => form.after_whole_segments(length),
-            false => 0,
+        let begun = if source.is_open_ended() {
+            form.after_whole_segments(length)
+        } else {
+            0
         };
         let mut left = length - begun;
         let chunk_len_max = form.body_len(self.destination.chunk_len_max);
@@ -518,12 +519,11 @@ impl BodyTask {
 /// The steps begin short, so that short bodies are hashed and written while they arrive.
 fn step_len(stripe_len: u64, begun: u64, has_few: bool) -> u64 {
     let together = (STEP / stripe_len).max(1);
-    let stripes = match has_few {
-        false => together.max(STEP_STRIPES),
-        true => {
-            let first = together.max(STEP_STRIPES_OF_FEW);
-            (begun / stripe_len).clamp(first, together * STEP_STRIPES_OF_FEW)
-        }
+    let stripes = if has_few {
+        let first = together.max(STEP_STRIPES_OF_FEW);
+        (begun / stripe_len).clamp(first, together * STEP_STRIPES_OF_FEW)
+    } else {
+        together.max(STEP_STRIPES)
     };
     stripes * stripe_len
 }

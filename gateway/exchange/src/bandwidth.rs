@@ -107,9 +107,10 @@ impl Period {
         );
         let ((first, last), (from, to)) = (self.days, self.minutes);
         let begins_on = |day: u64| (day + 7 - first) % 7 <= (last + 7 - first) % 7;
-        match from < to {
-            true => begins_on(day) && (from..to).contains(&minute),
-            false => begins_on(day) && minute >= from || begins_on(day - 1) && minute < to,
+        if from < to {
+            begins_on(day) && (from..to).contains(&minute)
+        } else {
+            begins_on(day) && minute >= from || begins_on(day - 1) && minute < to
         }
     }
 }

@@ -56,14 +56,15 @@ pub(crate) fn open(
     let encoded = length.and_then(|length| zstd::bulk::decompress(&compressed, length).ok());
     let batch = encoded.and_then(|encoded| Batch::decode(Bytes::from(encoded)).ok());
     let batch = batch.ok_or(Fault::Invalid("a batch is too long, or cannot be decoded"))?;
-    match batch.deltas.iter().all(|delta| {
+    if batch.deltas.iter().all(|delta| {
         delta
             .head
             .as_ref()
             .is_some_and(|head| head.member == sender)
     }) {
-        true => Ok(batch),
-        false => Err(Fault::Invalid("a batch has a delta of another site")),
+        Ok(batch)
+    } else {
+        Err(Fault::Invalid("a batch has a delta of another site"))
     }
 }
 

@@ -61,14 +61,15 @@ fn checked_name(name: &str) -> Result<String, SiteError> {
         limits::SITE_NAME_LEN_MAX,
     );
     let is_allowed = |one: char| one.is_ascii_alphanumeric() || one == '-';
-    match name.len() <= most
+    if name.len() <= most
         && name.starts_with(|one: char| one.is_ascii_alphanumeric())
         && name.chars().all(is_allowed)
     {
-        true => Ok(name),
-        false => Err(SiteError::Invalid(format!(
+        Ok(name)
+    } else {
+        Err(SiteError::Invalid(format!(
             "the name of a site has 1 to {most} letters, digits and hyphens, and no hyphen at its start"
-        ))),
+        )))
     }
 }
 
@@ -99,12 +100,13 @@ fn checked_addresses(addresses: &[String]) -> Result<Vec<String>, SiteError> {
             format!("{wrong:.80}")
         )));
     }
-    match (1..=limits::SITE_ADDRESSES_MAX).contains(&all.len()) {
-        true => Ok(all),
-        false => Err(SiteError::Invalid(format!(
+    if (1..=limits::SITE_ADDRESSES_MAX).contains(&all.len()) {
+        Ok(all)
+    } else {
+        Err(SiteError::Invalid(format!(
             "a site has 1 to {} addresses",
             limits::SITE_ADDRESSES_MAX
-        ))),
+        )))
     }
 }
 

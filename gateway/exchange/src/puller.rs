@@ -73,9 +73,10 @@ impl Puller {
                 "this site was restored from a backup".to_owned(),
             ));
         }
-        match self.backlog.is_empty() {
-            true => self.position = Position::stored(&progress, peer),
-            false => self.position.add(&progress),
+        if self.backlog.is_empty() {
+            self.position = Position::stored(&progress, peer);
+        } else {
+            self.position.add(&progress);
         }
         let mut has_caught_up = true;
         for delta in line.pull(self.position.request()).await? {

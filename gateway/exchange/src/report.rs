@@ -104,9 +104,10 @@ fn peer_report(members: &Members, peer: &SharedMember, line: LineState, now_ms: 
         .iter()
         .find(|backlog| backlog.member == peer.member);
     let has_contact = line.contact_ms != 0;
-    let problem = match line.stored_ms != 0 && line.stored_ms + tuning::STATE_VALID_MS < now_ms {
-        true => Some("no gateway with --site-listen pulls from it".to_owned()),
-        false => line.problem.or(line.stuck),
+    let problem = if line.stored_ms != 0 && line.stored_ms + tuning::STATE_VALID_MS < now_ms {
+        Some("no gateway with --site-listen pulls from it".to_owned())
+    } else {
+        line.problem.or(line.stuck)
     };
     PeerReport {
         site: name_of(peer),
@@ -156,10 +157,12 @@ impl Exchange {
             })
             .collect();
         Ok(Report {
-            state: match members.progress.peers.iter().any(|peer| peer.is_awaited) {
-                _ if members.progress.is_joining => State::Joining,
-                true => State::CatchingUp,
-                false => State::Ready,
+            state: if members.progress.is_joining {
+                State::Joining
+            } else if members.progress.peers.iter().any(|peer| peer.is_awaited) {
+                State::CatchingUp
+            } else {
+                State::Ready
             },
             site: Some(name_of(&members.own)),
             peers,

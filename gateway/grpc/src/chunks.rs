@@ -89,9 +89,10 @@ fn data_of(message: UploadChunkRequest) -> Result<Bytes, Status> {
     if message.chunk.is_some() {
         return Err(refusal::invalid("Only the first message names the chunk."));
     }
-    match message.data.len() as u64 > GRPC_FRAME_LEN {
-        true => Err(frame_too_long()),
-        false => Ok(message.data),
+    if message.data.len() as u64 > GRPC_FRAME_LEN {
+        Err(frame_too_long())
+    } else {
+        Ok(message.data)
     }
 }
 

@@ -134,9 +134,10 @@ impl Sender {
     pub(crate) async fn send(&self, counterpart: Counterpart) -> Result<Response<Body>, Status> {
         let request = counterpart.into_request(self.headers.clone())?;
         let response = self.host.respond(request).await;
-        match response.status().is_success() {
-            true => Ok(response),
-            false => Err(refusal::of_response(response).await),
+        if response.status().is_success() {
+            Ok(response)
+        } else {
+            Err(refusal::of_response(response).await)
         }
     }
 }

@@ -117,9 +117,10 @@ impl http_body::Body for Frames {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        match self.has_ended {
-            true => Poll::Ready(None),
-            false => self.poll_next(context).map(Some),
+        if self.has_ended {
+            Poll::Ready(None)
+        } else {
+            self.poll_next(context).map(Some)
         }
     }
 

@@ -60,9 +60,10 @@ impl QueryError {
     /// Renders the error document.
     #[must_use]
     pub fn to_xml(&self, namespace: &str, request_id: &str) -> Bytes {
-        let at_fault = match self.status >= 500 {
-            true => "Receiver",
-            false => "Sender",
+        let at_fault = if self.status >= 500 {
+            "Receiver"
+        } else {
+            "Sender"
         };
         document_in(namespace, "ErrorResponse", |xml| {
             xml.nest("Error", |xml| {

@@ -93,14 +93,15 @@ impl Ask<'_> {
     /// Returns which page of a list is wanted.
     pub(super) fn page(&self) -> Result<PageRequest, QueryError> {
         let max = self.parameters.parsed("MaxItems")?.unwrap_or(PAGE.1);
-        match (1..=PAGE.0).contains(&max) {
-            true => Ok(PageRequest {
+        if (1..=PAGE.0).contains(&max) {
+            Ok(PageRequest {
                 marker: self.get("Marker").unwrap_or_default(),
                 max,
-            }),
-            false => Err(QueryError::validation(
+            })
+        } else {
+            Err(QueryError::validation(
                 "MaxItems must be between 1 and 1000.",
-            )),
+            ))
         }
     }
 

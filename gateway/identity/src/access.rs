@@ -92,8 +92,9 @@ impl Identities {
 /// `AccessDenied` for every identity except the root user of the cluster, and for its temporary
 /// credentials.
 pub fn check_operator(user: &User) -> Result<(), S3Error> {
-    match user.is_operator() && !user.is_temporary() {
-        true => Ok(()),
-        false => Err(S3Error::new(Code::AccessDenied)),
+    if user.is_operator() && !user.is_temporary() {
+        Ok(())
+    } else {
+        Err(S3Error::new(Code::AccessDenied))
     }
 }

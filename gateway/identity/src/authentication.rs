@@ -64,9 +64,10 @@ impl Identities {
     /// `SlowDown` if the account or the access key has sent too many requests.
     pub fn admit(&self, user: &Arc<User>) -> Result<(), S3Error> {
         note_caller(user);
-        match user.limits.is_empty() {
-            true => Ok(()),
-            false => user.limits.admit(self.clock.monotonic()),
+        if user.limits.is_empty() {
+            Ok(())
+        } else {
+            user.limits.admit(self.clock.monotonic())
         }
     }
 }

@@ -44,14 +44,18 @@ impl Identities {
         ids: &[&str],
     ) -> Result<DisplayNames, S3Error> {
         let begun = self.clock.monotonic();
-        let known = |id: &str| match id == caller.id {
-            true => Some(caller.display_name.clone()),
-            false => self.names.get(id, begun),
+        let known = |id: &str| {
+            if id == caller.id {
+                Some(caller.display_name.clone())
+            } else {
+                self.names.get(id, begun)
+            }
         };
         let names: Vec<Option<String>> = ids.iter().map(|id| known(id)).collect();
-        let users = match names.iter().all(Option::is_some) {
-            true => Vec::new(),
-            false => self.read_users().await?,
+        let users = if names.iter().all(Option::is_some) {
+            Vec::new()
+        } else {
+            self.read_users().await?
         };
         let mut accounts = BTreeMap::new();
         for (id, name) in ids.iter().zip(names) {

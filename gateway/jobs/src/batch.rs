@@ -174,9 +174,10 @@ async fn step(
             if work.troubles < TRIES
                 && let Some(error) = outcomes.iter().find_map(passing_error)
             {
-                return match has_progress(&tally) {
-                    true => Step::interrupted(&cursor, tally),
-                    false => Err(error),
+                return if has_progress(&tally) {
+                    Step::interrupted(&cursor, tally)
+                } else {
+                    Err(error)
                 };
             }
             add(&mut tally, objects.bucket(), items, outcomes);

@@ -259,9 +259,10 @@ impl Import {
             for some in page.keys.chunks(AT_ONCE) {
                 let checks = cursor.checks;
                 let moved = some.iter().map(|versions| async move {
-                    match checks {
-                        true => transfer.check(versions).await,
-                        false => transfer.key(versions).await,
+                    if checks {
+                        transfer.check(versions).await
+                    } else {
+                        transfer.key(versions).await
                     }
                 });
                 let mut moved = join_all(moved).await;
@@ -291,13 +292,12 @@ impl Import {
                     return Ok(false);
                 }
             }
-            match page.is_end {
-                true if cursor.checks || !cursor.has_versions => return Ok(true),
-                true => {
-                    cursor.after.clear();
-                    cursor.checks = true;
+            if page.is_end {
+                if cursor.checks || !cursor.has_versions {
+                    return Ok(true);
                 }
-                false => {}
+                cursor.after.clear();
+                cursor.checks = true;
             }
         }
     }

@@ -67,12 +67,11 @@ impl Kind for Lifecycle {
 /// Returns when the next pass begins.
 pub(super) fn next_pass(now: Timestamp, day: Day) -> Timestamp {
     let (now, length) = (now.millis(), day.millis());
-    Timestamp::from_millis(match day == Day::REAL {
-        true => {
-            let midnight = (now / length + 1) * length;
-            (now + CHANGES_EVERY_MS).min(midnight + AFTER_MIDNIGHT_MS)
-        }
-        false => now + length / 10,
+    Timestamp::from_millis(if day == Day::REAL {
+        let midnight = (now / length + 1) * length;
+        (now + CHANGES_EVERY_MS).min(midnight + AFTER_MIDNIGHT_MS)
+    } else {
+        now + length / 10
     })
 }
 

@@ -99,12 +99,13 @@ impl From<CommitError> for JobError {
 fn check_name(name: &str) -> Result<(), JobError> {
     let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     let has_length = (1..=limits::JOB_NAME_LEN_MAX).contains(&name.len());
-    match has_length && name.bytes().all(is_allowed) {
-        true => Ok(()),
-        false => Err(JobError::Invalid(format!(
+    if has_length && name.bytes().all(is_allowed) {
+        Ok(())
+    } else {
+        Err(JobError::Invalid(format!(
             "the name of a job has 1 to {} lower-case letters, digits and hyphens",
             limits::JOB_NAME_LEN_MAX
-        ))),
+        )))
     }
 }
 
@@ -241,14 +242,16 @@ impl Jobs {
     /// `AccessDenied` without `s3:ListJobs`, `ServiceUnavailable`.
     pub async fn list(&self, origin: &Origin) -> Result<Vec<JobInfo>, JobError> {
         self.check_job(origin, "s3:ListJobs", "*")?;
-        let mut jobs = match self.service.path.views.has_level(LEVEL_OF_JOBS).await? {
-            true => rows::all(&self.service, false).await?,
-            false => Vec::new(),
+        let mut jobs = if self.service.path.views.has_level(LEVEL_OF_JOBS).await? {
+            rows::all(&self.service, false).await?
+        } else {
+            Vec::new()
         };
         jobs.sort_by_key(|job| std::cmp::Reverse(job.submitted_ms));
-        let mut listed = match origin.user.is_operator() {
-            true => self.system_jobs(&jobs).await?,
-            false => Vec::new(),
+        let mut listed = if origin.user.is_operator() {
+            self.system_jobs(&jobs).await?
+        } else {
+            Vec::new()
         };
         for job in jobs {
             let order: Order = progress::read(&job.specification)?;
@@ -340,9 +343,10 @@ impl Jobs {
             .await?
             .ok_or(JobError::NoSuchJob)?;
         let order: Order = progress::read(&job.specification)?;
-        match is_visible(origin, order.submitter.as_ref()) {
-            true => Ok((job, order)),
-            false => Err(JobError::NoSuchJob),
+        if is_visible(origin, order.submitter.as_ref()) {
+            Ok((job, order))
+        } else {
+            Err(JobError::NoSuchJob)
         }
     }
 

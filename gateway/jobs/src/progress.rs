@@ -100,9 +100,10 @@ impl Progress {
         let seconds = took.as_secs_f64().max(0.001);
         let weight = seconds / (seconds + RATE_WINDOW.as_secs_f64());
         // The first step has no earlier rate to be averaged with.
-        let weight = match self.objects_per_second == 0.0 && self.bytes_per_second == 0.0 {
-            true => 1.0,
-            false => weight,
+        let weight = if self.objects_per_second == 0.0 && self.bytes_per_second == 0.0 {
+            1.0
+        } else {
+            weight
         };
         let average = |rate: f64, done: u64| rate + weight * (done as f64 / seconds - rate);
         let looked_at = tally.objects + tally.skipped;

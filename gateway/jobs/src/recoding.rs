@@ -72,9 +72,10 @@ impl Kind for Recoding {
             let view = views.newer_than(Some(&view)).await;
             let view = view.map_err(error::of_query)?;
             if waiting.is_empty() {
-                let rest = match view.has_codings() {
-                    true => REST_MS,
-                    false => LONG_REST_MS,
+                let rest = if view.has_codings() {
+                    REST_MS
+                } else {
+                    LONG_REST_MS
                 };
                 let until = service.clock.wall() + rest;
                 return Step::rest(&cursor, Timestamp::from_millis(until), tally);

@@ -24,9 +24,10 @@ pub(super) fn is_system(name: &str) -> bool {
 }
 
 fn running(is_running: bool) -> JobStatus {
-    match is_running {
-        true => JobStatus::Running,
-        false => JobStatus::Resting,
+    if is_running {
+        JobStatus::Running
+    } else {
+        JobStatus::Resting
     }
 }
 
@@ -43,9 +44,10 @@ impl Jobs {
             expected: Some(moving),
             ..JobInfo::of_system(
                 DATA_MOVEMENT,
-                match is_paused {
-                    true => JobStatus::Paused,
-                    false => running(moving != 0),
+                if is_paused {
+                    JobStatus::Paused
+                } else {
+                    running(moving != 0)
                 },
             )
         };

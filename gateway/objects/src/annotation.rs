@@ -44,9 +44,10 @@ impl AnnotationName {
 /// # Errors
 /// `InvalidPrefix` if no name begins like this.
 pub fn check_prefix(prefix: &str) -> Result<(), S3Error> {
-    match prefix.len() <= ANNOTATION_NAME_LEN_MAX && is_allowed(prefix) {
-        true => Ok(()),
-        false => Err(S3Error::new(Code::InvalidPrefix).with("AnnotationPrefix", prefix)),
+    if prefix.len() <= ANNOTATION_NAME_LEN_MAX && is_allowed(prefix) {
+        Ok(())
+    } else {
+        Err(S3Error::new(Code::InvalidPrefix).with("AnnotationPrefix", prefix))
     }
 }
 

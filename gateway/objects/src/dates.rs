@@ -59,9 +59,10 @@ impl Timestamp {
     /// Creates a timestamp. A time after the year 9999 becomes the end of that year.
     #[must_use]
     pub const fn from_millis(millis: u64) -> Self {
-        match millis < LAST_MILLIS {
-            true => Self(millis),
-            false => Self(LAST_MILLIS),
+        if millis < LAST_MILLIS {
+            Self(millis)
+        } else {
+            Self(LAST_MILLIS)
         }
     }
 
@@ -198,9 +199,10 @@ impl Timestamp {
         };
         let local = Self::from_iso8601(&format!("{date}T{clock}Z"))?;
         let minutes = minutes_of_day(offset.strip_prefix(['+', '-', ' '])?)?;
-        let utc = match offset.starts_with('-') {
-            true => local.0.checked_add(minutes * 60_000),
-            false => local.0.checked_sub(minutes * 60_000),
+        let utc = if offset.starts_with('-') {
+            local.0.checked_add(minutes * 60_000)
+        } else {
+            local.0.checked_sub(minutes * 60_000)
         };
         utc.map(Self::from_millis)
     }

@@ -84,9 +84,10 @@ impl EncryptionContext {
     /// Returns the pairs as JSON, always in the same order. Without pairs, the text is empty.
     #[must_use]
     pub fn to_json(&self) -> String {
-        match self.0.is_empty() {
-            true => String::new(),
-            false => serde_json::to_string(&self.0).unwrap_or_default(),
+        if self.0.is_empty() {
+            String::new()
+        } else {
+            serde_json::to_string(&self.0).unwrap_or_default()
         }
     }
 

@@ -56,9 +56,10 @@ pub fn is_archive(name: &str) -> bool {
 pub fn parse(text: &str) -> Result<String, S3Error> {
     let is_sign = |sign: u8| sign.is_ascii_alphanumeric() || matches!(sign, b'_' | b'-');
     let is_name = (1..=STORAGE_CLASS_LEN_MAX).contains(&text.len()) && text.bytes().all(is_sign);
-    match is_name {
-        true => Ok(text.to_ascii_uppercase()),
-        false => Err(unknown(text)),
+    if is_name {
+        Ok(text.to_ascii_uppercase())
+    } else {
+        Err(unknown(text))
     }
 }
 

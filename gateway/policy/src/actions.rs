@@ -55,9 +55,10 @@ impl ActionPattern {
             .is_some_and(|start| start.eq_ignore_ascii_case("s3:"));
         let is_match =
             |name: &&str| self.matches(format!("s3:{name}").to_ascii_lowercase().as_bytes());
-        match is_of_s3 && !s3::ACTIONS.iter().any(is_match) {
-            true => Err(format!("matches no action of S3: {}", quoted(text))),
-            false => Ok(()),
+        if is_of_s3 && !s3::ACTIONS.iter().any(is_match) {
+            Err(format!("matches no action of S3: {}", quoted(text)))
+        } else {
+            Ok(())
         }
     }
 

@@ -37,9 +37,10 @@ impl<const N: usize> Joined<N> {
     }
 
     pub(crate) fn as_bytes(&self) -> &[u8] {
-        match self.long.is_empty() {
-            true => self.short.get(..self.length).unwrap_or_default(),
-            false => &self.long,
+        if self.long.is_empty() {
+            self.short.get(..self.length).unwrap_or_default()
+        } else {
+            &self.long
         }
     }
 }

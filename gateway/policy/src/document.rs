@@ -104,12 +104,11 @@ impl Place<'_> {
                 (counted.count(), "characters without blanks")
             }
         };
-        match size > max {
-            true => {
-                let message = format!("The policy has {size} {unit}, and {max} are allowed.");
-                Err(Fault::too_large(self, message))
-            }
-            false => Ok(()),
+        if size > max {
+            let message = format!("The policy has {size} {unit}, and {max} are allowed.");
+            Err(Fault::too_large(self, message))
+        } else {
+            Ok(())
         }
     }
 }

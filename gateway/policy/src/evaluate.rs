@@ -86,9 +86,10 @@ fn check<'p>(policies: &Policies<'p>, request: &Request<'_>) -> Result<(), Reaso
     let case = request.case(action.as_bytes());
     let policy = refuse(policies, request, &case)?;
     let is_trust = policies.resource.is_some_and(|policy| policy.is_trust);
-    let resource_type = match is_trust {
-        true => PolicyType::Trust,
-        false => PolicyType::Resource,
+    let resource_type = if is_trust {
+        PolicyType::Trust
+    } else {
+        PolicyType::Resource
     };
     let Caller::Member(member) = request.caller else {
         let resource = resource_reach(policies, policy, request, &case);
@@ -119,9 +120,10 @@ fn check<'p>(policies: &Policies<'p>, request: &Request<'_>) -> Result<(), Reaso
 }
 
 fn require<'p>(is_allowed: bool, policy: PolicyType) -> Result<(), Reason<'p>> {
-    match is_allowed {
-        true => Ok(()),
-        false => Err(Reason::NotAllowed { policy }),
+    if is_allowed {
+        Ok(())
+    } else {
+        Err(Reason::NotAllowed { policy })
     }
 }
 

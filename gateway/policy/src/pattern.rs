@@ -64,10 +64,7 @@ pub(crate) enum Match {
 
 impl From<bool> for Match {
     fn from(is_match: bool) -> Self {
-        match is_match {
-            true => Self::Yes,
-            false => Self::No,
-        }
+        if is_match { Self::Yes } else { Self::No }
     }
 }
 
@@ -325,9 +322,10 @@ impl Matcher<'_> {
     }
 
     fn is_equal(&self, one: &[u8], other: &[u8]) -> bool {
-        match self.any_case {
-            true => one.eq_ignore_ascii_case(other),
-            false => one == other,
+        if self.any_case {
+            one.eq_ignore_ascii_case(other)
+        } else {
+            one == other
         }
     }
 

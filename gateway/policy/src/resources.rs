@@ -104,9 +104,10 @@ fn scope(
 ) -> Result<Option<(Pattern, Pattern)>, String> {
     let is_open = |part: &str| matches!(part, "" | "*");
     if service == Service::S3 {
-        return match is_open(region) && is_open(account) {
-            true => Ok(None),
-            false => Err("must have no region and no account, like arn:aws:s3:::bucket".to_owned()),
+        return if is_open(region) && is_open(account) {
+            Ok(None)
+        } else {
+            Err("must have no region and no account, like arn:aws:s3:::bucket".to_owned())
         };
     }
     if region.contains("${") || account.contains("${") {

@@ -47,10 +47,13 @@ impl Statement {
         }
         let reach = match &self.principals {
             None => Reach::Caller,
-            Some(choice) if choice.is_negated => match exempt(&choice.patterns, &case.caller) {
-                true => Reach::Nobody,
-                false => Reach::Caller,
-            },
+            Some(choice) if choice.is_negated => {
+                if exempt(&choice.patterns, &case.caller) {
+                    Reach::Nobody
+                } else {
+                    Reach::Caller
+                }
+            }
             Some(choice) => {
                 let reaches = choice
                     .patterns
@@ -60,9 +63,10 @@ impl Statement {
             }
         };
         let mut conditions = self.conditions.iter();
-        match reach > Reach::Nobody && conditions.all(|one| one.is_met(case.context, self.effect)) {
-            true => reach,
-            false => Reach::Nobody,
+        if reach > Reach::Nobody && conditions.all(|one| one.is_met(case.context, self.effect)) {
+            reach
+        } else {
+            Reach::Nobody
         }
     }
 

@@ -47,11 +47,12 @@ impl Enable {
                 "the time between checkpoints is 1 to {RECEIPT_EVERY_SECS_MAX} seconds"
             ));
         }
-        match row.keep_days <= RECEIPT_KEEP_DAYS_MAX {
-            true => Ok(()),
-            false => invalid(format!(
+        if row.keep_days <= RECEIPT_KEEP_DAYS_MAX {
+            Ok(())
+        } else {
+            invalid(format!(
                 "entries expire after at most {RECEIPT_KEEP_DAYS_MAX} days, or never"
-            )),
+            ))
         }
     }
 }
@@ -76,11 +77,12 @@ fn check_target<'r>(
         .clone()
         .filter(|other| other.owner == new.owner)
         .count();
-    match of_account < RECEIPT_BUCKETS_OF_ACCOUNT_MAX && others.count() < RECEIPT_BUCKETS_MAX {
-        true => Ok(()),
-        false => invalid(format!(
+    if of_account < RECEIPT_BUCKETS_OF_ACCOUNT_MAX && others.count() < RECEIPT_BUCKETS_MAX {
+        Ok(())
+    } else {
+        invalid(format!(
             "at most {RECEIPT_BUCKETS_OF_ACCOUNT_MAX} buckets of an account and {RECEIPT_BUCKETS_MAX} of a cluster have receipts"
-        )),
+        ))
     }
 }
 

@@ -122,11 +122,12 @@ impl Receipts {
         let Some(checkpoint) = folder.checkpoint().await? else {
             return Ok(None);
         };
-        match checkpoint.is_signed_by(row.signer(&self.service, log).await?.verifier()) {
-            true => Ok(Some((folder, checkpoint))),
-            false => Err(ReceiptError::Damaged(
+        if checkpoint.is_signed_by(row.signer(&self.service, log).await?.verifier()) {
+            Ok(Some((folder, checkpoint)))
+        } else {
+            Err(ReceiptError::Damaged(
                 "the checkpoint lacks the signature of its log".to_owned(),
-            )),
+            ))
         }
     }
 
@@ -161,11 +162,12 @@ impl Receipts {
         }
         // A version of another site enters the log later than its ID says.
         let may_follow = is_open && is_of_other_site(wanted, row) && self.is_behind(row).await?;
-        Err(match is_published && !may_follow {
-            true => ReceiptError::NoReceipt(
+        Err(if is_published && !may_follow {
+            ReceiptError::NoReceipt(
                 "the log has no such entry: the change belongs to another bucket or to a time without receipts, or its entry was removed".to_owned(),
-            ),
-            false => not_yet(),
+            )
+        } else {
+            not_yet()
         })
     }
 
@@ -198,9 +200,10 @@ impl Receipts {
             .await?
             .filter(|(_, checkpoint)| checkpoint.head().size >= size);
         let Some((folder, checkpoint)) = opened else {
-            return Err(match size <= log.size && row.grows() && *log == row.log {
-                true => pending(row, "the log has not published these entries yet"),
-                false => ReceiptError::NoReceipt(format!("the log has fewer than {size} entries")),
+            return Err(if size <= log.size && row.grows() && *log == row.log {
+                pending(row, "the log has not published these entries yet")
+            } else {
+                ReceiptError::NoReceipt(format!("the log has fewer than {size} entries"))
             });
         };
         let receipt = LogCopy::new(&folder, checkpoint.head().size)

@@ -211,9 +211,10 @@ impl Stored<Row> {
     ) -> Result<(), ReceiptError> {
         let mut row = self.document.clone();
         change(&mut row);
-        match row == self.document || self.store(service, row).await? {
-            true => Ok(()),
-            false => Err(ReceiptError::contended()),
+        if row == self.document || self.store(service, row).await? {
+            Ok(())
+        } else {
+            Err(ReceiptError::contended())
         }
     }
 }

@@ -58,11 +58,12 @@ impl Witnesses {
         let checked = Self {
             policy: lines.flat_map(|line| [line, "\n"]).collect(),
         };
-        match serde_json::to_vec(&checked).is_ok_and(|stored| stored.len() <= READER_LEN_MAX) {
-            true => Ok(checked),
-            false => Err(ReceiptError::Invalid(format!(
+        if serde_json::to_vec(&checked).is_ok_and(|stored| stored.len() <= READER_LEN_MAX) {
+            Ok(checked)
+        } else {
+            Err(ReceiptError::Invalid(format!(
                 "the witnesses and groups take more than {READER_LEN_MAX} bytes"
-            ))),
+            )))
         }
     }
 }
@@ -93,9 +94,10 @@ impl Receipts {
         let chosen = chosen.checked()?;
         documents::require_level(&self.service, "choosing witnesses").await?;
         let mut stored = self.stored_witnesses().await?;
-        match stored.replace(&self.service, chosen).await? {
-            true => Ok(stored.document),
-            false => Err(ReceiptError::contended()),
+        if stored.replace(&self.service, chosen).await? {
+            Ok(stored.document)
+        } else {
+            Err(ReceiptError::contended())
         }
     }
 

@@ -182,9 +182,10 @@ impl Receipts {
             let pass = Pass::read(&self.service, &from, &buckets).await?;
             let mut appending = Vec::new();
             for turn in std::mem::take(&mut waiting) {
-                match turn.position() == from || (!pass.is_gap && turn.position() <= pass.end) {
-                    true => appending.push(self.append(turn, &pass)),
-                    false => waiting.push(turn),
+                if turn.position() == from || (!pass.is_gap && turn.position() <= pass.end) {
+                    appending.push(self.append(turn, &pass))
+                } else {
+                    waiting.push(turn)
                 }
             }
             stream::iter(appending)

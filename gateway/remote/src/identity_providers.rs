@@ -205,12 +205,11 @@ mod tests {
                 }
                 other => panic!("{other}"),
             };
-            let outcome = match self.is_down {
-                true => {
-                    self.requests.fetch_add(1, Ordering::Relaxed);
-                    Err("it is down".to_owned())
-                }
-                false => Ok(Bytes::from(document.to_string())),
+            let outcome = if self.is_down {
+                self.requests.fetch_add(1, Ordering::Relaxed);
+                Err("it is down".to_owned())
+            } else {
+                Ok(Bytes::from(document.to_string()))
             };
             Box::pin(std::future::ready(outcome))
         }

@@ -97,9 +97,10 @@ impl Server {
 
     /// Adds to an error how the server can be reached.
     fn explain(&self, why: String) -> String {
-        match why == OUT_OF_REACH && !self.allows_private {
-            true => format!("{why}: private addresses need --notify-private-addresses"),
-            false => why,
+        if why == OUT_OF_REACH && !self.allows_private {
+            format!("{why}: private addresses need --notify-private-addresses")
+        } else {
+            why
         }
     }
 }

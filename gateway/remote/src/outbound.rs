@@ -56,9 +56,10 @@ pub(crate) async fn find(
     let found = tokio::net::lookup_host((host, port)).await;
     let found = found.map_err(|_| "its host name cannot be resolved".to_owned())?;
     let allowed: Vec<SocketAddr> = found.filter(|address| may_reach(address.ip())).collect();
-    match allowed.is_empty() {
-        true => Err(OUT_OF_REACH.to_owned()),
-        false => Ok(allowed),
+    if allowed.is_empty() {
+        Err(OUT_OF_REACH.to_owned())
+    } else {
+        Ok(allowed)
     }
 }
 
@@ -104,9 +105,10 @@ where
 /// Returns a host and its port as they are in URLs and in the header `Host`: without the port that HTTP or HTTPS has
 /// anyway. Some proxies find the service by this text, so `example:443` would be unknown to them.
 pub(crate) fn authority(host: &str, port: u16, is_secure: bool) -> String {
-    let host = match host.contains(':') {
-        true => format!("[{host}]"),
-        false => host.to_owned(),
+    let host = if host.contains(':') {
+        format!("[{host}]")
+    } else {
+        host.to_owned()
     };
     match (is_secure, port) {
         (true, 443) | (false, 80) => host,

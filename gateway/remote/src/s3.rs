@@ -192,9 +192,10 @@ impl Store {
     /// connect to; `NoSuchKey`, `AccessDenied`, `NotImplemented` and `InvalidRequest` as the store has refused the request.
     pub async fn ask(&self, ask: Ask<'_>) -> Result<Response<Incoming>, S3Error> {
         let response = self.answer(ask).await?;
-        match response.status().is_success() {
-            true => Ok(response),
-            false => Err(refusal(response).await),
+        if response.status().is_success() {
+            Ok(response)
+        } else {
+            Err(refusal(response).await)
         }
     }
 
@@ -420,12 +421,14 @@ impl Store {
 
     /// Returns the error for a request without an answer.
     fn explain(&self, why: &str) -> S3Error {
-        match why == OUT_OF_REACH {
-            true if self.allows_private => invalid(format!("from: {why}")),
-            true => invalid(format!(
+        if why != OUT_OF_REACH {
+            unavailable(why)
+        } else if self.allows_private {
+            invalid(format!("from: {why}"))
+        } else {
+            invalid(format!(
                 "from: {why}: private addresses need --import-private-addresses"
-            )),
-            false => unavailable(why),
+            ))
         }
     }
 }
@@ -436,11 +439,12 @@ impl Store {
 /// `InvalidArgument` for anything but a SHA-1.
 pub fn thumbprint(text: &str) -> Result<String, S3Error> {
     let digits = text.trim().replace(':', "");
-    match digits.len() == THUMBPRINT_LEN && digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        true => Ok(digits),
-        false => Err(invalid(format!(
+    if digits.len() == THUMBPRINT_LEN && digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        Ok(digits)
+    } else {
+        Err(invalid(format!(
             "thumbprint {text:?}: a SHA-1 has {THUMBPRINT_LEN} hexadecimal digits"
-        ))),
+        )))
     }
 }
 

@@ -95,13 +95,12 @@ impl Collector {
 
     async fn post(&self, body: Bytes) -> Result<(), Refusal> {
         let socket = outbound::connect(&self.host, self.port, |_| true).await?;
-        let mut sender = match self.is_secure {
-            true => {
-                let config = trust::client_config(&[]).map_err(|error| error.to_string())?;
-                let secured = outbound::secure(&self.host, Arc::new(config), socket);
-                outbound::begin_http(secured.await?).await?
-            }
-            false => outbound::begin_http(socket).await?,
+        let mut sender = if self.is_secure {
+            let config = trust::client_config(&[]).map_err(|error| error.to_string())?;
+            let secured = outbound::secure(&self.host, Arc::new(config), socket);
+            outbound::begin_http(secured.await?).await?
+        } else {
+            outbound::begin_http(socket).await?
         };
         let request = Request::post(&self.path)
             .header(
@@ -116,9 +115,10 @@ impl Collector {
         let status = response
             .map_err(|error| format!("HTTP failed: {error}"))?
             .status();
-        match status.is_success() {
-            true => Ok(()),
-            false => Err(Refusal::of(status)),
+        if status.is_success() {
+            Ok(())
+        } else {
+            Err(Refusal::of(status))
         }
     }
 }

@@ -62,9 +62,10 @@ pub(crate) fn client_config(thumbprints: &[String]) -> Result<ClientConfig, Erro
 /// # Errors
 /// What is wrong with the certificates.
 pub(crate) fn config_with_authorities(pem: &[u8]) -> Result<ClientConfig, String> {
-    let roots = match pem.is_empty() {
-        true => Arc::clone(&PUBLIC),
-        false => Arc::new(authorities(pem)?),
+    let roots = if pem.is_empty() {
+        Arc::clone(&PUBLIC)
+    } else {
+        Arc::new(authorities(pem)?)
     };
     let builder = ClientConfig::builder_with_provider(provider());
     let builder = builder.with_safe_default_protocol_versions();
@@ -78,9 +79,10 @@ fn authorities(pem: &[u8]) -> Result<RootCertStore, String> {
         let certificate = certificate.map_err(|error| error.to_string())?;
         roots.add(certificate).map_err(|error| error.to_string())?;
     }
-    match roots.is_empty() {
-        true => Err("it contains no certificate".to_owned()),
-        false => Ok(roots),
+    if roots.is_empty() {
+        Err("it contains no certificate".to_owned())
+    } else {
+        Ok(roots)
     }
 }
 

@@ -253,9 +253,10 @@ impl KeyService for Vault {
         let document = json!({ "bits": 256 });
         let made = self.use_key(key, "datakey/plaintext", context, document);
         let (data_key, encrypted) = made.await?;
-        match encrypted.is_empty() {
-            true => Err(S3Error::new(Code::InternalError)),
-            false => Ok((data_key, encrypted.into_bytes())),
+        if encrypted.is_empty() {
+            Err(S3Error::new(Code::InternalError))
+        } else {
+            Ok((data_key, encrypted.into_bytes()))
         }
     }
 

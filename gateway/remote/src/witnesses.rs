@@ -74,17 +74,18 @@ impl WitnessNetwork for OverHttp {
         } = address(url)?;
         let may_reach = |address| outbound::may_reach(address, self.allows_private);
         let socket = outbound::connect(&host, port, may_reach).await;
-        let socket = socket.map_err(|why| match why == outbound::OUT_OF_REACH {
-            true => format!("{why}: private addresses need --witness-private-addresses"),
-            false => why,
-        })?;
-        let mut sender = match is_secure {
-            true => {
-                let config = trust::client_config(&[]).map_err(|error| error.to_string())?;
-                outbound::begin_http(outbound::secure(&host, Arc::new(config), socket).await?)
-                    .await?
+        let socket = socket.map_err(|why| {
+            if why == outbound::OUT_OF_REACH {
+                format!("{why}: private addresses need --witness-private-addresses")
+            } else {
+                why
             }
-            false => outbound::begin_http(socket).await?,
+        })?;
+        let mut sender = if is_secure {
+            let config = trust::client_config(&[]).map_err(|error| error.to_string())?;
+            outbound::begin_http(outbound::secure(&host, Arc::new(config), socket).await?).await?
+        } else {
+            outbound::begin_http(socket).await?
         };
         let request = Request::builder()
             .method(body.as_ref().map_or(Method::GET, |_| Method::POST))

@@ -103,12 +103,13 @@ async fn test(
     }
     let described = described.map_err(failed("Reading the test object"))?;
     listed.map_err(failed("Listing the versions of the test object"))?;
-    match described.is_some() && id != VersionId::NULL {
-        true => Ok(()),
-        false => Err(refused(
+    if described.is_some() && id != VersionId::NULL {
+        Ok(())
+    } else {
+        Err(refused(
             rule,
             "The test object has not arrived there as a version.",
-        )),
+        ))
     }
 }
 

@@ -122,9 +122,10 @@ impl Follower<'_> {
     fn begin(&self, look: &Look) -> Mark {
         let stored = Mark::of(&look.reading);
         let is_later = (&stored.position..=&look.end.position).contains(&&self.quiet.position);
-        match is_later && self.quiet.changes == stored.changes {
-            true => self.quiet.clone(),
-            false => stored,
+        if is_later && self.quiet.changes == stored.changes {
+            self.quiet.clone()
+        } else {
+            stored
         }
     }
 }

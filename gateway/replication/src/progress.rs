@@ -121,9 +121,10 @@ fn existing_rules(rules: &Replication, arn: &str) -> String {
             )
         })
         .collect();
-    match filters.is_empty() {
-        true => String::new(),
-        false => hex::encode(Sha256::of(serde_json::to_vec(&filters).unwrap_or_default())),
+    if filters.is_empty() {
+        String::new()
+    } else {
+        hex::encode(Sha256::of(serde_json::to_vec(&filters).unwrap_or_default()))
     }
 }
 
@@ -171,10 +172,12 @@ impl Progress {
     /// has.
     pub(crate) fn plan_pass(&mut self, look: &Look, rules: &Replication, position: &Bytes) -> bool {
         let wanted = existing_rules(rules, &look.row.arn);
-        let existing = match look.row.copies > self.copies {
-            true => Existing::All,
-            false if !wanted.is_empty() && wanted != self.existing_rules => Existing::ByRule,
-            false => Existing::No,
+        let existing = if look.row.copies > self.copies {
+            Existing::All
+        } else if !wanted.is_empty() && wanted != self.existing_rules {
+            Existing::ByRule
+        } else {
+            Existing::No
         };
         (self.existing_rules, self.copies) = (wanted, look.row.copies);
         if existing != Existing::No {

@@ -100,9 +100,10 @@ impl Replicator {
     /// Returns the destinations of all buckets. A cluster below the feature level of replication has none.
     pub(crate) async fn destinations(&self) -> Result<Vec<wire::Destination>, S3Error> {
         let view = self.service.path.views.has_level(LEVEL_OF_REPLICATION);
-        match view.await? {
-            true => rows::all(&self.service).await,
-            false => Ok(Vec::new()),
+        if view.await? {
+            rows::all(&self.service).await
+        } else {
+            Ok(Vec::new())
         }
     }
 
@@ -185,9 +186,10 @@ impl Runner {
                     tracing::debug!(%error, "the destinations of replication cannot be read now")
                 }
             }
-            let pause = match followed.is_empty() {
-                true => tuning::LOOK_RARELY,
-                false => tuning::LOOK_EVERY,
+            let pause = if followed.is_empty() {
+                tuning::LOOK_RARELY
+            } else {
+                tuning::LOOK_EVERY
             };
             tokio::select! {
                 biased;

@@ -94,11 +94,12 @@ impl From<S3Error> for TargetError {
 fn check_name(name: &str) -> Result<(), TargetError> {
     let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     let most = limits::TARGET_NAME_LEN_MAX;
-    match (1..=most).contains(&name.len()) && name.bytes().all(is_allowed) {
-        true => Ok(()),
-        false => Err(TargetError::Invalid(format!(
+    if (1..=most).contains(&name.len()) && name.bytes().all(is_allowed) {
+        Ok(())
+    } else {
+        Err(TargetError::Invalid(format!(
             "the name of a target has 1 to {most} lower-case letters, digits and hyphens"
-        ))),
+        )))
     }
 }
 

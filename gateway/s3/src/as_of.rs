@@ -54,9 +54,10 @@ impl Written {
     /// Returns the time that the client means. Clients see when an object was written in whole seconds, so such a
     /// time stands for the end of its second. The object is then part of the state of that time.
     fn meant(&self) -> Timestamp {
-        match self.is_whole {
-            true => Timestamp::from_millis(self.time.millis().saturating_add(999)),
-            false => self.time,
+        if self.is_whole {
+            Timestamp::from_millis(self.time.millis().saturating_add(999))
+        } else {
+            self.time
         }
     }
 }

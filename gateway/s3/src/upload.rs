@@ -304,9 +304,10 @@ impl Document {
     pub fn push(&mut self, frame: &[u8]) -> Result<(), S3Error> {
         if let Some(dropped) = &mut self.ignored {
             *dropped += frame.len() as u64;
-            return match *dropped > self.limit {
-                true => Err(too_long(self.limit)),
-                false => Ok(()),
+            return if *dropped > self.limit {
+                Err(too_long(self.limit))
+            } else {
+                Ok(())
             };
         }
         if (self.bytes.len() + frame.len()) as u64 > self.limit {

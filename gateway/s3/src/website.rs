@@ -151,9 +151,10 @@ pub fn page(
 ) -> Response<Bytes> {
     let status = error::status(error);
     let is_bodyless = method == Method::HEAD || status == StatusCode::NOT_MODIFIED;
-    let mut response = Response::new(match is_bodyless {
-        true => Bytes::new(),
-        false => Bytes::from(html(status, error, document, context)),
+    let mut response = Response::new(if is_bodyless {
+        Bytes::new()
+    } else {
+        Bytes::from(html(status, error, document, context))
     });
     *response.status_mut() = status;
     let headers = response.headers_mut();

@@ -177,9 +177,10 @@ impl Service {
             expected_owner: None,
         };
         let again = self.authorize(&request).await?;
-        match again.bucket().id == access.bucket().id {
-            true => Ok(again),
-            false => Err(S3Error::new(Code::NoSuchBucket).with("BucketName", name.as_str())),
+        if again.bucket().id == access.bucket().id {
+            Ok(again)
+        } else {
+            Err(S3Error::new(Code::NoSuchBucket).with("BucketName", name.as_str()))
         }
     }
 

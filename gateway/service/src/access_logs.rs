@@ -138,9 +138,10 @@ impl Service {
         let access = self.authorize_delivery(Writer::AccessLogs, source, &bucket, &key);
         let access = access.await?;
         // The target may have been deleted, and created again by another account.
-        match access.bucket().owner == source.owner {
-            true => Ok((access, key)),
-            false => Err(refused(target)),
+        if access.bucket().owner == source.owner {
+            Ok((access, key))
+        } else {
+            Err(refused(target))
         }
     }
 

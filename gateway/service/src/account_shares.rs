@@ -48,9 +48,10 @@ impl Service {
         account: DomainId,
         length: u64,
     ) -> Result<Reservation<'_>, S3Error> {
-        let places = match length <= u64::from(limits::CELL_LEN) {
-            true => &self.shares.short_uploads,
-            false => &self.shares.uploads,
+        let places = if length <= u64::from(limits::CELL_LEN) {
+            &self.shares.short_uploads
+        } else {
+            &self.shares.uploads
         };
         let mut place = places.reserve(account);
         place.take(1)?;

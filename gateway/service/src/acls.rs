@@ -106,9 +106,10 @@ pub(crate) fn of_future_object(bucket: &Acl) -> Acl {
 pub(crate) fn writer_of(access: &BucketAccess) -> &str {
     let user = access.user();
     let has_account = !matches!(user.identity, Identity::Anonymous);
-    match has_account && !user.is_operator() {
-        true => &user.id,
-        false => &access.bucket().owner,
+    if has_account && !user.is_operator() {
+        &user.id
+    } else {
+        &access.bucket().owner
     }
 }
 

@@ -300,12 +300,11 @@ fn key_of(object: &wire::Object) -> Option<&wire::Encryption> {
 fn check_object(object: &wire::Object, if_match: Option<&EtagMatch>) -> Result<(), S3Error> {
     let attributes = object.attributes.as_ref();
     let etag = attributes.map_or("", |attributes| attributes.etag.as_str());
-    match if_match.is_none_or(|known| known.matches(etag)) {
-        true => Ok(()),
-        false => {
-            let failed = S3Error::new(Code::PreconditionFailed);
-            Err(failed.with("Condition", "x-amz-object-if-match"))
-        }
+    if if_match.is_none_or(|known| known.matches(etag)) {
+        Ok(())
+    } else {
+        let failed = S3Error::new(Code::PreconditionFailed);
+        Err(failed.with("Condition", "x-amz-object-if-match"))
     }
 }
 

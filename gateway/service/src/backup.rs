@@ -72,9 +72,10 @@ impl Backup {
             offset: self.offset,
         };
         let piece = self.metadata.backup(query).await.map_err(error::of_query)?;
-        match piece.failure.is_empty() {
-            true => Ok(piece),
-            false => Err(S3Error::because(Code::ServiceUnavailable, piece.failure)),
+        if piece.failure.is_empty() {
+            Ok(piece)
+        } else {
+            Err(S3Error::because(Code::ServiceUnavailable, piece.failure))
         }
     }
 }

@@ -91,9 +91,10 @@ impl Service {
         let delete = |all: &mut Vec<Inventory>| {
             let count = all.len();
             all.retain(|one| one.configuration.id != id);
-            match all.len() == count {
-                true => Err(missing()),
-                false => Ok(()),
+            if all.len() == count {
+                Err(missing())
+            } else {
+                Ok(())
             }
         };
         self.change_inventories(access, delete).await

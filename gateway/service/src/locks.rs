@@ -20,12 +20,11 @@ impl Service {
     /// `ObjectLockConfigurationNotFoundError` for a bucket without object lock.
     pub fn lock_configuration(access: &BucketAccess) -> Result<Option<DefaultRetention>, S3Error> {
         let bucket = access.bucket();
-        match bucket.object_lock {
-            true => Ok(attributes::default_retention(bucket)),
-            false => {
-                let error = S3Error::new(Code::ObjectLockConfigurationNotFoundError);
-                Err(error.with("BucketName", bucket.name.as_str()))
-            }
+        if bucket.object_lock {
+            Ok(attributes::default_retention(bucket))
+        } else {
+            let error = S3Error::new(Code::ObjectLockConfigurationNotFoundError);
+            Err(error.with("BucketName", bucket.name.as_str()))
         }
     }
 
@@ -166,12 +165,11 @@ fn lock_of(access: &BucketAccess, key: &ObjectKey, row: &wire::Object) -> wire::
 /// # Errors
 /// `InvalidRequest`.
 pub(crate) fn require_lock(bucket: &wire::Bucket) -> Result<(), S3Error> {
-    match bucket.object_lock {
-        true => Ok(()),
-        false => {
-            let message = "Bucket is missing Object Lock Configuration";
-            Err(S3Error::because(Code::InvalidRequest, message))
-        }
+    if bucket.object_lock {
+        Ok(())
+    } else {
+        let message = "Bucket is missing Object Lock Configuration";
+        Err(S3Error::because(Code::InvalidRequest, message))
     }
 }
 

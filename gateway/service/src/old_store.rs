@@ -172,9 +172,10 @@ impl Service {
         is_conditional: bool,
     ) -> Result<(), S3Error> {
         let source = access.settings().import_source.as_ref();
-        match source.is_some_and(|source| is_conditional || source.has_versions()) {
-            true => self.fetch_missing(access, key).await,
-            false => Ok(()),
+        if source.is_some_and(|source| is_conditional || source.has_versions()) {
+            self.fetch_missing(access, key).await
+        } else {
+            Ok(())
         }
     }
 
@@ -243,9 +244,10 @@ fn merge(
     limit: usize,
     owner: &str,
 ) -> Option<wire::ListAnswer> {
-    let end_here = match here.truncated {
-        true => Some(String::from_utf8(here.next_after.to_vec()).ok()?),
-        false => None,
+    let end_here = if here.truncated {
+        Some(String::from_utf8(here.next_after.to_vec()).ok()?)
+    } else {
+        None
     };
     // Behind the shorter page, only the entries of one store are known.
     let end = [end, end_here].into_iter().flatten().min();

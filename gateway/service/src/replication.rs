@@ -123,9 +123,10 @@ fn status(
         Some(replica) if replica.failure.is_some() => Some(ReplicationStatus::Failed),
         Some(replica) if !replica.target_version.is_empty() => {
             let is_changed = replica.details.unwrap_or_default() != details(version);
-            Some(match is_changed && is_selected {
-                true => ReplicationStatus::Pending,
-                false => ReplicationStatus::Completed,
+            Some(if is_changed && is_selected {
+                ReplicationStatus::Pending
+            } else {
+                ReplicationStatus::Completed
             })
         }
         // A row without a replica belongs to an upload that is under way.

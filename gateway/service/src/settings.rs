@@ -307,9 +307,10 @@ impl Service {
         // A bucket that stores no controls has those of the cluster, so their deletion is stored.
         if kind == Kind::OwnershipControls && self.has_settings().await? {
             let deleted = Setting::OwnershipControls(OwnershipControls::deleted());
-            return match access.settings().get(kind).as_ref() == Some(&deleted) {
-                true => Ok(()),
-                false => self.put_setting(access, &deleted).await,
+            return if access.settings().get(kind).as_ref() == Some(&deleted) {
+                Ok(())
+            } else {
+                self.put_setting(access, &deleted).await
             };
         }
         // Without a revision there is nothing to delete, and the cluster may not know the command.
@@ -414,12 +415,13 @@ fn check_policy(access: &BucketAccess, text: &str) -> Result<(), S3Error> {
     let policy = Policy::parse_new(text, Place::Bucket(&access.bucket().name));
     let policy = policy
         .map_err(|fault| S3Error::because(Code::MalformedPolicy, fault.message().to_owned()))?;
-    match access.settings().blocked().refuses_policy(&policy) {
-        true => Err(S3Error::because(
+    if access.settings().blocked().refuses_policy(&policy) {
+        Err(S3Error::because(
             Code::AccessDenied,
             "The policy gives access to the public, and the setting BlockPublicPolicy of the bucket forbids this.",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

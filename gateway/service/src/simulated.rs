@@ -36,9 +36,10 @@ impl Service {
         &self,
         session: Entered,
     ) -> Result<Entered, S3Error> {
-        match planted(Bug::IncarnationOfClosedSession) {
-            true => self.enter().await,
-            false => Ok(session),
+        if planted(Bug::IncarnationOfClosedSession) {
+            self.enter().await
+        } else {
+            Ok(session)
         }
     }
 

@@ -85,9 +85,10 @@ impl Service {
             return Ok(());
         }
         let view = self.path.views.get().await.map_err(error::of_query)?;
-        match view.own_classes.iter().any(|own| own == name) {
-            true => Ok(()),
-            false => Err(storage_class::unknown(name)),
+        if view.own_classes.iter().any(|own| own == name) {
+            Ok(())
+        } else {
+            Err(storage_class::unknown(name))
         }
     }
 }

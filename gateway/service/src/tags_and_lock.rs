@@ -50,9 +50,10 @@ impl Service {
             let actions: Vec<&str> = actions(has_tags, lock).collect();
             self.check(access, &actions, Some(key), ObjectState::New)
                 .await?;
-            match lock == ObjectLock::default() {
-                true => Ok(()),
-                false => self.check_lockable(access).await,
+            if lock == ObjectLock::default() {
+                Ok(())
+            } else {
+                self.check_lockable(access).await
             }
         })
         .await

@@ -153,9 +153,10 @@ impl Line {
 
 /// Returns the account for its root user, and the ARN of other identities.
 fn requester(user: &User) -> String {
-    match user.is_account_root() || user.id.is_empty() {
-        true => user.id.clone(),
-        false => user.arn(),
+    if user.is_account_root() || user.id.is_empty() {
+        user.id.clone()
+    } else {
+        user.arn()
     }
 }
 
@@ -173,17 +174,19 @@ fn number(number: Option<u64>) -> String {
 
 /// Returns a field that ends at the next space.
 fn word(text: &str) -> String {
-    match text.is_empty() {
-        true => "-".to_owned(),
-        false => encode(text, |letter| letter.is_whitespace()),
+    if text.is_empty() {
+        "-".to_owned()
+    } else {
+        encode(text, |letter| letter.is_whitespace())
     }
 }
 
 /// Returns a field in quotes.
 fn quoted(text: &str) -> String {
-    match text.is_empty() {
-        true => "\"-\"".to_owned(),
-        false => format!("\"{}\"", encode(text, |_| false)),
+    if text.is_empty() {
+        "\"-\"".to_owned()
+    } else {
+        format!("\"{}\"", encode(text, |_| false))
     }
 }
 

@@ -60,9 +60,10 @@ async fn run(
     if cairn_iam::is_read(operation) {
         trail::no_change();
     }
-    let document = match document.is_empty() {
-        true => Value::Null,
-        false => json::read(document, "parameters").map_err(JsonError::invalid)?,
+    let document = if document.is_empty() {
+        Value::Null
+    } else {
+        json::read(document, "parameters").map_err(JsonError::invalid)?
     };
     let parameters = Parameters::from_json(&document);
     let service = &gateway.service;

@@ -32,12 +32,11 @@ impl Copying {
         if self.is_over {
             return None;
         }
-        let read = match self.gateway.is_stopping.load(Ordering::Relaxed) {
-            true => Err("the gateway stops".to_owned()),
-            false => {
-                let next = self.backup.next().await;
-                next.map_err(|error| error.message().to_owned())
-            }
+        let read = if self.gateway.is_stopping.load(Ordering::Relaxed) {
+            Err("the gateway stops".to_owned())
+        } else {
+            let next = self.backup.next().await;
+            next.map_err(|error| error.message().to_owned())
         };
         self.is_over = !matches!(read, Ok(Some(_)));
         Some(match read {

@@ -138,9 +138,10 @@ pub(crate) async fn mark(
     request: Request<Body>,
 ) -> Result<Response<Body>, JsonError> {
     let document = admit(&gateway, request).await?;
-    let document: MarkDocument = match document.is_empty() {
-        true => MarkDocument::default(),
-        false => json::read(&document, "a mark").map_err(JsonError::invalid)?,
+    let document: MarkDocument = if document.is_empty() {
+        MarkDocument::default()
+    } else {
+        json::read(&document, "a mark").map_err(JsonError::invalid)?
     };
     let from = document.from.unwrap_or_default();
     gateway.replicator.mark_key(&access_key, Some(from)).await?;

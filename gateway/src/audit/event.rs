@@ -165,9 +165,10 @@ fn is_refusal(status: StatusCode, code: Option<&str>) -> bool {
 }
 
 fn shown_key(access_key: &str, is_verified: bool) -> String {
-    match is_verified || access_key.chars().count() <= UNKNOWN_KEY_LEN_MAX {
-        true => access_key.to_owned(),
-        false => access_key.chars().take(4).chain("...".chars()).collect(),
+    if is_verified || access_key.chars().count() <= UNKNOWN_KEY_LEN_MAX {
+        access_key.to_owned()
+    } else {
+        access_key.chars().take(4).chain("...".chars()).collect()
     }
 }
 

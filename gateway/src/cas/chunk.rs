@@ -81,9 +81,10 @@ pub(super) async fn put(
         needed,
         total,
     } = stored.await?;
-    let status = match is_new {
-        true => StatusCode::CREATED,
-        false => StatusCode::OK,
+    let status = if is_new {
+        StatusCode::CREATED
+    } else {
+        StatusCode::OK
     };
     let answer = json!({ "sha256": hash.to_string(), "size": length });
     let mut response = json::answer(status, &answer);

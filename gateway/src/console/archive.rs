@@ -103,9 +103,10 @@ impl Selection {
             [one, next] => one.text() == next.text(),
             _ => false,
         };
-        match parts.windows(2).any(is_twice) {
-            true => Err(JsonError::invalid("the selection has an object twice")),
-            false => Ok(parts.into()),
+        if parts.windows(2).any(is_twice) {
+            Err(JsonError::invalid("the selection has an object twice"))
+        } else {
+            Ok(parts.into())
         }
     }
 

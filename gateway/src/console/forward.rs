@@ -62,12 +62,11 @@ pub(super) async fn send(
     let (mut parts, body) = request.into_parts();
     clean(&mut parts.headers);
     // The JSON API requires that the signature protects the document. Objects are too long for that.
-    let (document, body) = match target.path().starts_with(JSON_API) {
-        true => {
-            let document = read(gateway, body).await?;
-            (Some(document.clone()), Body::from(document))
-        }
-        false => (None, body),
+    let (document, body) = if target.path().starts_with(JSON_API) {
+        let document = read(gateway, body).await?;
+        (Some(document.clone()), Body::from(document))
+    } else {
+        (None, body)
     };
     let now = Timestamp::from_millis(gateway.inner.clock.wall());
     let (method, headers) = (&parts.method, &mut parts.headers);

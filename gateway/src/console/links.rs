@@ -108,16 +108,18 @@ pub(super) async fn create(
         },
         path: &path,
         query: &query,
-        seconds: match is_shared {
-            true => wanted.seconds.unwrap_or(SHARE_SECS),
-            false => OPEN_SECS,
+        seconds: if is_shared {
+            wanted.seconds.unwrap_or(SHARE_SECS)
+        } else {
+            OPEN_SECS
         },
     };
     let now = Timestamp::from_millis(gateway.inner.clock.wall());
     let signed = credentials.presign(&shared, now)?;
-    let url = match is_shared {
-        true => format!("{s3_url}{signed}"),
-        false => format!("{}{signed}", OPEN.trim_end_matches('/')),
+    let url = if is_shared {
+        format!("{s3_url}{signed}")
+    } else {
+        format!("{}{signed}", OPEN.trim_end_matches('/'))
     };
     Ok(json::answer(StatusCode::OK, &json!({ "url": url })))
 }

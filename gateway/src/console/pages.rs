@@ -169,12 +169,11 @@ mod tests {
         let root = concat!(env!("CARGO_MANIFEST_DIR"), "/console");
         for entry in std::fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
-            match path.is_dir() {
-                true => paths_below(&path, found),
-                false => {
-                    let path = path.strip_prefix(root).unwrap();
-                    found.insert(format!("/{}", path.display()));
-                }
+            if path.is_dir() {
+                paths_below(&path, found)
+            } else {
+                let path = path.strip_prefix(root).unwrap();
+                found.insert(format!("/{}", path.display()));
             }
         }
     }

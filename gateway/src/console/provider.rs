@@ -415,9 +415,12 @@ async fn exchange(
         authorization: authorization.as_deref(),
     };
     let answer = fetch(gateway, provider, &discovery.token_endpoint, Some(sent)).await;
-    let document = answer.map_err(|why| match why.ends_with("401") {
-        true => "it does not know the client ID or the client secret of the console".to_owned(),
-        false => why,
+    let document = answer.map_err(|why| {
+        if why.ends_with("401") {
+            "it does not know the client ID or the client secret of the console".to_owned()
+        } else {
+            why
+        }
     })?;
     let tokens = serde_json::from_slice(&document);
     tokens.map_err(|_| "it sent no token of the user".to_owned())

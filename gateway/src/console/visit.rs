@@ -98,16 +98,15 @@ impl Visit {
         let is_own = self.headers.contains_key(OWN)
             && text(FETCH_SITE).is_none_or(|site| site == "same-origin")
             && text(ORIGIN.as_str()).is_none_or(is_own_origin);
-        match is_own {
-            true => Ok(()),
-            false => {
-                let message = "only the pages of the console can send this request";
-                Err(JsonError::new(
-                    StatusCode::FORBIDDEN,
-                    "ForeignPage",
-                    message,
-                ))
-            }
+        if is_own {
+            Ok(())
+        } else {
+            let message = "only the pages of the console can send this request";
+            Err(JsonError::new(
+                StatusCode::FORBIDDEN,
+                "ForeignPage",
+                message,
+            ))
         }
     }
 

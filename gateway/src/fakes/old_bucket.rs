@@ -276,9 +276,10 @@ impl State {
                 .any(|one| one.split('=').next() == Some(name))
         };
         if is_set("versioning") {
-            let status = match self.has_versions {
-                true => "<Status>Enabled</Status>",
-                false => "",
+            let status = if self.has_versions {
+                "<Status>Enabled</Status>"
+            } else {
+                ""
             };
             let document = format!("<VersioningConfiguration>{status}</VersioningConfiguration>");
             return (200, document).into();

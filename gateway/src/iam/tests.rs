@@ -15,9 +15,12 @@ const TRUST: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Ac
 /// Encodes parameters as a form.
 fn form(parameters: &[(&str, &str)]) -> String {
     let encode = |text: &str| -> String {
-        let byte = |byte: u8| match byte.is_ascii_alphanumeric() {
-            true => char::from(byte).to_string(),
-            false => format!("%{byte:02X}"),
+        let byte = |byte: u8| {
+            if byte.is_ascii_alphanumeric() {
+                char::from(byte).to_string()
+            } else {
+                format!("%{byte:02X}")
+            }
         };
         text.bytes().map(byte).collect()
     };

@@ -111,21 +111,23 @@ impl Ask<'_> {
     /// Refuses an access key that the caller has chosen. It could belong to another user, so only the operator of the
     /// cluster may choose one.
     pub(super) fn check_chosen_key(&self) -> Result<(), AdminError> {
-        match self.is_operator() {
-            true => Ok(()),
-            false => Err(AdminError::new(
+        if self.is_operator() {
+            Ok(())
+        } else {
+            Err(AdminError::new(
                 StatusCode::FORBIDDEN,
                 "AccessDenied",
                 "Only the operator of the cluster can choose an access key. aws iam create-user and create-access-key \
                  create a user with a generated one.",
-            )),
+            ))
         }
     }
 
     fn account(&self) -> Account<'_> {
-        match self.is_operator() {
-            true => Account::Named(&self.origin.user.id),
-            false => Account::Own,
+        if self.is_operator() {
+            Account::Named(&self.origin.user.id)
+        } else {
+            Account::Own
         }
     }
 

@@ -75,11 +75,12 @@ pub(super) async fn change_status(ask: &Ask<'_>) -> Result<Reply, AdminError> {
 }
 
 fn check_status(status: &str) -> Result<(), AdminError> {
-    match users::is_disabled(status)? {
-        false => Ok(()),
-        true => Err(AdminError::not_implemented(
+    if users::is_disabled(status)? {
+        Err(AdminError::not_implemented(
             "A group cannot be disabled. mc admin policy detach POLICY --group takes the permissions from its members.",
-        )),
+        ))
+    } else {
+        Ok(())
     }
 }
 

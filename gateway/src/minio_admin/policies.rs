@@ -81,12 +81,15 @@ fn find(all: &Directory, name: &str) -> Result<Managed, AdminError> {
     own.cloned()
         .map(Managed::Own)
         .or_else(|| built_in().map(Managed::BuiltIn))
-        .ok_or_else(|| match ADMINISTRATIVE.contains(&name) {
-            true => AdminError::not_implemented(format!(
-                "The policy {name} is about the administration of MinIO. AdministratorAccess allows everything in the \
-                 account."
-            )),
-            false => AdminError::no_policy(name),
+        .ok_or_else(|| {
+            if ADMINISTRATIVE.contains(&name) {
+                AdminError::not_implemented(format!(
+                    "The policy {name} is about the administration of MinIO. AdministratorAccess allows everything in \
+                     the account."
+                ))
+            } else {
+                AdminError::no_policy(name)
+            }
         })
 }
 
@@ -285,14 +288,15 @@ fn changes(
     let is_open =
         |policy: &&Managed| known.iter().any(|known| known == policy.name()) != is_attached;
     let open: Vec<Managed> = policies.iter().filter(is_open).cloned().collect();
-    match open.is_empty() {
-        false => Ok(open),
+    if open.is_empty() {
         // mc takes this error for a success.
-        true => Err(AdminError::new(
+        Err(AdminError::new(
             StatusCode::BAD_REQUEST,
             "XMinioAdminPolicyChangeAlreadyApplied",
             "The specified policy change is already in effect.",
-        )),
+        ))
+    } else {
+        Ok(open)
     }
 }
 
@@ -339,9 +343,10 @@ fn concerned<T: Kept>(all: &Directory, names: &[String]) -> Vec<String> {
         .iter()
         .filter_map(|name| all.find::<GroupDocument>(name).ok());
     let members = groups.flat_map(|group| all.members(&group.id));
-    match T::NOUN == GroupDocument::NOUN {
-        true => members.map(|user| user.name.clone()).collect(),
-        false => names.to_vec(),
+    if T::NOUN == GroupDocument::NOUN {
+        members.map(|user| user.name.clone()).collect()
+    } else {
+        names.to_vec()
     }
 }
 

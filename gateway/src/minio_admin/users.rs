@@ -58,9 +58,10 @@ pub(super) fn all_of(all: &Directory) -> impl Iterator<Item = &Arc<UserDocument>
 
 /// Returns whether a user can sign in.
 fn status(user: &UserDocument) -> &'static str {
-    match user.keys.iter().any(|key| !key.is_inactive) {
-        true => "enabled",
-        false => "disabled",
+    if user.keys.iter().any(|key| !key.is_inactive) {
+        "enabled"
+    } else {
+        "disabled"
     }
 }
 

@@ -25,9 +25,10 @@ pub(super) async fn answer(call: &Call, kind: Kind, document: &[u8]) -> Result<R
                 Setting::Tagging(tagging) => tagging.set.tags.is_empty(),
                 _ => false,
             };
-            match deletes {
-                true => service.delete_setting(access, kind).await?,
-                false => service.put_setting(access, &setting).await?,
+            if deletes {
+                service.delete_setting(access, kind).await?;
+            } else {
+                service.put_setting(access, &setting).await?;
             }
             Ok(bucket_setting::stored(&setting))
         }

@@ -38,18 +38,19 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
 
 fn entry<'a>(version: ListedVersion<'a>, accounts: &'a DisplayNames) -> VersionEntry<'a> {
     let (version_id, is_latest) = (version.version_id.to_string(), version.is_latest);
-    match version.is_delete_marker {
-        true => VersionEntry::DeleteMarker {
+    if version.is_delete_marker {
+        VersionEntry::DeleteMarker {
             key: version.object.key,
             version_id,
             is_latest,
             last_modified: version.object.last_modified,
             owner: accounts.get(version.object.owner),
-        },
-        false => VersionEntry::Version {
+        }
+    } else {
+        VersionEntry::Version {
             entry: listing::entry(version.object, accounts),
             version_id,
             is_latest,
-        },
+        }
     }
 }

@@ -20,9 +20,10 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
     let mut list = listing::input(&input.request, after);
     list.as_of = version::time(&call.head)?;
     let page = service.list_objects(access, list).await?;
-    let owners = match input.fetch_owner {
-        true => page.objects.owners(),
-        false => Vec::new(),
+    let owners = if input.fetch_owner {
+        page.objects.owners()
+    } else {
+        Vec::new()
     };
     let accounts = service
         .identities

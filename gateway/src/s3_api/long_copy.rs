@@ -97,8 +97,9 @@ fn root(call: &Call, done: Result<api::Response, S3Error>) -> Bytes {
             error::to_xml(&failed, &context)
         }
     };
-    match document.starts_with(DECLARATION.as_bytes()) {
-        true => document.slice(DECLARATION.len()..),
-        false => document,
+    if document.starts_with(DECLARATION.as_bytes()) {
+        document.slice(DECLARATION.len()..)
+    } else {
+        document
     }
 }

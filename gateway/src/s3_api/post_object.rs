@@ -73,25 +73,28 @@ async fn admit(
     file: FormFile,
 ) -> Result<(Call, Arc<HttpConditions>, FormFile), S3Error> {
     let key = form.key()?;
-    let (authenticated, user) = match form.is_signed() {
-        true => gateway.authenticate_form(form).await?,
-        false => (
+    let (authenticated, user) = if form.is_signed() {
+        gateway.authenticate_form(form).await?
+    } else {
+        (
             Authenticated::anonymous(&head)?,
             Arc::clone(&gateway.anonymous),
-        ),
+        )
     };
     let target = Target::parse(head.host(), head.path(), &gateway.hosts)?;
     let bucket = target.bucket();
     let bucket = bucket.ok_or_else(|| S3Error::new(Code::MethodNotAllowed))?;
     let now = Timestamp::from_millis(gateway.clock.wall());
-    let lengths = match form.is_signed() {
-        true => Policy::parse(form.need("policy")?)?.check(form, bucket, now)?,
-        false => LengthRange::default(),
+    let lengths = if form.is_signed() {
+        Policy::parse(form.need("policy")?)?.check(form, bucket, now)?
+    } else {
+        LengthRange::default()
     };
     // Without a signature, the conditions about it have no value, as for a PutObject.
-    let op = match form.is_signed() {
-        true => Op::PostObject,
-        false => Op::PutObject,
+    let op = if form.is_signed() {
+        Op::PostObject
+    } else {
+        Op::PutObject
     };
     let conditions = |head| HttpConditions::new(gateway, Arc::new(head), client, Some(op));
     let put = conditions(form.to_head(&head)?);

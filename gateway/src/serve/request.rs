@@ -188,9 +188,10 @@ impl Handler {
             cipher,
         };
         let trusted = &self.gateway.inner.settings.trusted_proxies;
-        match trusted.is_empty() {
-            true => peer,
-            false => proxies::client(peer, trusted, headers),
+        if trusted.is_empty() {
+            peer
+        } else {
+            proxies::client(peer, trusted, headers)
         }
     }
 

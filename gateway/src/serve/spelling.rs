@@ -101,9 +101,10 @@ impl Spelling {
     pub(super) fn apply<B>(&self, response: &mut Response<B>) {
         let is_common =
             |name: &HeaderName| COMMON.contains(name) || name.as_str().starts_with("x-");
-        let map = match response.headers().keys().all(is_common) {
-            true => &self.common,
-            false => &self.all,
+        let map = if response.headers().keys().all(is_common) {
+            &self.common
+        } else {
+            &self.all
         };
         response.extensions_mut().extend(map.clone());
     }

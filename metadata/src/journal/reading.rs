@@ -88,9 +88,12 @@ impl Journal {
         };
         let payload = window
             .read(handle.as_ref(), place, location.len as usize, READ_AHEAD)
-            .map_err(|error| match is_damage(&error) {
-                true => damaged(error.to_string()),
-                false => JournalError::failed("read an entry", &error),
+            .map_err(|error| {
+                if is_damage(&error) {
+                    damaged(error.to_string())
+                } else {
+                    JournalError::failed("read an entry", &error)
+                }
             })?;
         match payload {
             Some(payload) if format::entry_sum(&payload) == location.sum => Ok(payload),

@@ -22,9 +22,10 @@ const FREE_MAX: u64 = 32 << 20;
 /// Fails if a copy may not create another file on a disk.
 pub(super) fn has_room(disk: &dyn Disk) -> io::Result<()> {
     let space = disk.space()?;
-    match space.free < (space.total / FREE_PART).min(FREE_MAX) {
-        true => Err(io::ErrorKind::StorageFull.into()),
-        false => Ok(()),
+    if space.free < (space.total / FREE_PART).min(FREE_MAX) {
+        Err(io::ErrorKind::StorageFull.into())
+    } else {
+        Ok(())
     }
 }
 

@@ -153,9 +153,10 @@ pub(super) fn complete(found: &[Found]) -> Result<Vec<usize>, MirrorError> {
     }
     // The disks that should be complete may be here without a log: then the cluster's first start was interrupted. The
     // caller knows whether that is so.
-    match complete.is_empty() && !(is_any_here && with_log.is_empty()) {
-        true => Err(MirrorError::Missing),
-        false => Ok(complete),
+    if complete.is_empty() && !(is_any_here && with_log.is_empty()) {
+        Err(MirrorError::Missing)
+    } else {
+        Ok(complete)
     }
 }
 

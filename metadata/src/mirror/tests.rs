@@ -33,9 +33,10 @@ fn open_mirror(disks: &[SimDisk], copies: usize, seed: u64) -> Result<Mirror, Mi
         let mut bytes = [0; 64];
         let read = log.and_then(|log| log.read_at(&mut bytes, 0));
         read.map_err(|error| error.to_string())?;
-        match bytes.contains(&b'#') {
-            true => Err("rotten".to_owned()),
-            false => Ok((1, u64::from(bytes[0]))),
+        if bytes.contains(&b'#') {
+            Err("rotten".to_owned())
+        } else {
+            Ok((1, u64::from(bytes[0])))
         }
     };
     open(&disks, folders(), copies, &entropy, ends)

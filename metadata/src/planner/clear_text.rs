@@ -29,9 +29,10 @@ pub(super) async fn run(metadata: &Arc<Metadata>, mut stop: watch::Receiver<bool
     let (mut pause, mut is_noted) = (EVERY, false);
     while rest(metadata.clock().as_ref(), pause, &mut stop).await {
         is_noted = is_noted || note_check(metadata).await;
-        pause = match is_due(metadata) {
-            true => remove(metadata).await,
-            false => EVERY,
+        pause = if is_due(metadata) {
+            remove(metadata).await
+        } else {
+            EVERY
         };
     }
 }

@@ -68,9 +68,10 @@ pub(super) async fn prepare(metadata: &Metadata, step: &Step) -> Result<(), Step
             error => refused = error,
         }
     }
-    match confirmed == needed.count {
-        true => Ok(()),
-        false => refused,
+    if confirmed == needed.count {
+        Ok(())
+    } else {
+        refused
     }
 }
 

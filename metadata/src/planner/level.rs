@@ -61,9 +61,10 @@ impl Level {
         let level = older.map_or(members, |(level, _)| level);
         if level > self.reached {
             // Older builds must read the same entry as before.
-            let last_session = match level >= LEVEL_OF_GATEWAYS {
-                true => sessions.last,
-                false => 0,
+            let last_session = if level >= LEVEL_OF_GATEWAYS {
+                sessions.last
+            } else {
+                0
             };
             let command = Command::RaiseLevel(RaiseLevel {
                 level,

@@ -66,9 +66,10 @@ impl LeaderTask for SecretKeys {
             return Ok(Self::POLL);
         }
         let (held, row) = self.establish(&keys).await?;
-        match row.is_sealed {
-            true => Ok(IDLE),
-            false => self.seal_page(&keys, &held).await.map(|()| Duration::ZERO),
+        if row.is_sealed {
+            Ok(IDLE)
+        } else {
+            self.seal_page(&keys, &held).await.map(|()| Duration::ZERO)
         }
     }
 }

@@ -85,9 +85,10 @@ impl LeaderTask for UnfreezeDeletion {
     async fn step(&mut self) -> Result<Duration, StepError> {
         // The cluster row of this replica is read first, because deletion is hardly ever frozen and this read
         // asks no other voter.
-        let cluster = match self.is_frozen()? {
-            true => self.metadata.cluster().await?,
-            false => ClusterAnswer::default(),
+        let cluster = if self.is_frozen()? {
+            self.metadata.cluster().await?
+        } else {
+            ClusterAnswer::default()
         };
         if cluster.frozen_since == 0 {
             self.generation = None;

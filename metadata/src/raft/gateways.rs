@@ -110,9 +110,10 @@ impl RaftHost {
         let waits = inner.settings.delays_level && gateways.may_miss_one(now);
         // The gateways of a new cluster are not in use yet. Its level must rise before the first secret key is stored.
         let waits = waits && query::has_accounts(self.stale_view().as_ref()).unwrap_or(true);
-        let level = match waits {
-            true => gateways.build_level.min(LEVEL_OF_GATEWAYS - 1),
-            false => gateways.build_level,
+        let level = if waits {
+            gateways.build_level.min(LEVEL_OF_GATEWAYS - 1)
+        } else {
+            gateways.build_level
         };
         let own = (level, me);
         let oldest = gateways.oldest(now);

@@ -90,9 +90,10 @@ impl Generations {
 
     /// Notes that the generation in use is good.
     pub(super) fn trust(&self) -> io::Result<()> {
-        match self.is_doubted() {
-            true => self.write_doubted(0),
-            false => Ok(()),
+        if self.is_doubted() {
+            self.write_doubted(0)
+        } else {
+            Ok(())
         }
     }
 

@@ -156,9 +156,10 @@ pub(super) fn install(
 
 /// Syncs a store that was created from a snapshot, before it is used.
 fn sync_installed(store: &dyn OrderedStore) -> Result<(), StoreError> {
-    match planted(Bug::SnapshotNotSynced) {
-        true => Ok(()),
-        false => store.persist(),
+    if planted(Bug::SnapshotNotSynced) {
+        Ok(())
+    } else {
+        store.persist()
     }
 }
 

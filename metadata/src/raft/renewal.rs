@@ -70,18 +70,20 @@ impl RaftHost {
                 .mark_renewed(generation, last)
                 .map_err(io::Error::other)
         };
-        match self.blocking(mark).await.map_err(failed)? {
-            true => Ok(()),
-            false => Err(failed("the store was replaced by a snapshot")),
+        if self.blocking(mark).await.map_err(failed)? {
+            Ok(())
+        } else {
+            Err(failed("the store was replaced by a snapshot"))
         }
     }
 
     /// Waits for the next round. Fails if the member has stopped.
     async fn pause(&self) -> Result<(), UpkeepError> {
         self.inner.clock.sleep(HOUSEKEEPING_EVERY).await;
-        match self.is_stopped() || self.inner.stores.failed() {
-            true => Err(failed("the member has stopped")),
-            false => Ok(()),
+        if self.is_stopped() || self.inner.stores.failed() {
+            Err(failed("the member has stopped"))
+        } else {
+            Ok(())
         }
     }
 

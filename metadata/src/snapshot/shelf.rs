@@ -346,9 +346,10 @@ impl Drop for Incoming {
 
 /// Syncs a complete file before it counts as a snapshot.
 fn sync_complete(file: &dyn DiskFile) -> io::Result<()> {
-    match planted(Bug::SnapshotNotSynced) {
-        true => Ok(()),
-        false => file.sync(),
+    if planted(Bug::SnapshotNotSynced) {
+        Ok(())
+    } else {
+        file.sync()
     }
 }
 

@@ -266,9 +266,10 @@ fn refusal_reply(refusal: Refusal, detail: &str) -> Reply {
 /// Carries out a command. Below its feature level, it has the outcome that builds without it give it.
 fn run(txn: &mut Transaction<'_>, context: &Context, command: Command) -> Result<Reply, Stop> {
     let level = context.cluster.as_ref().map_or(0, |cluster| cluster.level);
-    match commands::properties(&command).level > level {
-        true => malformed("unknown command"),
-        false => carry_out(txn, context, command),
+    if commands::properties(&command).level > level {
+        malformed("unknown command")
+    } else {
+        carry_out(txn, context, command)
     }
 }
 

@@ -186,9 +186,10 @@ pub fn changes_to_trim(view: &dyn View) -> Result<Option<Bytes>, ApplyError> {
 pub fn encryption_key_to_delete(view: &dyn View) -> Result<Option<String>, ApplyError> {
     let rows = Rows(view);
     let counters = rows.get(&CountersKey)?.unwrap_or_default();
-    match counters.clock_suspended {
-        true => Ok(None),
-        false => encryption_keys::due(&rows, counters.time_ms),
+    if counters.clock_suspended {
+        Ok(None)
+    } else {
+        encryption_keys::due(&rows, counters.time_ms)
     }
 }
 

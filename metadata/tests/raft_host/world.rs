@@ -119,9 +119,10 @@ struct Rotten {
 
 impl View for Rotten {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        match key == ROTTEN || key.starts_with(ROTTEN_USERS) {
-            true => Err(StoreError::Failed("checksum mismatch".to_owned())),
-            false => self.view.get(key),
+        if key == ROTTEN || key.starts_with(ROTTEN_USERS) {
+            Err(StoreError::Failed("checksum mismatch".to_owned()))
+        } else {
+            self.view.get(key)
         }
     }
 
@@ -142,12 +143,13 @@ impl View for Rotten {
 
 impl OrderedStore for Shaky {
     fn view(&self) -> Box<dyn View> {
-        match self.rotten {
-            true => Box::new(Rotten {
+        if self.rotten {
+            Box::new(Rotten {
                 view: self.store.view(),
                 only_by_key: self.only_by_key,
-            }),
-            false => self.store.view(),
+            })
+        } else {
+            self.store.view()
         }
     }
 

@@ -102,9 +102,10 @@ impl Admission for VoterAdmission {
         Ok(Joined {
             certificate: certificate.pem().to_owned(),
             authority: self.authority.certificate().pem().to_owned(),
-            authority_key: match admits {
-                true => self.authority.key().to_pem().to_string(),
-                false => String::new(),
+            authority_key: if admits {
+                self.authority.key().to_pem().to_string()
+            } else {
+                String::new()
             },
             members: members.nodes,
         })

@@ -28,9 +28,10 @@ impl Replicas for ReplicaClients {
             let is_own = node == members.me();
             Some(Replica {
                 node: node.0,
-                service: match is_own {
-                    true => self.own.clone()?,
-                    false => network.metadata(node, false)?,
+                service: if is_own {
+                    self.own.clone()?
+                } else {
+                    network.metadata(node, false)?
                 },
                 is_reachable: is_own || network.is_reachable(node),
             })

@@ -47,9 +47,10 @@ impl PeerNetwork for QuicNetwork {
     fn metadata(&self, node: NodeId, forwards: bool) -> Option<Arc<dyn MetadataService>> {
         let peer = self.0.connections(node)?.commands;
         let client = MetadataClient::new(peer, GROUP, timeouts::METADATA);
-        Some(Arc::new(match forwards {
-            true => client.passing_on(),
-            false => client,
+        Some(Arc::new(if forwards {
+            client.passing_on()
+        } else {
+            client
         }))
     }
 

@@ -77,9 +77,10 @@ impl MasterKey {
         let bytes = match plain.len() {
             64 => hex::decode(plain.as_bytes()).map_err(|_| KeyTextError)?,
             43 | 44 => {
-                let alphabet = match plain.contains(['-', '_']) {
-                    true => alphabet::URL_SAFE,
-                    false => alphabet::STANDARD,
+                let alphabet = if plain.contains(['-', '_']) {
+                    alphabet::URL_SAFE
+                } else {
+                    alphabet::STANDARD
                 };
                 let engine = GeneralPurpose::new(&alphabet, LENIENT);
                 engine.decode(plain.as_bytes()).map_err(|_| KeyTextError)?

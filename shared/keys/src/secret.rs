@@ -41,9 +41,10 @@ pub fn seal_user(
     user.sealed_secret = parts.concat().into();
     let mut opened = user.clone();
     open_user(master, &mut opened)?;
-    match Zeroizing::new(opened.secret_key) == secret {
-        true => Ok(()),
-        false => Err(CannotOpen),
+    if Zeroizing::new(opened.secret_key) == secret {
+        Ok(())
+    } else {
+        Err(CannotOpen)
     }
 }
 

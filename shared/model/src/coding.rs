@@ -102,9 +102,10 @@ impl Coding {
     /// The coding of a chunk of `length` bytes: a small one consists of copies.
     #[must_use]
     pub fn for_length(self, length: u64) -> Self {
-        match length < limits::SMALL_CHUNK_LEN {
-            true => self.copies(),
-            false => self,
+        if length < limits::SMALL_CHUNK_LEN {
+            self.copies()
+        } else {
+            self
         }
     }
 

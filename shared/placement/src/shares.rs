@@ -93,15 +93,18 @@ fn ideals(weights: &[u64], total: u64, cap: u64) -> Vec<Ideal> {
             .map(|(w, capped)| *capped || u128::from(*w) * rest > u128::from(cap) * denominator)
             .collect();
         if over == capped {
-            let ideal = |(weight, capped): (&u64, &bool)| match capped {
-                true => Ideal {
-                    numerator: cap.into(),
-                    denominator: 1,
-                },
-                false => Ideal {
-                    numerator: u128::from(*weight) * rest,
-                    denominator,
-                },
+            let ideal = |(weight, capped): (&u64, &bool)| {
+                if *capped {
+                    Ideal {
+                        numerator: cap.into(),
+                        denominator: 1,
+                    }
+                } else {
+                    Ideal {
+                        numerator: u128::from(*weight) * rest,
+                        denominator,
+                    }
+                }
             };
             return weights.iter().zip(&capped).map(ideal).collect();
         }

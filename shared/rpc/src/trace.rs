@@ -240,9 +240,10 @@ pub fn span<F: Future>(
     work: F,
 ) -> impl Future<Output = F::Output> + use<F> {
     // Without a span, the work has the context of its task.
-    match is_recorded() {
-        true => Either::Right(CURRENT.scope(Scope::child(current(), kind, name), work)),
-        false => Either::Left(work),
+    if is_recorded() {
+        Either::Right(CURRENT.scope(Scope::child(current(), kind, name), work))
+    } else {
+        Either::Left(work)
     }
 }
 

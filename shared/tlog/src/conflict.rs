@@ -30,9 +30,10 @@ impl Statement {
     /// # Errors
     /// What is wrong with it.
     pub fn parse(text: &str) -> Result<Self, Invalid> {
-        match Receipt::is_in(text) {
-            true => Receipt::parse(text).map(Self::Receipt),
-            false => Checkpoint::parse(text).map(Self::Checkpoint),
+        if Receipt::is_in(text) {
+            Receipt::parse(text).map(Self::Receipt)
+        } else {
+            Checkpoint::parse(text).map(Self::Checkpoint)
         }
     }
 

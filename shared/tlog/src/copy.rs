@@ -86,9 +86,10 @@ impl<'f, F: Files> LogCopy<'f, F> {
             .and_then(|file| tile::hashes(&file))
             .unwrap_or_default();
         hashes.truncate(tile.width(size) as usize);
-        match hashes.len() as u64 == tile.width(size) {
-            true => Ok(hashes),
-            false => Err(damaged(tile, size).into()),
+        if hashes.len() as u64 == tile.width(size) {
+            Ok(hashes)
+        } else {
+            Err(damaged(tile, size).into())
         }
     }
 

@@ -56,9 +56,10 @@ impl Entry {
 
     /// Returns the position by which the entries of a log are sorted.
     pub(crate) fn place(&self) -> &str {
-        match self.position.is_empty() {
-            true => &self.after,
-            false => &self.position,
+        if self.position.is_empty() {
+            &self.after
+        } else {
+            &self.position
         }
     }
 }

@@ -39,11 +39,12 @@ pub(crate) struct Signature {
 
 fn check_name(name: &str) -> Result<(), Invalid> {
     let is_bad = |letter: char| letter.is_whitespace() || letter.is_control() || letter == '+';
-    match (1..=LOG_KEY_NAME_LEN_MAX).contains(&name.len()) && !name.contains(is_bad) {
-        true => Ok(()),
-        false => invalid(format!(
+    if (1..=LOG_KEY_NAME_LEN_MAX).contains(&name.len()) && !name.contains(is_bad) {
+        Ok(())
+    } else {
+        invalid(format!(
             "the name of a key has 1 to {LOG_KEY_NAME_LEN_MAX} bytes, and neither white space nor a plus sign"
-        )),
+        ))
     }
 }
 

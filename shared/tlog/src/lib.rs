@@ -41,8 +41,5 @@ fn invalid<T>(why: impl Into<String>) -> Result<T, Invalid> {
 }
 
 fn require(holds: bool, why: &str) -> Result<(), Invalid> {
-    match holds {
-        true => Ok(()),
-        false => invalid(why),
-    }
+    if holds { Ok(()) } else { invalid(why) }
 }

@@ -100,12 +100,11 @@ impl Policy {
             ("group", [name, needed, members @ ..]) => self.add_group(name, needed, members)?,
             ("quorum", [name]) => {
                 require(self.quorum.is_none(), "the policy has a quorum already")?;
-                self.quorum = Some(
-                    match name.eq_ignore_ascii_case(NONE) && !self.defines(name) {
-                        true => NONE.to_owned(),
-                        false => self.defined_name(name)?,
-                    },
-                );
+                self.quorum = Some(if name.eq_ignore_ascii_case(NONE) && !self.defines(name) {
+                    NONE.to_owned()
+                } else {
+                    self.defined_name(name)?
+                });
             }
             _ => {
                 return invalid(
@@ -155,9 +154,10 @@ impl Policy {
     }
 
     fn defined_name(&self, name: &str) -> Result<String, Invalid> {
-        match self.defines(name) {
-            true => Ok(name.to_owned()),
-            false => invalid(format!("no earlier line defines {name:.80}")),
+        if self.defines(name) {
+            Ok(name.to_owned())
+        } else {
+            invalid(format!("no earlier line defines {name:.80}"))
         }
     }
 
@@ -167,9 +167,10 @@ impl Policy {
                 "a policy has at most {LOG_POLICY_NAMES_MAX} witnesses and groups"
             ));
         }
-        match name == NONE || self.defines(name) {
-            true => invalid(format!("the name {name:.80} is taken")),
-            false => Ok(name.to_owned()),
+        if name == NONE || self.defines(name) {
+            invalid(format!("the name {name:.80} is taken"))
+        } else {
+            Ok(name.to_owned())
         }
     }
 

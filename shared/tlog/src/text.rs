@@ -54,8 +54,9 @@ pub(crate) fn proof_lines(proof: &[Hash]) -> String {
 
 /// Refuses a text that is too long, before it is parsed.
 pub(crate) fn check_length(text: &str, longest: usize, what: &str) -> Result<(), Invalid> {
-    match text.len() <= longest {
-        true => Ok(()),
-        false => invalid(format!("{what} is longer than {longest} bytes")),
+    if text.len() <= longest {
+        Ok(())
+    } else {
+        invalid(format!("{what} is longer than {longest} bytes"))
     }
 }

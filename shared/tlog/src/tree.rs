@@ -67,9 +67,10 @@ fn descend(index: u64, size: u64, arrived: impl Fn(&Node) -> bool) -> (Vec<Node>
     while node.end - node.start > 1 && !arrived(&node) {
         let middle = node.start + left_length(node.end - node.start);
         let (left, right) = (node.start..middle, middle..node.end);
-        let (next, sibling) = match index < middle {
-            true => (left, right),
-            false => (right, left),
+        let (next, sibling) = if index < middle {
+            (left, right)
+        } else {
+            (right, left)
         };
         siblings.push(sibling);
         node = next;
@@ -109,9 +110,10 @@ pub fn is_consistent(old: (u64, Hash), new: (u64, Hash), proof: &[Hash]) -> bool
         return old.1 == root(&[]) && (new.0 != 0 || new.1 == old.1);
     }
     let mut steps = nodes.iter().zip(proof);
-    let border = match old.0.is_power_of_two() {
-        true => old.1,
-        false => steps.next().map_or(old.1, |(_, hash)| *hash),
+    let border = if old.0.is_power_of_two() {
+        old.1
+    } else {
+        steps.next().map_or(old.1, |(_, hash)| *hash)
     };
     let (mut old_root, mut new_root) = (border, border);
     for (node, hash) in steps {

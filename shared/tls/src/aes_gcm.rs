@@ -36,9 +36,10 @@ impl AesGcm {
     /// # Errors
     /// The key has another length.
     pub fn new(key: &[u8]) -> Result<Self, Refused> {
-        match crate::prefers_ring() {
-            true => Self::ring(key),
-            false => Self::aws_lc(key),
+        if crate::prefers_ring() {
+            Self::ring(key)
+        } else {
+            Self::aws_lc(key)
         }
     }
 

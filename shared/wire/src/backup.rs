@@ -79,9 +79,10 @@ impl Encoder {
     /// Encodes the next part of the snapshot file, which has at most [`WIRE_PAYLOAD_MAX`] bytes.
     pub fn part(&mut self, part: &[u8]) -> Vec<u8> {
         self.len += part.len() as u64;
-        match part.is_empty() {
-            true => self.piece(PART, &[]),
-            false => self.piece(PART, &block::compress_prepend_size(part)),
+        if part.is_empty() {
+            self.piece(PART, &[])
+        } else {
+            self.piece(PART, &block::compress_prepend_size(part))
         }
     }
 
@@ -122,13 +123,14 @@ impl Head {
     pub fn decode(bytes: [u8; HEAD_LEN]) -> Result<Self, Malformed> {
         let [kind, l0, l1, l2, l3, sum @ ..] = bytes;
         let body_len = u32::from_le_bytes([l0, l1, l2, l3]) as usize;
-        match body_len <= BODY_MAX {
-            true => Ok(Self {
+        if body_len <= BODY_MAX {
+            Ok(Self {
                 kind,
                 body_len,
                 sum: u64::from_le_bytes(sum),
-            }),
-            false => Err(Malformed::TooLong),
+            })
+        } else {
+            Err(Malformed::TooLong)
         }
     }
 }

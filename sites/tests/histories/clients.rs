@@ -157,9 +157,10 @@ fn on_version(
             Some(Effect::Delete)
         }
         Call::Attribute => {
-            let attribute = match random.one_in(3) {
-                true => Attribute::Acl,
-                false => Attribute::Tags,
+            let attribute = if random.one_in(3) {
+                Attribute::Acl
+            } else {
+                Attribute::Tags
             };
             version.set(stamp, &attribute, number);
             Some(Effect::Attribute(attribute))

@@ -73,9 +73,10 @@ impl Upload {
         let written = threads.writers.send(move || {
             reservation.write(&run)?;
             // The syncs of many uploads come often enough.
-            match is_one_of_few {
-                true => reservation.sync_early(&run),
-                false => Ok(()),
+            if is_one_of_few {
+                reservation.sync_early(&run)
+            } else {
+                Ok(())
             }
         })?;
         self.pending.push_back(written);

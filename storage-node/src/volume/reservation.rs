@@ -88,9 +88,10 @@ impl Reservation {
     /// Syncs the segment early if a part of the record ends in this run. The commit then has less to
     /// wait for.
     pub(crate) fn sync_early(&self, run: &Run) -> Result<(), ShardError> {
-        match ends_part(self.place.len(), run.offset, run.bytes.len() as u64) {
-            true => self.volume.sync_early(self.place.segment),
-            false => Ok(()),
+        if ends_part(self.place.len(), run.offset, run.bytes.len() as u64) {
+            self.volume.sync_early(self.place.segment)
+        } else {
+            Ok(())
         }
     }
 

@@ -463,10 +463,7 @@ impl Bucket {
                         etag,
                         ..source.content
                     },
-                    annotations: match annotations {
-                        true => source.annotations,
-                        false => 0,
-                    },
+                    annotations: if annotations { source.annotations } else { 0 },
                     ..Version::default()
                 };
                 self.write(moment, Event::Copied, to, version)
@@ -596,11 +593,12 @@ impl Bucket {
     fn check_quota(&self, before: Usage) -> Result<(), Refusal> {
         let (now, quota) = (self.usage(), self.quota);
         let exceeds = |before, now, most| now > before && most != 0 && now > most;
-        match exceeds(before.bytes, now.bytes, quota.bytes)
+        if exceeds(before.bytes, now.bytes, quota.bytes)
             || exceeds(before.versions, now.versions, quota.versions)
         {
-            true => Err(Refusal::QuotaExceeded),
-            false => Ok(()),
+            Err(Refusal::QuotaExceeded)
+        } else {
+            Ok(())
         }
     }
 
@@ -616,17 +614,19 @@ impl Bucket {
     /// The lock of a new version.
     fn first_lock(&self, moment: Moment, asked: Lock) -> Result<Lock, Refusal> {
         if !self.has_lock {
-            return match asked == Lock::default() {
-                true => Ok(asked),
-                false => Err(Refusal::NoObjectLock),
+            return if asked == Lock::default() {
+                Ok(asked)
+            } else {
+                Err(Refusal::NoObjectLock)
             };
         }
         let retention = match (asked.retention, self.default_retention) {
             (Retention::Nothing, Some(default)) => {
                 let end = moment.time_ms + u64::from(default.days) * DAY_MS;
-                match default.is_compliance {
-                    true => Retention::Compliance(end),
-                    false => Retention::Governance(end),
+                if default.is_compliance {
+                    Retention::Compliance(end)
+                } else {
+                    Retention::Governance(end)
                 }
             }
             (retention, _) => retention,
@@ -840,9 +840,10 @@ impl Condition {
 
 impl Lock {
     fn check_removal(self, moment: Moment, bypass: bool) -> Result<(), Refusal> {
-        match self.is_held {
-            true => Err(Refusal::Locked),
-            false => self.retention.check_end(moment, bypass),
+        if self.is_held {
+            Err(Refusal::Locked)
+        } else {
+            self.retention.check_end(moment, bypass)
         }
     }
 }

@@ -83,9 +83,10 @@ impl State {
         let mut words = line.split_whitespace();
         let (method, target) = (words.next()?, words.next()?);
         let request = Request::new(method, target);
-        let (status, headers, body) = match request.key.is_empty() {
-            true => self.bucket(&request),
-            false => self.object(&request, target),
+        let (status, headers, body) = if request.key.is_empty() {
+            self.bucket(&request)
+        } else {
+            self.object(&request, target)
         };
         let head = format!(
             "HTTP/1.1 {status}\r\n{headers}content-length: {}\r\nconnection: close\r\n\r\n",
@@ -93,16 +94,18 @@ impl State {
         );
         let stream = reader.get_mut();
         stream.write_all(head.as_bytes()).ok()?;
-        match request.is_head {
-            true => Some(()),
-            false => stream.write_all(&body).ok(),
+        if request.is_head {
+            Some(())
+        } else {
+            stream.write_all(&body).ok()
         }
     }
 
     fn bucket(&self, request: &Request) -> (&'static str, String, Vec<u8>) {
-        match request.query.contains_key("list-type") {
-            true => ("200 OK", String::new(), self.list(request).into_bytes()),
-            false => ("404 Not Found", String::new(), Vec::new()),
+        if request.query.contains_key("list-type") {
+            ("200 OK", String::new(), self.list(request).into_bytes())
+        } else {
+            ("404 Not Found", String::new(), Vec::new())
         }
     }
 

@@ -98,9 +98,10 @@ fn expired_entries_are_removed_and_the_log_goes_on() {
     save(home, "old", receipt(client, &put_many(client, 260)));
     admin(&server, &["enable", BUCKET, "--to", LOGS, "--keep", "1"]);
     eventually("all entries have expired", PATIENCE, || {
-        match is_stored(client, "many/") {
-            true => Err("not yet".to_owned()),
-            false => Ok(()),
+        if is_stored(client, "many/") {
+            Err("not yet".to_owned())
+        } else {
+            Ok(())
         }
     });
     admin(&server, &["enable", BUCKET, "--to", LOGS, "--keep", "0"]);

@@ -256,9 +256,10 @@ impl Faults {
             let Some(gateway) = gateway else {
                 return false;
             };
-            match self.random.chance(1, 2) {
-                true => gateway.suspend(),
-                false => gateway.process.pause(),
+            if self.random.chance(1, 2) {
+                gateway.suspend();
+            } else {
+                gateway.process.pause();
             }
             self.later(cluster, mean, Undo::ResumeGateway(index));
             return true;
@@ -299,9 +300,10 @@ impl Faults {
         };
         let stops = !self.leader_jumps && self.random.chance(1, 4);
         if let Some(machine) = cluster.machines.get(&id) {
-            match stops {
-                true => machine.time.stop_wall(),
-                false => machine.time.jump(millis),
+            if stops {
+                machine.time.stop_wall()
+            } else {
+                machine.time.jump(millis)
             }
         }
         true

@@ -34,9 +34,10 @@ impl Jobs {
         scene.until_changing(cluster, FIRST).await?;
         tokio::time::sleep(FIRST_GROUP).await;
         let holder = observe::job(cluster, FIRST).await?.gateway;
-        let (index, other) = match holder == gateway_name(FIRST_GATEWAY + 1) {
-            true => (1, 0),
-            false => (0, 1),
+        let (index, other) = if holder == gateway_name(FIRST_GATEWAY + 1) {
+            (1, 0)
+        } else {
+            (0, 1)
         };
         let gateways = cluster.gateways.lock().unwrap().clone();
         let gateway = gateways.get(index).and_then(Option::as_ref);

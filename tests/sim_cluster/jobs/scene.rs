@@ -372,10 +372,7 @@ impl Scene {
 }
 
 fn body(random: &mut SeededRng) -> Vec<u8> {
-    let length = match random.chance(1, 8) {
-        true => LONG,
-        false => SHORT,
-    };
+    let length = if random.chance(1, 8) { LONG } else { SHORT };
     new_bytes(random, length)
 }
 

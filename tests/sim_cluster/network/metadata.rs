@@ -27,9 +27,10 @@ impl RemoteMetadata {
         passes_on: bool,
         services: Services,
     ) -> Result<Arc<dyn MetadataService>, MetadataError> {
-        let service = match passes_on {
-            true => services.group,
-            false => services.metadata.map(|metadata| metadata as _),
+        let service = if passes_on {
+            services.group
+        } else {
+            services.metadata.map(|metadata| metadata as _)
         };
         service.ok_or_else(|| unavailable("the node has no replica"))
     }

@@ -135,9 +135,10 @@ async fn versions(pair: &Pair, bucket: &str, key: &str) -> Result<Vec<Version>, 
             _ => {}
         }
     }
-    match versions.is_empty() && bucket == SOURCE {
-        true => Err(format!("{key} was written and has no versions")),
-        false => Ok(versions),
+    if versions.is_empty() && bucket == SOURCE {
+        Err(format!("{key} was written and has no versions"))
+    } else {
+        Ok(versions)
     }
 }
 

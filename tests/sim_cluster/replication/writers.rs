@@ -161,9 +161,6 @@ async fn until_recorded(pair: &Pair, path: &str, has_ended: &AtomicBool) -> Resu
 
 /// Returns a request that writes new bytes.
 fn put(bucket: &str, key: &str, random: &mut SeededRng) -> Call {
-    let length = match random.chance(1, 8) {
-        true => LONG,
-        false => SHORT,
-    };
+    let length = if random.chance(1, 8) { LONG } else { SHORT };
     Call::new("PUT", &format!("{bucket}/{key}")).body(new_bytes(random, length))
 }

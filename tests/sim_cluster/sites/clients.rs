@@ -259,9 +259,10 @@ impl Client {
     }
 
     fn with_encryption(&mut self, call: Call) -> Call {
-        match self.random.chance(1, 3) {
-            true => call.header("x-amz-server-side-encryption", "AES256"),
-            false => call,
+        if self.random.chance(1, 3) {
+            call.header("x-amz-server-side-encryption", "AES256")
+        } else {
+            call
         }
     }
 

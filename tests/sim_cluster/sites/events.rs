@@ -197,9 +197,10 @@ impl World {
                 .as_ref()
                 .is_some_and(|one| one.contains("restored from a backup"))
         });
-        match is_refused && self.has_short_logs {
-            true => self.rebuild(place).await,
-            false => Err(format!("a restored site does not catch up: {report:?}")),
+        if is_refused && self.has_short_logs {
+            self.rebuild(place).await
+        } else {
+            Err(format!("a restored site does not catch up: {report:?}"))
         }
     }
 

@@ -352,12 +352,13 @@ impl Client {
     }
 
     fn put(&mut self, key: Key) -> Act {
-        let lock = match self.shared.has_locks && self.random.chance(1, 4) {
-            true => Lock {
+        let lock = if self.shared.has_locks && self.random.chance(1, 4) {
+            Lock {
                 retention: self.retention(),
                 is_held: self.random.chance(1, 4),
-            },
-            false => Lock::default(),
+            }
+        } else {
+            Lock::default()
         };
         Act::Put {
             key,
@@ -376,9 +377,10 @@ impl Client {
 
     /// A retention of seconds, or one that no wrong clock may end.
     fn retention(&mut self) -> Retention {
-        let lasting = match self.random.chance(1, 2) {
-            true => 3 * DAY_MS,
-            false => 1_000 * self.random.below(40),
+        let lasting = if self.random.chance(1, 2) {
+            3 * DAY_MS
+        } else {
+            1_000 * self.random.below(40)
         };
         let end = self.now_ms + lasting;
         match self.random.below(5) {
@@ -422,9 +424,10 @@ impl Client {
 
 /// Returns the text in one of four cases, and otherwise an empty one.
 fn sometimes(random: &mut SeededRng, text: &str) -> String {
-    match random.chance(1, 4) {
-        true => text.to_owned(),
-        false => String::new(),
+    if random.chance(1, 4) {
+        text.to_owned()
+    } else {
+        String::new()
     }
 }
 

@@ -24,9 +24,10 @@ fn main() -> ExitCode {
         let _ = std::io::stderr().write_all(USAGE);
         return ExitCode::from(2);
     };
-    let code = match order.cluster {
-        true => on_cluster(&order),
-        false => on_server(&order),
+    let code = if order.cluster {
+        on_cluster(&order)
+    } else {
+        on_server(&order)
     };
     ExitCode::from(code)
 }

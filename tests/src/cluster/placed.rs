@@ -83,9 +83,10 @@ impl Place<'_> {
         if index == 0 {
             argv.extend(["--init", "--coding", "4+2", "--domain", "node"].map(str::to_owned));
             for other in 1..NODES {
-                let roles = match other < VOTERS {
-                    true => "storage+metadata",
-                    false => "storage",
+                let roles = if other < VOTERS {
+                    "storage+metadata"
+                } else {
+                    "storage"
                 };
                 let file = self.token(&format!("node{}", other + 1));
                 argv.extend(["--issue".to_owned(), format!("{roles}={file}")]);

@@ -39,9 +39,10 @@ use table::Row;
 pub(super) fn run(bench: &Bench<'_>, options: &Options) -> bool {
     let ran = install(bench, options).and_then(|cairn| {
         let layouts = options.layouts.iter().copied().map(Some);
-        let layouts: Vec<Option<&str>> = match options.layouts.is_empty() {
-            true => vec![None],
-            false => layouts.collect(),
+        let layouts: Vec<Option<&str>> = if options.layouts.is_empty() {
+            vec![None]
+        } else {
+            layouts.collect()
         };
         let mut complete = true;
         for layout in layouts {
@@ -110,9 +111,10 @@ fn program(bench: &Bench<'_>, options: &Options) -> Result<PathBuf, String> {
     let built = |what: &[&str]| {
         let mut build = cargo();
         build.args(["build", "--locked"]).args(what);
-        match run_shown(&mut build, bench.repository.root()).success {
-            true => Ok(()),
-            false => Err("the build failed".to_owned()),
+        if run_shown(&mut build, bench.repository.root()).success {
+            Ok(())
+        } else {
+            Err("the build failed".to_owned())
         }
     };
     // The tests build the same, with the same features of all crates.

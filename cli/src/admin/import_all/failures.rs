@@ -61,10 +61,10 @@ impl Differences {
             let Some(difference) = Difference::parse(&line) else {
                 continue;
             };
-            match difference.is_setting() {
-                true => found.settings.push(difference),
-                false if found.objects.len() < KEPT => found.objects.push(difference),
-                false => {}
+            if difference.is_setting() {
+                found.settings.push(difference);
+            } else if found.objects.len() < KEPT {
+                found.objects.push(difference);
             }
         }
         Ok(found)

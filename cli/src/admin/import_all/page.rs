@@ -48,9 +48,10 @@ impl Outcome {
     }
 
     fn line(&self) -> String {
-        let name = match self.from == self.to {
-            true => self.from.clone(),
-            false => format!("{} as {}", self.from, self.to),
+        let name = if self.from == self.to {
+            self.from.clone()
+        } else {
+            format!("{} as {}", self.from, self.to)
         };
         format!(
             "{name}\t{} versions are the same\t{} differ\t{} only in Cairn",
@@ -171,9 +172,10 @@ fn line(bucket: &str, difference: &Difference) -> String {
         version,
         message,
     } = difference;
-    let version = match version.is_empty() {
-        true => String::new(),
-        false => format!(" (version {version})"),
+    let version = if version.is_empty() {
+        String::new()
+    } else {
+        format!(" (version {version})")
     };
     format!("{bucket}\t{key}{version}\t{message}")
 }

@@ -137,9 +137,10 @@ impl Export {
             let is_unknown = !self.users.contains_key(&other.parent) && !other.is_of_other();
             is_unknown && other.parent != account.parent
         });
-        match is_unclear {
-            true => Parent::Unknown,
-            false => Parent::Root,
+        if is_unclear {
+            Parent::Unknown
+        } else {
+            Parent::Root
         }
     }
 

@@ -58,9 +58,10 @@ impl Names {
     pub(super) fn of_new(&self, name: &str) -> String {
         let fitted = fit(name, self.longest);
         let mut taken = self.names.values();
-        match taken.any(|other| other.eq_ignore_ascii_case(&fitted)) {
-            true => marked(name, self.longest),
-            false => fitted,
+        if taken.any(|other| other.eq_ignore_ascii_case(&fitted)) {
+            marked(name, self.longest)
+        } else {
+            fitted
         }
     }
 }
@@ -77,9 +78,10 @@ fn plain(name: &str) -> String {
 /// Returns an allowed name.
 fn fit(name: &str, longest: usize) -> String {
     let plain = plain(name);
-    match plain.len() > longest {
-        true => marked(name, longest),
-        false => plain,
+    if plain.len() > longest {
+        marked(name, longest)
+    } else {
+        plain
     }
 }
 

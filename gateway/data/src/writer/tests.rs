@@ -382,9 +382,10 @@ async fn memory_is_a_few_stripes_while_disks_are_behind() {
     let mut all = Vec::new();
     for number in 0..tuning::UPLOADS_FEW + 2 {
         let (writing, held) = fill_up(&rig, &body).await;
-        let stripes = match number < tuning::UPLOADS_FEW {
-            true => STEP_STRIPES_OF_FEW,
-            false => STEP_STRIPES,
+        let stripes = if number < tuning::UPLOADS_FEW {
+            STEP_STRIPES_OF_FEW
+        } else {
+            STEP_STRIPES
         };
         let most = (WAITING_STEPS as u64 + 1) * stripes * stripe_len;
         assert_eq!(held, most, "bytes read by upload {number}");

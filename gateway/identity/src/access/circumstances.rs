@@ -79,9 +79,10 @@ impl Circumstances<'_> {
     /// Returns the account for which the caller acts. The operator of the cluster is the root user of
     /// each.
     fn account(&self) -> Account {
-        match self.origin.user.is_operator() {
-            true => self.owner,
-            false => self.origin.user.account(),
+        if self.origin.user.is_operator() {
+            self.owner
+        } else {
+            self.origin.user.account()
         }
     }
 

@@ -76,9 +76,10 @@ impl Directory {
         let Some(user) = UserDocument::all(self).get(id) else {
             return Ok(None);
         };
-        let instead = match id == ROOT_ID {
-            true => DENY_ALL_TO_ROOT,
-            false => DENY_ALL,
+        let instead = if id == ROOT_ID {
+            DENY_ALL_TO_ROOT
+        } else {
+            DENY_ALL
         };
         let mut policies = self.prepared(&user.policies, instead)?;
         for group in self.groups_of(user) {

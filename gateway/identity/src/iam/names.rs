@@ -20,11 +20,12 @@ pub(super) fn check_name(noun: &str, name: &str) -> Result<(), IamError> {
         _ => 128,
     };
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_+=,.@-".contains(c);
-    match (1..=longest).contains(&name.len()) && name.chars().all(is_allowed) {
-        true => Ok(()),
-        false => Err(IamError::invalid(format!(
+    if (1..=longest).contains(&name.len()) && name.chars().all(is_allowed) {
+        Ok(())
+    } else {
+        Err(IamError::invalid(format!(
             "The name of a {noun} has 1 to {longest} characters: letters, digits and _+=,.@-"
-        ))),
+        )))
     }
 }
 
@@ -34,11 +35,12 @@ pub(super) fn check_name(noun: &str, name: &str) -> Result<(), IamError> {
 /// `ValidationError`.
 pub(super) fn check_path(path: &str) -> Result<(), IamError> {
     let is_path = path.len() <= PATH_LEN_MAX && path.starts_with('/') && path.ends_with('/');
-    match is_path && path.bytes().all(|byte| byte.is_ascii_graphic()) {
-        true => Ok(()),
-        false => Err(IamError::invalid(
+    if is_path && path.bytes().all(|byte| byte.is_ascii_graphic()) {
+        Ok(())
+    } else {
+        Err(IamError::invalid(
             "A path begins and ends with a slash and has at most 512 visible ASCII characters.",
-        )),
+        ))
     }
 }
 
@@ -82,9 +84,10 @@ pub(super) fn add_tags(tags: &mut Vec<Tag>, new: &[Tag]) -> Result<(), IamError>
             None => tags.push(tag.clone()),
         }
     }
-    match tags.len() > TAGS_MAX {
-        true => too_many(),
-        false => Ok(()),
+    if tags.len() > TAGS_MAX {
+        too_many()
+    } else {
+        Ok(())
     }
 }
 

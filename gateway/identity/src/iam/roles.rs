@@ -22,11 +22,12 @@ fn check_role(role: &RoleDocument) -> Result<(), IamError> {
             "MaxSessionDuration must be between 3600 and 43200 seconds.",
         ));
     }
-    match role.description.chars().count() > DESCRIPTION_LEN_MAX {
-        true => Err(IamError::invalid(
+    if role.description.chars().count() > DESCRIPTION_LEN_MAX {
+        Err(IamError::invalid(
             "A description has at most 1000 characters.",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 
@@ -157,8 +158,9 @@ fn check_provider(provider: &ProviderDocument) -> Result<(), IamError> {
     if provider.client_ids.len() > CLIENT_IDS_MAX {
         return too_many(CLIENT_IDS_MAX, "client IDs");
     }
-    match provider.thumbprints.len() > THUMBPRINTS_MAX {
-        true => too_many(THUMBPRINTS_MAX, "thumbprints"),
-        false => Ok(()),
+    if provider.thumbprints.len() > THUMBPRINTS_MAX {
+        too_many(THUMBPRINTS_MAX, "thumbprints")
+    } else {
+        Ok(())
     }
 }

@@ -185,9 +185,10 @@ impl Identities {
         }
         let own = self.account(&user.id).await?;
         let is_own = own.is_some_and(|own| own.directory.find::<UserDocument>(name).is_ok());
-        match is_own {
-            true => Ok(None),
-            false => Ok(self.account(name).await?.map(|_| name.clone())),
+        if is_own {
+            Ok(None)
+        } else {
+            Ok(self.account(name).await?.map(|_| name.clone()))
         }
     }
 
@@ -347,9 +348,10 @@ impl Identities {
                 } => {
                     let row = self.key_row(&access_key).await?;
                     let row = row.ok_or_else(|| IamError::missing("Access Key", &access_key))?;
-                    let status = match is_inactive {
-                        true => wire::KeyStatus::Inactive,
-                        false => wire::KeyStatus::Active,
+                    let status = if is_inactive {
+                        wire::KeyStatus::Inactive
+                    } else {
+                        wire::KeyStatus::Active
                     };
                     rows.push(wire::User {
                         status: status.into(),

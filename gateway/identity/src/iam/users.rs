@@ -276,12 +276,11 @@ impl Directory {
 }
 
 fn conflict(is_used: bool, what: &str) -> Result<(), IamError> {
-    match is_used {
-        true => {
-            let message = format!("Cannot delete entity, {what}.");
-            Err(IamError::new(IamCode::DeleteConflict, message))
-        }
-        false => Ok(()),
+    if is_used {
+        let message = format!("Cannot delete entity, {what}.");
+        Err(IamError::new(IamCode::DeleteConflict, message))
+    } else {
+        Ok(())
     }
 }
 

@@ -139,9 +139,10 @@ impl Identities {
 
     async fn check_key(&self, account: &str, access_key: &str) -> Result<(), LimitError> {
         let row = self.key_row(access_key).await?;
-        match row.is_some_and(|row| row.id == account) {
-            true => Ok(()),
-            false => Err(LimitError::NoSuchAccessKey),
+        if row.is_some_and(|row| row.id == account) {
+            Ok(())
+        } else {
+            Err(LimitError::NoSuchAccessKey)
         }
     }
 }

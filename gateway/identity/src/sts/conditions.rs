@@ -78,9 +78,12 @@ impl CallConditions {
         }
         // Otherwise a user that can add claims could add another value for a condition.
         let is_exact = claims.iter().any(|(claim, _)| claim == name);
-        let mut values = claims.iter().filter(|(claim, _)| match is_exact {
-            true => claim == name,
-            false => claim.eq_ignore_ascii_case(name),
+        let mut values = claims.iter().filter(|(claim, _)| {
+            if is_exact {
+                claim == name
+            } else {
+                claim.eq_ignore_ascii_case(name)
+            }
         });
         values.nth(index).map(|(_, value)| value.as_str())
     }

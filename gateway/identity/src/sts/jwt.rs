@@ -253,9 +253,10 @@ impl Claims {
         }
         let begins = [seconds("nbf")?, seconds("iat")?];
         let latest = now.seconds() + SKEW_SECS;
-        match begins.into_iter().flatten().any(|begin| begin > latest) {
-            true => Err(invalid("The web identity token is not yet valid.")),
-            false => Ok(()),
+        if begins.into_iter().flatten().any(|begin| begin > latest) {
+            Err(invalid("The web identity token is not yet valid."))
+        } else {
+            Ok(())
         }
     }
 }

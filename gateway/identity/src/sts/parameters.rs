@@ -76,12 +76,13 @@ impl SessionParameters {
         let tags = self.tags.iter().map(|tag| tag.key.len() + tag.value.len());
         let length = self.policy.len() + arns + tags.sum::<usize>();
         let percent = (length * 100).div_ceil(PACKED_LEN_MAX);
-        match percent > 100 {
-            true => Err(StsError::Refused(
+        if percent > 100 {
+            Err(StsError::Refused(
                 StsCode::PackedPolicyTooLarge,
                 format!("The session policies and tags take {percent}% of the space for them."),
-            )),
-            false => Ok(percent as u64),
+            ))
+        } else {
+            Ok(percent as u64)
         }
     }
 }
@@ -116,22 +117,24 @@ fn check_tags(tags: &[Tag]) -> Result<(), StsError> {
 /// Checks a name that becomes part of an ARN or of a condition.
 pub(super) fn check_name(parameter: &str, text: &str, longest: usize) -> Result<(), StsError> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_+=,.@-".contains(c);
-    match (2..=longest).contains(&text.len()) && text.chars().all(is_allowed) {
-        true => Ok(()),
-        false => Err(StsError::validation(format!(
+    if (2..=longest).contains(&text.len()) && text.chars().all(is_allowed) {
+        Ok(())
+    } else {
+        Err(StsError::validation(format!(
             "{parameter} must have 2 to {longest} characters: letters, digits and _+=,.@-"
-        ))),
+        )))
     }
 }
 
 /// Returns the duration of a session in seconds.
 pub(super) fn duration(asked: Option<u64>, default: u64, longest: u64) -> Result<u64, StsError> {
     let seconds = asked.unwrap_or(default);
-    match (DURATION_MIN..=longest).contains(&seconds) {
-        true => Ok(seconds),
-        false => Err(StsError::validation(format!(
+    if (DURATION_MIN..=longest).contains(&seconds) {
+        Ok(seconds)
+    } else {
+        Err(StsError::validation(format!(
             "DurationSeconds must be {DURATION_MIN} to {longest} for this session, not {seconds}."
-        ))),
+        )))
     }
 }
 

@@ -87,9 +87,10 @@ impl Identities {
                 input.role
             ))
         })?;
-        let longest = match is_chained {
-            true => CHAINED_DURATION_MAX,
-            false => found.role.document.max_session_secs.into(),
+        let longest = if is_chained {
+            CHAINED_DURATION_MAX
+        } else {
+            found.role.document.max_session_secs.into()
         };
         let seconds = duration(input.seconds, DURATION_DEFAULT, longest)?;
         let mut actions = vec!["sts:AssumeRole"];

@@ -102,13 +102,14 @@ impl Identities {
         };
         let found = self.metadata.reader(query).await;
         let found = found.map_err(error::of_query)?;
-        let ended = match found.revision.is_empty() {
-            true => Ended::new(),
+        let ended = if found.revision.is_empty() {
+            Ended::new()
+        } else {
             // The next sign-out replaces the document.
-            false => serde_json::from_slice(&found.document).unwrap_or_else(|error| {
+            serde_json::from_slice(&found.document).unwrap_or_else(|error| {
                 tracing::error!(%error, document, "sign-outs from the console cannot be read");
                 Ended::new()
-            }),
+            })
         };
         let read = SignOuts {
             revision: found.revision,

@@ -112,11 +112,12 @@ fn with_tags(origin: &Origin, tags: &[Tag]) -> Origin {
 
 /// Describes the caller, which must have signed the request with a permanent access key.
 fn issuer(origin: &Origin, operation: &str) -> Result<Issuer, StsError> {
-    match origin.user.is_temporary() {
-        true => Err(StsError::denied(format!(
+    if origin.user.is_temporary() {
+        Err(StsError::denied(format!(
             "Cannot call {operation} with session credentials"
-        ))),
-        false => Ok(Issuer::of(&origin.user)),
+        )))
+    } else {
+        Ok(Issuer::of(&origin.user))
     }
 }
 
@@ -124,8 +125,9 @@ fn issuer(origin: &Origin, operation: &str) -> Result<Issuer, StsError> {
 fn user_duration(origin: &Origin, asked: Option<u64>) -> Result<u64, StsError> {
     let (default, longest) = DURATION;
     let seconds = duration(asked, default, longest)?;
-    Ok(match origin.user.is_account_root() {
-        true => seconds.min(ROOT_DURATION_MAX),
-        false => seconds,
+    Ok(if origin.user.is_account_root() {
+        seconds.min(ROOT_DURATION_MAX)
+    } else {
+        seconds
     })
 }

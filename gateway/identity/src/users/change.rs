@@ -244,11 +244,12 @@ impl Identities {
     /// Refuses to change the root user of a single server, which sets its keys at every start. A cluster got them when
     /// it was created.
     async fn require_cluster(&self) -> Result<(), UserError> {
-        match self.cluster().await?.nodes.is_empty() {
-            false => Ok(()),
-            true => Err(UserError::Invalid(
+        if self.cluster().await?.nodes.is_empty() {
+            Err(UserError::Invalid(
                 "a server takes the keys of root from its credentials: change those and restart it",
-            )),
+            ))
+        } else {
+            Ok(())
         }
     }
 }

@@ -119,9 +119,10 @@ impl Identities {
             ..foreign(access_key)
         });
         let sealed = sealed.await?.sealed_secret;
-        match sealed.is_empty() {
-            true => Err(S3Error::not_implemented("Storing the keys of other stores")),
-            false => Ok(sealed),
+        if sealed.is_empty() {
+            Err(S3Error::not_implemented("Storing the keys of other stores"))
+        } else {
+            Ok(sealed)
         }
     }
 

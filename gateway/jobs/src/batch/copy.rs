@@ -86,9 +86,10 @@ impl Specification {
         let row = batch.row(item).await?;
         let Some(row) = row.filter(|row| !row.delete_marker) else {
             // A list that names unknown objects is probably wrong.
-            return match self.objects.is_list() {
-                true => Err(S3Error::new(Code::NoSuchKey)),
-                false => Ok(Outcome::Skipped),
+            return if self.objects.is_list() {
+                Err(S3Error::new(Code::NoSuchKey))
+            } else {
+                Ok(Outcome::Skipped)
             };
         };
         let source = CopySource {
@@ -141,12 +142,11 @@ fn is_equal(one: &wire::Object, other: &wire::Object) -> bool {
         return false;
     };
     let hides_md5 = |row: &wire::Attributes| crypto::hides_md5(row.encryption.as_ref());
-    let has_same_digest = match hides_md5(first) || hides_md5(second) {
-        true => {
-            let crc = crc64nvme(&first.checksums);
-            crc.is_some() && crc == crc64nvme(&second.checksums)
-        }
-        false => first.etag == second.etag,
+    let has_same_digest = if hides_md5(first) || hides_md5(second) {
+        let crc = crc64nvme(&first.checksums);
+        crc.is_some() && crc == crc64nvme(&second.checksums)
+    } else {
+        first.etag == second.etag
     };
     one.length == other.length && has_same_digest
 }

@@ -112,9 +112,10 @@ impl Operation for Specification {
                 _ => None,
             })
             .collect();
-        let deleted = match deletions.is_empty() {
-            true => Ok(Vec::new()),
-            false => self.delete(service, batch, deletions).await,
+        let deleted = if deletions.is_empty() {
+            Ok(Vec::new())
+        } else {
+            self.delete(service, batch, deletions).await
         };
         let mut deleted = match deleted {
             Ok(deleted) => deleted.into_iter(),

@@ -37,9 +37,10 @@ pub(super) async fn open(
             format!("the inventory is about the bucket {source:?}, and the job about {bucket:?}");
         return Err(invalid(message));
     }
-    match manifest.files.is_empty() {
-        true => Err(invalid(EMPTY)),
-        false => Ok(manifest),
+    if manifest.files.is_empty() {
+        Err(invalid(EMPTY))
+    } else {
+        Ok(manifest)
     }
 }
 
@@ -78,9 +79,10 @@ pub(super) async fn page(
     };
     let items = rows.iter().map(item).collect::<Result<_, S3Error>>()?;
     let has_more = !is_last || file + 1 < manifest.files.len();
-    let (file, at) = match is_last {
-        true => (file + 1, Place::default()),
-        false => (file, end),
+    let (file, at) = if is_last {
+        (file + 1, Place::default())
+    } else {
+        (file, end)
     };
     Ok(Page {
         items,

@@ -301,9 +301,10 @@ impl Objects {
         let items = items.collect::<Result<_, S3Error>>()?;
         // The number of all objects is known only for a whole bucket.
         let is_first = after.is_empty() && self.prefix.is_empty();
-        let usage = match is_first {
-            true => service.bucket_usage(&batch.access).await.ok(),
-            false => None,
+        let usage = if is_first {
+            service.bucket_usage(&batch.access).await.ok()
+        } else {
+            None
         };
         Ok(Page {
             items,

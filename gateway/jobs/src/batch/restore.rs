@@ -35,9 +35,10 @@ impl Specification {
         let time = Timestamp::from_rfc3339(self.to.trim());
         let time = time
             .ok_or_else(|| invalid("the time must be in RFC 3339, such as 2026-12-22T16:25:03Z"))?;
-        Ok(match self.to.contains('.') {
-            true => time,
-            false => Timestamp::from_millis(time.millis().saturating_add(999)),
+        Ok(if self.to.contains('.') {
+            time
+        } else {
+            Timestamp::from_millis(time.millis().saturating_add(999))
         })
     }
 
@@ -127,16 +128,18 @@ impl Specified for Specification {
             return Err(invalid("a restoration chooses the versions itself"));
         }
         let now = Timestamp::from_millis(service.clock.wall());
-        match self.time()? > now {
-            true => Err(invalid("the time to restore is in the future")),
-            false => Ok(()),
+        if self.time()? > now {
+            Err(invalid("the time to restore is in the future"))
+        } else {
+            Ok(())
         }
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
-        match self.objects.is_list() {
-            true => step(work, &self.objects, self).await,
-            false => self.restore_all(work).await,
+        if self.objects.is_list() {
+            step(work, &self.objects, self).await
+        } else {
+            self.restore_all(work).await
         }
     }
 }

@@ -73,10 +73,11 @@ impl Specification {
             actions: &[put],
         };
         service.put_object_tags(&access, request, &tags).await?;
-        Ok(match tags == old {
-            // A step that is repeated finds its own tags.
-            true if !batch.work.is_repeated => Outcome::Skipped,
-            _ => Outcome::Done(row.length),
+        // A step that is repeated finds its own tags.
+        Ok(if tags == old && !batch.work.is_repeated {
+            Outcome::Skipped
+        } else {
+            Outcome::Done(row.length)
         })
     }
 }

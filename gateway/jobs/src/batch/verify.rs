@@ -46,9 +46,10 @@ async fn verify(batch: &Batch<'_>, item: &Item, is_listed: bool) -> Result<Outco
         .await?;
     let Some(row) = found.object.filter(|row| !row.delete_marker) else {
         // A list that names unknown objects is probably wrong.
-        return match is_listed {
-            true => Err(S3Error::new(Code::NoSuchKey)),
-            false => Ok(Outcome::Skipped),
+        return if is_listed {
+            Err(S3Error::new(Code::NoSuchKey))
+        } else {
+            Ok(Outcome::Skipped)
         };
     };
     let domain = access.domain();
@@ -56,9 +57,10 @@ async fn verify(batch: &Batch<'_>, item: &Item, is_listed: bool) -> Result<Outco
     let sealed = attributes.encryption.as_ref();
     let has_key = sealed.is_none_or(|sealed| sealed.mode() != EncryptionMode::Customer);
     let reader = Reader::new(&service.path, session, domain, &row, 0..row.length);
-    let mut reader = match has_key {
-        true => reader.with_key(service.object_key(&access, sealed).await?),
-        false => reader.encrypted(),
+    let mut reader = if has_key {
+        reader.with_key(service.object_key(&access, sealed).await?)
+    } else {
+        reader.encrypted()
     };
     let mut digest = crc_fast::Digest::new(Crc64Nvme);
     let mut length = 0;
@@ -70,12 +72,11 @@ async fn verify(batch: &Batch<'_>, item: &Item, is_listed: bool) -> Result<Outco
     }
     let stored = layout::crc64nvme(&attributes.checksums);
     let is_same = stored.is_none_or(|stored| stored == digest.finalize());
-    match !has_key || is_same && length == row.length {
-        true => Ok(Outcome::Done(row.length)),
-        false => {
-            let message = "The bytes of the object do not match its checksum.";
-            Err(S3Error::because(Code::BadDigest, message))
-        }
+    if !has_key || is_same && length == row.length {
+        Ok(Outcome::Done(row.length))
+    } else {
+        let message = "The bytes of the object do not match its checksum.";
+        Err(S3Error::because(Code::BadDigest, message))
     }
 }
 

@@ -286,13 +286,12 @@ impl Bucket<'_> {
     /// Lists the prefixes for which MinIO keeps no versions. Cairn keeps them for the whole bucket.
     async fn excluded_prefixes(&self) -> Result<(), S3Error> {
         let document = self.document("versioning").await?.unwrap_or_default();
-        match String::from_utf8_lossy(&document).contains("<ExcludedPrefixes>") {
-            false => Ok(()),
-            true => {
-                let message = "The old bucket keeps no versions of some prefixes. Here it does. A lifecycle rule can \
+        if String::from_utf8_lossy(&document).contains("<ExcludedPrefixes>") {
+            let message = "The old bucket keeps no versions of some prefixes. Here it does. A lifecycle rule can \
                                delete old versions.";
-                Err(S3Error::because(Code::NotImplemented, message))
-            }
+            Err(S3Error::because(Code::NotImplemented, message))
+        } else {
+            Ok(())
         }
     }
 
@@ -320,12 +319,11 @@ impl Bucket<'_> {
             Versioning::None => self.is_live,
             Versioning::Enabled => false,
         };
-        match is_suspended && !access.bucket().object_lock {
-            true => {
-                let service = self.work.service;
-                service.put_versioning(&access, Versioning::Suspended).await
-            }
-            false => Ok(()),
+        if is_suspended && !access.bucket().object_lock {
+            let service = self.work.service;
+            service.put_versioning(&access, Versioning::Suspended).await
+        } else {
+            Ok(())
         }
     }
 
@@ -342,9 +340,10 @@ impl Bucket<'_> {
         let (service, origin) = (self.work.service, self.work.origin);
         uploads::abort(service, origin, self.to, prefix).await?;
         // With a prefix, only some objects are wanted.
-        let failures = match prefix.is_empty() {
-            true => self.settings(kept_versions).await?,
-            false => Vec::new(),
+        let failures = if prefix.is_empty() {
+            self.settings(kept_versions).await?
+        } else {
+            Vec::new()
         };
         if self.is_live {
             self.leave_old_store().await?;

@@ -200,9 +200,8 @@ impl Comparison<'_> {
     async fn key(&self, key: &Key, has_versions: bool) -> Compared {
         let mut compared = Compared::default();
         let looked;
-        let there = match key.there.is_empty() {
-            false => &key.there,
-            true => match self.look_there(&key.key, has_versions).await {
+        let there = if key.there.is_empty() {
+            match self.look_there(&key.key, has_versions).await {
                 Ok(found) => {
                     looked = found;
                     &looked
@@ -211,7 +210,9 @@ impl Comparison<'_> {
                     compared.trouble = Some(error);
                     return compared;
                 }
-            },
+            }
+        } else {
+            &key.there
         };
         let matched = match_versions(there, &key.here, has_versions);
         compared.tally.skipped = matched.only_here;

@@ -196,12 +196,13 @@ impl Transfer<'_> {
         here: &ObjectTags,
     ) -> Result<ObjectTags, S3Error> {
         let count = plan::number(answer, "x-amz-tagging-count").unwrap_or_default();
-        match count == 0 && here.is_empty() {
-            true => Ok(ObjectTags::default()),
-            false => match self.tags(version).await {
+        if count == 0 && here.is_empty() {
+            Ok(ObjectTags::default())
+        } else {
+            match self.tags(version).await {
                 Err(error) if error.code() == Code::AccessDenied => Ok(here.clone()),
                 tags => tags,
-            },
+            }
         }
     }
 

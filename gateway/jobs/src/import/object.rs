@@ -87,9 +87,10 @@ pub(super) struct Written {
 
 impl Written {
     fn newest(self) -> Newest {
-        match self.etag.is_empty() {
-            true => Newest::Nothing,
-            false => Newest::Object(self.etag),
+        if self.etag.is_empty() {
+            Newest::Nothing
+        } else {
+            Newest::Object(self.etag)
         }
     }
 }
@@ -193,9 +194,10 @@ impl Transfer<'_> {
             repeats: None,
             ..*self
         };
-        let second = match checks {
-            true => transfer.check(versions).await,
-            false => transfer.key(versions).await,
+        let second = if checks {
+            transfer.check(versions).await
+        } else {
+            transfer.key(versions).await
         };
         Moved {
             objects: first.objects + second.objects,
@@ -417,9 +419,10 @@ impl Transfer<'_> {
             ..written
         });
         let is_missing = matches!(&written, Err(error) if error.code() == Code::NoSuchVersion);
-        match is_missing && self.is_gone(version).await? {
-            true => Ok(None),
-            false => written.map(Some),
+        if is_missing && self.is_gone(version).await? {
+            Ok(None)
+        } else {
+            written.map(Some)
         }
     }
 
@@ -438,9 +441,10 @@ impl Transfer<'_> {
     }
 
     async fn object(&self, next: Next<'_>) -> Result<Written, S3Error> {
-        match has_parts(next.version) {
-            true => self.in_parts(next).await,
-            false => self.whole(next).await,
+        if has_parts(next.version) {
+            self.in_parts(next).await
+        } else {
+            self.whole(next).await
         }
     }
 

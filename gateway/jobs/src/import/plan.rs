@@ -98,9 +98,10 @@ pub(super) fn checksum(headers: &HeaderMap) -> Option<Told<'_>> {
         let text = headers.get(algorithm.header())?.to_str().ok()?;
         Some((*algorithm, text))
     })?;
-    let kind = match text.contains('-') {
-        true => ChecksumType::Composite,
-        false => ChecksumType::FullObject,
+    let kind = if text.contains('-') {
+        ChecksumType::Composite
+    } else {
+        ChecksumType::FullObject
     };
     Some(Told {
         algorithm,

@@ -178,10 +178,13 @@ impl Column {
         let lock = version.lock.as_ref();
         let retention = lock.and_then(|lock| lock.retention.as_ref());
         match (self.field, retention) {
-            (Field::LegalHold, _) => match lock.is_some_and(|lock| lock.legal_hold) {
-                true => Value::Text("On"),
-                false => Value::Text("Off"),
-            },
+            (Field::LegalHold, _) => {
+                if lock.is_some_and(|lock| lock.legal_hold) {
+                    Value::Text("On")
+                } else {
+                    Value::Text("Off")
+                }
+            }
             (Field::RetainUntil, Some(retention)) => {
                 Value::Time(Timestamp::from_millis(retention.until_ms))
             }

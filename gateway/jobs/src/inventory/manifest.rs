@@ -69,12 +69,13 @@ impl Manifest {
     pub(crate) fn read(json: &[u8]) -> Result<Self, S3Error> {
         let read: Self = serde_json::from_slice(json)
             .map_err(|error| invalid(format!("this is no manifest of an inventory: {error}")))?;
-        match read.file_format == CSV {
-            true => Ok(read),
-            false => Err(invalid(format!(
+        if read.file_format == CSV {
+            Ok(read)
+        } else {
+            Err(invalid(format!(
                 "the inventory has the format {}, and jobs can read {CSV}",
                 read.file_format
-            ))),
+            )))
         }
     }
 

@@ -82,9 +82,10 @@ impl Type {
 pub(super) fn schema(columns: &[Column]) -> String {
     let field = |column: &Column| {
         let (kind, meaning) = column.kind.name();
-        let repetition = match column.is_required() {
-            true => "required",
-            false => "optional",
+        let repetition = if column.is_required() {
+            "required"
+        } else {
+            "optional"
         };
         format!(" {repetition} {kind} {}{meaning};", column.parquet)
     };

@@ -111,9 +111,10 @@ impl Cursor {
 impl Pass {
     /// Begins a pass: over all buckets if a day has ended, and otherwise over those that have changed.
     pub(super) fn begin(cursor: &Cursor, now: Timestamp, day: Day) -> Self {
-        let is_new_day = match day == Day::REAL {
-            true => now.millis() / day.millis() > cursor.last_ms / day.millis(),
-            false => true,
+        let is_new_day = if day == Day::REAL {
+            now.millis() / day.millis() > cursor.last_ms / day.millis()
+        } else {
+            true
         };
         Self {
             began_ms: now.millis(),

@@ -155,9 +155,10 @@ impl<'w> Walk<'w> {
                 return Ok(false);
             }
             place.next = page.next.as_ref().map(Row::of);
-            let share = match page.versions.is_empty() {
-                true => SEARCH_SHARE,
-                false => 100,
+            let share = if page.versions.is_empty() {
+                SEARCH_SHARE
+            } else {
+                100
             };
             if !self.work.goes_on_within(share).await {
                 return Ok(false);

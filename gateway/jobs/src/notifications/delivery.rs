@@ -135,10 +135,7 @@ impl<'a> Delivery<'a> {
             return Ok(Duration::ZERO);
         }
         // After a restore from a backup, the stored position can be older than the own one, which no longer exists.
-        let begin = match page.gap {
-            true => stored,
-            false => position,
-        };
+        let begin = if page.gap { stored } else { position };
         self.deliver(begin).await
     }
 

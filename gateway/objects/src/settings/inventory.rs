@@ -177,12 +177,13 @@ impl Check for Inventories {
 /// Removes the blanks around a text, and checks that it is one of `known`.
 fn check_value(element: &str, text: &mut String, known: &[&str]) -> Result<(), S3Error> {
     *text = text.trim().to_owned();
-    match known.contains(&text.as_str()) {
-        true => Ok(()),
-        false => Err(malformed(format_args!(
+    if known.contains(&text.as_str()) {
+        Ok(())
+    } else {
+        Err(malformed(format_args!(
             "<{element}> is {text:?}, expected one of {}",
             known.join(", ")
-        ))),
+        )))
     }
 }
 
@@ -239,9 +240,10 @@ impl InventoryConfiguration {
     /// Returns how often a report is written.
     #[must_use]
     pub fn schedule(&self) -> Schedule {
-        match self.schedule.name == "Weekly" {
-            true => Schedule::Weekly,
-            false => Schedule::Daily,
+        if self.schedule.name == "Weekly" {
+            Schedule::Weekly
+        } else {
+            Schedule::Daily
         }
     }
 
@@ -276,9 +278,10 @@ impl InventoryConfiguration {
     pub fn target_prefix(&self, bucket: &str) -> String {
         let prefix = self.destination.bucket.prefix.as_deref();
         let prefix = prefix.unwrap_or_default();
-        let separator = match prefix.is_empty() || prefix.ends_with('/') {
-            true => "",
-            false => "/",
+        let separator = if prefix.is_empty() || prefix.ends_with('/') {
+            ""
+        } else {
+            "/"
         };
         format!("{prefix}{separator}{bucket}/{}/", self.id)
     }
@@ -286,9 +289,10 @@ impl InventoryConfiguration {
     /// Returns the format of the reports.
     #[must_use]
     pub fn format(&self) -> Format {
-        match self.destination.bucket.format == "Parquet" {
-            true => Format::Parquet,
-            false => Format::Csv,
+        if self.destination.bucket.format == "Parquet" {
+            Format::Parquet
+        } else {
+            Format::Csv
         }
     }
 

@@ -176,11 +176,12 @@ impl LogTarget {
         self.grants.take_if(|grants| grants.grants.is_empty());
         let mut grants = self.grants.iter_mut().flat_map(|all| &mut all.grants);
         grants.try_for_each(LogGrant::check)?;
-        match self.grants().count() > GRANTS_MAX {
-            true => Err(malformed(format_args!(
+        if self.grants().count() > GRANTS_MAX {
+            Err(malformed(format_args!(
                 "<TargetGrants> has more than {GRANTS_MAX} permissions"
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 
@@ -198,13 +199,12 @@ impl LogTarget {
         let Some(partitioned) = format.and_then(|format| format.partitioned.as_ref()) else {
             return format!("{prefix}{}-{unique}", seconds(object.delivery));
         };
-        let (day, time) = match partitioned.date.as_deref() == Some(DELIVERY_TIME) {
-            true => (day(object.delivery), seconds(object.delivery)),
-            false => {
-                let day = day(object.event);
-                let time = format!("{day}-00-00-00");
-                (day, time)
-            }
+        let (day, time) = if partitioned.date.as_deref() == Some(DELIVERY_TIME) {
+            (day(object.delivery), seconds(object.delivery))
+        } else {
+            let day = day(object.event);
+            let time = format!("{day}-00-00-00");
+            (day, time)
         };
         let LogObject {
             account,

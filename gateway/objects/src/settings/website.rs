@@ -269,12 +269,11 @@ fn check_host(host: &mut String) -> Result<(), S3Error> {
         && !host.starts_with('/')
         && !host.contains("://")
         && host.bytes().all(is_allowed);
-    match is_valid {
-        true => Ok(()),
-        false => {
-            let message = "The HostName must be a host name without a protocol.";
-            Err(S3Error::argument("HostName", host.as_str(), message))
-        }
+    if is_valid {
+        Ok(())
+    } else {
+        let message = "The HostName must be a host name without a protocol.";
+        Err(S3Error::argument("HostName", host.as_str(), message))
     }
 }
 

@@ -97,10 +97,7 @@ impl Values {
                 .is_ok_and(|found| list.iter().any(|wanted| wanted.contains(found))),
             Self::Null(_) => false,
         };
-        match is_match {
-            true => Match::Yes,
-            false => Match::No,
-        }
+        if is_match { Match::Yes } else { Match::No }
     }
 }
 

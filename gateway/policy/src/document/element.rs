@@ -22,9 +22,10 @@ impl<'n> Element<'n> {
 
     /// Makes a sentence about this element.
     pub(super) fn fault(&self, end: impl fmt::Display) -> String {
-        match self.path.is_empty() {
-            true => format!("The policy {end}."),
-            false => format!("{} {end}.", self.path),
+        if self.path.is_empty() {
+            format!("The policy {end}.")
+        } else {
+            format!("{} {end}.", self.path)
         }
     }
 
@@ -80,9 +81,10 @@ impl<'n> Element<'n> {
             return Err(self.wrong("an object"));
         };
         let members = map.iter().map(|(name, node)| {
-            let path = match self.path.is_empty() {
-                true => name.clone(),
-                false => format!("{}.{name}", self.path),
+            let path = if self.path.is_empty() {
+                name.clone()
+            } else {
+                format!("{}.{name}", self.path)
             };
             (name.as_str(), Self { path, node })
         });

@@ -230,9 +230,12 @@ impl Misfit {
 
     /// Returns the statement that denies these requests.
     fn to_statement(&self) -> Value {
-        let element = |name: &str, values: &BTreeSet<String>| match values.is_empty() {
-            true => (name.to_owned(), json!("*")),
-            false => (format!("Not{name}"), json!(values)),
+        let element = |name: &str, values: &BTreeSet<String>| {
+            if values.is_empty() {
+                (name.to_owned(), json!("*"))
+            } else {
+                (format!("Not{name}"), json!(values))
+            }
         };
         let mut statement = BTreeMap::from([
             ("Effect".to_owned(), json!("Deny")),

@@ -67,9 +67,10 @@ fn scan<'t>(
         for ((end, equal), one) in ends.iter_mut().zip(equal).zip(ones.iter()) {
             let shifted = (*end << 1) | carry;
             carry = *end >> 63;
-            *end = match is_continuation {
-                true => (shifted & equal) | (*end & one),
-                false => shifted & (equal | one),
+            *end = if is_continuation {
+                (shifted & equal) | (*end & one)
+            } else {
+                shifted & (equal | one)
             };
         }
         if ends.last()? & last != 0 {

@@ -329,9 +329,10 @@ fn is_met(
     let operator = operator.replace("Not", "");
     let fits = |found: &str| {
         let compare = |value: &String| compare(&operator, found, value, variables);
-        match is_negated {
-            true => without(values, is_deny, compare),
-            false => values.iter().any(|value| compare(value) == Some(true)),
+        if is_negated {
+            without(values, is_deny, compare)
+        } else {
+            values.iter().any(|value| compare(value) == Some(true))
         }
     };
     match quantifier {

@@ -10,9 +10,10 @@ fn is_met(operator: &str, key: &str, wanted: &Value, found: &[&'static str]) -> 
         "Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {operator: {key: wanted}},
     }});
     let world = World::new(Who::User(HOME, "ann"), "s3:GetObject").identity(policy);
-    match found.is_empty() {
-        true => world.is_allowed(),
-        false => world.with(key, found).is_allowed(),
+    if found.is_empty() {
+        world.is_allowed()
+    } else {
+        world.with(key, found).is_allowed()
     }
 }
 

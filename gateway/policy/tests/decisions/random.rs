@@ -194,9 +194,10 @@ const OPERATORS: [Operators; 7] = [
 fn condition(random: &mut Random) -> (String, Value) {
     let operators = &OPERATORS[random.below(OPERATORS.len())];
     let name = random.pick(operators.names);
-    let key = match random.percent(80) {
-        true => random.pick(operators.keys),
-        false => random.pick(&CONDITION_KEYS),
+    let key = if random.percent(80) {
+        random.pick(operators.keys)
+    } else {
+        random.pick(&CONDITION_KEYS)
     };
     let values = json!({key: random.some(operators.values)});
     if name == "Null" {
@@ -254,9 +255,10 @@ pub(crate) fn statement(random: &mut Random, kind: Kind, effect: &str) -> Value 
     };
     statement.insert(name.to_owned(), random.some(&RESOURCES));
     if kind == Kind::Bucket {
-        let (name, value) = match effect == "Deny" && random.percent(30) {
-            true => ("NotPrincipal", exempt(random)),
-            false => ("Principal", principal(random)),
+        let (name, value) = if effect == "Deny" && random.percent(30) {
+            ("NotPrincipal", exempt(random))
+        } else {
+            ("Principal", principal(random))
         };
         statement.insert(name.to_owned(), value);
     }
@@ -327,9 +329,10 @@ fn context(random: &mut Random, world: World) -> World {
     let tags: Vec<&str> = (0..random.below(4))
         .map(|_| random.pick(&["ann", "red", "bob", ""]))
         .collect();
-    match tags.is_empty() {
-        true => world,
-        false => world.with("aws:TagKeys", &tags),
+    if tags.is_empty() {
+        world
+    } else {
+        world.with("aws:TagKeys", &tags)
     }
 }
 

@@ -130,9 +130,10 @@ fn may_reach(address: IpAddr, is_plain: bool, is_foreign: bool) -> bool {
     if is_foreign && is_internal(address) {
         return false;
     }
-    match is_plain {
-        true => address.is_loopback(),
-        false => !is_special(address),
+    if is_plain {
+        address.is_loopback()
+    } else {
+        !is_special(address)
     }
 }
 

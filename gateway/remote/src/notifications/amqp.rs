@@ -84,9 +84,10 @@ impl Amqp {
         }
         let uri = self.uri()?;
         let opened = self.server.connect().await?;
-        let opened = match self.server.target.is_secure {
-            true => socket(self.server.secure(opened).await?),
-            false => socket(opened),
+        let opened = if self.server.target.is_secure {
+            socket(self.server.secure(opened).await?)
+        } else {
+            socket(opened)
         };
         let connection = connect(uri, opened).await;
         let link = Arc::new(Link {

@@ -75,9 +75,10 @@ impl Troubles {
             Some(code) => code.to_string(),
             None => error.to_string(),
         };
-        match last.is_empty() {
-            true => format!("Kafka: {error}"),
-            false => format!("Kafka: {error}: {last}"),
+        if last.is_empty() {
+            format!("Kafka: {error}")
+        } else {
+            format!("Kafka: {error}: {last}")
         }
     }
 }

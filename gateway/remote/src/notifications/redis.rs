@@ -45,9 +45,10 @@ impl Redis {
             return Ok(connection.clone());
         }
         let socket = self.server.connect().await?;
-        let connection = match self.server.target.is_secure {
-            true => self.begin(self.server.secure(socket).await?).await,
-            false => self.begin(socket).await,
+        let connection = if self.server.target.is_secure {
+            self.begin(self.server.secure(socket).await?).await
+        } else {
+            self.begin(socket).await
         };
         let connection = connection.map_err(|error| format!("Redis: {error}"))?;
         *kept = Some(connection.clone());

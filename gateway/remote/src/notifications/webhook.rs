@@ -55,9 +55,10 @@ impl Webhook {
 
     async fn open(&self) -> Result<Sender, String> {
         let socket = self.server.connect().await?;
-        match self.server.target.is_secure {
-            true => outbound::begin_http(self.server.secure(socket).await?).await,
-            false => outbound::begin_http(socket).await,
+        if self.server.target.is_secure {
+            outbound::begin_http(self.server.secure(socket).await?).await
+        } else {
+            outbound::begin_http(socket).await
         }
     }
 
@@ -98,9 +99,10 @@ impl Outlet for Webhook {
 }
 
 fn authorization(credentials: &str) -> Result<HeaderValue, String> {
-    let value = match credentials.contains(' ') {
-        true => credentials.to_owned(),
-        false => format!("Bearer {credentials}"),
+    let value = if credentials.contains(' ') {
+        credentials.to_owned()
+    } else {
+        format!("Bearer {credentials}")
     };
     let value = HeaderValue::try_from(value);
     let mut value = value.map_err(|_| "its credentials have characters that no header can have")?;

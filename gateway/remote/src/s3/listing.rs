@@ -92,13 +92,12 @@ impl Store {
             ("start-after", after),
         ];
         let page = self.page(bucket, &query).await?;
-        match is_sorted(&page, after) {
-            true => Ok(page),
-            false => {
-                let message =
-                    "The other store does not sort its listings, so they cannot be continued.";
-                Err(S3Error::because(Code::NotImplemented, message))
-            }
+        if is_sorted(&page, after) {
+            Ok(page)
+        } else {
+            let message =
+                "The other store does not sort its listings, so they cannot be continued.";
+            Err(S3Error::because(Code::NotImplemented, message))
         }
     }
 

@@ -102,9 +102,10 @@ impl Store {
                     self.part_length(bucket, version, count).await?,
                     Found::Part { .. }
                 ));
-        match is_complete {
-            true => Ok(Some(numbered((1..=count).map(Piece::Part).collect()))),
-            false => self.search_parts(bucket, version, count).await,
+        if is_complete {
+            Ok(Some(numbered((1..=count).map(Piece::Part).collect())))
+        } else {
+            self.search_parts(bucket, version, count).await
         }
     }
 

@@ -75,9 +75,10 @@ struct Last<'k> {
 impl Last<'_> {
     /// Returns the key behind which a listing goes on.
     fn position(self) -> String {
-        match self.is_prefix {
-            true => format!("{}{LAST}", self.text),
-            false => self.text.to_owned(),
+        if self.is_prefix {
+            format!("{}{LAST}", self.text)
+        } else {
+            self.text.to_owned()
         }
     }
 
@@ -167,10 +168,11 @@ impl<'a> Walk<'a> {
             after: last.position(),
             unread: Vec::new(),
             planned: BTreeSet::new(),
-            keys_at_once: match has_versions {
+            keys_at_once: if has_versions {
                 // SeaweedFS leaves out more keys of buckets with versions, the shorter its pages are.
-                true => LIST_KEYS_MAX,
-                false => list.limit.max(KEYS_MIN),
+                LIST_KEYS_MAX
+            } else {
+                list.limit.max(KEYS_MIN)
             },
             known: BTreeMap::new(),
             has_more: false,
@@ -226,9 +228,10 @@ impl<'a> Walk<'a> {
     fn first(&mut self) -> Vec<Range> {
         let mut first: Vec<Range> = Vec::new();
         for range in std::mem::take(&mut self.unread) {
-            match first.is_empty() || (range.is_folder() && first.len() < AT_ONCE) {
-                true => first.push(range),
-                false => self.unread.push(range),
+            if first.is_empty() || (range.is_folder() && first.len() < AT_ONCE) {
+                first.push(range)
+            } else {
+                self.unread.push(range)
             }
         }
         first

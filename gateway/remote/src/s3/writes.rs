@@ -92,9 +92,10 @@ impl Call {
             .iter()
             .map(|(name, value)| (*name, value.as_str()))
             .collect();
-        let uri = match query.is_empty() {
-            true => Uri::try_from(path),
-            false => Uri::try_from(format!("{path}?{}", client::query(&query))),
+        let uri = if query.is_empty() {
+            Uri::try_from(path)
+        } else {
+            Uri::try_from(format!("{path}?{}", client::query(&query)))
         };
         let mut headers = self.headers;
         let host = HeaderValue::try_from(host).map_err(|error| error.to_string())?;
@@ -175,9 +176,10 @@ impl Store {
     }
 
     fn advise(&self, why: String) -> String {
-        match why == OUT_OF_REACH && !self.allows_private {
-            true => format!("{why}: private addresses need --replication-private-addresses"),
-            false => why,
+        if why == OUT_OF_REACH && !self.allows_private {
+            format!("{why}: private addresses need --replication-private-addresses")
+        } else {
+            why
         }
     }
 }

@@ -145,9 +145,12 @@ impl Client {
         let (host, port) = (self.settings.host(), self.settings.port());
         let is_secure = self.settings.is_secure();
         let socket = outbound::connect(host, port, |address| may_reach(address, is_secure)).await;
-        let socket = socket.map_err(|why| match why == OUT_OF_REACH && !is_secure {
-            true => format!("{why}: Vault on another machine needs https://"),
-            false => why,
+        let socket = socket.map_err(|why| {
+            if why == OUT_OF_REACH && !is_secure {
+                format!("{why}: Vault on another machine needs https://")
+            } else {
+                why
+            }
         })?;
         if let Err(error) = socket.set_nodelay(true) {
             tracing::debug!(%error, "failed to set TCP_NODELAY");
@@ -163,9 +166,10 @@ impl Client {
 /// Returns whether Vault may have an address.
 fn may_reach(address: IpAddr, is_secure: bool) -> bool {
     let address = address.to_canonical();
-    match is_secure {
-        true => !is_special(address),
-        false => address.is_loopback(),
+    if is_secure {
+        !is_special(address)
+    } else {
+        address.is_loopback()
     }
 }
 

@@ -167,12 +167,13 @@ impl Login {
             }
         }
         let is_role = matches!(self.credentials, Some(Credentials::AppRole { .. }));
-        let why = match is_role {
-            true => match self.begin(client, now).await {
+        let why = if is_role {
+            match self.begin(client, now).await {
                 Ok(next) => return next,
                 Err(why) => why,
-            },
-            false => "it has reached its maximum time, or Vault cannot be reached".to_owned(),
+            }
+        } else {
+            "it has reached its maximum time, or Vault cannot be reached".to_owned()
         };
         tracing::warn!(why, "the token for Vault was not renewed");
         Lease {

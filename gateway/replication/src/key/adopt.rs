@@ -116,9 +116,10 @@ impl Task<'_> {
         if let Some(first) = sources.first().filter(|_| fault.kind == Kind::Passing) {
             self.strikes += u32::from(self.link.works(first.rule).await);
         }
-        match self.strikes >= crate::tuning::STRIKES {
-            true => Ok(()),
-            false => Err(fault),
+        if self.strikes >= crate::tuning::STRIKES {
+            Ok(())
+        } else {
+            Err(fault)
         }
     }
 
@@ -183,14 +184,15 @@ impl Task<'_> {
             let (Some(source), Some(id)) = (sources.get(source), id) else {
                 break;
             };
-            let details = match source.row.delete_marker {
-                true => ReplicaDetails::default(),
-                false => match remote.head(key, Some(id)).await? {
+            let details = if source.row.delete_marker {
+                ReplicaDetails::default()
+            } else {
+                match remote.head(key, Some(id)).await? {
                     Some(described) if is_same(source, &described) == Some(true) => {
                         details::without_foreign_lock(details::of_answer(&described), source)
                     }
                     _ => break,
-                },
+                }
             };
             found.push((*source, id.clone(), details));
         }

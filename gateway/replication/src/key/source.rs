@@ -87,9 +87,10 @@ impl Task<'_> {
         open.extend(failed);
         if let Some(after) = self.listed_after() {
             let mut listed = self.versions_after(&after).await?;
-            match self.order.is_thorough {
-                true => listed.extend(self.history.versions_after(&after)),
-                false => listed.retain(|version| self.history.replica(version).is_none()),
+            if self.order.is_thorough {
+                listed.extend(self.history.versions_after(&after));
+            } else {
+                listed.retain(|version| self.history.replica(version).is_none());
             }
             open.extend(listed);
         }
@@ -98,9 +99,10 @@ impl Task<'_> {
 
     /// Returns the position after which all versions are looked at.
     fn listed_after(&self) -> Option<Bytes> {
-        match self.order.existing == Existing::No && !self.order.is_thorough {
-            true => self.order.after.clone(),
-            false => Some(Bytes::new()),
+        if self.order.existing == Existing::No && !self.order.is_thorough {
+            self.order.after.clone()
+        } else {
+            Some(Bytes::new())
         }
     }
 

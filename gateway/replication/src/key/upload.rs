@@ -160,20 +160,20 @@ impl Task<'_> {
             .attributes
             .as_ref()
             .is_some_and(|row| row.parts > 0);
-        let mut parts = match has_parts {
-            true => self.parts_of(source).await?,
-            false => Vec::new(),
+        let mut parts = if has_parts {
+            self.parts_of(source).await?
+        } else {
+            Vec::new()
         };
         // The replica gets another ETag, but an interruption costs only a part.
         if parts.is_empty() && (length > PUT_LEN_MAX || is_hard && length > 2 * tuning::PART_LEN) {
             parts = cut(length);
         }
-        match parts.is_empty() {
-            true => self.upload_whole(source, headers).await,
-            false => {
-                source.found = None;
-                self.upload_parts(source, headers, &parts).await
-            }
+        if parts.is_empty() {
+            self.upload_whole(source, headers).await
+        } else {
+            source.found = None;
+            self.upload_parts(source, headers, &parts).await
         }
     }
 
@@ -246,9 +246,10 @@ impl Task<'_> {
     ) -> Result<Answer, Fault> {
         let (remote, length) = (self.link.remote(Some(source.rule)), range.end - range.start);
         let is_long = length > tuning::WHOLE_LEN_MAX;
-        let _place = match is_long {
-            true => remote.line.stream().await,
-            false => None,
+        let _place = if is_long {
+            remote.line.stream().await
+        } else {
+            None
         };
         let unread =
             |why: std::io::Error| Fault::new(Kind::Passing, "InternalError", &why.to_string());
@@ -263,12 +264,11 @@ impl Task<'_> {
             set_md5(&mut call.headers, &md5.finish());
         }
         let body = self.read(source, found, &range).await?;
-        call.payload = match is_long {
-            true => Payload::Stream(length, body),
-            false => {
-                let pieces: Vec<Bytes> = body.try_collect().await.map_err(unread)?;
-                Payload::Whole(pieces.concat().into())
-            }
+        call.payload = if is_long {
+            Payload::Stream(length, body)
+        } else {
+            let pieces: Vec<Bytes> = body.try_collect().await.map_err(unread)?;
+            Payload::Whole(pieces.concat().into())
         };
         remote.send(call).await
     }

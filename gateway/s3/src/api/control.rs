@@ -185,9 +185,10 @@ pub fn new_tags(document: &[u8]) -> Result<Vec<Tag>, S3Error> {
 /// `InvalidRequest` if the request names none.
 pub fn removed_keys(head: &Head) -> Result<Vec<String>, S3Error> {
     let keys: Vec<String> = head.query().all("tagKeys").map(str::to_owned).collect();
-    match keys.is_empty() {
-        true => Err(crate::query::missing("tagKeys")),
-        false => Ok(keys),
+    if keys.is_empty() {
+        Err(crate::query::missing("tagKeys"))
+    } else {
+        Ok(keys)
     }
 }
 

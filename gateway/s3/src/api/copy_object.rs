@@ -70,9 +70,10 @@ impl CopyObject {
                 None
             },
             redirect: object_headers::redirect(head)?,
-            tags: match replaces_tags {
-                true => Some(object_headers::tags::of_head(head)?),
-                false => None,
+            tags: if replaces_tags {
+                Some(object_headers::tags::of_head(head)?)
+            } else {
+                None
             },
             annotations: copies_annotations(head)?,
             lock: object_headers::lock::of_head(head)?,

@@ -63,9 +63,10 @@ impl CreateBucket {
         let location = document.location.unwrap_or_default();
         let location = Some(location.trim().to_owned()).filter(|location| !location.is_empty());
         let tags = document.tags.map(|tags| tags.tags).unwrap_or_default();
-        let tags = match tags.is_empty() {
-            true => None,
-            false => Some(Tagging::of(tags)?),
+        let tags = if tags.is_empty() {
+            None
+        } else {
+            Some(Tagging::of(tags)?)
         };
         Ok(Self { location, tags })
     }

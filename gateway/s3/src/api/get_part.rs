@@ -73,9 +73,10 @@ impl GetPartOutput {
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(DEFAULT_CONTENT_TYPE));
         headers.insert(ACCEPT_RANGES, HeaderValue::from_static("bytes"));
         headers.insert(CONTENT_LENGTH, HeaderValue::from(length));
-        let status = match self.is_completed {
-            true => "COMPLETED",
-            false => "IN_PROGRESS",
+        let status = if self.is_completed {
+            "COMPLETED"
+        } else {
+            "IN_PROGRESS"
         };
         reply::set(headers, "x-amz-multipart-upload-status", status);
         if let Some(etag) = &self.etag {

@@ -45,9 +45,10 @@ pub fn show_abortion(expiry: Option<&Expiry>, headers: &mut HeaderMap) {
 /// Returns the ID of a rule for a header. AWS documents that it is encoded, but sends blanks as they are.
 fn shown(id: &str) -> std::borrow::Cow<'_, str> {
     let is_plain = |byte: u8| matches!(byte, b' '..=b'~') && byte != b'"' && byte != b'%';
-    match id.bytes().all(is_plain) {
-        true => id.into(),
-        false => uri::encode(id),
+    if id.bytes().all(is_plain) {
+        id.into()
+    } else {
+        uri::encode(id)
     }
 }
 

@@ -113,9 +113,10 @@ fn only_reads_of_objects_and_their_listings_accept_a_time() {
             Op::ListObjectsV2,
         ];
         let asked = ask(op, op.method(), "/b/k", "1");
-        match accepts.contains(&op) {
-            true => assert!(asked.is_ok(), "{op:?}"),
-            false => assert_eq!(asked.unwrap_err().code(), Code::InvalidRequest, "{op:?}"),
+        if accepts.contains(&op) {
+            assert!(asked.is_ok(), "{op:?}")
+        } else {
+            assert_eq!(asked.unwrap_err().code(), Code::InvalidRequest, "{op:?}")
         }
     }
     assert_eq!(

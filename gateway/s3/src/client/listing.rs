@@ -156,9 +156,10 @@ impl Reading {
         };
         let missing = |name| unreadable(format_args!("a version has no valid <{name}>"));
         let modified = field("LastModified").and_then(|text| Timestamp::from_rfc3339(text.trim()));
-        let length = match is_delete_marker {
-            true => Some(0),
-            false => field("Size").and_then(|text| text.trim().parse().ok()),
+        let length = if is_delete_marker {
+            Some(0)
+        } else {
+            field("Size").and_then(|text| text.trim().parse().ok())
         };
         Ok(StoredVersion {
             key: field("Key").ok_or_else(|| missing("Key"))?.to_owned(),

@@ -42,9 +42,10 @@ impl FormFile {
     /// Begins with the bytes after the head of the part. `left` counts all bytes that follow it, including `ahead`.
     pub(super) fn new(delimiter: &[u8], ahead: Bytes, left: u64) -> Self {
         let certain = left.saturating_sub(FORM_LEN_MAX as u64);
-        let certain = match certain > u64::from(CELL_LEN) {
-            true => certain,
-            false => 0,
+        let certain = if certain > u64::from(CELL_LEN) {
+            certain
+        } else {
+            0
         };
         Self {
             delimiter: Finder::new(delimiter).into_owned(),
@@ -164,9 +165,10 @@ impl FormFile {
         if self.delimiter.find(&self.border).is_some() || self.delimiter.find(taken).is_some() {
             return Err(too_much_follows());
         }
-        let source = match taken.len() > overlap {
-            true => taken,
-            false => self.border.as_slice(),
+        let source = if taken.len() > overlap {
+            taken
+        } else {
+            self.border.as_slice()
         };
         let (_, last) = source.split_at(source.len().saturating_sub(overlap));
         self.border = last.to_vec();

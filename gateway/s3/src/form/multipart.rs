@@ -106,9 +106,10 @@ pub(super) fn check_line(bytes: &[u8], delimiter: &[u8]) -> Result<(), S3Error> 
     let after = bytes.get(delimiter.len()..).unwrap_or_default();
     let (line, _) = after.split_at(find(after, b"\r\n").unwrap_or(after.len()));
     let is_blank = line.iter().all(|byte| matches!(byte, b' ' | b'\t'));
-    match is_blank || line.starts_with(b"--") {
-        true => Ok(()),
-        false => Err(malformed("Other text follows a boundary.")),
+    if is_blank || line.starts_with(b"--") {
+        Ok(())
+    } else {
+        Err(malformed("Other text follows a boundary."))
     }
 }
 

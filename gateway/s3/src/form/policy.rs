@@ -65,21 +65,23 @@ impl LengthRange {
 
     /// Refuses a file of at least `least` bytes, which probably has `proposed`.
     pub(super) fn check_max(&self, least: u64, proposed: u64) -> Result<(), S3Error> {
-        match least > self.max {
-            true => Err(S3Error::new(Code::EntityTooLarge)
+        if least > self.max {
+            Err(S3Error::new(Code::EntityTooLarge)
                 .with("ProposedSize", proposed.to_string())
-                .with("MaxSizeAllowed", self.max.to_string())),
-            false => Ok(()),
+                .with("MaxSizeAllowed", self.max.to_string()))
+        } else {
+            Ok(())
         }
     }
 
     /// Refuses a file of at most `most` bytes.
     pub(super) fn check_min(&self, most: u64) -> Result<(), S3Error> {
-        match most < self.min {
-            true => Err(S3Error::new(Code::EntityTooSmall)
+        if most < self.min {
+            Err(S3Error::new(Code::EntityTooSmall)
                 .with("ProposedSize", most.to_string())
-                .with("MinSizeAllowed", self.min.to_string())),
-            false => Ok(()),
+                .with("MinSizeAllowed", self.min.to_string()))
+        } else {
+            Ok(())
         }
     }
 }
@@ -186,9 +188,10 @@ fn holds(operator: Operator, element: &str, value: &str, form: &Form, bucket: &B
     let Some(name) = element.strip_prefix('$') else {
         return false;
     };
-    let given = match name.eq_ignore_ascii_case("bucket") {
-        true => bucket.as_str(),
-        false => form.get(name).unwrap_or_default(),
+    let given = if name.eq_ignore_ascii_case("bucket") {
+        bucket.as_str()
+    } else {
+        form.get(name).unwrap_or_default()
     };
     match operator {
         Operator::Equals => given == value,

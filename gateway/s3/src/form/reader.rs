@@ -90,9 +90,10 @@ impl FormReader {
 
     /// Waits for the next bytes.
     fn more<T>(&self) -> Result<Option<T>, S3Error> {
-        match self.buffer.len() > self.room {
-            true => Err(too_long()),
-            false => Ok(None),
+        if self.buffer.len() > self.room {
+            Err(too_long())
+        } else {
+            Ok(None)
         }
     }
 

@@ -42,13 +42,12 @@ fn render(root: &str, namespace: Option<&str>, content: impl FnOnce(&mut Writer)
     xml.out.push('>');
     let begin = xml.out.len();
     content(&mut xml);
-    match xml.out.len() == begin {
+    if xml.out.len() == begin {
         // As AWS writes a document without content.
-        true => {
-            xml.out.pop();
-            xml.out.push_str("/>");
-        }
-        false => xml.close(root),
+        xml.out.pop();
+        xml.out.push_str("/>");
+    } else {
+        xml.close(root);
     }
     Bytes::from(xml.out)
 }

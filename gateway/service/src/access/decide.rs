@@ -111,9 +111,10 @@ impl Facts<'_> {
             _ => {}
         }
         decided.map_err(|denied| denied.error)?;
-        match is_own || !ON_POLICY.contains(&action) {
-            true => Ok(()),
-            false => Err(S3Error::new(Code::MethodNotAllowed)),
+        if is_own || !ON_POLICY.contains(&action) {
+            Ok(())
+        } else {
+            Err(S3Error::new(Code::MethodNotAllowed))
         }
     }
 
@@ -148,14 +149,15 @@ impl Facts<'_> {
     fn decide(&self, action: &str, resource: Resource<'_>, has_acls: bool) -> Result<(), Denied> {
         let user = &self.origin.user;
         let owner = owner_of(self.bucket);
-        let caller = match user.is_operator() {
+        let caller = if user.is_operator() {
             // The operator of the cluster acts as the root user of every account.
-            true => Caller::Member(Member {
+            Caller::Member(Member {
                 account: owner,
                 canonical_id: &self.bucket.owner,
                 identity: Identity::Root,
-            }),
-            false => user.caller(),
+            })
+        } else {
+            user.caller()
         };
         let lists = has_acls.then(|| self.lists());
         let policies = Policies {

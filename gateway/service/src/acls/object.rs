@@ -36,9 +36,10 @@ impl Service {
         object: ObjectRequest<'_>,
     ) -> Result<Acl, S3Error> {
         let row = self.owned_row(access, object).await?;
-        Ok(match self.has_acls(access.settings()).await? {
-            true => of_object(&row),
-            false => CannedAcl::Private.for_bucket(&access.bucket().owner),
+        Ok(if self.has_acls(access.settings()).await? {
+            of_object(&row)
+        } else {
+            CannedAcl::Private.for_bucket(&access.bucket().owner)
         })
     }
 

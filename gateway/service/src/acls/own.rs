@@ -75,9 +75,10 @@ impl Service {
                 object.map(|object| object.owner)
             }
         };
-        match owner.is_some_and(|owner| owner == access.user().id) {
-            true => Ok(()),
-            false => Err(denied),
+        if owner.is_some_and(|owner| owner == access.user().id) {
+            Ok(())
+        } else {
+            Err(denied)
         }
     }
 }

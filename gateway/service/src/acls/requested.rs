@@ -72,14 +72,13 @@ impl Service {
         if !self.has_acls(access.settings()).await? {
             let is_so = is_of_bucket_owner(requested, writer_of(access), &bucket.owner)
                 || is_public_anyway(access, holder, requested);
-            return match is_so {
-                true => Ok(None),
-                false => {
-                    let message = "The bucket does not allow ACLs. Send none, or allow them with \
+            return if is_so {
+                Ok(None)
+            } else {
+                let message = "The bucket does not allow ACLs. Send none, or allow them with \
                                    PutBucketOwnershipControls.";
-                    let error = S3Error::because(Code::AccessControlListNotSupported, message);
-                    Err(error.with("BucketName", bucket.name.as_str()))
-                }
+                let error = S3Error::because(Code::AccessControlListNotSupported, message);
+                Err(error.with("BucketName", bucket.name.as_str()))
             };
         }
         let acl = self.resolve(holder, requested).await?;
@@ -124,9 +123,10 @@ impl Service {
             RequestedGrantee::Named(_) => false,
             RequestedGrantee::Email(_) => true,
         };
-        let users = match grants.iter().any(needs_accounts) {
-            true => self.identities.read_users().await?,
-            false => Vec::new(),
+        let users = if grants.iter().any(needs_accounts) {
+            self.identities.read_users().await?
+        } else {
+            Vec::new()
         };
         let resolved = grants.iter().map(|grant| {
             Ok(Grant {
@@ -178,9 +178,10 @@ fn full_control(owner: &str) -> RequestedGrant {
 }
 
 fn by_id(users: &[wire::User], id: &str, owner: &str) -> Result<Grantee, S3Error> {
-    match id == owner || users.iter().any(|user| user.id == id) {
-        true => Ok(Grantee::Account(id.to_owned())),
-        false => Err(S3Error::argument("CanonicalUser/ID", id, "Invalid id")),
+    if id == owner || users.iter().any(|user| user.id == id) {
+        Ok(Grantee::Account(id.to_owned()))
+    } else {
+        Err(S3Error::argument("CanonicalUser/ID", id, "Invalid id"))
     }
 }
 

@@ -55,9 +55,10 @@ impl<S: Source> Source for TextBody<S> {
 
     async fn finish(self) -> Result<(Self::Proof, Option<Sha256>), S3Error> {
         let finished = self.body.finish().await?;
-        match self.text.is_text() {
-            true => Ok(finished),
-            false => Err(S3Error::new(Code::UnsupportedMediaType)),
+        if self.text.is_text() {
+            Ok(finished)
+        } else {
+            Err(S3Error::new(Code::UnsupportedMediaType))
         }
     }
 }

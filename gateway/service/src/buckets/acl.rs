@@ -14,9 +14,10 @@ impl Service {
     /// `ServiceUnavailable`.
     pub async fn bucket_acl(&self, access: &BucketAccess) -> Result<Acl, S3Error> {
         let bucket = access.bucket();
-        Ok(match self.has_acls(access.settings()).await? {
-            true => acls::of_bucket(bucket, access.settings()),
-            false => CannedAcl::Private.for_bucket(&bucket.owner),
+        Ok(if self.has_acls(access.settings()).await? {
+            acls::of_bucket(bucket, access.settings())
+        } else {
+            CannedAcl::Private.for_bucket(&bucket.owner)
         })
     }
 

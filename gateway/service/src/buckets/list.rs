@@ -73,12 +73,11 @@ impl Service {
             })
             .filter(|bucket| list.region.is_none_or(|region| region == bucket.region))
             .collect();
-        let next = match buckets.len() > limit {
-            true => {
-                buckets.truncate(limit);
-                buckets.last().map(|bucket| bucket.name.clone())
-            }
-            false => last,
+        let next = if buckets.len() > limit {
+            buckets.truncate(limit);
+            buckets.last().map(|bucket| bucket.name.clone())
+        } else {
+            last
         };
         Ok(BucketPage { buckets, next })
     }

@@ -53,8 +53,9 @@ pub(crate) fn check_controls(
     controls: &OwnershipControls,
 ) -> Result<(), S3Error> {
     let acl = acls::of_bucket(access.bucket(), access.settings());
-    match !controls.allow_acls() && acls::is_shared(&acl) {
-        true => Err(S3Error::new(Code::InvalidBucketAclWithObjectOwnership)),
-        false => Ok(()),
+    if !controls.allow_acls() && acls::is_shared(&acl) {
+        Err(S3Error::new(Code::InvalidBucketAclWithObjectOwnership))
+    } else {
+        Ok(())
     }
 }

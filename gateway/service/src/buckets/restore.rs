@@ -179,9 +179,10 @@ fn changed(
     let next = [&then.next, &now.next].into_iter().flatten().min().cloned();
     let mut keys: BTreeSet<&str> = then.objects.decode()?.map(|object| object.key).collect();
     for object in now.objects.decode()? {
-        match object.last_modified > to {
-            true => keys.insert(object.key),
-            false => keys.remove(object.key),
+        if object.last_modified > to {
+            keys.insert(object.key)
+        } else {
+            keys.remove(object.key)
         };
     }
     let is_complete = |key: &&str| next.as_deref().is_none_or(|next| *key <= next);

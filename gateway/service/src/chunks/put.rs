@@ -114,8 +114,9 @@ async fn renew_lease(
 ) -> Result<(), S3Error> {
     let length = u32::try_from(length).map_err(|_| S3Error::new(Code::InternalError))?;
     let reply = rows::lease(session, domain, vec![rows::claim(hash, length)]).await?;
-    match reply.not_leased.is_empty() {
-        true => Ok(()),
-        false => Err(S3Error::new(Code::ServiceUnavailable)),
+    if reply.not_leased.is_empty() {
+        Ok(())
+    } else {
+        Err(S3Error::new(Code::ServiceUnavailable))
     }
 }

@@ -66,11 +66,12 @@ impl Service {
             .await?;
         let is_locked =
             copy.lock != ObjectLock::default() || access.bucket().default_retention.is_some();
-        match is_locked && !by_reference {
-            true => Err(S3Error::not_implemented(
+        if is_locked && !by_reference {
+            Err(S3Error::not_implemented(
                 "Copying annotations to a locked object that is encrypted in another way or belongs to another account",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 
@@ -163,9 +164,10 @@ impl Service {
     ) -> Result<Option<wire::Annotation>, S3Error> {
         let answer = self.query_annotations(&source.access, &source.object, asked);
         let mut answer = answer.await?;
-        match answer.missing {
-            true => Err(changed_too_often()),
-            false => Ok(answer.annotations.pop()),
+        if answer.missing {
+            Err(changed_too_often())
+        } else {
+            Ok(answer.annotations.pop())
         }
     }
 

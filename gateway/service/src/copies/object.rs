@@ -117,12 +117,11 @@ impl Service {
                 class: &class,
                 encryption,
             };
-            let copied = match by_reference {
-                true => {
-                    self.copy_by_reference(access, session, &make, &source)
-                        .await
-                }
-                false => self.copy_bytes(access, session, &make, &source).await,
+            let copied = if by_reference {
+                self.copy_by_reference(access, session, &make, &source)
+                    .await
+            } else {
+                self.copy_bytes(access, session, &make, &source).await
             };
             match copied {
                 Ok(output) => return Ok(output),
@@ -260,13 +259,12 @@ impl Service {
             settings: None,
             ..Default::default()
         };
-        let annotations = match make.copy.annotations && source.object.annotations.is_some() {
+        let annotations = if make.copy.annotations && source.object.annotations.is_some() {
             // Boxed, because copies rarely take this path and would all reserve the memory for it.
-            true => {
-                let rewritten = self.rewrite_annotations(access, make.class, encryption, source);
-                Box::pin(rewritten).await
-            }
-            false => Ok(Vec::new()),
+            let rewritten = self.rewrite_annotations(access, make.class, encryption, source);
+            Box::pin(rewritten).await
+        } else {
+            Ok(Vec::new())
         };
         let annotations = annotations.map_err(Failure::Transfer)?;
         let reply = session.propose(Command::PutObject(command)).await?;

@@ -170,12 +170,13 @@ impl Service {
             Failure::Transfer(error) => {
                 let key = source.object.key.clone();
                 let now = self.version_row(&source.access, key, source.version);
-                match now
+                if now
                     .await?
                     .is_some_and(|now| now.version == source.object.version)
                 {
-                    true => Err(error),
-                    false => Ok(()),
+                    Err(error)
+                } else {
+                    Ok(())
                 }
             }
         }

@@ -34,9 +34,10 @@ pub(crate) fn copied_etag(
     body: &[u8],
     etag: &str,
 ) -> String {
-    match has_md5(&source.row) == has_md5(&copy.row) {
-        true => etag.to_owned(),
-        false => masked(&source.data_key, body, etag),
+    if has_md5(&source.row) == has_md5(&copy.row) {
+        etag.to_owned()
+    } else {
+        masked(&source.data_key, body, etag)
     }
 }
 
@@ -131,9 +132,10 @@ impl Service {
         row: Option<&wire::Encryption>,
         refused: &'static str,
     ) -> Result<Option<Box<ObjectEncryption>>, S3Error> {
-        match row.is_some_and(|row| row.mode() == EncryptionMode::Customer) {
-            true => Err(S3Error::because(Code::InvalidRequest, refused)),
-            false => self.open_encryption(access, row, None).await,
+        if row.is_some_and(|row| row.mode() == EncryptionMode::Customer) {
+            Err(S3Error::because(Code::InvalidRequest, refused))
+        } else {
+            self.open_encryption(access, row, None).await
         }
     }
 
@@ -143,9 +145,10 @@ impl Service {
         row: &wire::Encryption,
     ) -> Result<DataKey, S3Error> {
         self.check_kms(access, "kms:Decrypt", super::kms_key(row))?;
-        let context = match row.context.is_empty() {
-            true => EncryptionContext::default(),
-            false => EncryptionContext::parse(row.context.as_bytes())?,
+        let context = if row.context.is_empty() {
+            EncryptionContext::default()
+        } else {
+            EncryptionContext::parse(row.context.as_bytes())?
         };
         self.open_data_key(row, &bound(access, &context)).await
     }

@@ -37,9 +37,10 @@ impl Service {
         data_key: &DataKey,
         context: &EncryptionContext,
     ) -> Result<Bytes, S3Error> {
-        let outer = match row.bucket_key {
-            true => self.bucket_key(kms_key(row), context).await?,
-            false => self.new_wrapping_key(kms_key(row), context).await?,
+        let outer = if row.bucket_key {
+            self.bucket_key(kms_key(row), context).await?
+        } else {
+            self.new_wrapping_key(kms_key(row), context).await?
         };
         let impossible = |_| S3Error::new(Code::InternalError);
         let length = u16::try_from(outer.encrypted.len()).map_err(|_| Code::InternalError)?;

@@ -164,9 +164,10 @@ impl Service {
             expected_owner: None,
         };
         let successor = self.authorize(&request).await?;
-        match successor.bucket().id == access.bucket().id {
-            true => Err(self.refused(access, refused).await),
-            false => self.delete_object(&successor, object).await,
+        if successor.bucket().id == access.bucket().id {
+            Err(self.refused(access, refused).await)
+        } else {
+            self.delete_object(&successor, object).await
         }
     }
 

@@ -121,9 +121,10 @@ impl Found {
     /// # Errors
     /// `ServiceUnavailable`.
     pub(super) fn check_here(&self) -> Result<(), S3Error> {
-        match self.is_elsewhere {
-            true => Err(old_store::away("this request cannot be passed on")),
-            false => Ok(()),
+        if self.is_elsewhere {
+            Err(old_store::away("this request cannot be passed on"))
+        } else {
+            Ok(())
         }
     }
 }
@@ -160,9 +161,10 @@ impl Service {
         purpose: FoundFor,
     ) -> Result<(BucketAccess, Found), S3Error> {
         let reads = purpose == FoundFor::Bytes;
-        let session = match reads && enters_before_it_asks() {
-            true => Some(self.enter().await?),
-            false => None,
+        let session = if reads && enters_before_it_asks() {
+            Some(self.enter().await?)
+        } else {
+            None
         };
         let chunks = match session {
             Some(_) => tuning::CHUNK_ROWS_FOUND,
@@ -485,9 +487,10 @@ pub(crate) fn check_time(bucket: &wire::Bucket, earliest_ms: u64) -> Result<(), 
         return Ok(());
     }
     let earliest = Timestamp::from_millis(earliest_ms).to_iso8601();
-    let message = match bucket.versioning() == Versioning::Enabled {
-        true => format!("The bucket knows its objects only as they were since {earliest}."),
-        false => "The bucket has no versioning, so it does not keep its past.".to_owned(),
+    let message = if bucket.versioning() == Versioning::Enabled {
+        format!("The bucket knows its objects only as they were since {earliest}.")
+    } else {
+        "The bucket has no versioning, so it does not keep its past.".to_owned()
     };
     Err(S3Error::because(Code::InvalidArgument, message).with("Earliest", earliest))
 }

@@ -100,12 +100,13 @@ impl Service {
     ) -> Result<Option<bool>, S3Error> {
         self.read_details(known, access, is_import).await?;
         let change = (to_bytes(key), version.row_version.clone(), detail);
-        Ok(match known.changes.contains(&change) {
-            true => Some(true),
-            false => known
+        Ok(if known.changes.contains(&change) {
+            Some(true)
+        } else {
+            known
                 .since
                 .filter(|since| version.committed >= *since)
-                .map(|_| false),
+                .map(|_| false)
         })
     }
 

@@ -61,9 +61,10 @@ impl CompleteUpload<'_> {
         needs_key: bool,
     ) -> Result<Option<ShownEncryption>, S3Error> {
         let has_key = row.is_some_and(|row| row.mode() == EncryptionMode::Customer);
-        match has_key && self.customer_key.is_none() && !needs_key {
-            true => Ok(None),
-            false => service.shown_encryption(access, row, self.customer_key),
+        if has_key && self.customer_key.is_none() && !needs_key {
+            Ok(None)
+        } else {
+            service.shown_encryption(access, row, self.customer_key)
         }
     }
 }

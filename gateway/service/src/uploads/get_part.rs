@@ -202,9 +202,10 @@ impl Service {
         let new = acls::of_upload(&controls, bucket_owner, &upload.row);
         let attributes = upload.row.attributes.clone().unwrap_or_default();
         let future = wire::Object {
-            owner: match new.owner.is_empty() {
-                true => bucket_owner.clone(),
-                false => new.owner,
+            owner: if new.owner.is_empty() {
+                bucket_owner.clone()
+            } else {
+                new.owner
             },
             attributes: Some(wire::Attributes {
                 acl: new.acl,

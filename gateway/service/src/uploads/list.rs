@@ -105,9 +105,10 @@ impl Service {
         let bucket_owner = &access.bucket().owner;
         let listed = |row| listed(row, &controls, bucket_owner);
         let uploads: Vec<ListedUpload> = uploads.map(listed).collect::<Result<_, _>>()?;
-        let next = match answer.truncated {
-            true => last(&uploads, &common_prefixes),
-            false => None,
+        let next = if answer.truncated {
+            last(&uploads, &common_prefixes)
+        } else {
+            None
         };
         Ok(UploadPage {
             uploads,

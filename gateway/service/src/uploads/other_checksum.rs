@@ -51,11 +51,12 @@ impl Service {
         };
         let wrong = || S3Error::new(Code::BadDigest);
         if let Some(parts) = sent_with_parts(complete.parts, stored, algorithm) {
-            match is_of_parts(text, algorithm, &parts) {
-                true => return Ok(()),
-                // The CRC of the object follows from those of the parts. A hash does not.
-                false if covers_all_bytes(algorithm) => return Err(wrong()),
-                false => {}
+            if is_of_parts(text, algorithm, &parts) {
+                return Ok(());
+            }
+            // The CRC of the object follows from those of the parts. A hash does not.
+            if covers_all_bytes(algorithm) {
+                return Err(wrong());
             }
         }
         on_transfer();
@@ -63,9 +64,10 @@ impl Service {
         let computed = self.compute(access, complete, upload, algorithm);
         let computed = Box::pin(computed).await?;
         let is_whole = text == computed.whole.to_base64();
-        match is_whole || is_of_parts(text, algorithm, &computed.parts) {
-            true => Ok(()),
-            false => Err(wrong()),
+        if is_whole || is_of_parts(text, algorithm, &computed.parts) {
+            Ok(())
+        } else {
+            Err(wrong())
         }
     }
 

@@ -189,9 +189,10 @@ fn check_expected(
         .checksum_type
         .is_some_and(|kind| kind != rule.kind())
     {
-        let mode = match rule.is_explicit() {
-            true => rule.kind().name(),
-            false => "null",
+        let mode = if rule.is_explicit() {
+            rule.kind().name()
+        } else {
+            "null"
         };
         let message = format!(
             "The upload was created using the {mode} checksum mode. The complete request must use the same checksum \

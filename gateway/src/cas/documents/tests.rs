@@ -19,9 +19,9 @@ fn hex(byte: u8) -> String {
 proptest! {
     #[test]
     fn hashes_come_back_in_either_case(digests in vec(any::<[u8; 32]>(), 0..40), upper: bool) {
-        let text = |digest: &[u8; 32]| match upper {
-            true => Sha256(*digest).to_string().to_uppercase(),
-            false => Sha256(*digest).to_string(),
+        let text = |digest: &[u8; 32]| {
+            let text = Sha256(*digest).to_string();
+            if upper { text.to_uppercase() } else { text }
         };
         let document = json!({ "chunks": digests.iter().map(text).collect::<Vec<_>>() });
         let read = MissingQuery::parse(document.to_string().as_bytes()).unwrap();

@@ -165,9 +165,12 @@ async fn a_foreign_answer_of_a_provider_is_refused() {
         ("eve", "", "you%20have%20no%20access"),
     ] {
         let asked = begin(&mut browser, &provider).await;
-        let known = |name: &str| match name == changed {
-            true => "other".to_owned(),
-            false => asked.get(name).unwrap().to_owned(),
+        let known = |name: &str| {
+            if name == changed {
+                "other".to_owned()
+            } else {
+                asked.get(name).unwrap().to_owned()
+            }
         };
         prepare(&browser, &provider, subject, &known("nonce"));
         let target = format!("/provider/end?code=42&state={}", known("state"));

@@ -172,9 +172,10 @@ async fn an_object_with_the_key_of_a_client_is_useless_without_it() {
             .await;
             assert_eq!(got.status, status, "{target}: {}", got.text());
         }
-        let source = match key.is_empty() {
-            true => Vec::new(),
-            false => customer("x-amz-copy-source-", if status == 200 { 7 } else { 8 }),
+        let source = if key.is_empty() {
+            Vec::new()
+        } else {
+            customer("x-amz-copy-source-", if status == 200 { 7 } else { 8 })
         };
         let source = [source, headers(&[("x-amz-copy-source", "bucket/key")])].concat();
         let copied = call(&site, Method::PUT, "/bucket/copy", &source, "").await;

@@ -108,9 +108,10 @@ impl Stored {
                 _ => refused(400, "invalid role or secret ID"),
             };
         }
-        let has_token = match self.is_agent {
-            true => !head.contains("x-vault-token"),
-            false => head.contains(&format!("x-vault-token: token-{}", self.token)),
+        let has_token = if self.is_agent {
+            !head.contains("x-vault-token")
+        } else {
+            head.contains(&format!("x-vault-token: token-{}", self.token))
         };
         if !has_token {
             return refused(403, "permission denied");

@@ -78,9 +78,10 @@ impl ShardInventory for Disks {
             return away();
         }
         let mut all = self.0.found.get(&disk).cloned().unwrap_or_default();
-        let late = match disk == id(1) && limit == 1 {
-            true => self.0.late.lock().unwrap().take(),
-            false => None,
+        let late = if disk == id(1) && limit == 1 {
+            self.0.late.lock().unwrap().take()
+        } else {
+            None
         };
         if let Some(metadata) = late {
             let session = metadata.propose(0, 0, begin()).await.unwrap().number;

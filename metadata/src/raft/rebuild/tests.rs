@@ -134,9 +134,10 @@ struct StaleView {
 
 impl View for StaleView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        match key == self.key {
-            true => Ok(self.before.clone()),
-            false => self.view.get(key),
+        if key == self.key {
+            Ok(self.before.clone())
+        } else {
+            self.view.get(key)
         }
     }
 

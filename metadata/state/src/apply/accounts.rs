@@ -142,22 +142,19 @@ fn store(
         changes::stamp(txn, context),
         (record.kind, key.name.clone()),
     );
-    let event = match record.document.is_empty() {
-        true => {
-            if txn.get(&key)?.is_some() {
-                stamps::note_deletion(txn, (owner.id, owner.row), named.clone(), stamp)?;
-            }
-            txn.delete(&key);
-            ChangeEvent::RecordDeleted
+    let event = if record.document.is_empty() {
+        if txn.get(&key)?.is_some() {
+            stamps::note_deletion(txn, (owner.id, owner.row), named.clone(), stamp)?;
         }
-        false => {
-            let row = RecordRow {
-                document: record.document,
-                stamp: stamps::stored(stamp),
-            };
-            txn.put(&key, &row);
-            ChangeEvent::RecordPut
-        }
+        txn.delete(&key);
+        ChangeEvent::RecordDeleted
+    } else {
+        let row = RecordRow {
+            document: record.document,
+            stamp: stamps::stored(stamp),
+        };
+        txn.put(&key, &row);
+        ChangeEvent::RecordPut
     };
     owner.log(txn, context, stamp, event, named)
 }

@@ -253,9 +253,10 @@ fn copy_next(txn: &mut Transaction<'_>, all: &mut Annotations) -> Result<bool, S
     let to = manifests::stored_stamp(&all.next)?;
     let every = AnnotationKey::names_with(from, "");
     let end = prefix_end(&every);
-    let begin = match all.copied.is_empty() {
-        true => Bound::Included(every),
-        false => Bound::Excluded(AnnotationKey::names_with(from, &all.copied)),
+    let begin = if all.copied.is_empty() {
+        Bound::Included(every)
+    } else {
+        Bound::Excluded(AnnotationKey::names_with(from, &all.copied))
     };
     let most = limits::ANNOTATIONS_PER_ENTRY;
     let rows = txn.scan_range::<AnnotationKey>((begin, end), most + 1)?;
@@ -358,9 +359,10 @@ pub(super) fn release(
         return Ok(());
     };
     manifests::release_annotations(txn, domain, &all.manifest)?;
-    match all.next.is_empty() {
-        true => Ok(()),
-        false => manifests::release_annotations(txn, domain, &all.next),
+    if all.next.is_empty() {
+        Ok(())
+    } else {
+        manifests::release_annotations(txn, domain, &all.next)
     }
 }
 

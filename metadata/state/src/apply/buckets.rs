@@ -153,9 +153,10 @@ pub(super) fn remove(
     }
     settings::delete_all(txn, id)?;
     replication::remove_all(txn, id)?;
-    match context.is_site() {
-        true => sites::names::release(txn, &require(txn, id)?)?,
-        false => txn.delete(&BucketNameKey(name.to_owned())),
+    if context.is_site() {
+        sites::names::release(txn, &require(txn, id)?)?;
+    } else {
+        txn.delete(&BucketNameKey(name.to_owned()));
     }
     if versions::exist(context) {
         txn.delete(&BucketUsageKey(id));

@@ -110,9 +110,10 @@ pub(super) fn log_administration(
     record: ChangeRecord,
     origin: Option<&Origin>,
 ) -> Result<(), Stop> {
-    match context.has_stamps() {
-        true => log_stamped(txn, context, stamp, record, origin),
-        false => Ok(()),
+    if context.has_stamps() {
+        log_stamped(txn, context, stamp, record, origin)
+    } else {
+        Ok(())
     }
 }
 
@@ -157,9 +158,10 @@ pub(super) fn log_at(
 pub(super) fn add_position(txn: &Transaction<'_>, context: &Context, reply: &mut Reply) {
     if let Some(position) = txn.logged.filter(|_| has_receipts(context)) {
         let position = position.to_bytes();
-        reply.position = match reply.version == position[..] {
-            true => reply.version.clone(),
-            false => Bytes::copy_from_slice(&position),
+        reply.position = if reply.version == position[..] {
+            reply.version.clone()
+        } else {
+            Bytes::copy_from_slice(&position)
         };
     }
 }
@@ -191,9 +193,10 @@ fn check(origin: &Origin) -> Result<(), Stop> {
     let is_long = origin.principal.len() > limits::PRINCIPAL_LEN_MAX
         || origin.request.len() > limits::REQUEST_ID_LEN_MAX
         || origin.salt.len() > limits::SALT_LEN;
-    match is_long {
-        true => malformed("the origin of the change is too long"),
-        false => Ok(()),
+    if is_long {
+        malformed("the origin of the change is too long")
+    } else {
+        Ok(())
     }
 }
 
@@ -271,9 +274,10 @@ pub(super) fn put_reader(
     let row = ReaderRow {
         revision: revision.clone(),
         document: command.document,
-        position: match context.has_stamps() {
-            true => command.position,
-            false => Bytes::new(),
+        position: if context.has_stamps() {
+            command.position
+        } else {
+            Bytes::new()
         },
     };
     txn.put(&key, &row);

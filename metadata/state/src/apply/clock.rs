@@ -31,10 +31,12 @@ pub(super) fn advance(txn: &mut Transaction<'_>, stamp_ms: u64, has_stamps: bool
     };
     let is_followed = !has_stamps
         || (jump <= limits::CLOCK_FOLLOWED_MAX_MS && stamp_ms <= TimedVersion::TIME_MAX);
-    let mut time_ms = match is_followed {
-        true if planted(Bug::ClockFalls) && stamp_ms != 0 => stamp_ms,
-        true => counters.time_ms.max(stamp_ms),
-        false => counters.time_ms,
+    let mut time_ms = if !is_followed {
+        counters.time_ms
+    } else if planted(Bug::ClockFalls) && stamp_ms != 0 {
+        stamp_ms
+    } else {
+        counters.time_ms.max(stamp_ms)
     };
     let is_full = time_ms == counters.time_ms && counters.entries >= ENTRIES_MAX;
     if has_stamps && is_full && !planted(Bug::ClockCounterOverflows) {

@@ -41,9 +41,10 @@ pub(super) fn copy(
     let [before, now] = [source.attributes.as_ref(), attributes.as_ref()]
         .map(|attributes| attributes.map_or("", |one| &one.storage_class));
     let is_recoded = recodings::differ(context, content.as_ref(), before, now)?;
-    let annotations = match command.annotations {
-        true => annotations::share(txn, &source)?,
-        false => None,
+    let annotations = if command.annotations {
+        annotations::share(txn, &source)?
+    } else {
+        None
     };
     let row = ObjectRow {
         length: source.length,

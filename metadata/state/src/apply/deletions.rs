@@ -172,9 +172,10 @@ fn delete_version(
     cause: &Cause<'_>,
     deletion: &mut Deletion,
 ) -> Result<DeleteOutcome, Stop> {
-    let found = match item.version.is_empty() {
-        true => versions::find_null(txn, bucket.id, &item.key)?,
-        false => versions::find(txn, bucket.id, &item.key, &item.version)?,
+    let found = if item.version.is_empty() {
+        versions::find_null(txn, bucket.id, &item.key)?
+    } else {
+        versions::find(txn, bucket.id, &item.key, &item.version)?
     };
     let Some(found) = found else {
         return Ok(DeleteOutcome::default());

@@ -69,9 +69,10 @@ pub(super) fn bump(
 /// again.
 fn other_site(old: u32, drawn: u32) -> Result<u32, Stop> {
     let site = cluster::checked_site(drawn)?;
-    match site == old {
-        true => Ok(site % TimedVersion::SITE_MAX + 1),
-        false => Ok(site),
+    if site == old {
+        Ok(site % TimedVersion::SITE_MAX + 1)
+    } else {
+        Ok(site)
     }
 }
 

@@ -11,8 +11,9 @@ use super::Context;
 /// without imports store no such time.
 pub(super) fn original_ms(context: &Context, original_ms: u64) -> u64 {
     let cluster = context.cluster.as_ref();
-    match cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_IMPORTS)) {
-        true => original_ms.min(context.now_ms),
-        false => 0,
+    if cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_IMPORTS)) {
+        original_ms.min(context.now_ms)
+    } else {
+        0
     }
 }

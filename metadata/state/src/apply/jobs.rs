@@ -56,9 +56,10 @@ pub(super) fn submit(
 }
 
 fn check_document(document: &Bytes) -> Result<(), Stop> {
-    match document.len() > limits::JOB_DOCUMENT_LEN_MAX {
-        true => refuse(Refusal::TooLarge),
-        false => Ok(()),
+    if document.len() > limits::JOB_DOCUMENT_LEN_MAX {
+        refuse(Refusal::TooLarge)
+    } else {
+        Ok(())
     }
 }
 

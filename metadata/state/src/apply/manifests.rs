@@ -164,12 +164,13 @@ pub(super) fn stage(
     mut command: StagePage,
 ) -> Result<Reply, Stop> {
     let is_received = context.is_site() && command.bucket == 0;
-    let holder = match is_received {
-        true if (1..=txn.counters().domain).contains(&command.domain) => Holder {
+    let holder = if is_received && (1..=txn.counters().domain).contains(&command.domain) {
+        Holder {
             bucket: 0,
             domain: command.domain,
-        },
-        _ => Holder::of(&buckets::require(txn, command.bucket)?),
+        }
+    } else {
+        Holder::of(&buckets::require(txn, command.bucket)?)
     };
     command.parts.retain(|_| is_received);
     let session = sessions::require(context)?;
@@ -453,12 +454,11 @@ pub(super) fn release_page(
     if in_use || pins::is_pinned(txn, &PinTarget::Manifest(manifest))? {
         return refuse(Refusal::TooSoon);
     }
-    let more = match release.annotations {
-        true => annotations::release_next(txn, release.domain, manifest)?,
-        false => {
-            release_one_page(txn, release, manifest)?;
-            release.next + 1 < release.pages
-        }
+    let more = if release.annotations {
+        annotations::release_next(txn, release.domain, manifest)?
+    } else {
+        release_one_page(txn, release, manifest)?;
+        release.next + 1 < release.pages
     };
     if more {
         txn.put(

@@ -51,9 +51,10 @@ pub(super) fn put(
         bucket: &bucket,
         key: &command.key,
         current,
-        event: match command.form {
-            true => ChangeEvent::ObjectPosted,
-            false => ChangeEvent::ObjectPut,
+        event: if command.form {
+            ChangeEvent::ObjectPosted
+        } else {
+            ChangeEvent::ObjectPut
         },
         origin: command.origin.as_ref(),
     };
@@ -86,9 +87,10 @@ pub(super) fn check_settings(
 
 /// The account that owns a new object.
 pub(super) fn owner(context: &Context, bucket: &Bucket, owner: String) -> String {
-    match !owner.is_empty() && accounts::exist(context) {
-        true => owner,
-        false => bucket.owner.clone(),
+    if !owner.is_empty() && accounts::exist(context) {
+        owner
+    } else {
+        bucket.owner.clone()
     }
 }
 
@@ -98,9 +100,10 @@ pub(super) fn check_encrypted(
     attributes: Option<&Attributes>,
 ) -> Result<(), Stop> {
     let is_encrypted = attributes.is_some_and(|attributes| attributes.encryption.is_some());
-    match is_encrypted == content.body.is_empty() {
-        true => malformed("an encrypted object has a key and an encrypted body"),
-        false => Ok(()),
+    if is_encrypted == content.body.is_empty() {
+        malformed("an encrypted object has a key and an encrypted body")
+    } else {
+        Ok(())
     }
 }
 
@@ -115,9 +118,10 @@ pub(super) fn attributes(
     };
     let acl = attributes.acl.filter(|_| accounts::exist(context));
     check_acl(acl.as_ref())?;
-    let (tags, lock) = match versions::exist(context) {
-        true => (attributes.tags, attributes.lock),
-        false => (Vec::new(), None),
+    let (tags, lock) = if versions::exist(context) {
+        (attributes.tags, attributes.lock)
+    } else {
+        (Vec::new(), None)
     };
     check_tags(&tags)?;
     let exists = encryption_keys::exist(context);
@@ -142,23 +146,26 @@ fn check_key(encryption: &Encryption) -> Result<(), Stop> {
     let is_valid = key.contains(&encryption.sealed_key.len())
         && encryption.key.len() <= limits::ENCRYPTION_KEY_ID_LEN_MAX
         && encryption.context.len() <= limits::ENCRYPTION_CONTEXT_LEN_MAX;
-    match is_valid {
-        true => Ok(()),
-        false => malformed("the encrypted key of an object, or what describes it, is too long"),
+    if is_valid {
+        Ok(())
+    } else {
+        malformed("the encrypted key of an object, or what describes it, is too long")
     }
 }
 
 fn check_tags(tags: &[Tag]) -> Result<(), Stop> {
-    match tags.len() > limits::OBJECT_TAGS_MAX {
-        true => malformed("too many tags"),
-        false => Ok(()),
+    if tags.len() > limits::OBJECT_TAGS_MAX {
+        malformed("too many tags")
+    } else {
+        Ok(())
     }
 }
 
 fn check_acl(acl: Option<&Acl>) -> Result<(), Stop> {
-    match acl.is_some_and(|acl| acl.grants.len() > limits::GRANTS_MAX) {
-        true => malformed("too many permissions"),
-        false => Ok(()),
+    if acl.is_some_and(|acl| acl.grants.len() > limits::GRANTS_MAX) {
+        malformed("too many permissions")
+    } else {
+        Ok(())
     }
 }
 
@@ -192,9 +199,10 @@ pub(super) fn put_tags(
     let bucket = buckets::require(txn, command.bucket)?;
     let mut found = versions::require(txn, bucket.id, &command.key, &command.version)?;
     check_tags(&command.tags)?;
-    let event = match command.tags.is_empty() {
-        true => ChangeEvent::TagsRemoved,
-        false => ChangeEvent::TagsChanged,
+    let event = if command.tags.is_empty() {
+        ChangeEvent::TagsRemoved
+    } else {
+        ChangeEvent::TagsChanged
     };
     found.row.attributes.get_or_insert_default().tags = command.tags;
     let change = Change {

@@ -311,9 +311,10 @@ pub(super) fn forget(
     }
     let all = ReplicaKey::keys_of(key.id);
     // The store keeps deleted rows for a while, so the search begins after them.
-    let from = match row.forgotten.is_empty() {
-        true => Bound::Included(all.clone()),
-        false => Bound::Excluded(row.forgotten.to_vec()),
+    let from = if row.forgotten.is_empty() {
+        Bound::Included(all.clone())
+    } else {
+        Bound::Excluded(row.forgotten.to_vec())
     };
     let most = limits::REPLICAS_PER_ENTRY;
     let replicas = txn.scan_range::<ReplicaKey>((from, prefix_end(&all)), most)?;
@@ -325,9 +326,10 @@ pub(super) fn forget(
             txn.delete(&FailedKey(replica));
         }
     }
-    match more {
-        true => txn.put(&key, &row),
-        false => txn.delete(&key),
+    if more {
+        txn.put(&key, &row);
+    } else {
+        txn.delete(&key);
     }
     Ok(Reply {
         number: u64::from(more),

@@ -53,15 +53,14 @@ pub(super) fn delete(
         return Ok(Reply::default());
     }
     let position = txn.next_version();
-    match context.has_stamps() {
-        true => {
-            let row = BucketSettingRow {
-                document: Bytes::new(),
-                stamp: stamps::stored(Some(position)),
-            };
-            txn.put(&key, &row);
-        }
-        false => txn.delete(&key),
+    if context.has_stamps() {
+        let row = BucketSettingRow {
+            document: Bytes::new(),
+            stamp: stamps::stored(Some(position)),
+        };
+        txn.put(&key, &row);
+    } else {
+        txn.delete(&key);
     }
     let changed = (position, command.kind);
     revise_at(txn, context, bucket, changed, command.origin.as_ref())

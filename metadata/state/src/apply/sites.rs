@@ -36,9 +36,10 @@ struct Source {
 impl Source {
     /// Refuses a row with a stamp that its sender cannot have had. The clock would stay below it.
     fn check(self, stamps: impl IntoIterator<Item = Stamp>) -> Result<(), Stop> {
-        match stamps.into_iter().all(|stamp| stamp <= self.newest) {
-            true => Ok(()),
-            false => malformed("a row is newer than the vector of its sender"),
+        if stamps.into_iter().all(|stamp| stamp <= self.newest) {
+            Ok(())
+        } else {
+            malformed("a row is newer than the vector of its sender")
         }
     }
 
@@ -161,13 +162,14 @@ fn refusal(refusal: cairn_sites::Refusal) -> Stop {
 
 /// Refuses a change of a client while the site waits for the others.
 pub(super) fn require_caught_up(context: &Context) -> Result<(), Stop> {
-    match context
+    if context
         .cluster
         .as_ref()
         .is_some_and(|cluster| cluster.awaits_sites)
     {
-        true => refuse(Refusal::AwaitsSites),
-        false => Ok(()),
+        refuse(Refusal::AwaitsSites)
+    } else {
+        Ok(())
     }
 }
 

@@ -101,9 +101,10 @@ pub(super) fn mark(
     let row = User {
         replica_of: command.replica_of,
         // The mark stays at its site, so it must not win over a change of the access key at another one.
-        stamp: match context.is_site() {
-            true => known.stamp.clone(),
-            false => stamps::stored(stamp),
+        stamp: if context.is_site() {
+            known.stamp.clone()
+        } else {
+            stamps::stored(stamp)
         },
         ..known
     };

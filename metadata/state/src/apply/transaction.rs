@@ -303,9 +303,10 @@ impl<'a> Transaction<'a> {
     pub(crate) fn keep(&mut self) {
         let open = std::mem::take(&mut self.open);
         // `append` would build the whole map again for the few changes that follow a command.
-        match self.kept.is_empty() {
-            true => self.kept = open,
-            false => self.kept.extend(open),
+        if self.kept.is_empty() {
+            self.kept = open;
+        } else {
+            self.kept.extend(open);
         }
         self.counters_kept = self.counters;
     }

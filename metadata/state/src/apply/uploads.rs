@@ -314,9 +314,10 @@ fn page_part((number, part): &(u32, PartRow), has_etag: bool) -> PagePart {
         length: part.length,
         content: part.content.clone(),
         checksums: part.checksums.clone(),
-        etag: match has_etag {
-            true => part.etag.clone(),
-            false => String::new(),
+        etag: if has_etag {
+            part.etag.clone()
+        } else {
+            String::new()
         },
     }
 }

@@ -182,9 +182,10 @@ pub(super) fn count(txn: &mut Transaction<'_>, command: &CountUsage) -> Result<R
     }
     let all = ObjectKey::keys_with(bucket.id, b"");
     let end = prefix_end(&all);
-    let from = match row.counted.is_empty() {
-        true => Bound::Included(all),
-        false => Bound::Excluded(ObjectKey::versions_of(bucket.id, &row.counted)),
+    let from = if row.counted.is_empty() {
+        Bound::Included(all)
+    } else {
+        Bound::Excluded(ObjectKey::versions_of(bucket.id, &row.counted))
     };
     let most = limits::COUNT_OBJECTS_PER_ENTRY;
     let mut objects = txn.scan_range::<ObjectKey>((from, end), most + 1)?;

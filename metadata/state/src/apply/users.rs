@@ -245,9 +245,10 @@ pub(super) fn remove(
         );
         sites::accounts::log_key(txn, context, owner, command.access_key.clone(), origin)?;
     }
-    let event = match is_root {
-        true => ChangeEvent::AccountClosed,
-        false => ChangeEvent::AccessKeyDeleted,
+    let event = if is_root {
+        ChangeEvent::AccountClosed
+    } else {
+        ChangeEvent::AccessKeyDeleted
     };
     log(
         txn,

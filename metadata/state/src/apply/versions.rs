@@ -169,9 +169,10 @@ impl Found {
         bucket: u64,
         key: &[u8],
     ) -> Result<(), Stop> {
-        match self.is_newest {
-            true => txn.put(&objects::newest(bucket, key), &self.row),
-            false => txn.put(&older_key(bucket, key, &self.row)?, &self.row),
+        if self.is_newest {
+            txn.put(&objects::newest(bucket, key), &self.row);
+        } else {
+            txn.put(&older_key(bucket, key, &self.row)?, &self.row);
         }
         Ok(())
     }

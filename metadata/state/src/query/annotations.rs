@@ -54,12 +54,11 @@ fn list(
 ) -> Result<AnnotationsAnswer, QueryError> {
     let limit = page_size(query.limit, limits::LIST_KEYS_MAX);
     let within = AnnotationKey::names_with(manifest, &query.prefix);
-    let from = match query.after.is_empty() {
-        true => Bound::Included(within.clone()),
-        false => {
-            let after = AnnotationKey::names_with(manifest, &query.after);
-            not_before(Bound::Excluded(after), within.clone())
-        }
+    let from = if query.after.is_empty() {
+        Bound::Included(within.clone())
+    } else {
+        let after = AnnotationKey::names_with(manifest, &query.after);
+        not_before(Bound::Excluded(after), within.clone())
     };
     let mut page = AnnotationsAnswer::default();
     for row in rows.scan_from::<AnnotationKey>(from.as_ref().map(Vec::as_slice), &within) {

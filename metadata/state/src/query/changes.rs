@@ -82,9 +82,10 @@ pub(super) fn readers(rows: &Rows<'_>, query: ListReaders) -> Result<ReadersAnsw
         ReaderKey(query.prefix).encode(),
         ReaderKey(query.after).encode(),
     );
-    let from = match after < prefix {
-        true => Bound::Included(prefix.as_slice()),
-        false => Bound::Excluded(after.as_slice()),
+    let from = if after < prefix {
+        Bound::Included(prefix.as_slice())
+    } else {
+        Bound::Excluded(after.as_slice())
     };
     let mut answer = ReadersAnswer::default();
     for row in rows.scan_from::<ReaderKey>(from, &prefix) {

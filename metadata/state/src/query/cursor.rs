@@ -57,9 +57,10 @@ impl<'a> Cursor<'a> {
 
     /// Like [`Cursor::take`], if the key of the next row begins with `start`.
     pub(super) fn take_of(&mut self, start: &[u8]) -> Result<Option<Row>, ApplyError> {
-        match self.is_at(start)? {
-            true => self.take(),
-            false => Ok(None),
+        if self.is_at(start)? {
+            self.take()
+        } else {
+            Ok(None)
         }
     }
 
@@ -85,9 +86,10 @@ impl<'a> Cursor<'a> {
 
 fn scan<'a>(view: &'a dyn View, from: &Bound<Vec<u8>>, end: &Bound<Vec<u8>>) -> Peekable<Scan<'a>> {
     let from = from.as_ref().map(Vec::as_slice);
-    let rows: Scan<'a> = match is_empty(&from, end) {
-        true => Box::new(std::iter::empty()),
-        false => view.scan(from, end.as_ref().map(Vec::as_slice)),
+    let rows: Scan<'a> = if is_empty(&from, end) {
+        Box::new(std::iter::empty())
+    } else {
+        view.scan(from, end.as_ref().map(Vec::as_slice))
     };
     rows.peekable()
 }

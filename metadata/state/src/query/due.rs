@@ -32,9 +32,10 @@ use crate::keyspace::version::VersionKey;
 /// One page of due versions. It ends after a number of rows, whether any of them is due or not.
 pub(super) fn find(rows: &Rows<'_>, query: &FindDue) -> Result<DueAnswer, QueryError> {
     let most = page_size(query.rows.max(1), limits::DUE_ROWS_MAX);
-    let mut answer = match query.older {
-        false => newest(rows, query, most)?,
-        true => older(rows, query, begin(query)?, most)?,
+    let mut answer = if query.older {
+        older(rows, query, begin(query)?, most)?
+    } else {
+        newest(rows, query, most)?
     };
     if let Some(progress) = rows.get(&ProgressKey)? {
         answer
@@ -137,9 +138,10 @@ fn newest(rows: &Rows<'_>, query: &FindDue, most: usize) -> Result<DueAnswer, Ap
     let mut failed = None;
     let mut see = |key: &[u8], value: &[u8]| {
         let is_full = read == most || answer.versions.len() == limits::DUE_VERSIONS_MAX;
-        let seen = match is_full {
-            true => next_key(key).map(|cursor| answer.next = Some(cursor)),
-            false => take_newest(&conditions, key, value).map(|due| answer.versions.extend(due)),
+        let seen = if is_full {
+            next_key(key).map(|cursor| answer.next = Some(cursor))
+        } else {
+            take_newest(&conditions, key, value).map(|due| answer.versions.extend(due))
         };
         read += usize::from(!is_full);
         match seen {

@@ -44,9 +44,10 @@ impl Moment {
         Ok(Self {
             time_ms,
             existed: 0,
-            too_new: match has_timed {
-                true => RowVersion::from(last).entry() + 1,
-                false => 1 << 80,
+            too_new: if has_timed {
+                RowVersion::from(last).entry() + 1
+            } else {
+                1 << 80
             },
         })
     }
@@ -54,13 +55,15 @@ impl Moment {
     /// Notes the time of a version. Returns whether the version existed.
     pub(super) fn learn(&mut self, version: RowVersion, modified_ms: u64) -> bool {
         let entry = version.entry();
-        let existed = match planted(Bug::PastBorderOffByOne) {
-            true => modified_ms < self.time_ms,
-            false => modified_ms <= self.time_ms,
+        let existed = if planted(Bug::PastBorderOffByOne) {
+            modified_ms < self.time_ms
+        } else {
+            modified_ms <= self.time_ms
         };
-        match existed {
-            true => self.existed = self.existed.max(entry),
-            false => self.too_new = self.too_new.min(entry),
+        if existed {
+            self.existed = self.existed.max(entry);
+        } else {
+            self.too_new = self.too_new.min(entry);
         }
         existed
     }

@@ -46,9 +46,10 @@ pub(super) fn objects(
         });
     }
     let now_ms = rows.get(&CountersKey)?.unwrap_or_default().time_ms;
-    match time_ms >= now_ms && query.from.is_empty() {
-        true => listing::objects(rows, query),
-        false => page(rows, query, time_ms, READ_MAX),
+    if time_ms >= now_ms && query.from.is_empty() {
+        listing::objects(rows, query)
+    } else {
+        page(rows, query, time_ms, READ_MAX)
     }
 }
 
@@ -107,9 +108,10 @@ pub(super) fn page(
 /// Where a page begins.
 fn start(query: &ListObjects) -> Places {
     let (bucket, prefix, delimiter) = (query.bucket, &query.prefix, &query.delimiter);
-    match query.from.is_empty() && !query.after.is_empty() {
-        true => after_entry(bucket, &query.after, prefix, delimiter),
-        false => at_key(bucket, &query.from),
+    if query.from.is_empty() && !query.after.is_empty() {
+        after_entry(bucket, &query.after, prefix, delimiter)
+    } else {
+        at_key(bucket, &query.from)
     }
 }
 

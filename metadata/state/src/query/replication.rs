@@ -81,9 +81,10 @@ fn with_open_session(rows: &Rows<'_>, row: Destination) -> Result<Destination, A
         0 => None,
         session => rows.get(&SessionKey(session))?,
     };
-    Ok(match session.is_some_and(|session| !session.ended) {
-        true => row,
-        false => Destination { session: 0, ..row },
+    Ok(if session.is_some_and(|session| !session.ended) {
+        row
+    } else {
+        Destination { session: 0, ..row }
     })
 }
 
@@ -105,13 +106,14 @@ pub(super) fn replicas(
     query: &ListReplicas,
 ) -> Result<ReplicasAnswer, QueryError> {
     let destination = version(&query.destination)?;
-    let after = match query.after.is_empty() {
-        true => None,
-        false => Some(ReplicaKey {
+    let after = if query.after.is_empty() {
+        None
+    } else {
+        Some(ReplicaKey {
             destination,
             key: query.key.to_vec(),
             version: version(&query.after)?,
-        }),
+        })
     };
     let limit = page_size(query.limit, limits::LIST_KEYS_MAX);
     let mut replicas = Vec::new();
@@ -153,9 +155,10 @@ pub(super) fn find(rows: &Rows<'_>, query: &FindReplicas) -> Result<FoundReplica
         let Some(reading) = row.reading.filter(|_| !row.removed) else {
             continue;
         };
-        let dealt_with = match reading.compared_after.is_empty() {
-            true => reading.position,
-            false => reading.compared_after,
+        let dealt_with = if reading.compared_after.is_empty() {
+            reading.position
+        } else {
+            reading.compared_after
         };
         let replica = ReplicaKey {
             destination: key.id,

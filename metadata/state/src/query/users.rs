@@ -104,9 +104,10 @@ pub(super) fn account(rows: &Rows<'_>, query: GetAccount) -> Result<AccountAnswe
         let prefix = RecordKey::keys_of(&query.account, from.kind);
         let limit = limit.min(query.limit as usize);
         let after = from.encode();
-        let after = match from.name.is_empty() {
-            true => Bound::Included(after.as_slice()),
-            false => Bound::Excluded(after.as_slice()),
+        let after = if from.name.is_empty() {
+            Bound::Included(after.as_slice())
+        } else {
+            Bound::Excluded(after.as_slice())
         };
         for row in rows.scan_from::<RecordKey>(after, &prefix) {
             let (key, row) = row?;

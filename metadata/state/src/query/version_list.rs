@@ -31,9 +31,10 @@ pub(super) fn page(rows: &Rows<'_>, query: &ListVersions) -> Result<VersionsAnsw
             page.truncated = true;
             break;
         }
-        let group = match next.latest {
-            true => group_of(&versions.key, &query.prefix, &query.delimiter),
-            false => None,
+        let group = if next.latest {
+            group_of(&versions.key, &query.prefix, &query.delimiter)
+        } else {
+            None
         };
         if let Some(group) = group {
             let group = versions.key.slice_ref(group);
@@ -118,16 +119,18 @@ impl<'a> Versions<'a> {
             (Some((newest, _)), Some((older, _))) => newest.get(1..) < older.get(1..),
             (newest, _) => newest.is_some(),
         };
-        let next = match is_newest {
-            true => newest.take()?,
-            false => older.take()?,
+        let next = if is_newest {
+            newest.take()?
+        } else {
+            older.take()?
         };
         let Some((place, value)) = next else {
             return Ok(None);
         };
-        let (bucket, key) = match is_newest {
-            true => ObjectKey::decode(&place).map(|at| (at.bucket, at.key))?,
-            false => VersionKey::decode(&place).map(|at| (at.bucket, at.key))?,
+        let (bucket, key) = if is_newest {
+            ObjectKey::decode(&place).map(|at| (at.bucket, at.key))?
+        } else {
+            VersionKey::decode(&place).map(|at| (at.bucket, at.key))?
         };
         self.older = Some(VersionKey::versions_of(bucket, &key));
         self.key = key.into();
@@ -142,9 +145,10 @@ fn last_version(rows: &Rows<'_>, query: &ListVersions) -> Result<Option<RowVersi
     let Some(version) = version.filter(|_| !query.after_key.is_empty()) else {
         return Ok(None);
     };
-    let null = match version.is_empty() {
-        true => null(rows, query.bucket, &query.after_key)?.map(|row| row.version),
-        false => None,
+    let null = if version.is_empty() {
+        null(rows, query.bucket, &query.after_key)?.map(|row| row.version)
+    } else {
+        None
     };
     match RowVersion::from_bytes(null.as_ref().unwrap_or(version)) {
         Some(version) => Ok(Some(version)),

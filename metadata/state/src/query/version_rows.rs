@@ -58,14 +58,15 @@ pub(super) fn at_key(bucket: u64, key: &[u8]) -> Places {
 /// The places after the last entry of a page: a key, or the common prefix of a group of keys.
 pub(super) fn after_entry(bucket: u64, entry: &[u8], prefix: &[u8], delimiter: &[u8]) -> Places {
     let group = group_of(entry, prefix, delimiter);
-    match group.is_some_and(|group| group.len() == entry.len()) {
-        true => [
+    if group.is_some_and(|group| group.len() == entry.len()) {
+        [
             past(&ObjectKey::keys_with(bucket, entry)),
             past(&VersionKey::keys_with(bucket, entry)),
-        ],
-        false => [
+        ]
+    } else {
+        [
             past(&ObjectKey::versions_of(bucket, entry)),
             past(&VersionKey::versions_of(bucket, entry)),
-        ],
+        ]
     }
 }

@@ -164,8 +164,9 @@ fn as_of(
         }
         looked_at += 1;
     }
-    match looked_at == LOOKED_AT {
-        true => moment.newest_of(rows, bucket, key),
-        false => Ok(None),
+    if looked_at == LOOKED_AT {
+        moment.newest_of(rows, bucket, key)
+    } else {
+        Ok(None)
     }
 }

@@ -83,9 +83,10 @@ impl HmacKey for TokenKey {
         let pairs = own.as_ref().iter().zip(signature);
         // The comparison takes constant time.
         let difference = pairs.fold(0, |found, (ours, theirs)| found | (ours ^ theirs));
-        match difference == 0 && signature.len() == self.signature_len() {
-            true => Ok(()),
-            false => Err(CryptoError),
+        if difference == 0 && signature.len() == self.signature_len() {
+            Ok(())
+        } else {
+            Err(CryptoError)
         }
     }
 }

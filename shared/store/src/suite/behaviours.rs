@@ -76,9 +76,10 @@ pub(crate) fn visits_are_scans(store: &dyn OrderedStore) {
         let mut see = |key: &[u8], value: &[u8]| {
             assert_eq!(key, value);
             seen.push(key.to_vec());
-            match seen.len() < most {
-                true => ControlFlow::Continue(()),
-                false => ControlFlow::Break(()),
+            if seen.len() < most {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
             }
         };
         view.visit(from, Excluded(b"d"), &mut see).unwrap();

@@ -332,9 +332,10 @@ fn retention_of(retention: Retention) -> WireRetention {
 }
 
 fn default_of(default: DefaultRetention) -> WireDefault {
-    let mode = match default.is_compliance {
-        true => RetentionMode::Compliance,
-        false => RetentionMode::Governance,
+    let mode = if default.is_compliance {
+        RetentionMode::Compliance
+    } else {
+        RetentionMode::Governance
     };
     WireDefault {
         mode: mode.into(),

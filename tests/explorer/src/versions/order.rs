@@ -251,9 +251,10 @@ fn check_retention(state: &Bucket, act: &Act, true_ms: Option<u64>) -> Result<()
     };
     let version = state.named(key, *which).unwrap_or_default();
     let is_bypassed = *bypass && matches!(version.lock.retention, Retention::Governance(_));
-    match !is_bypassed && true_ms + TOLERANCE_MS < version.lock.retention.end_ms() {
-        true => Err(format!("the retention ended before its time, at {true_ms}")),
-        false => Ok(()),
+    if !is_bypassed && true_ms + TOLERANCE_MS < version.lock.retention.end_ms() {
+        Err(format!("the retention ended before its time, at {true_ms}"))
+    } else {
+        Ok(())
     }
 }
 

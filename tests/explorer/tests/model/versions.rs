@@ -100,9 +100,10 @@ impl Versions {
         for version in point.bucket.versions(KEY) {
             let number = version.number;
             for bypass in [false, true] {
-                let which = match version.is_null {
-                    true => Which::Null,
-                    false => Which::Number(number),
+                let which = if version.is_null {
+                    Which::Null
+                } else {
+                    Which::Number(number)
                 };
                 let key = KEY;
                 acts.push(Act::DeleteVersion { key, which, bypass });

@@ -57,9 +57,10 @@ pub fn voters_differ(voters: &[Voter]) -> Vec<String> {
     let strange = others.filter(|voter| voter.applied != first.applied || voter.hash != first.hash);
     strange
         .map(|voter| {
-            let kind = match voter.applied == first.applied {
-                true => "has another state",
-                false => "is behind",
+            let kind = if voter.applied == first.applied {
+                "has another state"
+            } else {
+                "is behind"
             };
             format!("voter {} {kind}: {voter:?}, against {first:?}", voter.node)
         })

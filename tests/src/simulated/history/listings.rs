@@ -191,9 +191,12 @@ pub(super) fn settle(
 
 /// Returns the states of one register in all listings.
 fn looks(listings: &Listings, register: &Register) -> Vec<Event> {
-    let presence = |is: bool| match is {
-        true => Sight::Present(Like::default()),
-        false => Sight::Absent,
+    let presence = |is: bool| {
+        if is {
+            Sight::Present(Like::default())
+        } else {
+            Sight::Absent
+        }
     };
     let sights: Vec<(Time, Sight)> = match register {
         Register::Object { bucket, key } => {

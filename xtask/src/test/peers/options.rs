@@ -62,9 +62,10 @@ impl Options {
                 name => names.push(name),
             }
         }
-        match is_cluster {
-            true => options.add_layouts(&names)?,
-            false => options.add_servers(&names)?,
+        if is_cluster {
+            options.add_layouts(&names)?;
+        } else {
+            options.add_servers(&names)?;
         }
         Ok(options)
     }

@@ -139,9 +139,10 @@ impl Running {
         if running.values.len() > VARIABLES.len() {
             running.network = running.values.pop();
         }
-        match running.values.len() == VARIABLES.len() {
-            true => Ok(running),
-            false => Err(format!("{program} started no server: {line}")),
+        if running.values.len() == VARIABLES.len() {
+            Ok(running)
+        } else {
+            Err(format!("{program} started no server: {line}"))
         }
     }
 

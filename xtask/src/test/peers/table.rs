@@ -71,9 +71,10 @@ impl Figures {
 
     fn shown(self, is_large: bool) -> String {
         let (rate, cpu) = (number(self.rate), number(self.cpu));
-        match is_large {
-            true => format!("{rate} MiB/s, {cpu} ns/B"),
-            false => format!("{rate}/s, {cpu} µs"),
+        if is_large {
+            format!("{rate} MiB/s, {cpu} ns/B")
+        } else {
+            format!("{rate}/s, {cpu} µs")
         }
     }
 }

@@ -76,9 +76,10 @@ pub(super) fn match_versions<'a>(
         if let Some(is_free) = is_free.get_mut(place) {
             *is_free = false;
         }
-        findings.push(match last < Some(place) {
-            true => Finding::Pair(version, held),
-            false => Finding::Misplaced(version),
+        findings.push(if last < Some(place) {
+            Finding::Pair(version, held)
+        } else {
+            Finding::Misplaced(version)
         });
         last = last.max(Some(place));
     }

@@ -139,9 +139,10 @@ fn a_file_contains_all_values() {
             Value::Text("photos"),
             Value::Key(&key(row)),
             Value::Number(row),
-            match row == 2 {
-                true => Value::Time(Timestamp::from_millis(5)),
-                false => Value::None,
+            if row == 2 {
+                Value::Time(Timestamp::from_millis(5))
+            } else {
+                Value::None
             },
         ]);
     }

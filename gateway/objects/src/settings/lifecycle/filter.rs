@@ -77,12 +77,12 @@ impl Filter {
         let has_lengths = self.longer_than.is_some()
             || self.shorter_than.is_some()
             || and.is_some_and(|and| and.longer_than.is_some() || and.shorter_than.is_some());
-        match is_present {
-            true if has_tags => request(format!("{action} cannot be specified with Tags.")),
-            true if has_lengths => {
-                request(format!("{action} cannot be specified with Object Size."))
-            }
-            _ => Ok(()),
+        if is_present && has_tags {
+            request(format!("{action} cannot be specified with Tags."))
+        } else if is_present && has_lengths {
+            request(format!("{action} cannot be specified with Object Size."))
+        } else {
+            Ok(())
         }
     }
 
@@ -139,11 +139,12 @@ fn common<'a>(one: Option<&'a str>, other: Option<&'a str>) -> Result<&'a str, S
     if one.starts_with(other) {
         return Ok(one);
     }
-    match other.starts_with(one) {
-        true => Ok(other),
-        false => request(format!(
+    if other.starts_with(one) {
+        Ok(other)
+    } else {
+        request(format!(
             "No key begins with both prefixes of the filter, '{one}' and '{other}'."
-        )),
+        ))
     }
 }
 

@@ -29,11 +29,12 @@ fn trim(text: &mut String) {
 fn check_value(element: &str, text: &mut String) -> Result<(), S3Error> {
     trim(text);
     let has_length = (1..=TARGET_ARN_LEN_MAX).contains(&text.len());
-    match has_length && text.bytes().all(|byte| byte.is_ascii_graphic()) {
-        true => Ok(()),
-        false => request(format!(
+    if has_length && text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        Ok(())
+    } else {
+        request(format!(
             "{element} must have 1 to {TARGET_ARN_LEN_MAX} characters of ASCII and no blanks."
-        )),
+        ))
     }
 }
 
@@ -49,9 +50,10 @@ fn check_status(element: &str, status: &mut String) -> Result<(), S3Error> {
 
 fn check_minutes(element: &str, time: &mut Minutes) -> Result<(), S3Error> {
     trim(&mut time.minutes);
-    match time.minutes == MINUTES {
-        true => Ok(()),
-        false => request(format!("The Minutes of {element} must be {MINUTES}.")),
+    if time.minutes == MINUTES {
+        Ok(())
+    } else {
+        request(format!("The Minutes of {element} must be {MINUTES}."))
     }
 }
 
@@ -257,9 +259,10 @@ impl Destination {
         };
         check_status("ReplicationTime", &mut time.status)?;
         check_minutes("ReplicationTime", &mut time.time)?;
-        match time.status == ENABLED && !has_metrics {
-            true => request("ReplicationTime has no effect unless Metrics are enabled."),
-            false => Ok(()),
+        if time.status == ENABLED && !has_metrics {
+            request("ReplicationTime has no effect unless Metrics are enabled.")
+        } else {
+            Ok(())
         }
     }
 }

@@ -5,9 +5,10 @@ use super::*;
 /// Returns the object `a` as a client reads it: its content, or the status without one.
 async fn read(site: &Site) -> String {
     let got = ask(site, Method::GET, "/photos/a", "").await;
-    match got.status.is_success() {
-        true => got.text(),
-        false => got.status.as_u16().to_string(),
+    if got.status.is_success() {
+        got.text()
+    } else {
+        got.status.as_u16().to_string()
     }
 }
 

@@ -249,9 +249,10 @@ fn check_setting(kind: u32, document: &Bytes) -> Result<(), Stop> {
         }
         (_, Err(_)) => false,
     };
-    match is_valid && document.len() <= limits::BUCKET_SETTING_LEN_MAX {
-        true => Ok(()),
-        false => malformed("a setting of another site"),
+    if is_valid && document.len() <= limits::BUCKET_SETTING_LEN_MAX {
+        Ok(())
+    } else {
+        malformed("a setting of another site")
     }
 }
 

@@ -212,9 +212,10 @@ fn put(txn: &mut Transaction<'_>, exchange: &mut Exchange, row: &SharedMember) -
     if !is_valid {
         return malformed("the number, the name, the addresses or the key of a site");
     }
-    match row.removed {
-        true => exchange.progress.remove_peer(Member(row.member)),
-        false => exchange.progress.add_peer(Member(row.member)),
+    if row.removed {
+        exchange.progress.remove_peer(Member(row.member));
+    } else {
+        exchange.progress.add_peer(Member(row.member));
     }
     txn.put(&MemberKey(row.member), row);
     Ok(())

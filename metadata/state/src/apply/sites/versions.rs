@@ -351,9 +351,10 @@ impl Merging<'_> {
             recodings::note(txn, bucket.id, key, &row.version);
         }
         usage::record(txn, self.context, &bucket, key, usage)?;
-        let event = match row.delete_marker {
-            true => ChangeEvent::MarkerCreated,
-            false => ChangeEvent::ObjectPut,
+        let event = if row.delete_marker {
+            ChangeEvent::MarkerCreated
+        } else {
+            ChangeEvent::ObjectPut
         };
         let record = ChangeRecord {
             written: row.length,
@@ -386,9 +387,10 @@ impl Merging<'_> {
         )? {
             recodings::note(txn, bucket.id, key, &found.row.version);
         }
-        let tags = match new.tags.is_empty() {
-            true => ChangeEvent::TagsRemoved,
-            false => ChangeEvent::TagsChanged,
+        let tags = if new.tags.is_empty() {
+            ChangeEvent::TagsRemoved
+        } else {
+            ChangeEvent::TagsChanged
         };
         let events = [
             (old.tags != new.tags, tags),

@@ -36,9 +36,10 @@ impl History {
     }
 
     fn write(&mut self, key: &str, is_marker: bool) {
-        let version = match is_marker {
-            true => self.state.done(delete(key)).deleted.remove(0).version,
-            false => self.state.done(put_inline(key, b"x")).version,
+        let version = if is_marker {
+            self.state.done(delete(key)).deleted.remove(0).version
+        } else {
+            self.state.done(put_inline(key, b"x")).version
         };
         self.written.push(Written {
             time_ms: self.state.now_ms,
@@ -57,9 +58,10 @@ impl History {
     fn at(&self, time_ms: u64, prefix: &str, delimiter: &str) -> Vec<Item> {
         let mut times = BTreeMap::new();
         for one in self.written.iter().filter(|one| one.time_ms <= time_ms) {
-            match one.is_marker {
-                true => times.remove(&one.key),
-                false => times.insert(one.key.clone(), one.time_ms),
+            if one.is_marker {
+                times.remove(&one.key)
+            } else {
+                times.insert(one.key.clone(), one.time_ms)
             };
         }
         let keys = times.keys().cloned().collect();
@@ -67,9 +69,12 @@ impl History {
         let is_group =
             |item: &str| !delimiter.is_empty() && item[prefix.len()..].contains(delimiter);
         items
-            .map(|item| match is_group(&item) {
-                true => (item, None),
-                false => (item.clone(), times.get(&item).copied()),
+            .map(|item| {
+                if is_group(&item) {
+                    (item, None)
+                } else {
+                    (item.clone(), times.get(&item).copied())
+                }
             })
             .collect()
     }
@@ -95,13 +100,15 @@ impl History {
                 all.extend(items);
                 return all;
             }
-            match items.is_empty() {
-                true => assert!(page.next_from > query.from, "it goes on"),
-                false => query.after = page.next_after,
+            if items.is_empty() {
+                assert!(page.next_from > query.from, "it goes on");
+            } else {
+                query.after = page.next_after;
             }
-            query.from = match items.is_empty() {
-                true => page.next_from,
-                false => Bytes::new(),
+            query.from = if items.is_empty() {
+                page.next_from
+            } else {
+                Bytes::new()
             };
             all.extend(items);
         }

@@ -152,9 +152,10 @@ impl ShardService for ShardClient {
             return Err(unexpected());
         };
         let mut cutter = cutter_of(&read, &head).ok_or_else(unexpected)?;
-        let cell_table = match head.has_table {
-            true => Some(convert::table_of(head.cell_table).ok_or_else(unexpected)?),
-            false => None,
+        let cell_table = if head.has_table {
+            Some(convert::table_of(head.cell_table).ok_or_else(unexpected)?)
+        } else {
+            None
         };
         let mut cells = Vec::new();
         while cutter.missing() > 0 {

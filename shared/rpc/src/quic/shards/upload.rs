@@ -160,12 +160,11 @@ impl ShardUpload for Upload {
             return Err(ShardError::Refused("more bytes than the shard has"));
         }
         // The kernel fills the packets of a TCP connection. Frames of whole cells need no copies at the node.
-        let (leaving, most) = match self.call.is_over_tcp() {
-            true => (pieces.to_vec(), self.window.len - self.window.step),
-            false => {
-                let leaving = self.waiting.pass(pieces, given == self.total);
-                (leaving, self.window.frame())
-            }
+        let (leaving, most) = if self.call.is_over_tcp() {
+            (pieces.to_vec(), self.window.len - self.window.step)
+        } else {
+            let leaving = self.waiting.pass(pieces, given == self.total);
+            (leaving, self.window.frame())
         };
         for frame in raw_frames(&leaving, most) {
             let sent = self.sent + length_of(&frame);

@@ -30,9 +30,10 @@ enum Buffer {
 impl Buffer {
     /// Returns a buffer of at least `len` bytes.
     fn new(len: usize) -> Self {
-        match len <= RECORD_MAX {
-            true => Self::Short(vec![0; len]),
-            false => Self::Long(AlignedBuf::unfilled(len)),
+        if len <= RECORD_MAX {
+            Self::Short(vec![0; len])
+        } else {
+            Self::Long(AlignedBuf::unfilled(len))
         }
     }
 

@@ -117,9 +117,10 @@ mod tests {
     impl Strict {
         fn check(&self, offset: u64, len: usize) -> io::Result<()> {
             let fits = offset.is_multiple_of(self.unit) && (len as u64).is_multiple_of(self.unit);
-            match fits {
-                true => Ok(()),
-                false => Err(Errno::INVAL.into()),
+            if fits {
+                Ok(())
+            } else {
+                Err(Errno::INVAL.into())
             }
         }
     }

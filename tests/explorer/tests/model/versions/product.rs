@@ -243,9 +243,10 @@ impl Product {
             }
         }
         let report = audit(&self.state).unwrap();
-        match report.is_clean() {
-            true => Ok(()),
-            false => Err(format!("the metadata audit finds {report:?}")),
+        if report.is_clean() {
+            Ok(())
+        } else {
+            Err(format!("the metadata audit finds {report:?}"))
         }
     }
 
@@ -348,8 +349,9 @@ pub(crate) fn same<T: PartialEq + std::fmt::Debug>(
     expected: T,
     what: &str,
 ) -> Result<(), String> {
-    match told == expected {
-        true => Ok(()),
-        false => Err(format!("{what}: {told:?} instead of {expected:?}")),
+    if told == expected {
+        Ok(())
+    } else {
+        Err(format!("{what}: {told:?} instead of {expected:?}"))
     }
 }

@@ -103,9 +103,10 @@ impl Wish {
             },
             tags: u8::from(self.is_so),
             // In a bucket without object lock, such a request is refused.
-            lock: match has_lock || self.pick.is_multiple_of(16) {
-                true => lock,
-                false => Lock::default(),
+            lock: if has_lock || self.pick.is_multiple_of(16) {
+                lock
+            } else {
+                Lock::default()
             },
             only_if: self.only_if(),
         }

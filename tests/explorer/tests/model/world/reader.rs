@@ -197,16 +197,17 @@ impl World {
                 moves: reader.moves - 1,
                 ..reader
             };
-            let moving = match self.lacks(Without::PinningBeforeLeaving) {
-                true => Reader {
+            let moving = if self.lacks(Without::PinningBeforeLeaving) {
+                Reader {
                     session: newer,
                     ..moving
-                },
-                false => Reader {
+                }
+            } else {
+                Reader {
                     phase: Phase::Moving(writing),
                     newer,
                     ..moving
-                },
+                }
             };
             take(out, Step::BeginsNewer(newer), &next, moving);
         }

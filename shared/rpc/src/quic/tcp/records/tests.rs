@@ -27,18 +27,20 @@ async fn connected(we_serve: bool) -> (RecordReader, RecordWriter, TlsStream<Tcp
         .await
         .unwrap();
     let (theirs, _) = listener.accept().await.unwrap();
-    let tls = match we_serve {
-        true => ServerConnection::new(Arc::clone(&server)).unwrap().into(),
-        false => (ClientConnection::new(Arc::clone(&client), name.clone()).unwrap()).into(),
+    let tls = if we_serve {
+        ServerConnection::new(Arc::clone(&server)).unwrap().into()
+    } else {
+        (ClientConnection::new(Arc::clone(&client), name.clone()).unwrap()).into()
     };
     let theirs = async {
-        let mut theirs: TlsStream<TcpStream> = match we_serve {
-            true => (TlsConnector::from(client)
+        let mut theirs: TlsStream<TcpStream> = if we_serve {
+            (TlsConnector::from(client)
                 .connect(name, theirs)
                 .await
                 .unwrap())
-            .into(),
-            false => (TlsAcceptor::from(server).accept(theirs).await.unwrap()).into(),
+            .into()
+        } else {
+            (TlsAcceptor::from(server).accept(theirs).await.unwrap()).into()
         };
         theirs.write_all(GREETING).await.unwrap();
         theirs
