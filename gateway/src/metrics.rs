@@ -7,7 +7,9 @@
 //!   every minute ────> the largest buckets and accounts
 //! ```
 
+mod cluster;
 pub(crate) mod names;
+mod usage;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, RwLock};
@@ -16,8 +18,7 @@ use std::time::Duration;
 use cairn_model::NodeId;
 use cairn_s3::Timestamp;
 use cairn_service::cluster::history::{History, Totals};
-use cairn_service::cluster::metrics as cluster;
-use cairn_service::usage::{self, Holders, Usage};
+use cairn_service::usage::{Holders, Usage};
 use cairn_telemetry::{Buckets, Counter, Gauge, Histogram, Registry};
 use cairn_world::{read_lock, write_lock};
 
@@ -150,7 +151,7 @@ impl Metrics {
 
     /// Replaces the metrics of what buckets or accounts contain.
     pub(crate) fn show_usage(&self, holders: Holders, usages: &[Usage]) {
-        usage::metrics::show(&self.registry, holders, usages);
+        usage::show(&self.registry, holders, usages);
     }
 
     /// Returns the registry of the process.

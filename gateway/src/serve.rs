@@ -12,6 +12,7 @@
 
 mod connection;
 mod expectation;
+mod framing;
 mod http1_body;
 mod http2;
 mod protocol;

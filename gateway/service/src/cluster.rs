@@ -4,7 +4,6 @@
 //!   info       nodes, disks and coding, with what the nodes reported last
 //!   build      which program a process runs
 //!   leaving    removes disks and nodes
-//!   metrics    the same as gauges
 //!   history    the load of the last hour
 //!   refusal    says why a disk or a node cannot be removed yet, and what to do
 //!   survival   what the cluster survives, and which parts are missing
@@ -20,7 +19,6 @@ mod clock;
 pub mod history;
 mod info;
 mod leaving;
-pub mod metrics;
 mod refusal;
 mod survival;
 

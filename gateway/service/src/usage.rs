@@ -3,8 +3,6 @@
 //! The metadata counts with every commit, and refuses a commit that would exceed a quota. The service also
 //! checks long bodies before they are received, so that a client does not send them for nothing.
 
-pub mod metrics;
-
 use std::cmp::Reverse;
 
 use bytes::Bytes;

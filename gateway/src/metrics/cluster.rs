@@ -8,12 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_model::NodeId;
+use cairn_service::cluster::is_ready;
 use cairn_telemetry::Registry;
 use cairn_wire::metadata::{
     ChangeLogStatus, DiskStatus, MarkStatus, NodeStatus, RaftStatus, StatusAnswer, WorkStatus,
 };
-
-use super::is_ready;
 
 /// The name, the help text and the value of a gauge.
 type Plain = (&'static str, &'static str, u64);
@@ -46,13 +45,17 @@ const HAS_LEADER: (&str, &str) = (
 
 /// Records that the metadata does not respond. The metrics of nodes and disks keep their last
 /// values.
-pub fn show_none(registry: &Registry) {
+pub(super) fn show_none(registry: &Registry) {
     let (name, help) = HAS_LEADER;
     registry.gauge(name, help, &[]).set(0);
 }
 
 /// Updates the metrics from a status. Values that are missing in it stay as they are.
-pub fn show(registry: &Registry, status: &StatusAnswer, addresses: &BTreeMap<NodeId, String>) {
+pub(super) fn show(
+    registry: &Registry,
+    status: &StatusAnswer,
+    addresses: &BTreeMap<NodeId, String>,
+) {
     let mut plain = members(status);
     plain.extend(status.raft.as_ref().into_iter().flat_map(raft));
     plain.extend(status.work.as_ref().into_iter().flat_map(work));

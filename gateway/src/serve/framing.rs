@@ -5,7 +5,7 @@
 //!     └── framing error ──> Lost: one more response, which refuses the request
 //! ```
 //!
-//! hyper parses the requests, and this crate only follows the same bytes. There are two reasons:
+//! hyper parses the requests, and this module only follows the same bytes. There are two reasons:
 //!
 //! - hyper accepts framing that a proxy in front of it may read differently: repeated lengths,
 //!   lines that end in LF alone, or other codings before `chunked`. Such a difference can hide a
@@ -17,7 +17,7 @@ use std::mem;
 
 /// The framing state of a connection.
 #[derive(Debug, Default)]
-pub struct Framing {
+pub(super) struct Framing {
     state: State,
     /// Whether a head has been passed on whose response has not been sent yet.
     answering: bool,
@@ -43,7 +43,7 @@ impl Default for State {
 
 /// The reason why the end of a request is ambiguous.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FramingError {
+pub(super) enum FramingError {
     /// The request has both Content-Length and Transfer-Encoding.
     Both,
     /// The request has several Content-Length headers, which may be equal.
@@ -70,7 +70,7 @@ pub enum FramingError {
 
 impl FramingError {
     /// Returns the message for the client.
-    pub fn message(self) -> &'static str {
+    pub(super) fn message(self) -> &'static str {
         match self {
             Self::Both => "Content-Length and Transfer-Encoding must not be given together.",
             Self::Lengths => "Content-Length must be given once.",
@@ -92,7 +92,7 @@ impl FramingError {
 impl Framing {
     /// Returns how many of the next bytes belong to the current request. The caller passes the
     /// others again after the response has been sent.
-    pub fn pass(&mut self, bytes: &[u8]) -> usize {
+    pub(super) fn pass(&mut self, bytes: &[u8]) -> usize {
         let mut passed = 0;
         while let Some(rest) = bytes.get(passed..).filter(|rest| !rest.is_empty()) {
             let taken = match &mut self.state {
@@ -149,12 +149,12 @@ impl Framing {
     }
 
     /// Returns whether a head has been passed on in part.
-    pub fn in_head(&self) -> bool {
+    pub(super) fn in_head(&self) -> bool {
         matches!(&self.state, State::Head(head) if head.started || !head.line.is_empty())
     }
 
     /// Returns whether the client may still be sending the last request.
-    pub fn is_unfinished(&self) -> bool {
+    pub(super) fn is_unfinished(&self) -> bool {
         match &self.state {
             State::Complete => false,
             State::Head(_) => self.in_head(),
@@ -164,19 +164,19 @@ impl Framing {
 
     /// Returns the error in the chunked framing. After it, the end of the body cannot be
     /// determined.
-    pub fn broken(&self) -> Option<FramingError> {
+    pub(super) fn broken(&self) -> Option<FramingError> {
         self.broken
     }
 
     /// Records that hyper has parsed a head, and returns its framing error, if there is one.
-    pub fn begin(&mut self) -> Option<FramingError> {
+    pub(super) fn begin(&mut self) -> Option<FramingError> {
         let unseen = !self.answering;
         self.answering = true;
         self.error.take().or(unseen.then_some(FramingError::Lost))
     }
 
     /// Records that the response has been sent or abandoned.
-    pub fn end(&mut self) {
+    pub(super) fn end(&mut self) {
         self.answering = false;
     }
 }

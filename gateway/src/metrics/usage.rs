@@ -4,9 +4,8 @@
 
 use std::collections::BTreeSet;
 
+use cairn_service::usage::{Holders, Usage};
 use cairn_telemetry::Registry;
-
-use super::{Holders, Usage};
 
 /// The name and the help text of a gauge, and how to read its value. Without a value there is no series.
 type Series = (&'static str, &'static str, fn(&Usage) -> Option<u64>);
@@ -56,7 +55,7 @@ const OF_ACCOUNTS: [Series; 4] = [
 ];
 
 /// Replaces the series of the buckets or accounts.
-pub fn show(registry: &Registry, holders: Holders, usages: &[Usage]) {
+pub(super) fn show(registry: &Registry, holders: Holders, usages: &[Usage]) {
     let (label, series) = match holders {
         Holders::Buckets => ("bucket", OF_BUCKETS),
         Holders::Accounts => ("account", OF_ACCOUNTS),
@@ -77,7 +76,7 @@ pub fn show(registry: &Registry, holders: Holders, usages: &[Usage]) {
 
 #[cfg(test)]
 mod tests {
-    use crate::usage::Quota;
+    use cairn_service::usage::Quota;
     use cairn_telemetry::prometheus;
 
     use super::*;
