@@ -1,103 +1,47 @@
-//! The admin API: JSON below `/v1`. Requests are signed as for S3. Those for jobs and changes can have a bearer token instead.
-//!
-//! `openapi.json` describes it. Most routes are for the operator of the cluster. Every caller can ask for its identity
-//! and what it may do, manage its own account and its jobs as far as policies allow, and read the usage and the changes
-//! of its buckets.
-
-mod accounts;
-mod backup;
-mod caller;
-mod change_log;
-mod clock;
-mod cluster;
-mod description;
-mod disks;
-mod imports;
-mod jobs;
-mod keys;
-mod limits;
-mod load;
-mod nodes;
-mod receipts;
-mod replication;
-mod replication_targets;
-mod restore;
-mod routes;
-mod sites;
-mod storage_classes;
-mod targets;
-mod usage;
-mod users;
-mod witness;
+//! Connects the gateway with `cairn_admin`, which has the JSON API, `mc admin` and the console.
 
 use std::sync::Arc;
 
 use axum::body::Body;
-use bytes::Bytes;
-use cairn_identity::{Origin, Scope, User, check_operator};
-use cairn_s3::S3Error;
-use http::{Method, Request};
+use cairn_admin::minio_admin::{self, MinioAnswer};
+use cairn_admin::{OwnGateway, RequestHandler};
+use futures_util::future::BoxFuture;
+use http::{Request, Response};
 
-use crate::audit::trail;
-use crate::caller::Caller;
-use crate::json::JsonError;
+use crate::gateway::Gateway;
 use crate::state::AppState;
+use crate::{app, traces};
 
-pub(crate) use self::routes::router;
-
-/// The maximum length of a document.
-const DOCUMENT_LEN_MAX: u64 = 64 << 10;
-
-/// Admits a request of the root user, and returns its verified body.
-async fn admit(gateway: &Arc<AppState>, request: Request<Body>) -> Result<Bytes, JsonError> {
-    let (document, _) = admit_caller(gateway, request).await?;
-    Ok(document)
-}
-
-/// Admits a request of the root user. Returns its verified body and its origin.
-async fn admit_caller(
-    gateway: &Arc<AppState>,
-    request: Request<Body>,
-) -> Result<(Bytes, Origin), JsonError> {
-    admit_if(check_operator, gateway, request, DOCUMENT_LEN_MAX).await
-}
-
-/// Admits a request of a user that passes a check. Returns its verified body of at most `longest` bytes, and its origin.
-async fn admit_if(
-    check: fn(&User) -> Result<(), S3Error>,
-    gateway: &Arc<AppState>,
-    request: Request<Body>,
-    longest: u64,
-) -> Result<(Bytes, Origin), JsonError> {
-    admit_in_scope(check, None, gateway, request, longest).await
-}
-
-/// As [`admit_if`], and also admits a bearer token with this scope.
-async fn admit_in_scope(
-    check: fn(&User) -> Result<(), S3Error>,
-    scope: Option<Scope>,
-    gateway: &Arc<AppState>,
-    request: Request<Body>,
-    longest: u64,
-) -> Result<(Bytes, Origin), JsonError> {
-    let (parts, body) = request.into_parts();
-    if !matches!(parts.method, Method::GET | Method::HEAD) {
-        trail::change();
+/// Answers a request with a path of MinIO's admin API, which can also be one for a bucket named `minio`.
+pub(crate) async fn answer_minio(inner: &Arc<AppState>, request: Request<Body>) -> Response<Body> {
+    let agent = minio_admin::agent(&request);
+    if !minio_admin::is_asked(&inner.admin, agent).await {
+        return app::s3(axum::extract::State(Arc::clone(inner)), request).await;
     }
-    let caller = Caller::admit(gateway, parts, scope).await?;
-    check(&caller.origin.user)?;
-    if caller.sha256.is_none() && caller.token.is_none() {
-        return Err(JsonError::invalid("the payload must be signed"));
-    }
-    match caller.document(body, longest).await? {
-        Some((document, _memory)) => Ok((document, caller.origin.clone())),
-        None => Err(JsonError::invalid("the document is too long")),
+    let begun = inner.clock.monotonic();
+    let MinioAnswer {
+        operation,
+        response,
+    } = minio_admin::answer(&inner.admin, request).await;
+    let took = inner.clock.monotonic().saturating_sub(begun);
+    inner
+        .metrics
+        .answered(operation, response.status().as_u16(), took);
+    traces::name(operation);
+    response
+}
+
+impl Gateway {
+    /// Returns this gateway as its console reaches it.
+    pub(crate) fn for_console(&self) -> OwnGateway {
+        OwnGateway::new(Arc::clone(&self.inner.admin), Arc::new(self.clone()))
     }
 }
 
-/// Responds to unknown paths below `/v1`.
-async fn not_found() -> JsonError {
-    JsonError::not_found()
+impl RequestHandler for Gateway {
+    fn handle(&self, request: Request<Body>) -> BoxFuture<'_, Response<Body>> {
+        Box::pin(self.respond(request))
+    }
 }
 
 #[cfg(test)]

@@ -22,8 +22,10 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::State;
 use axum::routing::{any, get};
+use cairn_admin::{json_api, minio_admin};
 use cairn_data::origin::{self, Cause};
 use cairn_model::RowVersion;
+use cairn_requests::trail;
 use cairn_rpc::trace;
 use cairn_s3::target::RESERVED_SEGMENTS;
 use cairn_s3::{Kind, S3Error, Target, Timestamp, error};
@@ -35,11 +37,11 @@ use http::{Method, Request, Response};
 use tower::ServiceExt;
 
 use crate::access_log::Lines;
-use crate::audit::{Audit, trail};
+use crate::audit::Audit;
 use crate::cors::{self, CrossOrigin};
 use crate::request_log::{self, Asked};
 use crate::state::AppState;
-use crate::{admin, cas, control, health, minio_admin, pipeline, query_api, traces, website};
+use crate::{admin, cas, changes, control, health, pipeline, query_api, traces, website};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 const HOST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
@@ -77,7 +79,9 @@ pub(crate) fn router(inner: Arc<AppState>) -> Router {
         .route("/minio/health/cluster", get(health::of_minio_cluster))
         .route("/minio/health/cluster/read", get(health::ready))
         .route("/minio/v2/metrics/cluster", get(health::metrics))
-        .merge(admin::router())
+        .merge(json_api::router(Arc::clone(&inner.admin)))
+        .route("/v1/changes", get(changes::read))
+        .route("/v1/stream", get(changes::stream))
         .route("/cas/{*rest}", any(cas::answer))
         .fallback(s3)
         .with_state(inner)
@@ -166,7 +170,7 @@ fn route<'a>(
     match protocol {
         Protocol::S3 => Box::pin(s3(State(Arc::clone(inner)), request)),
         Protocol::S3Control => control::answer(inner, request),
-        Protocol::MinioAdmin => Box::pin(minio_admin(inner, request)),
+        Protocol::MinioAdmin => Box::pin(admin::answer_minio(inner, request)),
         Protocol::Website => website::answer(inner, request),
         Protocol::Other => {
             let routed = router.clone().oneshot(request);
@@ -175,16 +179,6 @@ fn route<'a>(
                 Err(never) => match never {},
             }))
         }
-    }
-}
-
-/// Answers a request with a path of MinIO's admin API.
-async fn minio_admin(inner: &Arc<AppState>, request: Request<Body>) -> Response<Body> {
-    let agent = minio_admin::agent(&request);
-    if minio_admin::is_asked(inner, agent).await {
-        minio_admin::answer(inner, request).await
-    } else {
-        s3(State(Arc::clone(inner)), request).await
     }
 }
 

@@ -13,12 +13,12 @@
 
 mod event;
 mod repeats;
-pub(crate) mod trail;
 
 use std::io::Write;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use cairn_requests::trail::Trail;
 use cairn_s3::{Hosts, Timestamp};
 use cairn_telemetry::{Counter, Registry};
 use cairn_world::{Clock, lock};
@@ -27,7 +27,6 @@ use tokio::sync::Notify;
 
 use self::event::{Event, Kind};
 use self::repeats::Repeats;
-use self::trail::Trail;
 use crate::request_log::Asked;
 use crate::tuning;
 

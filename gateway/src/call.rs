@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use cairn_identity::Origin;
+use cairn_requests::HttpConditions;
+use cairn_requests::body::{Incoming, ObjectBody};
 use cairn_s3::sigv4::{Authenticated, PayloadSigning};
 use cairn_s3::upload::{Document, Upload};
 use cairn_s3::{BucketName, Code, Head, ObjectKey, Op, S3Error, Target, encryption};
@@ -12,8 +14,6 @@ use cairn_service::{BucketAccess, Service};
 use cairn_telemetry::RequestId;
 use tokio::sync::Notify;
 
-use crate::body::{Incoming, ObjectBody};
-use crate::conditions::HttpConditions;
 use crate::state::AppState;
 
 /// An S3 request after the checks of its signature, target, headers and access.

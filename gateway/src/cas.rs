@@ -26,13 +26,13 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::IntoResponse;
+use cairn_requests::json::JsonError;
+use cairn_requests::trail;
 use cairn_telemetry::RequestId;
 use http::{HeaderValue, Method, Request, Response, request};
 
 use self::errors::method_not_allowed;
 use self::route::Route;
-use crate::audit::trail;
-use crate::json::JsonError;
 use crate::state::AppState;
 use crate::traces;
 

@@ -31,6 +31,8 @@ use std::sync::atomic::Ordering;
 use axum::body::Body;
 use axum::extract::State;
 use cairn_identity::Scope;
+use cairn_requests::Caller;
+use cairn_requests::json::JsonError;
 use cairn_s3::S3Error;
 use cairn_service::changes::{ChangePage, ChangeReader};
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
@@ -40,8 +42,6 @@ use self::asked::Asked;
 use self::feed::Feed;
 pub(crate) use self::listening::listen;
 use self::permission::Permission;
-use crate::caller::Caller;
-use crate::json::JsonError;
 use crate::state::AppState;
 use crate::tuning;
 
@@ -89,7 +89,7 @@ async fn admit(
     request: Request<Body>,
 ) -> Result<(Permission, ChangeReader, Asked), JsonError> {
     let (parts, _) = request.into_parts();
-    let caller = Caller::admit(gateway, parts, Some(Scope::Changes)).await?;
+    let caller = Caller::admit(&gateway.authenticator, parts, Some(Scope::Changes)).await?;
     let asked = Asked::parse(&caller.head)?;
     let (permission, reader) = Permission::check(gateway, &caller, &asked).await?;
     Ok((permission, reader, asked))

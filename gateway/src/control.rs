@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use cairn_identity::Origin;
+use cairn_requests::body::Incoming;
+use cairn_requests::{Client, HttpConditions, trail};
 use cairn_s3::api::control::{self, TagOp};
 use cairn_s3::{BucketName, Head, S3Error, Target, error};
 use cairn_service::BucketAccess;
@@ -15,12 +17,9 @@ use futures_util::future::BoxFuture;
 use http::{Extensions, Request, Response};
 use tokio::sync::Notify;
 
-use crate::audit::trail;
-use crate::body::Incoming;
 use crate::call::Call;
-use crate::conditions::HttpConditions;
 use crate::request_log::Asked;
-use crate::state::{AppState, Client};
+use crate::state::AppState;
 use crate::traces;
 
 pub(crate) use control::is_asked;
@@ -87,10 +86,10 @@ async fn admit(
             trail::change();
         }
     }
-    let (authenticated, user) = gateway.identify_caller(&head).await?;
+    let (authenticated, user) = gateway.authenticator.identify_caller(&head).await?;
     let (op, bucket) = resolved?;
     let client = Client::of(extensions);
-    let head = HttpConditions::new(gateway, head, client, Some(op.counterpart()));
+    let head = HttpConditions::new(&gateway.service, head, client, Some(op.counterpart()));
     let origin = Origin {
         user,
         conditions: Arc::<HttpConditions>::clone(&head),

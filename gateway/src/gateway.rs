@@ -6,10 +6,10 @@ use std::sync::{Arc, OnceLock};
 
 use axum::body::Body;
 use bytes::Bytes;
+use cairn_admin::{AdminState, Console, ConsoleSettings};
 use cairn_data::hashing::Hashing;
 use cairn_data::key_service::KeyService;
 use cairn_exchange::Exchange;
-use cairn_identity::User;
 use cairn_jobs::{Compare, Import, ImportSettings, Jobs, Kind, Notifications};
 use cairn_receipts::Receipts;
 use cairn_remote::Vault;
@@ -17,6 +17,7 @@ use cairn_remote::identity_providers::Issuers;
 use cairn_remote::identity_providers::fetch::Network;
 use cairn_remote::witnesses::WitnessNetwork;
 use cairn_replication::Replicator;
+use cairn_requests::Authenticator;
 use cairn_rpc::sites::SiteNetwork;
 use cairn_rpc::trace::Recorder;
 use cairn_rpc::{MetadataService, ShardRoutes};
@@ -34,7 +35,6 @@ use tokio::task::JoinSet;
 
 use crate::access_log::AccessLogs;
 use crate::audit::Audit;
-use crate::console::{Console, ConsoleSettings};
 use crate::metrics::Metrics;
 use crate::receipts_job::ReceiptsJob;
 use crate::settings::Settings;
@@ -78,6 +78,44 @@ fn kinds(import: &Arc<Import>, receipts: &Arc<Receipts>) -> Vec<Arc<dyn Kind>> {
     ]
 }
 
+/// Creates the features on top of the object service, which the admin APIs control.
+fn admin_state(
+    settings: &Settings,
+    hosts: &Hosts,
+    service: &Arc<Service>,
+    metrics: &Metrics,
+    notifications: Arc<Notifications>,
+    import: Arc<Import>,
+) -> AdminState {
+    let clock = &service.clock;
+    let registry = metrics.registry();
+    let verifier = Verifier::new(hosts.clone(), settings.signature_v2);
+    let receipts = Arc::new(Receipts::new(
+        Arc::clone(service),
+        settings.witness_private_addresses,
+        registry,
+    ));
+    let jobs = Jobs::new(Arc::clone(service), kinds(&import, &receipts), registry);
+    let replicator = Replicator::new(Arc::clone(service), settings.replication_private_addresses);
+    let issuers = Issuers::new(Box::new(Network(Arc::clone(clock))), Arc::clone(clock));
+    AdminState {
+        name: settings.name.clone(),
+        clock: Arc::clone(clock),
+        begun: clock.monotonic(),
+        is_stopping: Arc::new(AtomicBool::new(false)),
+        authenticator: Arc::new(Authenticator::new(Arc::clone(service), verifier)),
+        issuers: Arc::new(issuers),
+        service: Arc::clone(service),
+        jobs: Arc::new(jobs),
+        import,
+        notifications,
+        replicator: Arc::new(replicator),
+        exchange: Arc::new(Exchange::new(Arc::clone(service), settings.name.clone())),
+        receipts,
+        history: Arc::clone(&metrics.history),
+    }
+}
+
 impl Gateway {
     /// Creates a gateway that uses this metadata group and these disks. It sends nothing to them
     /// before the first request. [`Gateway::keep`] must run as long as the gateway handles
@@ -110,39 +148,32 @@ impl Gateway {
             vault: vault.clone().map(|vault| vault as Arc<dyn KeyService>),
         };
         let service = Arc::new(Service::new(parts, &registry));
-        let allows_private = settings.witness_private_addresses;
-        let receipts = Arc::new(Receipts::new(
-            Arc::clone(&service),
-            allows_private,
-            &registry,
-        ));
+        let metrics = Metrics::new(registry);
         let hosts = Hosts::new(settings.domains.iter().map(String::as_str));
+        let admin = admin_state(&settings, &hosts, &service, &metrics, notifications, import);
         let inner = Arc::new(AppState {
-            verifier: Verifier::new(hosts.clone(), settings.signature_v2),
             hosts,
             sites: Sites::new(&settings.website_domains, &settings.domains),
-            jobs: Jobs::new(Arc::clone(&service), kinds(&import, &receipts), &registry),
-            receipts,
-            replicator: Arc::new(Replicator::new(
-                Arc::clone(&service),
-                settings.replication_private_addresses,
-            )),
-            exchange: Arc::new(Exchange::new(Arc::clone(&service), settings.name.clone())),
+            authenticator: Arc::clone(&admin.authenticator),
+            issuers: Arc::clone(&admin.issuers),
+            jobs: Arc::clone(&admin.jobs),
+            import: Arc::clone(&admin.import),
+            notifications: Arc::clone(&admin.notifications),
+            replicator: Arc::clone(&admin.replicator),
+            exchange: Arc::clone(&admin.exchange),
+            receipts: Arc::clone(&admin.receipts),
+            begun: admin.begun,
+            is_stopping: Arc::clone(&admin.is_stopping),
+            admin: Arc::new(admin),
             grpc: cairn_grpc::Server::new(Arc::clone(&service)),
             service,
-            anonymous: Arc::new(User::anonymous()),
-            issuers: Issuers::new(Box::new(Network(Arc::clone(&clock))), Arc::clone(&clock)),
-            notifications,
-            access_logs: AccessLogs::new(Arc::clone(&clock), &registry),
+            access_logs: AccessLogs::new(Arc::clone(&clock), metrics.registry()),
             vault,
-            metrics: Metrics::new(registry),
-            import,
+            metrics,
             audit: OnceLock::new(),
             recorder: OnceLock::new(),
             members: OnceLock::new(),
-            begun: clock.monotonic(),
             console: OnceLock::new(),
-            is_stopping: AtomicBool::new(false),
             readiness: tokio::sync::Mutex::default(),
             settings,
             clock,

@@ -6,12 +6,12 @@ use std::sync::atomic::Ordering;
 use async_trait::async_trait;
 use axum::body::Body;
 use cairn_grpc::Host;
+use cairn_requests::Client;
 use futures_util::future::BoxFuture;
 use http::header::{HOST, HeaderValue};
 use http::{Request, Response};
 
 use crate::gateway::Gateway;
-use crate::state::Client;
 use crate::{app, loopback};
 
 /// The gateway as one call reaches it.

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use cairn_model::{DiskId, limits};
+use cairn_requests::json;
 use cairn_rpc::{ShardError, ShardService};
 use cairn_telemetry::prometheus;
 use cairn_wire::metadata as wire;
@@ -18,7 +19,7 @@ use serde_json::json;
 
 use crate::metrics::names;
 use crate::state::AppState;
-use crate::{json, members, tuning};
+use crate::{members, tuning};
 
 /// Whether requests can be served, or the reason why not.
 type Verdict = Result<(), Cow<'static, str>>;

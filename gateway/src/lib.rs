@@ -1,49 +1,42 @@
-//! The HTTP server of the gateway: S3, `/cas`, the admin API, health and metrics.
+//! The HTTP server of the gateway: S3, `/cas`, the change feed, health and metrics.
 //!
 //! ```text
 //!   serve ── app ─┬─ pipeline ── s3_api ─┐
 //!                 ├─ website ────────────┤
 //!                 ├─ cas ────────────────┼── cairn_service ── cairn_data ──> metadata, disks
 //!                 ├─ query_api ─ iam ────┤
-//!                 ├─ admin ──────────────┤
+//!                 ├─ cairn_admin ────────┤
 //!                 ├─ changes ────────────┘
 //!                 └─ health, metrics
 //!   grpc ── calls become requests to the app
-//!   console ── pages for people. Their requests become signed requests to the app
+//!   the console of cairn_admin ── the requests of its pages become signed requests to the app
 //! ```
 //!
 //! This crate speaks HTTP: a handler parses a request, calls the object service and renders the result. The rules of
-//! buckets and objects are in `cairn_service`, long-running work is in `cairn_jobs`, and the S3 protocol without I/O is in `cairn_s3`. A gateway has no state
-//! that must survive a restart.
+//! buckets and objects are in `cairn_service`, long-running work is in `cairn_jobs`, and the S3 protocol without I/O is
+//! in `cairn_s3`. `cairn_admin` has the JSON API, `mc admin` and the console, and `cairn_requests` has what all APIs
+//! share. A gateway has no state that must survive a restart.
 
 mod access_log;
 mod admin;
 mod app;
 mod audit;
-mod authentication;
-mod body;
 mod call;
-mod caller;
 mod cas;
 mod changes;
-mod conditions;
-mod console;
 mod control;
 mod cors;
 mod gateway;
 mod grpc;
 mod health;
 mod iam;
-mod json;
 mod loopback;
 mod members;
 mod metrics;
-mod minio_admin;
 mod pipeline;
 mod query_api;
 mod receipts_job;
 mod request_log;
-mod response_body;
 mod s3_api;
 mod serve;
 mod settings;
@@ -59,13 +52,12 @@ pub mod witness_port;
 #[cfg(test)]
 mod fakes;
 
+pub use cairn_admin::minio_admin::DISABLED_TAG;
+pub use cairn_admin::{BaseUrl, ConsoleSettings, ProviderSettings, typed};
 pub use cairn_policy::AddressRange;
 pub use cairn_remote::notifications::NotificationTarget;
 pub use cairn_remote::{Collector, TraceExporter, VaultNamespace, VaultSettings};
-pub use console::{BaseUrl, ConsoleSettings, ProviderSettings};
 pub use gateway::Gateway;
-pub use json::typed;
 pub use members::{MemberState, MemberWatch};
 pub use metrics::names::MetricsToken;
-pub use minio_admin::DISABLED_TAG;
 pub use settings::Settings;

@@ -10,9 +10,10 @@ use cairn_data::origin::{self, Cause};
 use cairn_identity::User;
 use cairn_remote::s3::{Answer, Call};
 use cairn_replication::Loopback;
+use cairn_requests::Client;
 
 use crate::app;
-use crate::state::{AppState, Client};
+use crate::state::AppState;
 
 /// A host that names no bucket.
 pub(crate) const HOST: &str = "127.0.0.1";

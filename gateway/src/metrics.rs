@@ -15,9 +15,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
+use cairn_admin::history::{History, Totals};
 use cairn_model::NodeId;
 use cairn_s3::Timestamp;
-use cairn_service::cluster::history::{History, Totals};
 use cairn_service::usage::{Holders, Usage};
 use cairn_telemetry::{Buckets, Counter, Gauge, Histogram, Registry};
 use cairn_world::{read_lock, write_lock};
@@ -39,7 +39,7 @@ pub(crate) struct Metrics {
     /// The series by operation and status, so that a request does not lock the registry.
     answers: RwLock<BTreeMap<(&'static str, u16), Answers>>,
     /// The load of the last hour.
-    pub(crate) history: History,
+    pub(crate) history: Arc<History>,
 }
 
 /// The series for the responses to one operation with one status.
@@ -65,7 +65,7 @@ impl Metrics {
             oldest: registry.gauge("cairn_session_oldest_seconds", oldest, &[]),
             oldest_held: registry.gauge("cairn_session_oldest_bytes", oldest_held, &[]),
             answers: RwLock::default(),
-            history: History::default(),
+            history: Arc::default(),
             registry,
         }
     }

@@ -18,6 +18,8 @@ use std::sync::Arc;
 use axum::body::Body;
 use cairn_identity::{Identity, Origin, User};
 use cairn_policy::Resource;
+use cairn_requests::body::Incoming;
+use cairn_requests::{Client, HttpConditions, trail};
 use cairn_s3::api::acl;
 use cairn_s3::{BucketName, Code, Head, Kind, Op, S3Error, Target, form, headers, minio};
 use cairn_service::access::Request as AccessRequest;
@@ -29,12 +31,9 @@ use http::{Extensions, HeaderName, Method, Request, Response};
 use tokio::sync::Notify;
 
 use crate::access_log::Lines;
-use crate::audit::trail;
-use crate::body::Incoming;
 use crate::call::Call;
-use crate::conditions::HttpConditions;
 use crate::loopback::OwnUser;
-use crate::state::{AppState, Client};
+use crate::state::AppState;
 use crate::{cors, s3_api, version};
 
 /// Answers an S3 request. Also returns the name of the operation, for metrics and logs, and adds the lines of the
@@ -117,7 +116,7 @@ async fn admit(
 ) -> Result<(Call, Option<Found>), S3Error> {
     let client = Client::of(&extensions);
     let id = extensions.get::<RequestId>().copied();
-    let identified = gateway.identify_caller(&head).await;
+    let identified = gateway.authenticator.identify_caller(&head).await;
     let (authenticated, user) = identified.inspect_err(|_| note_refused(gateway, &head))?;
     let user = own_user(&extensions, user);
     *signer = Some(Arc::clone(&user));
@@ -131,7 +130,7 @@ async fn admit(
         .map_err(|refused| advised(refused, gateway, &head, &target))?;
     note_operation(op);
     let demands = headers::check(&head)?;
-    let head = HttpConditions::new(gateway, head, client, Some(op));
+    let head = HttpConditions::new(&gateway.service, head, client, Some(op));
     let origin = Origin {
         user,
         conditions: Arc::<HttpConditions>::clone(&head),

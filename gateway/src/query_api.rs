@@ -15,6 +15,9 @@ use bytes::{Bytes, BytesMut};
 use cairn_digest::Sha256;
 use cairn_iam::{Parameters, QueryError};
 use cairn_identity::Origin;
+use cairn_requests::body::Incoming;
+use cairn_requests::log_refusal;
+use cairn_requests::{Client, HttpConditions, trail};
 use cairn_s3::sigv4::{is_unsigned, signed_service};
 use cairn_s3::{Code, Head, S3Error};
 use cairn_service::account_shares::Reservation;
@@ -24,11 +27,8 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use serde_json::Value;
 
-use crate::audit::trail;
-use crate::body::Incoming;
-use crate::conditions::HttpConditions;
-use crate::state::{AppState, Client};
-use crate::{iam, request_log, sts, traces};
+use crate::state::AppState;
+use crate::{iam, sts, traces};
 
 /// The maximum length of a request body. The longest parameters are policies.
 const BODY_LEN_MAX: usize = 256 << 10;
@@ -126,7 +126,7 @@ async fn respond(gateway: &Arc<AppState>, api: Api, request: Request<Body>) -> R
     let id = id.map_or_else(String::new, RequestId::short);
     // The account is not known before the body is read, so all requests share the room of one.
     let documents = &gateway.service.shares.documents;
-    let mut room = documents.reserve(gateway.anonymous.domain);
+    let mut room = documents.reserve(gateway.authenticator.anonymous.domain);
     let (operation, outcome) = match read(gateway, api, request, &mut room).await {
         Ok(call) => dispatch(api, &call).await,
         Err(refused) => ("refused", Err(refused)),
@@ -141,7 +141,7 @@ async fn respond(gateway: &Arc<AppState>, api: Api, request: Request<Body>) -> R
         ),
         Err(refused) => {
             let status = status_of(&refused);
-            request_log::refused(&id, operation, status, refused.code(), refused.message());
+            log_refusal(&id, operation, status, refused.code(), refused.message());
             (status, refused.to_xml(api.namespace(), &id))
         }
     };
@@ -156,7 +156,7 @@ async fn respond(gateway: &Arc<AppState>, api: Api, request: Request<Body>) -> R
 }
 
 /// Returns the HTTP status of an error.
-pub(crate) fn status_of(refused: &QueryError) -> StatusCode {
+fn status_of(refused: &QueryError) -> StatusCode {
     StatusCode::from_u16(refused.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
 }
 
@@ -199,10 +199,11 @@ async fn read(
     // The audit log also names the operations of requests whose signature is wrong.
     note_operation(api, parameters.get("Action").unwrap_or_default());
     let user = if is_unsigned(&head) {
-        Arc::clone(&gateway.anonymous)
+        Arc::clone(&gateway.authenticator.anonymous)
     } else {
         let sha256 = Sha256::of(&body);
         gateway
+            .authenticator
             .authenticate_call(&head, api.name(), &sha256)
             .await?
     };
@@ -210,7 +211,7 @@ async fn read(
         gateway: Arc::clone(gateway),
         origin: Origin {
             user,
-            conditions: HttpConditions::new(gateway, head, client, None),
+            conditions: HttpConditions::new(&gateway.service, head, client, None),
         },
         parameters,
     })

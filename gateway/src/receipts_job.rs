@@ -7,8 +7,6 @@ use cairn_jobs::{Kind, Step, Tally, Work};
 use cairn_receipts::Receipts;
 use cairn_s3::{S3Error, Timestamp};
 
-/// The name of the job.
-pub(crate) const NAME: &str = "receipts";
 /// How long the job rests while no bucket has a log.
 const REST_MS: u64 = 5_000;
 
@@ -19,7 +17,7 @@ pub(crate) struct ReceiptsJob(pub(crate) Arc<Receipts>);
 #[async_trait]
 impl Kind for ReceiptsJob {
     fn name(&self) -> &'static str {
-        NAME
+        cairn_receipts::JOB_NAME
     }
 
     fn is_permanent(&self) -> bool {

@@ -6,6 +6,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use cairn_requests::Client;
 use cairn_rpc::trace::{self, Span};
 use cairn_s3::api::control;
 use cairn_s3::{Code, Hosts, S3Error, Target};
@@ -14,8 +15,6 @@ use http::header::{HOST, HeaderValue};
 use http::{Method, Request, StatusCode, Uri, Version};
 use tracing::Level;
 use tracing::field::display;
-
-use crate::state::Client;
 
 /// The maximum number of characters of a key in a log line.
 const KEY_LEN_MAX: usize = 200;
@@ -42,15 +41,6 @@ pub(crate) struct Shown {
     pub(crate) key: Option<String>,
     /// The path, if it names no valid target.
     pub(crate) path: Option<String>,
-}
-
-/// Logs a refused request of an API other than S3. Only faults of the server are warnings.
-pub(crate) fn refused(id: &str, operation: &str, status: StatusCode, code: &str, message: &str) {
-    if status.is_server_error() && status != StatusCode::NOT_IMPLEMENTED {
-        tracing::warn!(id, operation, code, %message, "refused")
-    } else {
-        tracing::debug!(id, operation, code, %message, "refused")
-    }
 }
 
 /// Returns the value of `x-amz-id-2`, which tells the gateway besides the request.

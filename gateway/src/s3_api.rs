@@ -43,12 +43,12 @@ mod upload_part_copy;
 use std::sync::Arc;
 
 use axum::body::Body;
+use cairn_requests::body::Incoming;
 use cairn_s3::api::bucket_setting::kind_of;
 use cairn_s3::{Code, Op, S3Error};
 use cairn_service::objects::Found;
 use http::Response;
 
-use crate::body::Incoming;
 use crate::call::Call;
 use crate::changes;
 

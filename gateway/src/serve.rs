@@ -28,13 +28,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use cairn_admin::Console;
 use cairn_model::limits;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 
 use self::spelling::Spelling;
 pub(crate) use self::takeover::Takeover;
-use crate::console::Console;
 use crate::gateway::Gateway;
 use crate::tls::Tls;
 use crate::tuning;

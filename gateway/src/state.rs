@@ -1,29 +1,26 @@
 //! The state that all requests of the gateway share.
 
-use std::net::IpAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use cairn_admin::{AdminState, Console};
 use cairn_exchange::Exchange;
-use cairn_identity::User;
 use cairn_jobs::{Import, Jobs, Notifications};
 use cairn_receipts::Receipts;
 use cairn_remote::Vault;
 use cairn_remote::identity_providers::Issuers;
 use cairn_replication::Replicator;
+use cairn_requests::Authenticator;
 use cairn_rpc::trace::Recorder;
 use cairn_s3::Hosts;
-use cairn_s3::sigv4::Verifier;
 use cairn_s3::website::Sites;
 use cairn_service::Service;
 use cairn_telemetry::RequestIds;
 use cairn_world::Clock;
-use http::Extensions;
 
 use crate::access_log::AccessLogs;
 use crate::audit::Audit;
-use crate::console::Console;
 use crate::health::Judged;
 use crate::members::MemberWatch;
 use crate::metrics::Metrics;
@@ -36,18 +33,19 @@ pub(crate) struct AppState {
     pub(crate) hosts: Hosts,
     /// The hosts of websites, which do not belong to S3.
     pub(crate) sites: Sites,
-    pub(crate) verifier: Verifier,
+    /// Finds the users of requests.
+    pub(crate) authenticator: Arc<Authenticator>,
+    /// What the JSON API, `mc admin` and the console use of this state.
+    pub(crate) admin: Arc<AdminState>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) ids: RequestIds,
     pub(crate) service: Arc<Service>,
     /// The gRPC services.
     pub(crate) grpc: cairn_grpc::Server,
     /// The long-running work.
-    pub(crate) jobs: Jobs,
-    /// The user of requests without a signature.
-    pub(crate) anonymous: Arc<User>,
+    pub(crate) jobs: Arc<Jobs>,
     /// The keys of identity providers.
-    pub(crate) issuers: Issuers,
+    pub(crate) issuers: Arc<Issuers>,
     pub(crate) metrics: Metrics,
     /// The targets of notifications.
     pub(crate) notifications: Arc<Notifications>,
@@ -75,32 +73,7 @@ pub(crate) struct AppState {
     pub(crate) console: OnceLock<Arc<Console>>,
     /// Whether the gateway was told to stop. It still handles requests, but readiness fails, so that load balancers use
     /// other gateways.
-    pub(crate) is_stopping: AtomicBool,
+    pub(crate) is_stopping: Arc<AtomicBool>,
     /// The last result of the readiness check, with the time at which the check ended.
     pub(crate) readiness: tokio::sync::Mutex<Option<(Duration, Judged)>>,
-}
-
-/// How a client reached the gateway. It is an extension of each HTTP request from a socket.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Client {
-    /// The address of the client.
-    pub(crate) address: Option<IpAddr>,
-    /// Whether the client sent the request over TLS.
-    pub(crate) is_secure: bool,
-    /// The version of TLS, such as `1.3`, if the client is connected to the gateway itself.
-    pub(crate) tls_version: Option<&'static str>,
-    /// The name of the cipher, under the same condition.
-    pub(crate) cipher: Option<&'static str>,
-}
-
-impl Client {
-    /// Returns the client of a request.
-    pub(crate) fn of(request: &Extensions) -> Self {
-        request.get().copied().unwrap_or_default()
-    }
-
-    /// Returns the scheme of URLs that lead the client to this gateway.
-    pub(crate) fn scheme(self) -> &'static str {
-        if self.is_secure { "https" } else { "http" }
-    }
 }

@@ -11,11 +11,11 @@ use cairn_identity::sts::{
     AssumeRole, AssumeRoleWithWebIdentity, AssumedRole, Credentials, SessionParameters, StsCode,
     StsError, Tag, is_same_key,
 };
+use cairn_requests::trail;
 use cairn_s3::Timestamp;
 use serde_json::{Map, Value, json};
 use zeroize::Zeroizing;
 
-use crate::audit::trail;
 use crate::query_api::{Call, Output};
 
 /// The operations.
@@ -144,10 +144,11 @@ async fn assume_role_with_web_identity(call: &Call) -> Result<Output, QueryError
     };
     let gateway = &call.gateway;
     let service = &gateway.service;
-    let session =
-        service
-            .identities
-            .assume_role_with_web_identity(&call.origin, &gateway.issuers, input);
+    let session = service.identities.assume_role_with_web_identity(
+        &call.origin,
+        gateway.issuers.as_ref(),
+        input,
+    );
     let session = session.await?;
     // The request is not signed, so the audit log names the session.
     let issued = &session.assumed.credentials;

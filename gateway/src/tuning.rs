@@ -65,10 +65,6 @@ pub(crate) const STREAM_TROUBLE: Duration = Duration::from_secs(1);
 /// The age at which the permission of a stream is checked again.
 pub(crate) const PERMISSION_AGE: Duration = Duration::from_secs(60);
 
-/// The keys that are derived at the same time for documents of MinIO's admin API. Each derivation needs 64 MiB of
-/// memory and a processor for about 50 milliseconds.
-pub(crate) const MINIO_KEYS_AT_ONCE: usize = 2;
-
 /// The time between two updates of the metrics about usage.
 pub(crate) const USAGE_EVERY: Duration = Duration::from_secs(60);
 /// The maximum number of buckets, and of accounts, with usage metrics.

@@ -1,12 +1,11 @@
 //! The version of an object that a request means.
 
+use cairn_requests::HttpConditions;
 use cairn_s3::api::configuration;
 use cairn_s3::as_of::{self, AS_OF};
 use cairn_s3::sigv4::is_unsigned;
 use cairn_s3::{Code, S3Error, Timestamp};
 use cairn_service::objects::Version;
-
-use crate::conditions::HttpConditions;
 
 /// Returns the version that a request names with `versionId`, or the newest one of a time that it names
 /// with `x-cairn-as-of`, or the newest one.

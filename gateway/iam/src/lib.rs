@@ -23,8 +23,8 @@ mod users;
 
 use cairn_identity::iam::Account;
 use cairn_identity::iam::documents::{GroupDocument, RoleDocument, UserDocument};
-use cairn_identity::{Identities, Origin};
-use cairn_objects::Timestamp;
+use cairn_identity::{Identities, Origin, User};
+use cairn_objects::{Code, S3Error, Timestamp};
 use serde_json::{Value, json};
 
 pub use error::QueryError;
@@ -220,6 +220,19 @@ async fn last_use(
             "ServiceName": "s3",
         }),
     })
+}
+
+/// Refuses the temporary credentials of users, as AWS does.
+///
+/// # Errors
+/// `AccessDenied`.
+pub fn check_session(user: &User) -> Result<(), S3Error> {
+    if user.is_user_session() {
+        let message = "IAM cannot be called with the temporary credentials of a user.";
+        Err(S3Error::because(Code::AccessDenied, message))
+    } else {
+        Ok(())
+    }
 }
 
 #[cfg(test)]

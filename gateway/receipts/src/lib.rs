@@ -45,6 +45,8 @@ pub use restore::Resume;
 pub use witness::{NewWitness, Trust, Witness, WitnessReport, WitnessedLog};
 pub use witnesses::Witnesses;
 
+/// The name of the job that writes the logs.
+pub const JOB_NAME: &str = "receipts";
 /// The action with which a caller gets the receipts of a bucket.
 pub const GET_RECEIPT: &str = "cairn:GetReceipt";
 /// The action with which a caller manages the log of a bucket, or lets a bucket store one.

@@ -4,7 +4,6 @@
 //!   info       nodes, disks and coding, with what the nodes reported last
 //!   build      which program a process runs
 //!   leaving    removes disks and nodes
-//!   history    the load of the last hour
 //!   refusal    says why a disk or a node cannot be removed yet, and what to do
 //!   survival   what the cluster survives, and which parts are missing
 //!   classes    the codings of storage classes
@@ -16,7 +15,6 @@ mod build;
 mod change_log;
 mod classes;
 mod clock;
-pub mod history;
 mod info;
 mod leaving;
 mod refusal;

@@ -14,12 +14,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use cairn_identity::User;
+use cairn_requests::{Client, HttpConditions};
 use cairn_s3::Timestamp;
 use cairn_service::access_logs::LoggedBucket;
 use http::header::{HeaderMap, HeaderName, REFERER, USER_AGENT};
-
-use crate::conditions::HttpConditions;
-use crate::state::Client;
 
 /// What a line tells about the request.
 #[derive(Clone, Debug)]

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use cairn_identity::User;
+use cairn_requests::{Client, HttpConditions};
 use cairn_s3::api::delete_objects::{self, DeleteObjectsOutput};
 use cairn_s3::copy_source::CopySource;
 use cairn_s3::head::FromHead as _;
@@ -23,9 +24,8 @@ use super::DAY_MS;
 use super::line::{Exchange, Line};
 use super::sent::Sent;
 use crate::call::Call;
-use crate::conditions::HttpConditions;
 use crate::request_log::Asked;
-use crate::state::{AppState, Client};
+use crate::state::AppState;
 
 /// The query parameters whose values are secret, or give access until they expire.
 const SECRETS: [&str; 5] = [
@@ -123,7 +123,7 @@ impl Lines {
             return;
         };
         let op = Op::resolve(head.method(), &target, head.query(), head.headers()).ok();
-        let request = HttpConditions::new(gateway, Arc::clone(head), client, op);
+        let request = HttpConditions::new(&gateway.service, Arc::clone(head), client, op);
         let kind = match target.kind() {
             Kind::Object => "OBJECT",
             Kind::Bucket | Kind::Service => "BUCKET",

@@ -1,3 +1,19 @@
+//! The JSON API, `mc admin` and the console in a complete gateway.
+
+mod backup;
+mod caller;
+mod console;
+mod description;
+mod imports;
+mod jobs;
+mod keys;
+mod limits;
+mod minio_admin;
+mod replication;
+mod restore;
+mod storage_classes;
+mod usage;
+
 use cairn_wire::metadata::{Node, Role};
 use http::Method;
 

@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 
 use cairn_identity::User;
+use cairn_requests::trail::{Failure, Trail};
 use cairn_s3::Hosts;
 use http::StatusCode;
 use serde::Serialize;
 
-use super::trail::{Failure, Trail};
 use crate::request_log::Asked;
 
 /// The maximum number of characters of a reason.

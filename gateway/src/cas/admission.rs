@@ -11,15 +11,15 @@ use std::sync::Arc;
 use cairn_identity::Scope;
 use cairn_model::Sha256;
 use cairn_policy::Resource;
+use cairn_requests::json::JsonError;
+use cairn_requests::{CONTENT_SHA256, Caller, Client, bearer};
 use cairn_s3::sigv4::PayloadSigning;
 use cairn_s3::{Code, Head, S3Error};
 use cairn_service::chunks::EMPTY;
 use http::header::{AUTHORIZATION, HeaderName, HeaderValue};
 use http::{StatusCode, request};
 
-use crate::caller::{CONTENT_SHA256, Caller, bearer};
-use crate::json::JsonError;
-use crate::state::{AppState, Client};
+use crate::state::AppState;
 
 /// The permission for all requests about chunks. A chunk may belong to any object of the account, so only its root user
 /// has the permission without a policy.
@@ -46,7 +46,9 @@ pub(super) async fn admit(
     parameters: &[&str],
 ) -> Result<Caller, JsonError> {
     let caller = match bearer(&parts.headers)? {
-        Some(token) => Caller::with_token(gateway, parts, token, Scope::Chunks).await?,
+        Some(token) => {
+            Caller::with_token(&gateway.authenticator, parts, token, Scope::Chunks).await?
+        }
         None => by_signature(gateway, parts, named).await?,
     };
     check_head(&caller, parameters)?;
@@ -76,7 +78,7 @@ async fn by_signature(
     }
     let client = Client::of(&parts.extensions);
     let head = Head::new(parts.method, &parts.uri, parts.headers)?;
-    let caller = Caller::signed(gateway, head, client).await;
+    let caller = Caller::signed(&gateway.authenticator, head, client).await;
     let caller = caller.map_err(|refused| {
         if !is_signed && refused.code() == Code::AccessDenied {
             let message = "sign the request (SigV4, service s3) or send a bearer token";
@@ -107,7 +109,7 @@ async fn by_unsent_hash(
         let value = value.map_err(|_| S3Error::new(Code::InternalError))?;
         parts.headers.insert(CONTENT_SHA256, value);
         let head = Head::new(parts.method.clone(), &parts.uri, parts.headers.clone())?;
-        match Caller::signed(gateway, head, client).await {
+        match Caller::signed(&gateway.authenticator, head, client).await {
             Ok(mut caller) => {
                 caller.sha256 = None;
                 return Ok(caller);

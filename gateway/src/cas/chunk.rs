@@ -2,6 +2,8 @@
 
 use axum::body::Body;
 use cairn_model::{Sha256, limits};
+use cairn_requests::Caller;
+use cairn_requests::json::{self, JsonError};
 use cairn_s3::conditions::EtagMatch;
 use cairn_s3::range::{ByteRange, Span};
 use cairn_s3::{Code, Head, S3Error};
@@ -14,8 +16,6 @@ use http::{Response, StatusCode};
 use serde_json::json;
 
 use super::errors;
-use crate::caller::Caller;
-use crate::json::{self, JsonError};
 
 const CHUNK_HASH: HeaderName = HeaderName::from_static("x-chunk-hash");
 const CHUNK_SIZE: HeaderName = HeaderName::from_static("x-chunk-size");

@@ -4,6 +4,8 @@ use axum::body::Body;
 use bytes::Bytes;
 use cairn_identity::{Scope, Scopes};
 use cairn_model::{Sha256, limits};
+use cairn_requests::Caller;
+use cairn_requests::json::{self, Fields, JsonError};
 use cairn_s3::object_headers::ObjectHeaders;
 use cairn_service::account_shares::Reservation;
 use cairn_service::chunks::EMPTY;
@@ -11,8 +13,6 @@ use http::{HeaderName, HeaderValue};
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, Visitor};
 
 use super::errors;
-use crate::caller::Caller;
-use crate::json::{self, Fields, JsonError};
 
 /// The maximum number of entries in an object's metadata. Each is a header of the object's responses.
 const METADATA_MAX: usize = limits::HEADERS_COUNT_MAX / 2;

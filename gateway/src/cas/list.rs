@@ -2,15 +2,14 @@
 
 use axum::body::Body;
 use cairn_model::limits::CAS_MISSING_MAX;
+use cairn_requests::Caller;
+use cairn_requests::json::{self, JsonError};
 use cairn_s3::api::configuration;
 use cairn_s3::{BucketName, ObjectKey, Op, as_of};
 use cairn_service::access::Request;
 use cairn_service::objects::Version;
 use http::{Response, StatusCode};
 use serde_json::json;
-
-use crate::caller::Caller;
-use crate::json::{self, JsonError};
 
 pub(super) const PARAMETERS: &[&str] = &["versionId", "offset", "limit"];
 const ACCEPTS_CHUNKS: &str = "accepts_chunks";

@@ -3,12 +3,12 @@
 
 use axum::body::Body;
 use cairn_model::limits;
+use cairn_requests::Caller;
+use cairn_requests::json::{self, JsonError};
 use http::{Response, StatusCode};
 use serde_json::json;
 
 use super::documents::{self, MissingQuery};
-use crate::caller::Caller;
-use crate::json::{self, JsonError};
 
 pub(super) async fn answer(caller: &Caller, body: Body) -> Result<Response<Body>, JsonError> {
     let (document, _memory) = documents::read(caller, body, limits::CAS_MISSING_LEN_MAX).await?;

@@ -2,6 +2,8 @@
 
 use axum::body::Body;
 use cairn_model::limits;
+use cairn_requests::Caller;
+use cairn_requests::json::{self, JsonError};
 use cairn_s3::api::upload_part::UploadPart;
 use cairn_s3::conditions::WriteConditions;
 use cairn_s3::head::FromHead;
@@ -13,8 +15,6 @@ use http::{Response, StatusCode};
 use serde_json::json;
 
 use super::documents::{self, ObjectQuery};
-use crate::caller::Caller;
-use crate::json::{self, JsonError};
 
 pub(super) const PARAMETERS: &[&str] = &["uploadId", "partNumber"];
 const VERSION_ID: HeaderName = HeaderName::from_static("x-amz-version-id");

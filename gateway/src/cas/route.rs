@@ -1,9 +1,8 @@
 //! The paths below `/cas`.
 
 use cairn_model::Sha256;
+use cairn_requests::json::JsonError;
 use cairn_s3::{BucketName, Hosts, ObjectKey, Target};
-
-use crate::json::JsonError;
 
 /// The resource that a path names.
 #[derive(Clone, Debug, PartialEq, Eq)]

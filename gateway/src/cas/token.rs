@@ -7,6 +7,8 @@
 
 use axum::body::Body;
 use cairn_identity::Scope;
+use cairn_requests::Caller;
+use cairn_requests::json::{self, JsonError};
 use cairn_s3::{Code, S3Error};
 use http::header::{CACHE_CONTROL, HeaderValue};
 use http::{Response, StatusCode};
@@ -14,8 +16,6 @@ use serde_json::json;
 
 use super::admission;
 use super::documents::{self, TokenQuery};
-use crate::caller::Caller;
-use crate::json::{self, JsonError};
 
 /// The maximum length of the document in such a request.
 const DOCUMENT_LEN_MAX: u64 = 1 << 10;

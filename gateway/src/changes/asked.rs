@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use cairn_model::limits;
+use cairn_requests::json::JsonError;
 use cairn_s3::{BucketName, Head};
 use cairn_service::changes::{Position, Start};
-
-use crate::json::JsonError;
 
 /// The header with which a browser continues a stream of server-sent events.
 const LAST_EVENT: &str = "last-event-id";

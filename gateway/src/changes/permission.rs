@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use cairn_identity::{Origin, check_operator};
+use cairn_requests::Caller;
 use cairn_s3::{BucketName, Code, Head, ObjectKey, S3Error};
 use cairn_service::access::{ObjectState, Request};
 use cairn_service::changes::{ChangePage, ChangeReader, READ_CHANGES, Start};
@@ -14,7 +15,6 @@ use cairn_wire::metadata::ChangeRecord;
 
 use super::asked::Asked;
 use crate::call::Call;
-use crate::caller::Caller;
 use crate::state::AppState;
 
 const SESSION_TOKEN: &str = "x-amz-security-token";

@@ -5,6 +5,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use cairn_requests::json::JsonError;
 use cairn_s3::Code;
 use futures_util::{SinkExt as _, StreamExt as _};
 use http::header::{
@@ -23,7 +24,6 @@ use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Message, Role, WebSoc
 
 use super::feed::{Feed, News};
 use super::lines;
-use crate::json::JsonError;
 use crate::serve::Takeover;
 
 /// The text that RFC 6455 appends to the key of a client.

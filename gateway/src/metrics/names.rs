@@ -10,8 +10,7 @@ use axum::http::header::{AUTHORIZATION, FORWARDED, HOST, VIA};
 use axum::http::request::Parts;
 use cairn_digest::Sha256;
 use cairn_remote::Secret;
-
-use crate::state::Client;
+use cairn_requests::Client;
 
 /// The labels that have these names.
 pub(crate) const LABELS: [&str; 2] = ["account", "bucket"];

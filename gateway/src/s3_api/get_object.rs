@@ -1,6 +1,7 @@
 //! `GET /bucket/key`
 
 use axum::body::Body;
+use cairn_requests::ResponseBody;
 use cairn_s3::api::get_object::{GetObject, ObjectOutput};
 use cairn_s3::api::lifecycle;
 use cairn_s3::object_headers::Overrides;
@@ -12,7 +13,6 @@ use http::{HeaderValue, Response};
 
 use super::passed_on;
 use crate::call::Call;
-use crate::response_body::ResponseBody;
 
 /// The parts of a request that only affect the headers of the response.
 #[derive(Default)]

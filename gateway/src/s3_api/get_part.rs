@@ -1,13 +1,13 @@
 //! `GET /bucket/key?part&partNumber&uploadId`
 
 use axum::body::Body;
+use cairn_requests::ResponseBody;
 use cairn_s3::api::get_part::{GetPart, GetPartOutput};
 use cairn_s3::{S3Error, encryption};
 use cairn_service::uploads::ReadPart;
 use http::Response;
 
 use crate::call::Call;
-use crate::response_body::ResponseBody;
 
 pub(super) async fn get(call: &Call) -> Result<Response<Body>, S3Error> {
     let input = GetPart::from_head(&call.head)?;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use axum::BoxError;
 use axum::body::Body;
 use bytes::Bytes;
+use cairn_requests::ResponseBody;
 use cairn_s3::byte_ranges::Multipart;
 use cairn_s3::range::{ByteRange, Span};
 use cairn_s3::{Code, S3Error, VersionId};
@@ -18,7 +19,6 @@ use http::{HeaderValue, Response, StatusCode};
 
 use super::get_object::{self, input_of, output};
 use crate::call::Call;
-use crate::response_body::ResponseBody;
 
 pub(super) async fn get(
     call: &Arc<Call>,

@@ -2,6 +2,8 @@
 
 use axum::body::Body;
 use cairn_model::limits::ANNOTATIONS_MAX;
+use cairn_requests::ResponseBody;
+use cairn_requests::body::Incoming;
 use cairn_s3::api::object_annotation::{
     self, AnnotationEntry, AnnotationOutput, ListAnnotations, ListAnnotationsOutput, OneAnnotation,
 };
@@ -10,9 +12,7 @@ use cairn_s3::upload::Upload;
 use cairn_s3::{S3Error, encryption};
 use cairn_service::annotations::{AnnotationInfo, AnnotationRange, ReadAnnotation};
 
-use crate::body::Incoming;
 use crate::call::Call;
-use crate::response_body::ResponseBody;
 
 pub(super) async fn put(call: &Call, body: Incoming) -> Result<Response, S3Error> {
     let input = OneAnnotation::from_head(&call.head)?;

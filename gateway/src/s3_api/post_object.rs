@@ -8,6 +8,8 @@ use std::sync::Arc;
 use axum::body::Body;
 use cairn_data::writer::Source;
 use cairn_identity::Origin;
+use cairn_requests::body::Incoming;
+use cairn_requests::{Client, HttpConditions};
 use cairn_s3::api::acl;
 use cairn_s3::api::post_object::PostObjectOutput;
 use cairn_s3::api::put_object::PutObject;
@@ -22,11 +24,9 @@ use http::{Request, Response};
 use tokio::sync::Notify;
 
 use crate::access_log::Lines;
-use crate::body::Incoming;
 use crate::call::Call;
-use crate::conditions::HttpConditions;
 use crate::cors;
-use crate::state::{AppState, Client};
+use crate::state::AppState;
 
 /// Answers a form upload, and adds its lines in access logs.
 ///
@@ -74,11 +74,11 @@ async fn admit(
 ) -> Result<(Call, Arc<HttpConditions>, FormFile), S3Error> {
     let key = form.key()?;
     let (authenticated, user) = if form.is_signed() {
-        gateway.authenticate_form(form).await?
+        gateway.authenticator.authenticate_form(form).await?
     } else {
         (
             Authenticated::anonymous(&head)?,
-            Arc::clone(&gateway.anonymous),
+            Arc::clone(&gateway.authenticator.anonymous),
         )
     };
     let target = Target::parse(head.host(), head.path(), &gateway.hosts)?;
@@ -96,7 +96,7 @@ async fn admit(
     } else {
         Op::PutObject
     };
-    let conditions = |head| HttpConditions::new(gateway, Arc::new(head), client, Some(op));
+    let conditions = |head| HttpConditions::new(&gateway.service, Arc::new(head), client, Some(op));
     let put = conditions(form.to_head(&head)?);
     let demands = headers::check(&put)?;
     let origin = Origin {

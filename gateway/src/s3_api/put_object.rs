@@ -1,6 +1,7 @@
 //! `PUT /bucket/key`
 
 use axum::body::Body;
+use cairn_requests::body::Incoming;
 use cairn_s3::api::put_object::{PutObject, PutObjectOutput};
 use cairn_s3::api::{acl, lifecycle, object_lock};
 use cairn_s3::upload::Upload;
@@ -8,7 +9,6 @@ use cairn_s3::{S3Error, encryption};
 use cairn_service::objects;
 use http::Response;
 
-use crate::body::Incoming;
 use crate::call::Call;
 
 pub(super) async fn put(call: &Call, body: Incoming) -> Result<Response<Body>, S3Error> {

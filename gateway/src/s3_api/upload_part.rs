@@ -1,12 +1,12 @@
 //! `PUT /bucket/key?partNumber&uploadId`
 
 use axum::body::Body;
+use cairn_requests::body::Incoming;
 use cairn_s3::api::upload_part::{UploadPart, UploadPartOutput};
 use cairn_s3::upload::Upload;
 use cairn_s3::{S3Error, encryption};
 use http::Response;
 
-use crate::body::Incoming;
 use crate::call::Call;
 
 pub(super) async fn upload(call: &Call, body: Incoming) -> Result<Response<Body>, S3Error> {

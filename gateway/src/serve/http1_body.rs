@@ -5,12 +5,12 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use cairn_requests::body::Malformed;
 use http_body::{Frame, SizeHint};
 use hyper::body::Incoming;
 
 use super::connection::Exchange;
 use super::expectation::Received;
-use crate::body::Malformed;
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 

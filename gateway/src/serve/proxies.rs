@@ -12,10 +12,9 @@
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
 use cairn_policy::AddressRange;
+use cairn_requests::Client;
 use http::HeaderMap;
 use http::header::FORWARDED;
-
-use crate::state::Client;
 
 const FORWARDED_FOR: &str = "x-forwarded-for";
 const FORWARDED_PROTO: &str = "x-forwarded-proto";

@@ -7,6 +7,8 @@ use std::task::{Context, Poll, ready};
 
 use axum::body::Body;
 use bytes::Bytes;
+use cairn_admin::Console;
+use cairn_requests::Client;
 use cairn_s3::{Code, S3Error};
 use cairn_world::Clock;
 use http::header::{CONNECTION, HeaderMap, HeaderValue, TRANSFER_ENCODING, UPGRADE};
@@ -23,9 +25,7 @@ use super::proxies;
 use super::spelling::Spelling;
 use super::takeover::Takeover;
 use super::unread::LingeringBody;
-use crate::console::Console;
 use crate::gateway::Gateway;
-use crate::state::Client;
 use crate::{app, tuning};
 
 /// How the client reached the gateway.
@@ -169,7 +169,8 @@ impl Handler {
             // Boxed, so that other requests reserve no memory for it.
             Some(console) => {
                 let request = request.map(Body::new);
-                Box::pin(console.respond(&self.gateway, request)).await
+                Box::pin(async { console.respond(&self.gateway.for_console(), request).await })
+                    .await
             }
         }
     }

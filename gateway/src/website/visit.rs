@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use cairn_identity::Origin;
+use cairn_requests::{Client, HttpConditions, ResponseBody};
 use cairn_s3::settings::{Destination, Website};
 use cairn_s3::{BucketName, Code, Head, ObjectKey, Op, S3Error, error, website};
 use cairn_service::access::Request as AccessRequest;
@@ -14,10 +15,8 @@ use http::uri::PathAndQuery;
 use http::{Method, Response, Uri};
 
 use super::Failure;
-use crate::conditions::HttpConditions;
-use crate::response_body::ResponseBody;
 use crate::s3_api::get_object::{Shown, input, output};
-use crate::state::{AppState, Client};
+use crate::state::AppState;
 
 /// A request for a page of a website.
 pub(super) struct Visit<'a> {
@@ -43,15 +42,19 @@ impl<'a> Visit<'a> {
     ) -> Result<Self, S3Error> {
         let head = Arc::new(anonymous(parts)?);
         let client = Client::of(&parts.extensions);
-        let conditions =
-            HttpConditions::new(gateway, Arc::clone(&head), client, Some(Op::GetObject));
+        let conditions = HttpConditions::new(
+            &gateway.service,
+            Arc::clone(&head),
+            client,
+            Some(Op::GetObject),
+        );
         Ok(Self {
             gateway,
             bucket,
             path: website::key_of(head.path())?,
             head,
             origin: Origin {
-                user: Arc::clone(&gateway.anonymous),
+                user: Arc::clone(&gateway.authenticator.anonymous),
                 conditions,
             },
             query: parts.uri.query(),

@@ -17,16 +17,18 @@ const RULE: &str = "dependencies";
 const ONLY: [(&str, &[&str]); 16] = [
     ("quinn", &["cairn-rpc"]),
     ("tonic", &["cairn-grpc"]),
-    ("axum", &["cairn-gateway"]),
+    ("axum", &["cairn-admin", "cairn-gateway", "cairn-requests"]),
     (
         "http",
         &[
             "cairn",
+            "cairn-admin",
             "cairn-gateway",
             "cairn-grpc",
             "cairn-jobs",
             "cairn-remote",
             "cairn-replication",
+            "cairn-requests",
             "cairn-s3",
         ],
     ),

@@ -1,6 +1,6 @@
 //! Grants what the limit of one account or access key allows.
 
-use std::sync::{Mutex};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use cairn_objects::{Code, S3Error};

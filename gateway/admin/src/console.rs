@@ -1,0 +1,155 @@
+//! The web console: pages for people, on a port of its own.
+//!
+//! ```text
+//!   browser ── visit ─┬─ pages      files in the program
+//!                     ├─ archive    several objects as one file
+//!                     ├─ open       an object by a presigned URL, in a document without an origin
+//!                     └─ own page? ─┬─ sign_in ── provider     an access key, or an identity provider
+//!                                   ├─ links                   presigned URLs
+//!                                   └─ forward ── S3 and /v1, signed with the credentials of the session
+//!                                                      │
+//!                                                      └──> OwnGateway::respond
+//! ```
+//!
+//! The browser keeps its session in an encrypted cookie, which all gateways of the cluster can read.
+//!
+//! The console has no permissions of its own and decides nothing. Each request of a page becomes a signed request to
+//! this gateway, which takes the way of all others: the same checks, limits, metrics and audit log apply.
+
+mod archive;
+mod forward;
+mod links;
+mod pages;
+mod provider;
+mod settings;
+mod sign_in;
+mod unknown_host;
+mod visit;
+
+use std::sync::Mutex;
+
+use axum::body::Body;
+use axum::response::IntoResponse;
+use cairn_identity::sts::ConsoleSession;
+use cairn_requests::json::JsonError;
+use cairn_s3::sigv4::Credentials;
+use cairn_world::lock;
+use http::{Method, Request, Response, StatusCode};
+use tokio::net::TcpListener;
+
+use self::visit::Visit;
+use crate::OwnGateway;
+
+pub use self::settings::{BaseUrl, ConsoleSettings, ProviderSettings};
+
+/// The console of a gateway.
+#[derive(Debug)]
+pub struct Console {
+    settings: ConsoleSettings,
+    /// The port, until the gateway serves it.
+    listener: Mutex<Option<TcpListener>>,
+}
+
+impl Console {
+    /// Creates a console. Without a port it only answers calls of [`Console::respond`].
+    pub fn new(settings: ConsoleSettings, listener: Option<TcpListener>) -> Self {
+        Self {
+            settings,
+            listener: Mutex::new(listener),
+        }
+    }
+
+    /// Returns the port, which only the first caller gets.
+    pub fn take_listener(&self) -> Option<TcpListener> {
+        let mut listener = lock(&self.listener);
+        listener.take()
+    }
+
+    /// Answers a request of a browser.
+    pub async fn respond(&self, gateway: &OwnGateway, request: Request<Body>) -> Response<Body> {
+        let outcome = self.route(gateway, request).await;
+        let mut response = outcome.unwrap_or_else(IntoResponse::into_response);
+        pages::protect(response.headers_mut());
+        response
+    }
+
+    async fn route(
+        &self,
+        gateway: &OwnGateway,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, JsonError> {
+        let visit = Visit::of(&request, &self.settings);
+        if let Err(refused) = visit.check_host() {
+            let page = unknown_host::page(&visit, request.headers());
+            return page.ok_or(refused);
+        }
+        let path = request.uri().path();
+        let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+        if let Some(file) = pages::find(path).filter(|_| is_read) {
+            return Ok(file.answer(request.headers()));
+        }
+        if path.starts_with(links::OPEN) && is_read {
+            return links::open(gateway, request).await;
+        }
+        match path {
+            provider::BEGIN if is_read => return Ok(provider::begin(self, gateway, &visit).await),
+            provider::END if is_read => {
+                return Ok(provider::end(self, gateway, &visit, request.uri()).await);
+            }
+            archive::PATH if request.method() == Method::POST => {
+                return archive::send(gateway, &visit, request).await;
+            }
+            provider::LEAVE if is_read => return Ok(provider::leave(self, gateway).await),
+            _ => {}
+        }
+        visit.check_page()?;
+        self.answer_page(gateway, &visit, request).await
+    }
+
+    /// Answers a request that a script of the console has sent.
+    async fn answer_page(
+        &self,
+        gateway: &OwnGateway,
+        visit: &Visit,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, JsonError> {
+        let path = request.uri().path();
+        match (request.method(), path) {
+            (&Method::GET, sign_in::PATH) => sign_in::show(self, gateway, visit).await,
+            (&Method::POST, sign_in::PATH) => sign_in::begin(self, gateway, visit, request).await,
+            (&Method::DELETE, sign_in::PATH) => Ok(sign_in::end(gateway, visit).await),
+            (&Method::POST, archive::COUNT) => archive::count(gateway, visit, request).await,
+            (&Method::POST, links::PATH) => links::create(self, gateway, visit, request).await,
+            _ => match forward::target(request.uri()) {
+                Some(target) => {
+                    let credentials = credentials(gateway, visit).await?;
+                    forward::send(gateway, &credentials, request, &target).await
+                }
+                None => Err(JsonError::not_found()),
+            },
+        }
+    }
+}
+
+/// Returns the session of a signed-in user.
+async fn session(gateway: &OwnGateway, visit: &Visit) -> Result<Option<ConsoleSession>, JsonError> {
+    match visit.session() {
+        Some(cookie) => Ok(gateway
+            .state
+            .service
+            .identities
+            .console_session(&cookie)
+            .await?),
+        None => Ok(None),
+    }
+}
+
+/// Returns the credentials of a signed-in user.
+async fn credentials(gateway: &OwnGateway, visit: &Visit) -> Result<Credentials, JsonError> {
+    let found = session(gateway, visit).await?;
+    let session = found.ok_or_else(|| {
+        let message = "nobody is signed in, or the session has ended";
+        JsonError::new(StatusCode::UNAUTHORIZED, "SignedOut", message)
+    })?;
+    Ok(sign_in::credentials(gateway, session))
+}

@@ -1,0 +1,571 @@
+//! Signs users in with an identity provider (OpenID Connect, authorization code flow with PKCE).
+//!
+//! ```text
+//!   browser                         console                          provider
+//!      ├── /provider/begin ───────────>│ state, nonce and verifier in a cookie
+//!      │<── redirection ───────────────┤
+//!      ├── signs in ──────────────────────────────────────────────────>│
+//!      │<── redirection with a code ───────────────────────────────────┤
+//!      ├── /provider/end ─────────────>├── code, verifier ────────────>│
+//!      │                               │<── web identity token ────────┤
+//!      │                               ├─> AssumeRoleWithWebIdentity
+//!      │<── session ───────────────────┤
+//! ```
+//!
+//! The role decides about the sign-in and about what is allowed, by its trust policy and its permissions.
+//!
+//! If the provider sends a refresh token, the credentials of the role last for an hour. While the user works, the
+//! console exchanges the refresh token for the next web identity token, and assumes the role again. The provider can
+//! thereby end a session. Without a refresh token, the credentials last for as long as the role allows.
+//!
+//! A sign-out from the console leaves the user signed in at the provider, for its other applications. The page then
+//! offers `/provider/leave`, which leads to the sign-out of the provider.
+
+use axum::body::Body;
+use base64::Engine as _;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use cairn_digest::Sha256;
+use cairn_identity::sts::{ConsoleSession, Renewal};
+use cairn_remote::identity_providers::fetch::{Form, Wanted};
+use cairn_remote::identity_providers::is_foreign;
+use cairn_s3::sigv4::{Credentials, SecretKey};
+use cairn_s3::{Query, uri, xml};
+use cairn_world::Entropy;
+use http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderValue, LOCATION};
+use http::{Request, Response, StatusCode, Uri};
+use serde::Deserialize;
+
+use super::settings::ProviderSettings;
+use super::visit::{Cookie, Visit};
+use super::{Console, forward, sign_in};
+use crate::OwnGateway;
+
+/// The name by which filters in `CAIRN_LOG` select the lines of this module.
+const LOG_TARGET: &str = "cairn_gateway::console::provider";
+
+/// The path that sends the browser to the provider.
+pub(super) const BEGIN: &str = "/provider/begin";
+/// The path to which the provider sends the browser back.
+pub(super) const END: &str = "/provider/end";
+/// The path that leads to the sign-out of the provider.
+pub(super) const LEAVE: &str = "/provider/leave";
+/// The time in which the user has to sign in at the provider.
+const PATIENCE_SECS: u64 = 600;
+/// Why a web identity token cannot be used.
+const INVALID_TOKEN: &str = "its token is not valid";
+/// What the page of an old link says.
+const NO_PROVIDER: &str = "The console has no identity provider (--console-oidc).";
+/// The maximum length of the name of a session.
+const NAME_LEN_MAX: usize = 64;
+/// The maximum length of a refresh token. The cookies of the session have no room for a longer one.
+const REFRESH_TOKEN_LEN_MAX: usize = 4_096;
+/// The lifetime in seconds of credentials that can be renewed.
+const RENEWABLE_SECS: u64 = 3_600;
+/// The age in seconds from which on the credentials of the role are renewed. The pages ask every ten minutes.
+const RENEWED_AFTER_SECS: u64 = 540;
+
+/// The discovery document of a provider.
+#[derive(Debug, Deserialize)]
+struct Discovery {
+    authorization_endpoint: String,
+    token_endpoint: String,
+    /// Where users sign out. Not all providers have such an address.
+    #[serde(default)]
+    end_session_endpoint: String,
+    #[serde(default)]
+    token_endpoint_auth_methods_supported: Vec<String>,
+}
+
+/// The response to a code or a refresh token.
+#[derive(Deserialize)]
+struct Tokens {
+    id_token: String,
+    /// Not all providers send one.
+    #[serde(default)]
+    refresh_token: String,
+}
+
+impl Tokens {
+    /// Returns what renews the session of a user, if the provider has sent a refresh token.
+    fn renewal(&self, claims: &Claims) -> Option<Renewal> {
+        let is_usable = (1..=REFRESH_TOKEN_LEN_MAX).contains(&self.refresh_token.len());
+        is_usable.then(|| Renewal {
+            token: self.refresh_token.clone(),
+            subject: claims.sub.clone(),
+        })
+    }
+}
+
+/// The claims that the console uses. `AssumeRoleWithWebIdentity` checks the signature and the others.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Claims {
+    nonce: String,
+    preferred_username: String,
+    email: String,
+    sub: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Assumed {
+    assume_role_with_web_identity_result: AssumedResult,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct AssumedResult {
+    credentials: Issued,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Issued {
+    access_key_id: String,
+    secret_access_key: String,
+    session_token: String,
+}
+
+/// What the console remembers in a cookie while the user is at the provider. Only the browser of the user has it, and
+/// each of its parts is useless without the others.
+struct Attempt {
+    state: String,
+    nonce: String,
+    verifier: String,
+}
+
+impl Attempt {
+    fn read(cookie: &str) -> Option<Self> {
+        let mut parts = cookie.split('.').map(str::to_owned);
+        Some(Self {
+            state: parts.next()?,
+            nonce: parts.next()?,
+            verifier: parts.next()?,
+        })
+    }
+
+    fn write(&self) -> String {
+        [self.state.as_str(), &self.nonce, &self.verifier].join(".")
+    }
+}
+
+/// `GET /provider/begin`
+pub(super) async fn begin(
+    console: &Console,
+    gateway: &OwnGateway,
+    visit: &Visit,
+) -> Response<Body> {
+    let Some(provider) = &console.settings.provider else {
+        return back(NO_PROVIDER);
+    };
+    let discovery = match discover(gateway, provider).await {
+        Ok(discovery) => discovery,
+        Err(why) => return back(&failed(provider, &why)),
+    };
+    let entropy = gateway.state.service.entropy.as_ref();
+    let attempt = Attempt {
+        state: random(entropy),
+        nonce: random(entropy),
+        verifier: random(entropy),
+    };
+    let mut response = redirect(&address(&discovery, provider, visit, &attempt));
+    let cookie = Cookie::Provider;
+    visit.set_cookie(&mut response, cookie, &attempt.write(), PATIENCE_SECS);
+    response
+}
+
+/// Returns the address at which the user signs in.
+fn address(
+    discovery: &Discovery,
+    provider: &ProviderSettings,
+    visit: &Visit,
+    attempt: &Attempt,
+) -> String {
+    let challenge = URL_SAFE_NO_PAD.encode(Sha256::of(&attempt.verifier));
+    let back = format!("{}{END}", visit.url);
+    let mut fields = vec![
+        ("response_type", "code"),
+        ("client_id", provider.client.as_str()),
+        ("redirect_uri", &back),
+        ("scope", &provider.scopes),
+        ("state", &attempt.state),
+        ("nonce", &attempt.nonce),
+        ("code_challenge", &challenge),
+        ("code_challenge_method", "S256"),
+    ];
+    fields.extend(provider.prompt.as_deref().map(|prompt| ("prompt", prompt)));
+    with_query(&discovery.authorization_endpoint, &form(&fields))
+}
+
+fn with_query(endpoint: &str, query: &str) -> String {
+    let mark = if endpoint.contains('?') { '&' } else { '?' };
+    format!("{endpoint}{mark}{query}")
+}
+
+/// `GET /provider/end?code=..&state=..`
+pub(super) async fn end(
+    console: &Console,
+    gateway: &OwnGateway,
+    visit: &Visit,
+    asked: &Uri,
+) -> Response<Body> {
+    let mut response = match finish(console, gateway, visit, asked).await {
+        Ok((credentials, renewal)) => enter(gateway, visit, &credentials, renewal).await,
+        Err(why) => back(&why),
+    };
+    visit.set_cookie(&mut response, Cookie::Provider, "", 0);
+    response
+}
+
+/// Begins a session, and opens the console.
+async fn enter(
+    gateway: &OwnGateway,
+    visit: &Visit,
+    credentials: &Credentials,
+    renewal: Option<Renewal>,
+) -> Response<Body> {
+    // The browser would not send the cookie of the session after a redirection from another site.
+    let mut response = Response::new(Body::from(SIGNED_IN));
+    let headers = response.headers_mut();
+    let kind = HeaderValue::from_static("text/html; charset=utf-8");
+    headers.insert(CONTENT_TYPE, kind);
+    // A sandbox would ignore the element that opens the console.
+    let policy = HeaderValue::from_static("default-src 'none'; frame-ancestors 'none'");
+    headers.insert(CONTENT_SECURITY_POLICY, policy);
+    match sign_in::open(gateway, visit, credentials, renewal, &mut response).await {
+        Ok(()) => response,
+        Err(error) => back(error.message()),
+    }
+}
+
+/// `GET /provider/leave`
+pub(super) async fn leave(console: &Console, gateway: &OwnGateway) -> Response<Body> {
+    let Some(provider) = &console.settings.provider else {
+        return back(NO_PROVIDER);
+    };
+    match discover(gateway, provider).await {
+        Ok(found) if found.end_session_endpoint.is_empty() => {
+            back("The identity provider has no page for signing out. Sign out there yourself.")
+        }
+        Ok(found) => {
+            let query = form(&[("client_id", &provider.client)]);
+            redirect(&with_query(&found.end_session_endpoint, &query))
+        }
+        Err(why) => back(&failed(provider, &why)),
+    }
+}
+
+/// A page that opens the console.
+const SIGNED_IN: &str = "<!doctype html><html lang=\"en\"><meta http-equiv=\"refresh\" content=\"0;url=/\">\
+                         <title>Signed in</title><a href=\"/\">Continue</a></html>";
+
+/// Exchanges the code of the provider for the credentials of the role, and for what renews them.
+///
+/// # Errors
+/// The reason for the user.
+async fn finish(
+    console: &Console,
+    gateway: &OwnGateway,
+    visit: &Visit,
+    asked: &Uri,
+) -> Result<(Credentials, Option<Renewal>), String> {
+    let provider = console.settings.provider.as_ref();
+    let provider = provider.ok_or(NO_PROVIDER)?;
+    let again = "The sign-in has taken too long, or began in another browser. Try again.";
+    let query = Query::try_from(asked.query()).map_err(|error| error.to_string())?;
+    let attempt = visit.cookie(Cookie::Provider).and_then(Attempt::read);
+    let attempt = attempt.ok_or(again)?;
+    if query.get("state") != Some(attempt.state.as_str()) {
+        return Err(again.to_owned());
+    }
+    let Some(code) = query.non_empty("code") else {
+        let reason = query.non_empty("error_description").or(query.get("error"));
+        let reason = reason.unwrap_or("it sent no code");
+        return Err(failed(provider, reason));
+    };
+    let back = format!("{}{END}", visit.url);
+    let grant = [
+        ("grant_type", "authorization_code"),
+        ("code", code),
+        ("redirect_uri", &back),
+        ("code_verifier", &attempt.verifier),
+    ];
+    let tokens = exchange(gateway, provider, &grant).await;
+    let tokens = tokens.map_err(|why| failed(provider, &why))?;
+    let claims = claims(&tokens.id_token);
+    let claims = claims.ok_or_else(|| failed(provider, INVALID_TOKEN))?;
+    if claims.nonce != attempt.nonce {
+        return Err(failed(provider, "its token belongs to another sign-in"));
+    }
+    let renewal = tokens.renewal(&claims);
+    let mut seconds = RENEWABLE_SECS;
+    if renewal.is_none() {
+        let longest = gateway
+            .state
+            .service
+            .identities
+            .longest_role_session(&provider.role);
+        // STS explains what is wrong with the role.
+        seconds = longest.await.ok().flatten().unwrap_or(seconds);
+    }
+    let token = &tokens.id_token;
+    let credentials = assume(gateway, provider, visit, &claims, token, seconds).await?;
+    Ok((credentials, renewal))
+}
+
+/// Returns the same session with new credentials of the role. Returns `None` if the present ones are recent, or if the
+/// provider has not sent a refresh token.
+///
+/// # Errors
+/// The reason why the present credentials could not be replaced. They stay valid until their end.
+pub(super) async fn renew(
+    console: &Console,
+    gateway: &OwnGateway,
+    visit: &Visit,
+    session: &ConsoleSession,
+) -> Result<Option<ConsoleSession>, String> {
+    let provider = console.settings.provider.as_ref();
+    let (Some(provider), Some(known), Some(issued)) = (provider, &session.renewal, session.issued)
+    else {
+        return Ok(None);
+    };
+    let due = issued.seconds().saturating_add(RENEWED_AFTER_SECS);
+    if gateway.state.clock.wall() / 1_000 < due {
+        return Ok(None);
+    }
+    let renewed = assume_again(gateway, provider, visit, known).await;
+    let (credentials, renewal) = renewed.inspect_err(|why| {
+        tracing::warn!(target: LOG_TARGET,
+            issuer = provider.issuer,
+            why,
+            "a session of the console could not be renewed with the identity provider"
+        );
+    })?;
+    let next = sign_in::session_of(gateway, &credentials).await;
+    let mut next = next.map_err(|error| error.to_string())?;
+    next.id.clone_from(&session.id);
+    next.end = session.end;
+    next.renewal = Some(renewal);
+    Ok(Some(next))
+}
+
+/// Exchanges a refresh token for new credentials of the role, and for what renews them.
+async fn assume_again(
+    gateway: &OwnGateway,
+    provider: &ProviderSettings,
+    visit: &Visit,
+    known: &Renewal,
+) -> Result<(Credentials, Renewal), String> {
+    let grant = [
+        ("grant_type", "refresh_token"),
+        ("refresh_token", known.token.as_str()),
+    ];
+    let tokens = exchange(gateway, provider, &grant).await?;
+    let claims = claims(&tokens.id_token).ok_or(INVALID_TOKEN)?;
+    if claims.sub != known.subject {
+        return Err("its token belongs to another user".to_owned());
+    }
+    let (token, seconds) = (&tokens.id_token, RENEWABLE_SECS);
+    let credentials = assume(gateway, provider, visit, &claims, token, seconds).await?;
+    // Without a new refresh token, the known one stays valid.
+    let next = tokens.renewal(&claims).unwrap_or_else(|| known.clone());
+    Ok((credentials, next))
+}
+
+async fn discover(gateway: &OwnGateway, provider: &ProviderSettings) -> Result<Discovery, String> {
+    let issuer = provider.issuer.trim_end_matches('/');
+    let url = format!("{issuer}/.well-known/openid-configuration");
+    let document = fetch(gateway, provider, &url, None).await?;
+    let document = serde_json::from_slice(&document);
+    document.map_err(|_| "its discovery document is not valid".to_owned())
+}
+
+async fn fetch(
+    gateway: &OwnGateway,
+    provider: &ProviderSettings,
+    url: &str,
+    form: Option<Form<'_>>,
+) -> Result<bytes::Bytes, String> {
+    let wanted = Wanted {
+        url,
+        is_plain: provider.issuer.starts_with("http://"),
+        is_foreign: is_foreign(url, &provider.issuer),
+        thumbprints: &[],
+        form,
+    };
+    gateway.state.issuers.fetch(wanted).await
+}
+
+/// Exchanges a code or a refresh token, which `grant` describes, for a web identity token.
+async fn exchange(
+    gateway: &OwnGateway,
+    provider: &ProviderSettings,
+    grant: &[(&str, &str)],
+) -> Result<Tokens, String> {
+    let discovery = discover(gateway, provider).await?;
+    let mut fields = grant.to_vec();
+    fields.push(("client_id", &provider.client));
+    let methods = &discovery.token_endpoint_auth_methods_supported;
+    // Without a list, the provider accepts the header.
+    let has_header = methods.is_empty() || methods.iter().any(|one| one == "client_secret_basic");
+    let mut authorization = None;
+    match &provider.secret {
+        Some(secret) if has_header => {
+            let pair = format!("{}:{}", uri::encode(&provider.client), uri::encode(secret));
+            authorization = Some(format!("Basic {}", STANDARD.encode(pair)));
+        }
+        Some(secret) => fields.push(("client_secret", secret)),
+        None => {}
+    }
+    let sent = Form {
+        fields: &form(&fields),
+        authorization: authorization.as_deref(),
+    };
+    let answer = fetch(gateway, provider, &discovery.token_endpoint, Some(sent)).await;
+    let document = answer.map_err(|why| {
+        if why.ends_with("401") {
+            "it does not know the client ID or the client secret of the console".to_owned()
+        } else {
+            why
+        }
+    })?;
+    let tokens = serde_json::from_slice(&document);
+    tokens.map_err(|_| "it sent no token of the user".to_owned())
+}
+
+/// Returns 256 random bits in hexadecimal.
+fn random(entropy: &dyn Entropy) -> String {
+    let mut random = [0; 32];
+    entropy.fill(&mut random);
+    hex::encode(random)
+}
+
+fn claims(token: &str) -> Option<Claims> {
+    let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
+    serde_json::from_slice(&claims).ok()
+}
+
+/// Returns the name of a session, which the change log and the audit log show.
+fn session_name(claims: &Claims) -> String {
+    let names = [&claims.preferred_username, &claims.email, &claims.sub];
+    let is_allowed = |c: &char| c.is_ascii_alphanumeric() || "_=,.@-".contains(*c);
+    let mut names = names.into_iter().map(|name| {
+        let allowed = name.chars().filter(is_allowed);
+        allowed.take(NAME_LEN_MAX).collect::<String>()
+    });
+    let found = names.find(|name| name.len() > 1);
+    found.unwrap_or_else(|| "console".to_owned())
+}
+
+/// Sends `AssumeRoleWithWebIdentity` to this gateway.
+async fn assume(
+    gateway: &OwnGateway,
+    provider: &ProviderSettings,
+    visit: &Visit,
+    claims: &Claims,
+    token: &str,
+    seconds: u64,
+) -> Result<Credentials, String> {
+    let body = form(&[
+        ("Action", "AssumeRoleWithWebIdentity"),
+        ("Version", "2011-06-15"),
+        ("RoleArn", &provider.role),
+        ("RoleSessionName", &session_name(claims)),
+        ("WebIdentityToken", token),
+        ("DurationSeconds", &seconds.to_string()),
+    ]);
+    let request = Request::post("/")
+        .header(HOST, forward::SELF)
+        .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+        .extension(visit.client)
+        .body(Body::from(body));
+    let request = request.map_err(|error| error.to_string())?;
+    let response = gateway.respond(request).await;
+    let status = response.status();
+    let text = forward::text(response).await;
+    let text = text.map_err(|_| "The response of STS is too long.".to_owned())?;
+    if status != StatusCode::OK {
+        return Err(refusal(provider, &String::from_utf8_lossy(&text)));
+    }
+    let assumed = xml::read::document::<Assumed>(&text, "AssumeRoleWithWebIdentityResponse");
+    let issued = assumed.map_err(|error| error.to_string())?;
+    let issued = issued.assume_role_with_web_identity_result.credentials;
+    Ok(Credentials {
+        access_key: issued.access_key_id,
+        secret: SecretKey::new(issued.secret_access_key),
+        session_token: Some(issued.session_token),
+        region: gateway.state.service.region.clone(),
+    })
+}
+
+/// Says why STS has refused the token, first for the user and then for an administrator.
+fn refusal(provider: &ProviderSettings, error: &str) -> String {
+    let element = |name: &str| {
+        let (_, rest) = error.split_once(&format!("<{name}>"))?;
+        Some(rest.split_once('<')?.0)
+    };
+    let ProviderSettings { role, client, .. } = provider;
+    let reason = element("Message").unwrap_or("STS has refused the token");
+    match element("Code") {
+        Some("AccessDenied") => format!(
+            "Your organisation has signed you in, but you have no access to this store. Its administrator can let you \
+             assume the role {role}."
+        ),
+        _ => format!(
+            "This store does not accept the sign-in of your organisation: {reason} (role {role}, client ID {client})."
+        ),
+    }
+}
+
+fn form(fields: &[(&str, &str)]) -> String {
+    let encoded = fields
+        .iter()
+        .map(|(name, value)| format!("{name}={}", uri::encode(value)));
+    encoded.collect::<Vec<String>>().join("&")
+}
+
+fn failed(provider: &ProviderSettings, why: &str) -> String {
+    tracing::warn!(target: LOG_TARGET,
+        issuer = provider.issuer,
+        why,
+        "a user could not sign in to the console with the identity provider"
+    );
+    format!("The identity provider could not be used: {why}.")
+}
+
+/// Sends the browser back to the console, which shows the problem.
+fn back(problem: &str) -> Response<Body> {
+    redirect(&format!("/#problem={}", uri::encode(problem)))
+}
+
+fn redirect(to: &str) -> Response<Body> {
+    let mut response = Response::new(Body::empty());
+    *response.status_mut() = StatusCode::SEE_OTHER;
+    if let Ok(to) = HeaderValue::try_from(to) {
+        response.headers_mut().insert(LOCATION, to);
+    }
+    response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_name_of_a_session_comes_from_the_token() {
+        let name = |claims: &str| session_name(&serde_json::from_str(claims).unwrap());
+        assert_eq!(name(r#"{"sub":"1b","email":"a@b.test"}"#), "a@b.test");
+        assert_eq!(name(r#"{"sub":"auth|42"}"#), "auth42");
+        assert_eq!(name(r#"{"preferred_username":"é","sub":"|"}"#), "console");
+    }
+
+    #[test]
+    fn an_attempt_survives_in_its_cookie() {
+        let attempt = Attempt::read("a.b.c").unwrap();
+        assert_eq!(
+            (attempt.write().as_str(), attempt.state.as_str()),
+            ("a.b.c", "a")
+        );
+        assert!(Attempt::read("a.b").is_none());
+    }
+}

@@ -1,0 +1,101 @@
+//! The JSON API below `/v1`. Requests are signed as for S3. Those for jobs and changes can have a bearer token instead.
+//!
+//! `openapi.json` describes it. Most routes are for the operator of the cluster. Every caller can ask for its identity
+//! and what it may do, manage its own account and its jobs as far as policies allow, and read the usage and the changes
+//! of its buckets.
+
+mod accounts;
+mod backup;
+mod caller;
+mod change_log;
+mod clock;
+mod cluster;
+mod description;
+mod disks;
+mod imports;
+mod jobs;
+mod keys;
+mod limits;
+mod load;
+mod nodes;
+mod receipts;
+mod replication;
+mod replication_targets;
+mod restore;
+mod routes;
+mod sites;
+mod storage_classes;
+mod targets;
+mod usage;
+mod users;
+mod witness;
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use bytes::Bytes;
+use cairn_identity::{Origin, Scope, User, check_operator};
+use cairn_requests::{Caller, trail};
+use cairn_s3::S3Error;
+use http::{Method, Request};
+
+use crate::api_error::ApiError;
+use crate::state::AdminState;
+
+pub use self::description::OPENAPI;
+pub use self::routes::{ApiRoute, ROUTES, router};
+
+/// The maximum length of a document.
+const DOCUMENT_LEN_MAX: u64 = 64 << 10;
+
+/// Admits a request of the root user, and returns its verified body.
+async fn admit(gateway: &Arc<AdminState>, request: Request<Body>) -> Result<Bytes, ApiError> {
+    let (document, _) = admit_caller(gateway, request).await?;
+    Ok(document)
+}
+
+/// Admits a request of the root user. Returns its verified body and its origin.
+async fn admit_caller(
+    gateway: &Arc<AdminState>,
+    request: Request<Body>,
+) -> Result<(Bytes, Origin), ApiError> {
+    admit_if(check_operator, gateway, request, DOCUMENT_LEN_MAX).await
+}
+
+/// Admits a request of a user that passes a check. Returns its verified body of at most `longest` bytes, and its origin.
+async fn admit_if(
+    check: fn(&User) -> Result<(), S3Error>,
+    gateway: &Arc<AdminState>,
+    request: Request<Body>,
+    longest: u64,
+) -> Result<(Bytes, Origin), ApiError> {
+    admit_in_scope(check, None, gateway, request, longest).await
+}
+
+/// As [`admit_if`], and also admits a bearer token with this scope.
+async fn admit_in_scope(
+    check: fn(&User) -> Result<(), S3Error>,
+    scope: Option<Scope>,
+    gateway: &Arc<AdminState>,
+    request: Request<Body>,
+    longest: u64,
+) -> Result<(Bytes, Origin), ApiError> {
+    let (parts, body) = request.into_parts();
+    if !matches!(parts.method, Method::GET | Method::HEAD) {
+        trail::change();
+    }
+    let caller = Caller::admit(&gateway.authenticator, parts, scope).await?;
+    check(&caller.origin.user)?;
+    if caller.sha256.is_none() && caller.token.is_none() {
+        return Err(ApiError::invalid("the payload must be signed"));
+    }
+    match caller.document(body, longest).await? {
+        Some((document, _memory)) => Ok((document, caller.origin.clone())),
+        None => Err(ApiError::invalid("the document is too long")),
+    }
+}
+
+/// Responds to unknown paths below `/v1`.
+async fn not_found() -> ApiError {
+    ApiError::not_found()
+}

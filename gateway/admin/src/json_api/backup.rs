@@ -1,0 +1,80 @@
+//! `GET /v1/backup`: a copy of the metadata of the running cluster, in the format of `cairn_wire::backup`.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use axum::body::Body;
+use axum::extract::State;
+use bytes::Bytes;
+use cairn_requests::trail;
+use cairn_service::backup::Backup;
+use cairn_wire::backup::Encoder;
+use futures_util::stream;
+use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
+use http::{Request, Response};
+
+use super::admit;
+use crate::api_error::ApiError;
+use crate::state::AdminState;
+
+/// The name by which filters in `CAIRN_LOG` select the lines of this module.
+const LOG_TARGET: &str = "cairn_gateway::admin::backup";
+
+/// A backup on its way to a client.
+struct Copying {
+    gateway: Arc<AdminState>,
+    backup: Backup,
+    encoder: Encoder,
+    is_over: bool,
+}
+
+impl Copying {
+    /// Returns the next piece. The status was sent long ago, so a failure is a piece, too.
+    async fn next(&mut self) -> Option<Vec<u8>> {
+        if self.is_over {
+            return None;
+        }
+        let read = if self.gateway.is_stopping.load(Ordering::Relaxed) {
+            Err("the gateway stops".to_owned())
+        } else {
+            let next = self.backup.next().await;
+            next.map_err(|error| error.message().to_owned())
+        };
+        self.is_over = !matches!(read, Ok(Some(_)));
+        Some(match read {
+            Ok(Some(part)) => self.encoder.part(&part),
+            Ok(None) => self.encoder.end(),
+            Err(why) => {
+                tracing::warn!(target: LOG_TARGET, why, "a backup of the metadata ends early");
+                self.encoder.failure(&why)
+            }
+        })
+    }
+}
+
+/// `GET /v1/backup`
+pub(crate) async fn read(
+    State(gateway): State<Arc<AdminState>>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    admit(&gateway, request).await?;
+    // It changes nothing, but the audit log has to show every copy of the metadata.
+    trail::change();
+    let copying = Copying {
+        backup: gateway.service.begin_backup().await?,
+        gateway,
+        encoder: Encoder::default(),
+        is_over: false,
+    };
+    let pieces = stream::unfold(copying, |mut copying| async move {
+        let piece = copying.next().await?;
+        Some((Ok::<_, Infallible>(Bytes::from(piece)), copying))
+    });
+    let mut response = Response::new(Body::from_stream(pieces));
+    let headers = response.headers_mut();
+    let kind = HeaderValue::from_static("application/octet-stream");
+    headers.insert(CONTENT_TYPE, kind);
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    Ok(response)
+}

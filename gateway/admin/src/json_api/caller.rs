@@ -1,0 +1,150 @@
+//! `/v1/caller` and `/v1/permissions`: the identity of the caller, and what it may do.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::State;
+use cairn_identity::{Origin, check_operator};
+use cairn_policy::Resource;
+use cairn_requests::{json, trail};
+use cairn_s3::{BucketName, Code, ObjectKey, S3Error};
+use cairn_service::access::{ObjectState, Request as AccessRequest};
+use cairn_service::{BucketAccess, Service};
+use http::{Request, Response, StatusCode};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{DOCUMENT_LEN_MAX, admit_if};
+use crate::api_error::ApiError;
+use crate::state::AdminState;
+
+/// The maximum number of actions in one question.
+const ACTIONS_MAX: usize = 100;
+
+/// The document that asks which of some actions are allowed.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Question {
+    /// The actions, such as `s3:PutObject`.
+    actions: Vec<String>,
+    /// The bucket of the actions. Without a bucket and a resource, they are about all buckets of the account.
+    bucket: Option<String>,
+    /// An object in the bucket.
+    key: Option<String>,
+    /// The ARN of a resource outside of S3, such as a user.
+    resource: Option<String>,
+}
+
+/// What the actions of a question are about.
+enum Place {
+    Buckets,
+    Bucket(Box<BucketAccess>, Option<ObjectKey>),
+    Other(String),
+}
+
+impl Question {
+    /// Finds what the question is about.
+    async fn place(&self, service: &Service, origin: &Origin) -> Result<Place, ApiError> {
+        let name = match (&self.bucket, &self.key, &self.resource) {
+            (Some(name), _, None) => BucketName::parse(name)?,
+            (None, None, Some(arn)) => return Ok(Place::Other(arn.clone())),
+            (None, None, None) => return Ok(Place::Buckets),
+            _ => {
+                let message = "name a bucket, a bucket and a key, or another resource";
+                return Err(ApiError::invalid(message));
+            }
+        };
+        let key = self.key.clone().map(ObjectKey::parse).transpose()?;
+        let request = AccessRequest {
+            origin,
+            // The actions are checked one by one.
+            actions: &[],
+            bucket: &name,
+            key: key.as_ref(),
+            expected_owner: None,
+        };
+        let access = Box::new(service.authorize(&request).await?);
+        Ok(Place::Bucket(access, key))
+    }
+}
+
+impl Place {
+    async fn allows(
+        &self,
+        service: &Service,
+        origin: &Origin,
+        action: &str,
+    ) -> Result<bool, S3Error> {
+        let checked = match self {
+            Self::Buckets => service
+                .identities
+                .check_own(origin, action, Resource::Buckets),
+            // The credentials of a session of a user cannot call IAM, whatever its policies say.
+            Self::Other(_) if origin.user.is_user_session() => return Ok(false),
+            Self::Other(arn) => service
+                .identities
+                .check_own(origin, action, Resource::Other(arn)),
+            Self::Bucket(access, key) => {
+                let (key, looked) = (key.as_ref(), ObjectState::NotRead);
+                service.check(access, &[action], key, looked).await
+            }
+        };
+        match checked {
+            Ok(()) => Ok(true),
+            Err(refused) => match refused.code() {
+                Code::AccessDenied | Code::MethodNotAllowed => Ok(false),
+                _ => Err(refused),
+            },
+        }
+    }
+}
+
+/// Admits a request of any user that changes nothing.
+async fn admit(
+    gateway: &Arc<AdminState>,
+    request: Request<Body>,
+) -> Result<(bytes::Bytes, Origin), ApiError> {
+    let admitted = admit_if(|_| Ok(()), gateway, request, DOCUMENT_LEN_MAX).await;
+    trail::no_change();
+    admitted
+}
+
+/// `GET /v1/caller`
+pub(crate) async fn show(
+    State(gateway): State<Arc<AdminState>>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let (_, origin) = admit(&gateway, request).await?;
+    let user = &origin.user;
+    let caller = json!({
+        "arn": user.arn(),
+        "user_id": user.unique_id(),
+        "account": user.id,
+        "account_number": user.account().to_string(),
+        "operator": check_operator(user).is_ok(),
+        "temporary": user.is_temporary(),
+    });
+    Ok(json::answer(StatusCode::OK, &caller))
+}
+
+/// `POST /v1/permissions`
+pub(crate) async fn permissions(
+    State(gateway): State<Arc<AdminState>>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let (document, origin) = admit(&gateway, request).await?;
+    let question: Question = json::read(&document, "a question").map_err(ApiError::invalid)?;
+    if question.actions.len() > ACTIONS_MAX {
+        let message = format!("a question has at most {ACTIONS_MAX} actions");
+        return Err(ApiError::invalid(message));
+    }
+    let service = &gateway.service;
+    let place = question.place(service, &origin).await?;
+    let mut allowed = Vec::new();
+    for action in &question.actions {
+        if place.allows(service, &origin, action).await? {
+            allowed.push(action);
+        }
+    }
+    Ok(json::answer(StatusCode::OK, &json!({ "allowed": allowed })))
+}

@@ -1,0 +1,79 @@
+//! `/v1/disks/{id}`: lets disks leave the cluster, and removes them.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Path, State};
+use cairn_model::DiskId;
+use cairn_requests::json;
+use cairn_service::cluster::LeaveDisk;
+use http::{Request, Response};
+use serde::Deserialize;
+
+use super::{admit, cluster};
+use crate::api_error::ApiError;
+use crate::state::AdminState;
+
+/// The document that says how a disk leaves.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct LeaveDocument {
+    lost: bool,
+    #[serde(default)]
+    force: bool,
+}
+
+/// `POST /v1/disks/{id}/leave`
+pub(crate) async fn leave(
+    State(gateway): State<Arc<AdminState>>,
+    Path(id): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let document = admit(&gateway, request).await?;
+    let document = json::read(&document, "how it leaves").map_err(ApiError::invalid)?;
+    let LeaveDocument { lost, force } = document;
+    let leave = LeaveDisk {
+        is_lost: lost,
+        force,
+    };
+    let cluster = gateway.service.leave_disk(parse(&id)?, leave).await?;
+    Ok(cluster::answer(&cluster))
+}
+
+/// `POST /v1/disks/{id}/stay`
+pub(crate) async fn stay(
+    State(gateway): State<Arc<AdminState>>,
+    Path(id): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    admit(&gateway, request).await?;
+    let cluster = gateway.service.keep_disk(parse(&id)?).await?;
+    Ok(cluster::answer(&cluster))
+}
+
+/// `DELETE /v1/disks/{id}`
+pub(crate) async fn remove(
+    State(gateway): State<Arc<AdminState>>,
+    Path(id): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    admit(&gateway, request).await?;
+    let cluster = gateway.service.remove_disk(parse(&id)?).await?;
+    Ok(cluster::answer(&cluster))
+}
+
+fn parse(id: &str) -> Result<DiskId, ApiError> {
+    let disk = DiskId::from_hex(id);
+    disk.ok_or_else(|| ApiError::invalid("a disk is named by 32 hexadecimal digits"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_is_32_hexadecimal_digits() {
+        assert!(parse("00").is_err());
+        assert!(parse(&"ab".repeat(16)).is_ok());
+    }
+}

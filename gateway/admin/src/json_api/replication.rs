@@ -1,0 +1,118 @@
+//! `/v1/replication` and `/v1/buckets/{bucket}/replication`: the numbers of replication rules, and their failures.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Path, State};
+use bytes::Bytes;
+use cairn_replication::Ask;
+use cairn_requests::json;
+use cairn_s3::{BucketName, Query};
+use cairn_service::{BucketAccess, access};
+use http::{Request, Response, StatusCode};
+use serde_json::json;
+
+use super::{DOCUMENT_LEN_MAX, admit, admit_if};
+use crate::api_error::ApiError;
+use crate::state::AdminState;
+
+/// The actions for the numbers of the rules.
+pub(super) const READ: &[&str] = &["s3:GetReplicationConfiguration"];
+/// The actions for the failures, which name keys and versions.
+const LIST: &[&str] = &["s3:GetReplicationConfiguration", "s3:ListBucketVersions"];
+/// The actions for more work.
+pub(super) const CHANGE: &[&str] = &["s3:PutReplicationConfiguration"];
+
+/// Admits a caller that may carry out these actions on a bucket. Returns the ID of the bucket.
+async fn admit_to(
+    gateway: &Arc<AdminState>,
+    bucket: &str,
+    actions: &'static [&'static str],
+    request: Request<Body>,
+) -> Result<u64, ApiError> {
+    let (access, _) = admit_with_document(gateway, bucket, actions, request).await?;
+    Ok(access.bucket().id)
+}
+
+/// Like [`admit_to`], but returns the whole bucket, and the document of the request.
+pub(super) async fn admit_with_document(
+    gateway: &Arc<AdminState>,
+    bucket: &str,
+    actions: &'static [&'static str],
+    request: Request<Body>,
+) -> Result<(BucketAccess, Bytes), ApiError> {
+    let (document, origin) = admit_if(|_| Ok(()), gateway, request, DOCUMENT_LEN_MAX).await?;
+    let request = access::Request {
+        origin: &origin,
+        actions,
+        bucket: &BucketName::parse(bucket)?,
+        key: None,
+        expected_owner: None,
+    };
+    Ok((gateway.service.authorize(&request).await?, document))
+}
+
+/// `GET /v1/replication`
+pub(crate) async fn all(
+    State(gateway): State<Arc<AdminState>>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    admit(&gateway, request).await?;
+    let rules = gateway.replicator.report_all().await?;
+    Ok(json::answer(StatusCode::OK, &json!({ "rules": rules })))
+}
+
+/// `GET /v1/buckets/{bucket}/replication`
+pub(crate) async fn bucket(
+    State(gateway): State<Arc<AdminState>>,
+    Path(bucket): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let bucket = admit_to(&gateway, &bucket, READ, request).await?;
+    let rules = gateway.replicator.report(bucket).await?;
+    Ok(json::answer(StatusCode::OK, &json!({ "rules": rules })))
+}
+
+/// `GET /v1/buckets/{bucket}/replication/failures`
+pub(crate) async fn failures(
+    State(gateway): State<Arc<AdminState>>,
+    Path(bucket): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let query = Query::parse(request.uri().query().unwrap_or_default())?;
+    let bucket = admit_to(&gateway, &bucket, LIST, request).await?;
+    let page = gateway
+        .replicator
+        .failures(bucket, query.non_empty("after"))
+        .await?;
+    Ok(json::answer(StatusCode::OK, &json!(page)))
+}
+
+async fn ask(
+    gateway: &Arc<AdminState>,
+    bucket: &str,
+    ask: Ask,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let bucket = admit_to(gateway, bucket, CHANGE, request).await?;
+    gateway.replicator.ask(bucket, ask).await?;
+    Ok(json::answer(StatusCode::ACCEPTED, &json!({})))
+}
+
+/// `POST /v1/buckets/{bucket}/replication/retry`
+pub(crate) async fn retry(
+    State(gateway): State<Arc<AdminState>>,
+    Path(bucket): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    ask(&gateway, &bucket, Ask::Retry, request).await
+}
+
+/// `POST /v1/buckets/{bucket}/replication/existing`
+pub(crate) async fn copy_existing(
+    State(gateway): State<Arc<AdminState>>,
+    Path(bucket): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    ask(&gateway, &bucket, Ask::CopyExisting, request).await
+}

@@ -1,0 +1,183 @@
+//! `/v1/sites`, `/v1/site` and the routes of buckets that are about several sites.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Path, State};
+use cairn_exchange::SiteError;
+use cairn_requests::json;
+use cairn_s3::Query;
+use cairn_service::BucketAccess;
+use http::{Request, Response, StatusCode};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+
+use super::admit;
+use super::replication::{CHANGE, READ, admit_with_document};
+use crate::api_error::ApiError;
+use crate::state::AdminState;
+
+type Gateway = State<Arc<AdminState>>;
+type Answer = Result<Response<Body>, ApiError>;
+
+/// The actions for what depends on all versions of a bucket.
+const LIST: &[&str] = &["s3:ListBucketVersions"];
+
+impl From<SiteError> for ApiError {
+    fn from(error: SiteError) -> Self {
+        match error {
+            SiteError::Invalid(why) => Self::invalid(why),
+            SiteError::NoSuchSite(name) => Self::new(
+                StatusCode::NOT_FOUND,
+                "NoSuchSite",
+                format!("no site is named {name:.80}"),
+            ),
+            SiteError::Conflict(why) => Self::new(StatusCode::CONFLICT, "InvalidSiteState", why),
+            SiteError::OtherSite(why) => Self::new(StatusCode::BAD_GATEWAY, "OtherSiteFailed", why),
+            SiteError::Other(error) => error.into(),
+        }
+    }
+}
+
+fn done(outcome: Result<impl Serialize, SiteError>) -> Answer {
+    Ok(json::answer(StatusCode::OK, &json!(outcome?)))
+}
+
+async fn read<T: DeserializeOwned>(
+    gateway: &Arc<AdminState>,
+    request: Request<Body>,
+    what: &str,
+) -> Result<T, ApiError> {
+    json::read(&admit(gateway, request).await?, what).map_err(ApiError::invalid)
+}
+
+/// Admits a request for a page that names versions of a bucket.
+async fn admit_to_page(
+    gateway: &Arc<AdminState>,
+    bucket: &str,
+    request: Request<Body>,
+) -> Result<(BucketAccess, Query), ApiError> {
+    let query = Query::parse(request.uri().query().unwrap_or_default())?;
+    let (access, _) = admit_with_document(gateway, bucket, LIST, request).await?;
+    Ok((access, query))
+}
+
+/// `GET /v1/sites`
+pub(crate) async fn list(State(gateway): Gateway, request: Request<Body>) -> Answer {
+    admit(&gateway, request).await?;
+    done(gateway.exchange.report().await)
+}
+
+/// `PUT /v1/sites/{name}`
+pub(crate) async fn relocate(
+    State(gateway): Gateway,
+    Path(name): Path<String>,
+    request: Request<Body>,
+) -> Answer {
+    let site = read(&gateway, request, "the addresses of a site").await?;
+    gateway.exchange.relocate(&name, site).await?;
+    done(gateway.exchange.report().await)
+}
+
+/// `DELETE /v1/sites/{name}`
+pub(crate) async fn remove(
+    State(gateway): Gateway,
+    Path(name): Path<String>,
+    request: Request<Body>,
+) -> Answer {
+    admit(&gateway, request).await?;
+    gateway.exchange.remove(&name).await?;
+    done(gateway.exchange.report().await)
+}
+
+/// `POST /v1/site/token`
+pub(crate) async fn token(State(gateway): Gateway, request: Request<Body>) -> Answer {
+    let site = read(&gateway, request, "a site").await?;
+    done(
+        gateway
+            .exchange
+            .token(site)
+            .await
+            .map(|token| json!({ "token": token })),
+    )
+}
+
+/// `POST /v1/site/join`
+pub(crate) async fn join(State(gateway): Gateway, request: Request<Body>) -> Answer {
+    let joining = read(&gateway, request, "a token and a site").await?;
+    gateway.exchange.join(joining).await?;
+    done(gateway.exchange.report().await)
+}
+
+/// `PUT /v1/site/bandwidth`
+pub(crate) async fn limit(State(gateway): Gateway, request: Request<Body>) -> Answer {
+    let bandwidth = read(&gateway, request, "a bandwidth").await?;
+    done(gateway.exchange.limit(&bandwidth).await.map(|()| bandwidth))
+}
+
+/// `GET /v1/buckets/{bucket}/digest`
+pub(crate) async fn digest(
+    State(gateway): Gateway,
+    Path(bucket): Path<String>,
+    request: Request<Body>,
+) -> Answer {
+    let (access, _) = admit_with_document(&gateway, &bucket, LIST, request).await?;
+    done(gateway.exchange.digest(access.bucket()).await)
+}
+
+/// `GET /v1/buckets/{bucket}/differences/{site}`
+pub(crate) async fn differences(
+    State(gateway): Gateway,
+    Path((bucket, site)): Path<(String, String)>,
+    request: Request<Body>,
+) -> Answer {
+    let (access, query) = admit_to_page(&gateway, &bucket, request).await?;
+    done(
+        gateway
+            .exchange
+            .compare(access.bucket(), &site, query.non_empty("after"))
+            .await,
+    )
+}
+
+/// `GET /v1/buckets/{bucket}/conflicts`
+pub(crate) async fn conflicts(
+    State(gateway): Gateway,
+    Path(bucket): Path<String>,
+    request: Request<Body>,
+) -> Answer {
+    let (access, query) = admit_to_page(&gateway, &bucket, request).await?;
+    done(
+        gateway
+            .exchange
+            .conflicts(access.bucket(), query.non_empty("after"))
+            .await,
+    )
+}
+
+/// `GET /v1/buckets/{bucket}/site-options`
+pub(crate) async fn options(
+    State(gateway): Gateway,
+    Path(bucket): Path<String>,
+    request: Request<Body>,
+) -> Answer {
+    let (access, _) = admit_with_document(&gateway, &bucket, READ, request).await?;
+    done(gateway.exchange.options(access.bucket(), None).await)
+}
+
+/// `PUT /v1/buckets/{bucket}/site-options`
+pub(crate) async fn change_options(
+    State(gateway): Gateway,
+    Path(bucket): Path<String>,
+    request: Request<Body>,
+) -> Answer {
+    let (access, document) = admit_with_document(&gateway, &bucket, CHANGE, request).await?;
+    let change = json::read(&document, "the options of a bucket").map_err(ApiError::invalid)?;
+    done(
+        gateway
+            .exchange
+            .options(access.bucket(), Some(change))
+            .await,
+    )
+}

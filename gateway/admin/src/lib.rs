@@ -1,0 +1,23 @@
+//! How people and programs administer Cairn: the JSON API, `mc admin` and the web console.
+//!
+//! ```text
+//!   /v1/...            json_api ─────┬──> AdminState: the object service, jobs, replication, sites, receipts
+//!   /minio/admin/...   minio_admin ──┘
+//!   a port of its own  console ─────────> OwnGateway: signed requests to S3 and /v1
+//! ```
+//!
+//! This crate accepts no connections. `cairn_gateway` passes it requests, and has the tests that need a complete
+//! gateway.
+
+mod api_error;
+mod console;
+pub mod history;
+pub mod json_api;
+pub mod minio_admin;
+mod own_gateway;
+mod state;
+pub mod typed;
+
+pub use console::{BaseUrl, Console, ConsoleSettings, ProviderSettings};
+pub use own_gateway::{OwnGateway, RequestHandler};
+pub use state::AdminState;

@@ -1,0 +1,49 @@
+//! The parts of a gateway that the admin APIs show and control.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use cairn_exchange::Exchange;
+use cairn_jobs::{Import, Jobs, Notifications};
+use cairn_receipts::Receipts;
+use cairn_remote::identity_providers::Issuers;
+use cairn_replication::Replicator;
+use cairn_requests::Authenticator;
+use cairn_service::Service;
+use cairn_world::Clock;
+
+use crate::history::History;
+
+/// The parts of a gateway that the admin APIs show and control. The gateway creates and runs them.
+#[derive(Debug)]
+pub struct AdminState {
+    /// The name of the gateway.
+    pub name: String,
+    /// The clock of the process.
+    pub clock: Arc<dyn Clock>,
+    /// When the gateway was created, on the monotonic clock.
+    pub begun: Duration,
+    /// Whether the gateway was told to stop.
+    pub is_stopping: Arc<AtomicBool>,
+    /// Finds the users of requests.
+    pub authenticator: Arc<Authenticator>,
+    /// The keys of identity providers.
+    pub issuers: Arc<Issuers>,
+    /// The object service.
+    pub service: Arc<Service>,
+    /// The long-running work.
+    pub jobs: Arc<Jobs>,
+    /// The stores from which buckets are being imported.
+    pub import: Arc<Import>,
+    /// The targets of notifications.
+    pub notifications: Arc<Notifications>,
+    /// The replication of buckets.
+    pub replicator: Arc<Replicator>,
+    /// The exchange with other sites.
+    pub exchange: Arc<Exchange>,
+    /// The logs of receipts, and the witness of other logs.
+    pub receipts: Arc<Receipts>,
+    /// The load of the last hour.
+    pub history: Arc<History>,
+}

@@ -1,0 +1,57 @@
+//! JSON documents of the chunk API, the change feed and the admin APIs.
+
+mod chunk_errors;
+mod error;
+
+use std::marker::PhantomData;
+
+use axum::body::Body;
+use http::header::CONTENT_TYPE;
+use http::{HeaderValue, Response, StatusCode};
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{Deserialize, DeserializeOwned, Deserializer, MapAccess, Visitor};
+use serde_json::Value;
+
+pub use error::JsonError;
+
+/// A value that is parsed from a JSON object only. serde would also accept an array with the values
+/// of the fields.
+pub struct Fields<T>(pub T);
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Fields<T> {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        struct Named<T>(PhantomData<T>);
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for Named<T> {
+            type Value = Fields<T>;
+
+            fn expecting(&self, to: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                to.write_str("an object")
+            }
+
+            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Fields<T>, A::Error> {
+                T::deserialize(MapAccessDeserializer::new(map)).map(Fields)
+            }
+        }
+        from.deserialize_map(Named(PhantomData))
+    }
+}
+
+/// Parses a document, which must be a JSON object. `what` names the expected content in the error
+/// message.
+///
+/// # Errors
+/// The reason why the document is invalid.
+pub fn read<T: DeserializeOwned>(document: &[u8], what: &str) -> Result<T, String> {
+    serde_json::from_slice(document)
+        .map(|Fields(value)| value)
+        .map_err(|error| format!("not {what}: {error}"))
+}
+
+/// Creates a JSON response.
+pub fn answer(status: StatusCode, value: &Value) -> Response<Body> {
+    let mut response = Response::new(Body::from(value.to_string()));
+    *response.status_mut() = status;
+    let kind = HeaderValue::from_static("application/json");
+    response.headers_mut().insert(CONTENT_TYPE, kind);
+    response
+}

@@ -1,0 +1,183 @@
+//! Signing in with an identity provider.
+
+use std::sync::atomic::Ordering;
+
+use cairn_admin::ProviderSettings;
+use cairn_s3::Query;
+use zeroize::Zeroizing;
+
+use super::*;
+use crate::fakes::Provider;
+
+/// Lets anna of the provider assume a role in the account of alice, and returns the ARN of the role.
+async fn role(site: &Site, provider: &Provider) -> String {
+    let call = async |operation: &str, document: Value| {
+        let path = format!("/v1/accounts/alice/{operation}");
+        let document = document.to_string();
+        let got = site.call_as("root", Method::POST, &path, &[], document);
+        value(&got.await)
+    };
+    let created = json!({"Url": provider.url, "ClientIDList": ["console"]});
+    let created = call("CreateOpenIDConnectProvider", created).await;
+    let address = provider.url.trim_start_matches("http://");
+    let trust = json!({"Version": "2012-10-17", "Statement": [{
+        "Effect": "Allow",
+        "Principal": {"Federated": created["OpenIDConnectProviderArn"]},
+        "Action": "sts:AssumeRoleWithWebIdentity",
+        "Condition": {"StringEquals": {format!("{address}:sub"): "anna"}},
+    }]});
+    let role = json!({
+        "RoleName": "web", "AssumeRolePolicyDocument": trust.to_string(), "MaxSessionDuration": 7_200,
+    });
+    let role = call("CreateRole", role).await;
+    let all = r#"{"Statement":{"Effect":"Allow","Action":"s3:*","Resource":"*"}}"#;
+    let policy = json!({"RoleName": "web", "PolicyName": "p", "PolicyDocument": all});
+    call("PutRolePolicy", policy).await;
+    role["Role"]["Arn"].as_str().unwrap().to_owned()
+}
+
+async fn open() -> (Browser, Provider) {
+    let site = Site::new(1, 0).with_bucket().await;
+    let provider = Provider::start().await;
+    let settings = ConsoleSettings {
+        provider: Some(ProviderSettings {
+            issuer: provider.url.clone(),
+            client: "console".to_owned(),
+            secret: Some(Zeroizing::new("s/cret".to_owned())),
+            role: role(&site, &provider).await,
+            scopes: "openid offline_access".to_owned(),
+            prompt: Some("consent".to_owned()),
+        }),
+        ..ConsoleSettings::default()
+    };
+    (Browser::new(site, settings), provider)
+}
+
+/// Goes to the provider, and returns the parameters that it gets.
+async fn begin(browser: &mut Browser, provider: &Provider) -> Query {
+    let got = browser.visit("/provider/begin").await;
+    assert_eq!(got.status, 303);
+    let location = got.header("location");
+    let query = location.strip_prefix(&format!("{}/authorize?", provider.url));
+    let query = Query::parse(query.expect(location)).unwrap();
+    let back = "http://127.0.0.1:9001/provider/end";
+    assert_eq!(query.get("redirect_uri"), Some(back));
+    query
+}
+
+/// Gives the provider the token that it exchanges for the next code.
+fn prepare(browser: &Browser, provider: &Provider, subject: &str, nonce: &str) {
+    let end = browser.site.signer("alice").now_ms / 1_000 + 300;
+    let claims = json!({
+        "iss": provider.url, "sub": subject, "aud": "console", "exp": end, "nonce": nonce,
+        "email": "anna@example.test",
+    });
+    *provider.token.lock().unwrap() = provider.token(&claims);
+}
+
+/// Signs anna in.
+async fn sign_in(browser: &mut Browser, provider: &Provider) {
+    let asked = begin(browser, provider).await;
+    assert_eq!(asked.get("scope"), Some("openid offline_access"));
+    assert_eq!(asked.get("prompt"), Some("consent"));
+    prepare(browser, provider, "anna", asked.get("nonce").unwrap());
+    let state = asked.get("state").unwrap();
+    let got = browser
+        .visit(&format!("/provider/end?code=42&state={state}"))
+        .await;
+    assert_eq!(got.status, 200, "{:?}", got.headers);
+}
+
+#[tokio::test]
+async fn a_user_signs_in_with_a_provider() {
+    let (mut browser, provider) = open().await;
+    sign_in(&mut browser, &provider).await;
+    let session = value(&browser.send(Method::GET, "/session", "").await);
+    let arn = "arn:aws:sts::000000000002:assumed-role/web/anna@example.test";
+    assert_eq!(session["caller"]["arn"], arn);
+    let listed = browser.send(Method::GET, "/s3/bucket", "").await;
+    assert_eq!(listed.status, 200, "{}", listed.text());
+    let form = provider.asked.lock().unwrap().clone();
+    // Basic, with the base64 of console:s%2Fcret
+    assert!(form.contains("Basic Y29uc29sZTpzJTJGY3JldA=="), "{form}");
+    assert!(
+        form.contains("code=42&") && form.contains("code_verifier="),
+        "{form}"
+    );
+}
+
+#[tokio::test]
+async fn a_session_lasts_for_as_long_as_the_provider_confirms_the_user() {
+    let (mut browser, provider) = open().await;
+    sign_in(&mut browser, &provider).await;
+    let half_an_hour = Duration::from_secs(1_800);
+    for number in 1..=4 {
+        browser.site.clock.advance(half_an_hour);
+        prepare(&browser, &provider, "anna", "");
+        let session = value(&browser.send(Method::GET, "/session", "").await);
+        assert_ne!(session["caller"], Value::Null, "renewal {number}");
+        let form = provider.asked.lock().unwrap().clone();
+        let sent = format!("grant_type=refresh_token&refresh_token=refresh-{number}&");
+        assert!(form.contains(&sent), "{form}");
+        let listed = browser.send(Method::GET, "/s3/bucket", "").await;
+        assert_eq!(listed.status, 200, "{}", listed.text());
+    }
+    let kept = browser.cookie.clone();
+    browser.site.clock.advance(half_an_hour);
+    prepare(&browser, &provider, "eve", "");
+    let session = value(&browser.send(Method::GET, "/session", "").await);
+    assert_ne!(session["caller"], Value::Null, "the hour is not over");
+    assert_eq!(browser.cookie, kept, "another tab may have a newer cookie");
+    browser.site.clock.advance(half_an_hour);
+    let session = value(&browser.send(Method::GET, "/session", "").await);
+    assert_eq!(session["caller"], Value::Null);
+}
+
+#[tokio::test]
+async fn a_session_without_a_refresh_token_lasts_for_as_long_as_the_role_allows() {
+    let (mut browser, provider) = open().await;
+    provider.refreshes.store(false, Ordering::Relaxed);
+    sign_in(&mut browser, &provider).await;
+    for is_open in [true, true, false] {
+        browser.site.clock.advance(Duration::from_secs(50 * 60));
+        let session = value(&browser.send(Method::GET, "/session", "").await);
+        assert_eq!(session["caller"] != Value::Null, is_open);
+    }
+}
+
+#[tokio::test]
+async fn the_way_out_leads_to_the_provider() {
+    let (mut browser, provider) = open().await;
+    let got = browser.visit("/provider/leave").await;
+    let expected = format!("{}/leave?client_id=console", provider.url);
+    assert_eq!(
+        (got.status.as_u16(), got.header("location")),
+        (303, expected.as_str())
+    );
+}
+
+#[tokio::test]
+async fn a_foreign_answer_of_a_provider_is_refused() {
+    let (mut browser, provider) = open().await;
+    for (subject, changed, reason) in [
+        ("anna", "state", "another%20browser"),
+        ("anna", "nonce", "another%20sign-in"),
+        ("eve", "", "you%20have%20no%20access"),
+    ] {
+        let asked = begin(&mut browser, &provider).await;
+        let known = |name: &str| {
+            if name == changed {
+                "other".to_owned()
+            } else {
+                asked.get(name).unwrap().to_owned()
+            }
+        };
+        prepare(&browser, &provider, subject, &known("nonce"));
+        let target = format!("/provider/end?code=42&state={}", known("state"));
+        let got = browser.visit(&target).await;
+        let location = got.header("location");
+        assert!(location.starts_with("/#problem="), "{location}");
+        assert!(location.contains(reason), "{location}");
+        assert_eq!(browser.cookie, "", "nobody is signed in");
+    }
+}

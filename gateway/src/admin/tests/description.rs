@@ -1,0 +1,247 @@
+//! Compares the description with the routes, and calls each route as the description says.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cairn_admin::json_api::{ApiRoute, OPENAPI, ROUTES};
+use cairn_rpc::quic::NodeKey;
+use cairn_rpc::sites::{SiteAddress, SiteNetwork, SiteServer, Unreachable};
+use cairn_wire::frame::FrameType;
+use http::Method;
+use serde_json::Value;
+
+use crate::fakes::{Got, Site};
+
+fn document() -> Value {
+    serde_json::from_str(OPENAPI).unwrap()
+}
+
+/// The path of a route as the description writes it.
+fn path(route: &ApiRoute) -> String {
+    route.path.replace("{*", "{")
+}
+
+#[test]
+fn the_description_has_exactly_the_routes() {
+    let document = document();
+    let paths = document["paths"].as_object().unwrap();
+    let described = paths.iter().flat_map(|(path, methods)| {
+        let methods = methods.as_object().unwrap().keys();
+        methods.map(move |method| format!("{method} {path}"))
+    });
+    let described: BTreeSet<String> = described.collect();
+    let routes = ROUTES.iter();
+    let routes = routes.map(|route| format!("{} {}", route.method, path(route)));
+    let routes: BTreeSet<String> = routes.collect();
+    assert_eq!(described, routes, "openapi.json describes every route");
+}
+
+/// Calls a route with the examples of its description, as the operator of the cluster.
+async fn call(site: &Site, route: &ApiRoute, operation: &Value, document: &Value) -> Got {
+    let mut target = path(route);
+    let mut query = Vec::new();
+    for parameter in operation["parameters"].as_array().into_iter().flatten() {
+        let name = parameter["name"].as_str().unwrap();
+        let example = match &parameter["example"] {
+            Value::Null => continue,
+            Value::String(text) => text.clone(),
+            other => other.to_string(),
+        };
+        match parameter["in"].as_str().unwrap() {
+            "path" => target = target.replace(&format!("{{{name}}}"), &example),
+            _ => query.push(format!("{name}={example}")),
+        }
+    }
+    if !query.is_empty() {
+        target = format!("{target}?{}", query.join("&"));
+    }
+    let content = &operation["requestBody"]["content"]["application/json"];
+    let body = match &content["example"] {
+        Value::Null => String::new(),
+        example => {
+            check(example, &content["schema"], document, &target);
+            example.to_string()
+        }
+    };
+    let method: Method = route.method.to_uppercase().parse().unwrap();
+    let call = site.call_as("root", method, &target, &[], body);
+    tokio::pin!(call);
+    loop {
+        tokio::select! {
+            biased;
+            got = &mut call => return got,
+            // A backup makes pauses.
+            () = tokio::task::yield_now() => site.clock.advance(Duration::from_millis(10)),
+        }
+    }
+}
+
+/// The operations that a site answers without another one.
+const OF_SITES: [&str; 5] = [
+    "relocateSite",
+    "bucketDigest",
+    "bucketConflicts",
+    "siteOptions",
+    "changeSiteOptions",
+];
+
+/// Returns the status with which a route answers the example. Some need more than one gateway with fakes has.
+fn expected(operation: &Value) -> u16 {
+    match operation["operationId"].as_str().unwrap() {
+        "stream" => 426,
+        // Without an example, no other store is asked.
+        "otherBuckets" | "putReplicationTarget" => 400,
+        // Therefore there is no target, and the bucket has no rules.
+        "removeReplicationTarget" | "retryReplication" | "replicateExisting" => 404,
+        // Nothing was restored, no job writes the logs, and the witness has signed nothing.
+        "resumeReceipts" | "resumeReceiptsOfCluster" | "receipt" => 409,
+        "addCheckpoint" => 400,
+        "witnessedCheckpoint" => 404,
+        "removeDisk" | "removeNode" => 409,
+        // The cluster is no site.
+        "siteToken" | "joinSites" | "removeSite" | "bucketDifferences" => 409,
+        id if OF_SITES.contains(&id) => 409,
+        _ => {
+            let mut statuses = operation["responses"].as_object().unwrap().keys();
+            let success = statuses.find(|status| status.starts_with('2'));
+            success.unwrap().parse().unwrap()
+        }
+    }
+}
+
+/// Fails if a value does not have the form that a schema describes.
+fn check(value: &Value, schema: &Value, document: &Value, at: &str) {
+    if let Some(name) = schema["$ref"].as_str() {
+        let schema = document.pointer(name.trim_start_matches('#'));
+        return check(value, schema.expect(name), document, at);
+    }
+    let is_of = |kind: &Value| match kind.as_str().unwrap() {
+        "null" => value.is_null(),
+        "boolean" => value.is_boolean(),
+        "integer" => value.is_u64() || value.is_i64(),
+        "number" => value.is_number(),
+        "string" => value.is_string(),
+        "array" => value.is_array(),
+        "object" => value.is_object(),
+        other => panic!("{other}"),
+    };
+    let is_right = match &schema["type"] {
+        Value::Null => true,
+        Value::Array(kinds) => kinds.iter().any(is_of),
+        kind => is_of(kind),
+    };
+    assert!(is_right, "{at}: {value} is not {}", schema["type"]);
+    if let Some(values) = schema["enum"].as_array() {
+        assert!(values.contains(value), "{at}: {value}");
+    }
+    for (index, item) in value.as_array().into_iter().flatten().enumerate() {
+        check(item, &schema["items"], document, &format!("{at}/{index}"));
+    }
+    let Some(members) = value.as_object() else {
+        return;
+    };
+    for name in schema["required"].as_array().into_iter().flatten() {
+        let name = name.as_str().unwrap();
+        assert!(members.contains_key(name), "{at}: {name} is missing");
+    }
+    for (name, member) in members {
+        let known = &schema["properties"][name];
+        let is_open = schema["additionalProperties"] != false;
+        assert!(is_open || !known.is_null(), "{at}: {name} is not described");
+        check(member, known, document, &format!("{at}/{name}"));
+    }
+}
+
+#[tokio::test]
+async fn every_route_answers_as_it_is_described() {
+    let site = Site::new(2, 1);
+    for bucket in ["/photos", "/logs"] {
+        let created = site.call(Method::PUT, bucket, "").await;
+        assert_eq!(created.status, 200, "{}", created.text());
+    }
+    let own = site.call_as("root", Method::PUT, "/cluster-logs", &[], "");
+    assert_eq!(own.await.status, 200);
+    // The example restores the bucket to a time at which it existed.
+    site.clock.advance(Duration::from_secs(3_600));
+    let document = document();
+    for route in ROUTES {
+        let operation = &document["paths"][path(route)][route.method];
+        check_route(&site, route, &document, expected(operation)).await;
+    }
+}
+
+/// Calls a route with its examples, and compares the answer with the description.
+async fn check_route(site: &Site, route: &ApiRoute, document: &Value, status: u16) {
+    let operation = &document["paths"][path(route)][route.method];
+    let got = call(site, route, operation, document).await;
+    let answer = String::from_utf8_lossy(&got.body);
+    let at = format!("{} {}: {answer}", route.method, route.path);
+    assert_eq!(got.status, status, "{at}");
+    let mut response = &operation["responses"][got.status.as_str()];
+    if let Some(name) = response["$ref"].as_str() {
+        response = document.pointer(name.trim_start_matches('#')).unwrap();
+    }
+    let Some(content) = response["content"].as_object() else {
+        assert_eq!(answer, "", "{at}");
+        return;
+    };
+    let schema = &content[got.header("content-type")]["schema"];
+    match got.header("content-type") {
+        "text/csv" | "text/plain; charset=utf-8" | "application/octet-stream" => {}
+        "application/x-ndjson" => {
+            for line in answer.lines() {
+                check(&serde_json::from_str(line).unwrap(), schema, document, &at);
+            }
+        }
+        _ => check(
+            &serde_json::from_str(&answer).unwrap(),
+            schema,
+            document,
+            &at,
+        ),
+    }
+}
+
+/// A port on which no other site answers.
+#[derive(Debug)]
+struct Silent;
+
+#[async_trait]
+impl SiteNetwork for Silent {
+    async fn call(
+        &self,
+        _: &NodeKey,
+        _: &SiteAddress,
+        _: Bytes,
+    ) -> Result<(FrameType, Bytes), Unreachable> {
+        Err(Unreachable("there is no line".to_owned()))
+    }
+
+    async fn serve(&self, _: &NodeKey, _: Arc<dyn SiteServer>) -> Unreachable {
+        std::future::pending().await
+    }
+}
+
+#[tokio::test]
+async fn the_routes_of_a_site_answer_as_they_are_described() {
+    let (site, document) = (Site::new(2, 1), document());
+    site.gateway.connect_sites(Arc::new(Silent));
+    for id in ["siteToken", "sites"].into_iter().chain(OF_SITES) {
+        let route = ROUTES
+            .iter()
+            .find(|route| document["paths"][path(route)][route.method]["operationId"] == id);
+        check_route(&site, route.unwrap(), &document, 200).await;
+        site.call(Method::PUT, "/photos", "").await;
+    }
+}
+
+#[tokio::test]
+async fn everybody_can_read_the_description() {
+    let site = Site::new(1, 0);
+    let request = http::Request::get("/v1/openapi.json").header("host", "s3.test");
+    let got = site.send(request.body("".into()).unwrap(), "".into()).await;
+    assert_eq!((got.status.as_u16(), got.text().as_str()), (200, OPENAPI));
+}

@@ -1,0 +1,103 @@
+use bytes::Bytes;
+use http::Method;
+use serde_json::Value;
+
+use crate::fakes::{Got, Site};
+
+const MC: (&str, &str) = ("user-agent", "MinIO (linux; amd64) madmin-go/3.0.70 mc/1");
+
+async fn call(
+    site: &Site,
+    name: &str,
+    method: Method,
+    operation: &str,
+    body: impl Into<Bytes>,
+) -> Got {
+    let target = format!("/minio/admin/v3/{operation}");
+    site.call_as(name, method, &target, &[MC], body).await
+}
+
+/// Sends a document that is encrypted with the secret key of the caller.
+async fn send(site: &Site, name: &str, method: Method, operation: &str, document: &str) -> Got {
+    let secret = cairn_s3::sigv4::SecretKey::new(site.signer(name).secret_key);
+    let random = [7; cairn_keys::DOCUMENT_RANDOM_LEN];
+    let sealed = cairn_keys::seal_document(secret.as_bytes(), &random, document.as_bytes());
+    call(site, name, method, operation, sealed.unwrap()).await
+}
+
+fn message(got: &Got) -> String {
+    let document: Value = serde_json::from_str(&got.text()).unwrap();
+    document["Message"].as_str().unwrap().to_owned()
+}
+
+#[tokio::test]
+async fn a_bucket_named_minio_keeps_its_objects() {
+    let site = Site::new(1, 0);
+    for (target, body) in [("/minio", ""), ("/minio/admin/v3/info", "content")] {
+        let got = site.call(Method::PUT, target, body).await;
+        assert_eq!(got.status, 200, "{}", got.text());
+    }
+    let got = site.call(Method::GET, "/minio/admin/v3/info", "").await;
+    assert_eq!(got.text(), "content");
+    let got = call(&site, "root", Method::GET, "groups", "").await;
+    assert_eq!(
+        got.text(),
+        "[]",
+        "clients of the admin API reach it nevertheless"
+    );
+}
+
+#[tokio::test]
+async fn other_operations_name_what_does_the_same() {
+    let site = Site::new(1, 0);
+    let got = call(&site, "root", Method::POST, "heal/", "{}").await;
+    assert_eq!(got.status, 501);
+    assert!(message(&got).contains("cairn admin"), "{}", got.text());
+}
+
+#[tokio::test]
+async fn every_caller_needs_the_permissions_of_iam() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let user = r#"{"secretKey":"annas-secret","status":"enabled"}"#;
+    let added = send(&site, "alice", Method::PUT, "add-user?accessKey=anna", user).await;
+    assert_eq!(added.status, 403);
+    assert!(message(&added).contains("operator"), "{}", added.text());
+    let added = send(&site, "root", Method::PUT, "add-user?accessKey=anna", user).await;
+    assert_eq!(added.status, 200, "{}", added.text());
+    let policy = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::*"]}]}"#;
+    let added = call(
+        &site,
+        "alice",
+        Method::PUT,
+        "add-canned-policy?name=all",
+        policy,
+    )
+    .await;
+    assert_eq!(
+        added.status,
+        200,
+        "the root user of an account manages it: {}",
+        added.text()
+    );
+    for (operation, status) in [("info", 403), ("groups", 200)] {
+        let got = call(&site, "alice", Method::GET, operation, "").await;
+        assert_eq!(got.status, status, "{operation}");
+    }
+    let quota = call(
+        &site,
+        "alice",
+        Method::PUT,
+        "set-bucket-quota?bucket=bucket",
+        r#"{"quota":5}"#,
+    )
+    .await;
+    assert_eq!(quota.status, 403);
+}
+
+#[tokio::test]
+async fn a_document_must_be_encrypted_for_the_caller() {
+    let site = Site::new(1, 0);
+    let plain = r#"{"secretKey":"annas-secret","status":"enabled"}"#;
+    let got = call(&site, "root", Method::PUT, "add-user?accessKey=anna", plain).await;
+    assert_eq!(got.status, 400, "{}", got.text());
+}
