@@ -5,6 +5,14 @@ use crate::repository::SourceFile;
 
 const RULE: &str = "manifests";
 
+/// The manifests of packages that are not named after their folders. Users know these names from the command line, from
+/// the paths of libraries and from filters in `CAIRN_LOG`.
+const OWN_NAMES: [(&str, &str); 3] = [
+    ("cli/Cargo.toml", "cairn"),
+    ("gateway/sites/Cargo.toml", "cairn-exchange"),
+    ("shared/merge/Cargo.toml", "cairn-sites"),
+];
+
 /// Checks one file. Files that are neither a package manifest nor cargo settings have no rules.
 pub(crate) fn violations(file: &SourceFile) -> Vec<Violation> {
     if file.path.ends_with("Cargo.toml") {
@@ -45,10 +53,9 @@ fn package(file: &SourceFile) -> Vec<Violation> {
         .rsplit('/')
         .next()
         .unwrap_or("");
-    let expected = if folder == "cli" {
-        "cairn".to_owned()
-    } else {
-        format!("cairn-{folder}")
+    let expected = match OWN_NAMES.iter().find(|(path, _)| *path == file.path) {
+        Some((_, name)) => (*name).to_owned(),
+        None => format!("cairn-{folder}"),
     };
     if name != expected {
         let what = format!("the package in folder {folder} is called {name}");
