@@ -56,11 +56,12 @@ fn build(repository: &Repository, binary: Option<&Path>) -> Done<Vec<PathBuf>> {
         Some(binary) => std::path::absolute(binary).map_err(|why| why.to_string())?,
         None => {
             let mut command = cargo();
-            command.args(["build", "--release", "--locked", "--package", "cairn"]);
+            command.args(["build", "--profile", "dist", "--locked"]);
+            command.args(["--package", "cairn"]);
             if !subprocess::run_shown(&mut command, root).success {
                 return Err("the program cannot be compiled".to_owned());
             }
-            target.join("release/cairn")
+            target.join("dist/cairn")
         }
     };
     let release = Release {
