@@ -28,6 +28,7 @@ const FILM_LEN: usize = (5 << 20) + 1;
 const TYPES_MIN: usize = 25;
 
 #[test]
+#[ignore = "long: Terraform takes a minute, and the compat-suite has the same operations"]
 fn terraform_creates_compares_changes_and_destroys() {
     let Some(program) = Tool::Terraform.find() else {
         return skip::missing_tool("terraform");

@@ -1,7 +1,9 @@
-//! Event notifications to real servers: RabbitMQ, Redis, NATS, the Kafka cluster that librdkafka simulates, and a
-//! webhook. Two of them are down at first, and the server is killed.
+//! Event notifications to real servers: RabbitMQ, Redis, NATS and a webhook. Two of them are down at first, and the
+//! server is killed.
 
 mod inboxes;
+#[cfg(feature = "kafka")]
+mod kafka;
 mod programs;
 
 use std::collections::BTreeMap;
@@ -13,7 +15,7 @@ use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Server, Site, free_port};
 use serde_json::{Value, json};
 
-use self::inboxes::{Inbox, List, Queue, Stream, Topic, Webhook};
+use self::inboxes::{Inbox, List, Queue, Stream, Webhook};
 use self::programs::Certificate;
 
 /// Objects in each bucket whose events go to the target of the bucket. One key shows how messages encode it.
@@ -200,7 +202,7 @@ fn prepare(site: &mut Site, targets: &[Target], certificate: &Certificate) {
 }
 
 #[test]
-fn every_kind_of_target_gets_all_events_in_order() {
+fn every_target_gets_all_events_in_order() {
     if !programs::are_installed() {
         return;
     }
@@ -211,16 +213,10 @@ fn every_kind_of_target_gets_all_events_in_order() {
     let _rabbitmq = programs::rabbitmq(&home, amqp, amqps, &certificate);
     let _nats = programs::nats(&home, nats);
     let mut hook = Webhook::open(&certificate);
-    let mut topic = Topic::create();
     let mut stream = Stream::create(nats);
     let target = |name, kind, url| Target { name, kind, url };
     let targets = [
         target("hook", "webhook", format!("https://{}/s3", hook.address)),
-        target(
-            "topic",
-            "kafka",
-            format!("kafka://{}/events", topic.address),
-        ),
         target("stream", "nats", format!("nats://127.0.0.1:{nats}/events")),
         target(
             "list",
@@ -232,22 +228,15 @@ fn every_kind_of_target_gets_all_events_in_order() {
     prepare(&mut site, &targets, &certificate);
 
     let mut server = site.start();
-    let (working, down) = targets.split_at(3);
+    let (working, down) = targets.split_at(2);
     let skip = ("x-amz-skip-destination-validation", "true");
     working.iter().for_each(|one| one.connect(&server, &[]));
     down.iter().for_each(|one| one.connect(&server, &[skip]));
     write(&server.client, &targets, 1);
-    let [
-        mut at_hook,
-        mut at_topic,
-        mut at_stream,
-        mut at_list,
-        mut at_queue,
-    ] = <[Received; 5]>::default();
+    let [mut at_hook, mut at_stream, mut at_list, mut at_queue] = <[Received; 4]>::default();
     let put = "ObjectCreated:Put";
     // The targets that are down delay neither the requests nor the other targets.
     at_hook.wait_for(&mut hook, &[(put, 1)]);
-    at_topic.wait_for(&mut topic, &[(put, 1)]);
     at_stream.wait_for(&mut stream, &[(put, 1)]);
     check_format(at_hook.first.take());
 
@@ -259,18 +248,17 @@ fn every_kind_of_target_gets_all_events_in_order() {
     delete(&server.client, &targets);
 
     let mut queue = Queue::connect(amqp);
-    let refused = targets[4].configure(&server.client, &[]);
+    let refused = targets[3].configure(&server.client, &[]);
     let text = refused.text();
     assert!(refused.status == 400 && text.contains("no queue"), "{text}");
     queue.declare();
     // A test message shows that the target works now, so its events do not wait for the next attempt.
-    let configured = targets[4].configure(&server.client, &[]);
+    let configured = targets[3].configure(&server.client, &[]);
     assert_eq!(configured.status, 200, "{}", configured.text());
 
     let all = [(put, 1), (put, 2), (put, 3), ("ObjectRemoved:Delete", 0)];
     at_queue.wait_for(&mut queue, &all);
     at_list.wait_for(&mut List { port: redis }, &all);
-    at_topic.wait_for(&mut topic, &all);
     at_stream.wait_for(&mut stream, &all);
     at_hook.wait_for(&mut hook, &all);
     server.stop();

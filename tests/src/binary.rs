@@ -65,15 +65,15 @@ fn build() -> PathBuf {
         "--quiet",
         "--package",
         "cairn",
-        "--features",
-        "notify-kafka",
         "--manifest-path",
         manifest,
     ];
-    let built = Command::new(cargo)
-        .args(arguments)
-        .status()
-        .expect("cargo starts");
+    let mut build = Command::new(cargo);
+    build.args(arguments);
+    if cfg!(feature = "kafka") {
+        build.args(["--features", "notify-kafka"]);
+    }
+    let built = build.status().expect("cargo starts");
     assert!(built.success(), "cargo build --package cairn failed");
     let path = folder().join("cairn");
     assert!(path.exists(), "the build did not create {}", path.display());

@@ -12,10 +12,6 @@ use cairn_tests::tools::must_run;
 use cairn_world::lock;
 use lapin::options::{BasicGetOptions, QueueDeclareOptions};
 use lapin::types::FieldTable;
-use rdkafka::consumer::{BaseConsumer, Consumer as _};
-use rdkafka::mocking::MockCluster;
-use rdkafka::producer::DefaultProducerContext;
-use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
@@ -218,54 +214,5 @@ impl Inbox for Queue {
                 messages.push(String::from_utf8_lossy(&message.delivery.data).into_owned());
             }
         })
-    }
-}
-
-/// A topic of a Kafka cluster that librdkafka simulates.
-pub(super) struct Topic {
-    pub(super) address: String,
-    consumer: BaseConsumer,
-    _cluster: MockCluster<'static, DefaultProducerContext>,
-}
-
-impl Topic {
-    pub(super) fn create() -> Self {
-        const PARTITIONS: i32 = 4;
-        let cluster = MockCluster::new(1).expect("the cluster starts");
-        let address = cluster.bootstrap_servers();
-        let created = cluster.create_topic("events", PARTITIONS, 1);
-        created.expect("the topic is created");
-        let mut config = ClientConfig::new();
-        config.set("bootstrap.servers", &address);
-        config.set("group.id", "test");
-        let consumer: BaseConsumer = config.create().expect("the consumer starts");
-        let mut all = TopicPartitionList::new();
-        for partition in 0..PARTITIONS {
-            let added = all.add_partition_offset("events", partition, Offset::Beginning);
-            added.expect("the partition exists");
-        }
-        consumer.assign(&all).expect("the partitions are assigned");
-        Self {
-            address,
-            consumer,
-            _cluster: cluster,
-        }
-    }
-}
-
-impl Inbox for Topic {
-    fn take(&mut self) -> Vec<String> {
-        let mut messages = Vec::new();
-        while let Some(message) = self.consumer.poll(Duration::from_millis(100)) {
-            let message = message.expect("the cluster works");
-            let text = message.payload().expect("the message has a payload");
-            let text = String::from_utf8_lossy(text).into_owned();
-            // The key decides about the partition, and so about the order.
-            let key = String::from_utf8_lossy(message.key().unwrap_or_default());
-            let has_key = text.contains(&format!("\"Key\":\"{key}\""));
-            assert!(has_key || text.contains("s3:TestEvent"), "{key}: {text}");
-            messages.push(text);
-        }
-        messages
     }
 }
