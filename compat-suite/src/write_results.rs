@@ -20,8 +20,8 @@ const END: &str = "<!-- compat:end -->";
 const PAGE: &str = "docs/s3-compatibility.md";
 const HEAD: &str = "# S3 compatibility\n\n\
     `cargo xtask clients --accept` writes this page from `compat-suite/results/` and `compat-suite/reasons.toml`; do not \
-    edit it. `cargo xtask test` runs all cases again and fails if one ends differently. With `--long` it also runs the \
-    Rust SDKs, moto and Garage. `compat-suite/results/` has the result of each case.\n\n\
+    edit it. `cargo xtask test` runs the cases again and fails if one ends differently. With `--long` it also runs the \
+    Rust SDKs, `aws-cli-2`, `boto3-debian`, moto and Garage. `compat-suite/results/` has the result of each case.\n\n\
     [Supported operations](s3-operations.md) is the plain list of what Cairn has.\n\n";
 /// How the tests of the public suite were chosen.
 const SELECTION: &str = "The suite has more tests than Cairn runs. These are a fixed selection of 473 tests from \

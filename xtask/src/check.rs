@@ -16,7 +16,7 @@ mod documents;
 pub(crate) mod fields;
 mod floors;
 mod manifests;
-mod metadata;
+pub(crate) mod metadata;
 mod names;
 mod sizes;
 mod sources;
@@ -29,6 +29,7 @@ use crate::console;
 use crate::repository::{Repository, SourceFile};
 use crate::stopwatch::Stopwatch;
 use crate::subprocess::{self, cargo};
+use crate::test;
 use violation::Violation;
 
 /// Result of one step.
@@ -96,6 +97,7 @@ fn clippy(repository: &Repository) -> Finding {
         "--quiet",
         "--workspace",
         "--all-targets",
+        "--all-features",
         "--locked",
     ]);
     command.args(["--", "-D", "warnings"]);
@@ -110,6 +112,7 @@ fn clippy(repository: &Repository) -> Finding {
 fn clippy_of_the_simulation(repository: &Repository) -> Finding {
     let mut command = cargo();
     command.args(["clippy", "--quiet", "--workspace", "--locked"]);
+    command.arg("--all-features");
     command.args(["--test", "sim_cluster", "--", "-D", "warnings"]);
     by_exit_code(
         repository,
@@ -119,11 +122,17 @@ fn clippy_of_the_simulation(repository: &Repository) -> Finding {
 }
 
 fn deny(repository: &Repository) -> Finding {
-    if subprocess::on_path("cargo-deny").is_none() {
-        return Finding::Skipped("cargo-deny is not installed");
-    }
-    let mut command = cargo();
-    command.args(["deny", "--offline", "check", "bans", "licenses", "sources"]);
+    let Some(program) = test::cargo_deny(repository) else {
+        if test::is_ci() {
+            let missing = "cargo-deny is not installed, but CI=true requires it";
+            return Finding::Breaches(vec![missing.to_owned()]);
+        }
+        return Finding::Skipped("cargo-deny is not installed; `cargo xtask clients` installs it");
+    };
+    let mut command = Command::new(program);
+    // Without the level, every crate that the lock file has in two versions is printed with all that use it.
+    command.args(["--locked", "--log-level", "error"]);
+    command.args(["check", "bans", "licenses", "sources"]);
     by_exit_code(repository, &mut command, "see deny.toml for the rules")
 }
 

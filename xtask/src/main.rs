@@ -12,6 +12,7 @@
 //! cargo xtask package [--binary FILE]    builds a tarball and a Debian package
 //! cargo xtask sim ...                    runs seeds of the simulated cluster, see `sim`
 //! cargo xtask test [--long]              checks, then all tests; last line `N passed, N failed, N skipped`
+//! cargo xtask test --changed [COMMIT]    checks, then the tests of what differs from the commit, or from HEAD
 //!
 //!   main ─┬─ check ── rules: pure functions from texts or `cargo metadata` to violations
 //!         └─ test ─── stages: each reads a runner's output and returns a tally
@@ -33,7 +34,7 @@ use std::process::ExitCode;
 
 use repository::Repository;
 
-const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | clients [--accept] [--long] | fields --accept | guard --accept | bench-peers ... | bench-floor | package [--binary FILE] | sim ... | test [--long]";
+const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | clients [--accept] [--long] | fields --accept | guard --accept | bench-peers ... | bench-floor | package [--binary FILE] | sim ... | test [--long | --changed [COMMIT]]";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -58,6 +59,8 @@ fn main() -> ExitCode {
         ["sim", words @ ..] => sim::run(&repository, words),
         ["test"] => test::run(&repository, test::Length::Short),
         ["test", "--long"] => test::run(&repository, test::Length::Long),
+        ["test", "--changed"] => test::run_changed(&repository, "HEAD"),
+        ["test", "--changed", commit] => test::run_changed(&repository, commit),
         _ => {
             console::say(USAGE);
             return ExitCode::from(2);

@@ -20,7 +20,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::console;
 use crate::repository::Repository;
-use crate::subprocess::{linting_cargo, run_quiet, run_shown};
+use crate::subprocess::{linting_cargo, run_quiet, run_shown, with_niceness};
+use crate::test::Length;
 use harvest::{Harvest, Outcome};
 use options::Options;
 
@@ -39,7 +40,7 @@ pub(crate) fn run(repository: &Repository, words: &[&str]) -> bool {
             return false;
         }
     };
-    let program = match build(repository) {
+    let program = match build(repository, Length::Short) {
         Ok(program) => program,
         Err(why) => {
             console::say(&why);
@@ -49,7 +50,7 @@ pub(crate) fn run(repository: &Repository, words: &[&str]) -> bool {
     let bench = Bench {
         program,
         root: repository.root().to_owned(),
-        nice: None,
+        niceness: 0,
     };
     match options.seed {
         Some(seed) => bench.show(&options, seed),
@@ -59,10 +60,9 @@ pub(crate) fn run(repository: &Repository, words: &[&str]) -> bool {
 }
 
 /// Builds the simulation with the same libraries as all other tests, and returns its path.
-fn build(repository: &Repository) -> Result<PathBuf, String> {
+fn build(repository: &Repository, length: Length) -> Result<PathBuf, String> {
     let mut command = linting_cargo();
-    // With `--workspace`, cargo selects the same features as in the build of all tests.
-    command.args(["test", "--locked", "--workspace", "--no-run"]);
+    command.args(["test", "--no-run"]).args(length.workspace());
     command.args(["--test", "sim_cluster", "--message-format", "json"]);
     console::say("building the simulation");
     let built = run_quiet(&mut command, repository.root());
@@ -86,16 +86,13 @@ fn executable(line: &str) -> Option<PathBuf> {
 struct Bench {
     program: PathBuf,
     root: PathBuf,
-    /// The path of `nice`, if the simulation is to yield to all other processes.
-    nice: Option<PathBuf>,
+    /// How far the simulation yields to other processes.
+    niceness: u8,
 }
 
 impl Bench {
     fn command(&self, options: &Options, seed: u64, plant: Option<&str>) -> Command {
-        let mut command = Command::new(self.nice.as_ref().unwrap_or(&self.program));
-        if self.nice.is_some() {
-            command.args(["-n", "19"]).arg(&self.program);
-        }
+        let mut command = with_niceness(Command::new(&self.program), self.niceness);
         command.args(options.of_run(seed));
         if let Some(bug) = plant.or(options.plant.as_deref()) {
             command.args(["--plant", bug]);

@@ -120,6 +120,23 @@ pub(crate) fn linting_cargo() -> Command {
     command
 }
 
+/// Lets a command and its children yield to other processes, if `nice` is installed. 19 is the lowest priority.
+pub(crate) fn with_niceness(command: Command, niceness: u8) -> Command {
+    let Some(nice) = on_path("nice").filter(|_| niceness > 0) else {
+        return command;
+    };
+    let mut niced = Command::new(nice);
+    niced.args(["-n", &niceness.to_string()]);
+    niced.arg(command.get_program()).args(command.get_args());
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => niced.env(name, value),
+            None => niced.env_remove(name),
+        };
+    }
+    niced
+}
+
 /// Returns the path of `program` if a folder of `PATH` contains it.
 pub(crate) fn on_path(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;

@@ -1,16 +1,20 @@
 //! `cargo xtask test`: runs all checks and tests and counts the results.
 //!
 //! ```text
-//!               ┌─────────────────── simulation, at the lowest priority ─┐
-//! check ─ build ┴ clients ─ tests ─ doc tests ─ compat-suite ─ libraries ┴ public suite ─ guard
-//!                   │         │                       └ S3 clients against Cairn; `--long`: moto and Garage too
-//!                   │         └ a test that cannot run here writes the reason to CAIRN_SKIP_LOG
-//!                   └ installed with pip, npm and micromamba (under target/) and apt; `--long`: with cargo too
+//!                   ┌──────────────────── simulation, at the lowest priority ─────────────────────┐
+//! check ─┬─ build ──┴┬─ servers ─┬─ clusters ────────────────┬─┬─ compat-suite ─┬─ doc tests ─────┴─ public suite ─ guard
+//!        └─ clients ─┘           └─ crates, at low priority ─┘ └─ libraries ────┘
 //! ```
+//!
+//! With two processors, a run is as long as its work takes them, unless they are idle. So stages that mostly wait have
+//! others beside them. Only stages without time limits get a lower priority, because the others would fail by it.
+//!
+//! A test that cannot run here writes the reason to `CAIRN_SKIP_LOG`.
 //!
 //! Every stage adds its counts to one [`Tally`]. If a runner fails without reporting a failed test, the stage
 //! counts one failure.
 
+mod changed;
 mod clients;
 mod compat;
 mod doc_tests;
@@ -18,22 +22,26 @@ mod guard;
 mod libraries;
 mod peers;
 mod public_suite;
+mod released;
 mod skips;
 mod tally;
 mod workspace_tests;
 
 pub(crate) use peers::Options as PeerOptions;
 
+use std::panic::resume_unwind;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 
 use crate::cargo_metadata;
 use crate::console;
 use crate::repository::Repository;
 use crate::stopwatch::Stopwatch;
-use crate::subprocess::{Finished, linting_cargo, run_shown};
-use crate::{check, sim, test::tally::Tally};
+use crate::subprocess::{Finished, linting_cargo, on_path, run_shown};
+use crate::{check, sim};
+use changed::TestSelection;
+use tally::Tally;
 
 /// Selects the tests to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,14 +52,41 @@ pub(crate) enum Length {
     Long,
 }
 
+impl Length {
+    /// The arguments with which cargo selects the crates and their features. All builds of a run have the same ones, so
+    /// that each dependency is compiled once.
+    pub(crate) fn workspace(self) -> &'static [&'static str] {
+        match self {
+            Self::Short => &["--locked", "--workspace"],
+            Self::Long => &["--locked", "--workspace", "--features", "cairn-tests/kafka"],
+        }
+    }
+}
+
+/// Whether `CI=true` is set. Tests and tools that a developer may skip are then required.
+pub(crate) fn is_ci() -> bool {
+    std::env::var("CI").is_ok_and(|value| value == "true")
+}
+
+/// Finds cargo-deny on the path, or where the tests install it.
+pub(crate) fn cargo_deny(repository: &Repository) -> Option<PathBuf> {
+    on_path("cargo-deny").or_else(|| {
+        let clients = Bench::new(repository, Length::Short)?.clients();
+        Some(clients.join("cargo-deny/bin/cargo-deny")).filter(|program| program.is_file())
+    })
+}
+
 /// State that all stages share.
 struct Bench<'r> {
     repository: &'r Repository,
     length: Length,
     /// Cargo's target folder.
     target: PathBuf,
-    /// Whether `CI=true` is set. Tests and clients that a developer may skip are then required.
+    /// See [`is_ci`].
     strict: bool,
+    selection: TestSelection,
+    /// The program of the newest release, if there is one.
+    released: OnceLock<PathBuf>,
     /// The simulation, while it runs beside other stages.
     simulation: Mutex<Option<sim::Short>>,
 }
@@ -59,13 +94,14 @@ struct Bench<'r> {
 impl<'r> Bench<'r> {
     /// Returns `None` and prints the error if cargo does not report its target folder.
     fn new(repository: &'r Repository, length: Length) -> Option<Self> {
-        let strict = std::env::var("CI").is_ok_and(|value| value == "true");
         match target_folder(repository) {
             Ok(target) => Some(Self {
                 repository,
                 length,
                 target,
-                strict,
+                strict: is_ci(),
+                selection: TestSelection::complete(),
+                released: OnceLock::new(),
                 simulation: Mutex::default(),
             }),
             Err(why) => {
@@ -84,18 +120,22 @@ impl<'r> Bench<'r> {
         self.target.join("clients")
     }
 
-    /// Runs cargo with the environment variables that the tests read.
-    fn cargo(&self, arguments: &[&str]) -> Finished {
-        run_shown(&mut self.command(arguments), self.repository.root())
+    /// Runs a command of cargo for the workspace, with the environment variables that the tests read.
+    fn cargo(&self, words: &[&str], arguments: &[&str]) -> Finished {
+        run_shown(self.command(words).args(arguments), self.repository.root())
     }
 
-    /// Prepares cargo with the environment variables that the tests read. Cargo lints what it compiles.
-    fn command(&self, arguments: &[&str]) -> Command {
+    /// Prepares a command of cargo for the workspace, with the environment variables that the tests read. Cargo lints
+    /// what it compiles.
+    fn command(&self, words: &[&str]) -> Command {
         let mut command = linting_cargo();
-        command.args(arguments);
+        command.args(words).args(self.length.workspace());
         command.env("CAIRN_BIN", self.binaries().join("cairn"));
         command.env("CAIRN_CLIENTS", self.clients());
         command.env("CAIRN_SKIP_LOG", skips::path(&self.target));
+        if let Some(released) = self.released.get() {
+            command.env("CAIRN_RELEASED", released);
+        }
         if self.length == Length::Long {
             command.env("CAIRN_LONG", "1");
         }
@@ -103,20 +143,37 @@ impl<'r> Bench<'r> {
     }
 }
 
-/// Name and function of a stage.
-type Stage = (&'static str, fn(&Bench<'_>) -> Tally);
+/// A part of a run.
+struct Stage {
+    name: &'static str,
+    run: fn(&Bench<'_>) -> Tally,
+}
 
-const STAGES: [Stage; 10] = [
-    ("check", checked),
-    ("build", built_and_simulating),
-    ("clients", clients::install),
-    ("tests", workspace_tests::run),
-    ("doc tests", doc_tests::run),
-    ("compat-suite", compat::run),
-    ("libraries", libraries::run),
-    ("simulation", simulated),
-    ("public suite", public_suite::run),
-    ("guard", guard::run),
+const fn stage(name: &'static str, run: fn(&Bench<'_>) -> Tally) -> Stage {
+    Stage { name, run }
+}
+
+/// The steps of a run. The stages of one step run at the same time.
+const STEPS: [&[Stage]; 10] = [
+    &[stage("check", checked)],
+    &[
+        stage("build", built_and_simulating),
+        stage("clients", installed),
+    ],
+    &[stage("servers", workspace_tests::of_servers)],
+    &[
+        stage("clusters", workspace_tests::of_clusters),
+        stage("crates", workspace_tests::of_crates),
+    ],
+    &[stage("skipped tests", workspace_tests::skipped)],
+    &[
+        stage("compat-suite", compat::run),
+        stage("libraries", libraries::run),
+    ],
+    &[stage("doc tests", doc_tests::run)],
+    &[stage("simulation", simulated)],
+    &[stage("public suite", public_suite::run)],
+    &[stage("guard", guard::run)],
 ];
 
 /// Runs every stage and prints the total in the last line. Returns whether at least one test passed and none
@@ -126,28 +183,87 @@ pub(crate) fn run(repository: &Repository, length: Length) -> bool {
         console::say(&Tally::of_exit(false).to_string());
         return false;
     };
+    run_steps(&bench).is_green()
+}
+
+/// Runs the checks, and the tests of what differs from `commit`. Returns whether none failed.
+pub(crate) fn run_changed(repository: &Repository, commit: &str) -> bool {
+    let selection = match TestSelection::since(repository, commit) {
+        Ok(selection) => selection,
+        Err(why) => {
+            console::say(&why);
+            return false;
+        }
+    };
+    let Some(mut bench) = Bench::new(repository, Length::Short) else {
+        return false;
+    };
+    bench.selection = selection;
+    if bench.selection.is_empty() {
+        console::say(&format!("no test depends on what differs from {commit}"));
+        return checked(&bench).failed == 0;
+    }
+    if let Some(filter) = bench.selection.filter() {
+        console::say(&format!(
+            "the tests of what differs from {commit}: {filter}"
+        ));
+    }
+    run_steps(&bench).failed == 0
+}
+
+fn run_steps(bench: &Bench<'_>) -> Tally {
+    skips::forget(&bench.target);
     let whole = Stopwatch::start();
     let mut total = Tally::default();
     let mut lines = Vec::new();
-    for (number, (name, stage)) in STAGES.iter().enumerate() {
-        console::heading(&format!("{name} ({} of {})", number + 1, STAGES.len()));
-        let watch = Stopwatch::start();
-        let tally = stage(&bench);
-        total = total + tally;
-        lines.push(format!(
-            "{name:<14}{:>8.1} s   {tally}",
-            watch.elapsed().as_secs_f64()
-        ));
+    for (number, step) in STEPS.iter().enumerate() {
+        let names: Vec<&str> = step.iter().map(|stage| stage.name).collect();
+        let names = names.join(" and ");
+        console::heading(&format!("{names} ({} of {})", number + 1, STEPS.len()));
+        for (place, report) in run_together(bench, step).into_iter().enumerate() {
+            total = total + report.tally;
+            let indent = if place == 0 { "" } else { "+ " };
+            let name = format!("{indent}{}", report.name);
+            let StageReport { seconds, tally, .. } = report;
+            lines.push(format!("{name:<14}{seconds:>8.1} s   {tally}"));
+        }
     }
-    console::heading("stages");
+    console::heading("stages (+ runs beside the one above)");
     lines.iter().for_each(|line| console::say(line));
-    console::say(&format!(
-        "{:<14}{:>8.1} s",
-        "all",
-        whole.elapsed().as_secs_f64()
-    ));
+    let seconds = whole.elapsed().as_secs_f64();
+    console::say(&format!("{:<14}{seconds:>8.1} s", "all"));
+    // A test that skips itself has passed in the eyes of its runner.
+    let total = total.with_skipped(skips::count(&bench.target));
     console::say(&total.to_string());
-    total.is_green()
+    total
+}
+
+struct StageReport {
+    name: &'static str,
+    seconds: f64,
+    tally: Tally,
+}
+
+fn run_together(bench: &Bench<'_>, stages: &[Stage]) -> Vec<StageReport> {
+    let timed = |stage: &Stage| {
+        let watch = Stopwatch::start();
+        let tally = (stage.run)(bench);
+        StageReport {
+            name: stage.name,
+            seconds: watch.elapsed().as_secs_f64(),
+            tally,
+        }
+    };
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = stages
+            .iter()
+            .map(|stage| scope.spawn(move || timed(stage)))
+            .collect();
+        threads
+            .into_iter()
+            .map(|thread| thread.join().unwrap_or_else(|why| resume_unwind(why)))
+            .collect()
+    })
 }
 
 /// Installs only the clients and the servers for comparison. Returns whether all are installed.
@@ -193,16 +309,41 @@ pub(crate) fn target_folder(repository: &Repository) -> Result<PathBuf, String> 
 
 /// Runs the checks. Each failed step counts as a failed test; a clean step does not count.
 fn checked(bench: &Bench<'_>) -> Tally {
+    // The check decides whether it can do without the program.
+    if let Err(why) = clients::install_cargo_deny(bench) {
+        console::say(&why);
+    }
     Tally {
         failed: check::run_without_lints(bench.repository),
         ..Tally::default()
     }
 }
 
-/// Builds everything, and starts the short set of simulation seeds.
+/// Installs the clients, and the release from which the tests upgrade.
+fn installed(bench: &Bench<'_>) -> Tally {
+    let clients = clients::install(bench);
+    match released::program(bench) {
+        Ok(program) => {
+            if let Some(program) = program {
+                bench.released.get_or_init(|| program);
+            }
+            clients
+        }
+        Err(why) => {
+            console::say(&why);
+            clients + Tally::of_exit(false)
+        }
+    }
+}
+
+/// Builds everything, and starts the seeds of the simulation.
 fn built_and_simulating(bench: &Bench<'_>) -> Tally {
     let tally = built(bench);
-    match (sim::Short::start(bench.repository), bench.simulation.lock()) {
+    if !bench.selection.simulation {
+        return tally;
+    }
+    let started = sim::Short::start(bench.repository, bench.length);
+    match (started, bench.simulation.lock()) {
         (Ok(started), Ok(mut simulation)) => *simulation = Some(started),
         (Err(why), _) => console::say(&why),
         (Ok(_), Err(_)) => {}
@@ -212,6 +353,9 @@ fn built_and_simulating(bench: &Bench<'_>) -> Tally {
 
 /// Waits for the simulation. Each seed counts as a test, and a simulation that has not started as a failure.
 fn simulated(bench: &Bench<'_>) -> Tally {
+    if !bench.selection.simulation {
+        return Tally::default();
+    }
     let started = bench.simulation.lock().ok().and_then(|mut one| one.take());
     let (passed, failed) = started.map_or((0, 1), sim::Short::finish);
     Tally {
@@ -221,12 +365,8 @@ fn simulated(bench: &Bench<'_>) -> Tally {
     }
 }
 
-/// Builds the whole workspace with its tests. Cargo then selects the features that the tests need and
-/// compiles each dependency once.
+/// Builds the whole workspace with its tests, the simulation included.
 fn built(bench: &Bench<'_>) -> Tally {
-    Tally::of_exit(
-        bench
-            .cargo(&["build", "--locked", "--workspace", "--bins", "--tests"])
-            .success,
-    )
+    let targets = ["--bins", "--tests", "--test", "sim_cluster"];
+    Tally::of_exit(bench.cargo(&["build"], &targets).success)
 }

@@ -1,5 +1,7 @@
 //! Command line options of `cargo xtask sim`.
 
+use crate::test::Length;
+
 /// Help text of the command.
 pub(crate) const USAGE: &str = "usage: cargo xtask sim [--seeds N] [--hours H] [--first S] [--rounds N] [--minutes N] \
 [--plant BUG] [--sites N] [--receipts] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
@@ -59,7 +61,7 @@ impl Options {
     }
 
     /// The runs of `cargo xtask test`. The longest one is first, so that the others run beside it.
-    pub(crate) fn short() -> Vec<Self> {
+    pub(crate) fn of_tests(length: Length) -> Vec<Self> {
         let run = |first, minutes| Self {
             first,
             minutes,
@@ -76,10 +78,13 @@ impl Options {
                 ..run(1, 1)
             },
         ];
-        several
-            .into_iter()
-            .chain((1..=4).map(|seed| run(seed, 2)))
-            .collect()
+        match length {
+            Length::Short => vec![run(1, 2)],
+            Length::Long => {
+                let single = (1..=4).map(|seed| run(seed, 2));
+                several.into_iter().chain(single).collect()
+            }
+        }
     }
 
     /// Parses the command line after `sim`.

@@ -1,4 +1,4 @@
-//! The seeds that every change must pass.
+//! The seeds of `cargo xtask test`.
 //!
 //! The simulation needs only a processor and has its own time, while most other tests wait for servers. It therefore runs
 //! beside them, at the lowest priority.
@@ -11,32 +11,36 @@ use super::options::Options;
 use super::{AT_ONCE, Bench, build, locked};
 use crate::console;
 use crate::repository::Repository;
-use crate::subprocess::on_path;
+use crate::test::Length;
 
 /// The seeds while they run. The last one runs twice, to check that it is deterministic.
-pub(crate) struct Short(JoinHandle<Vec<Outcome>>);
+pub(crate) struct Short {
+    length: Length,
+    thread: JoinHandle<Vec<Outcome>>,
+}
 
 impl Short {
     /// Starts the seeds in the background.
     ///
     /// # Errors
     /// The output of cargo, if the simulation cannot be built.
-    pub(crate) fn start(repository: &Repository) -> Result<Self, String> {
+    pub(crate) fn start(repository: &Repository, length: Length) -> Result<Self, String> {
         let bench = Bench {
-            program: build(repository)?,
+            program: build(repository, length)?,
             root: repository.root().to_owned(),
-            nice: on_path("nice"),
+            niceness: 19,
         };
-        Ok(Self(std::thread::spawn(move || {
-            let runs = Options::short();
+        let thread = std::thread::spawn(move || {
+            let runs = Options::of_tests(length);
             outcomes(&bench, &runs.iter().chain(runs.last()).collect::<Vec<_>>())
-        })))
+        });
+        Ok(Self { length, thread })
     }
 
     /// Waits for the seeds and prints their results. Returns the numbers of passed and failed runs. The repeated run passes
     /// if its trace is that of the first.
     pub(crate) fn finish(self) -> (u64, u64) {
-        let mut outcomes = self.0.join().unwrap_or_default();
+        let mut outcomes = self.thread.join().unwrap_or_default();
         let again = outcomes.pop().map(|outcome| outcome.trace());
         let traces = [outcomes.last().map(Outcome::trace), again];
         let traces = traces.map(Option::unwrap_or_default);
@@ -45,7 +49,7 @@ impl Short {
             traces.join(" and ")
         ));
         let mut harvest = Harvest::default();
-        for (outcome, options) in outcomes.into_iter().zip(Options::short()) {
+        for (outcome, options) in outcomes.into_iter().zip(Options::of_tests(self.length)) {
             if outcome.is_failure() {
                 console::say(&outcome.report(&options.replay(outcome.seed())));
             }

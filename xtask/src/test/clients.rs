@@ -35,10 +35,12 @@ const MINIO: &[&str] = &[
     "minio-server=2025.01.20.14.49.07",
     "minio-client=2025.08.13.08.35.41",
 ];
-/// The tests manage buckets and users with Terraform's AWS provider.
+/// The long run manages buckets and users with Terraform's AWS provider.
 const TERRAFORM: &[&str] = &["terraform=1.15.5", "terraform-provider-aws=6.46.0"];
 /// The tests ask for reflection and health with it.
 const GRPCURL: &[&str] = &["grpcurl=1.9.3"];
+/// Checks the licences and bans of `deny.toml`.
+const CARGO_DENY: &[&str] = &["cargo-deny=0.19.0"];
 /// Arguments of cargo for Garage: with one database, and with bundled C libraries.
 const GARAGE: [&str; 8] = [
     "install",
@@ -115,8 +117,9 @@ pub(super) fn problems(bench: &Bench<'_>) -> Vec<String> {
             scope.spawn(|| from_pip(bench)),
             scope.spawn(|| from_npm(bench)),
             scope.spawn(|| from_conda(bench, "minio", MINIO)),
-            scope.spawn(|| from_conda(bench, "terraform", TERRAFORM)),
+            scope.spawn(|| terraform(bench)),
             scope.spawn(|| from_conda(bench, "grpcurl", GRPCURL)),
+            scope.spawn(|| install_cargo_deny(bench)),
         ];
         let compiled = [from_cargo(bench), garage(bench)];
         let mut results: Vec<Result<(), String>> = others
@@ -138,6 +141,49 @@ pub(super) fn problems(bench: &Bench<'_>) -> Vec<String> {
         console::say("clients: all are installed");
     }
     problems
+}
+
+fn terraform(bench: &Bench<'_>) -> Result<(), String> {
+    if bench.length == Length::Short {
+        return Ok(());
+    }
+    from_conda(bench, "terraform", TERRAFORM)
+}
+
+pub(super) fn install_cargo_deny(bench: &Bench<'_>) -> Result<(), String> {
+    if on_path("cargo-deny").is_some() {
+        return Ok(());
+    }
+    from_conda(bench, "cargo-deny", CARGO_DENY)
+}
+
+fn downloads(bench: &Bench<'_>) -> PathBuf {
+    bench.clients().join("downloads")
+}
+
+/// Prepares a program so that pip and npm keep their downloads below the target folder, and not in the home folder.
+pub(super) fn installer(bench: &Bench<'_>, program: PathBuf) -> Command {
+    let mut command = Command::new(program);
+    command.env("XDG_CACHE_HOME", downloads(bench));
+    command.env("npm_config_cache", downloads(bench).join("npm"));
+    command
+}
+
+/// micromamba lists every environment in the home folder, whatever its settings say. So it gets a home of its own, and
+/// is told where the settings of the user are, which may name a mirror.
+fn micromamba(bench: &Bench<'_>) -> Option<Command> {
+    let mut command = installer(bench, on_path("micromamba")?);
+    command.env("HOME", downloads(bench));
+    command.env("MAMBA_ROOT_PREFIX", downloads(bench).join("mamba"));
+    for (variable, name) in [("CONDARC", ".condarc"), ("MAMBARC", ".mambarc")] {
+        let settings = std::env::home_dir().map(|home| home.join(name));
+        if let Some(settings) = settings.filter(|file| file.is_file())
+            && std::env::var_os(variable).is_none()
+        {
+            command.env(variable, settings);
+        }
+    }
+    Some(command)
 }
 
 /// Returns whether the folder was installed from exactly this list.
@@ -171,7 +217,7 @@ fn python_environment(bench: &Bench<'_>, (name, list): (&str, &str)) -> Result<(
         make.arg("--without-pip");
     }
     done(&run_quiet(&mut make, root), "python3 -m venv")?;
-    let mut pip = Command::new(bench.clients().join("venv/bin/python"));
+    let mut pip = installer(bench, bench.clients().join("venv/bin/python"));
     pip.args(["-m", "pip", "--python"])
         .arg(environment.join("bin/python"));
     pip.args([
@@ -206,10 +252,9 @@ fn from_conda(bench: &Bench<'_>, name: &str, packages: &[&str]) -> Result<(), St
     if is_filled(&folder, &wanted) {
         return Ok(());
     }
-    let micromamba = on_path("micromamba");
-    let micromamba = micromamba.ok_or_else(|| format!("{name} is installed with micromamba"))?;
+    let create = micromamba(bench);
+    let mut create = create.ok_or_else(|| format!("{name} is installed with micromamba"))?;
     let _ = std::fs::remove_dir_all(&folder);
-    let mut create = Command::new(micromamba);
     create.args(["create", "--yes", "--quiet", "--override-channels"]);
     create.args(["--channel", "conda-forge", "--prefix"]);
     create.arg(&folder).args(packages);
@@ -234,7 +279,7 @@ fn from_npm(bench: &Bench<'_>) -> Result<(), String> {
     if is_filled(&folder, &wanted) {
         return Ok(());
     }
-    let mut install = Command::new(npm);
+    let mut install = installer(bench, npm);
     install.args(["ci", "--ignore-scripts", "--no-audit", "--no-fund"]);
     done(&run_quiet(&mut install, &folder), "npm ci")?;
     filled(&folder, &wanted)

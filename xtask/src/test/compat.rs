@@ -13,10 +13,14 @@ use super::tally::{self, Tally};
 use super::{Bench, Length, clients};
 use crate::subprocess::{cargo, run_shown};
 
-/// The clients of the short run. Only the long run compiles the Rust SDKs.
-const SHORT: &str = "cases,aws-cli-1,aws-cli-2,boto3,boto3-debian,chromium,curl,minio-js,minio-py,obstore,s3cmd,s3fs,s5cmd,survey";
+/// The clients of the short run. The long run adds the Rust SDKs, and Debian's older aws-cli and boto3.
+const SHORT: &str =
+    "cases,aws-cli-1,boto3,chromium,curl,minio-js,minio-py,obstore,s3cmd,s3fs,s5cmd,survey";
 
 pub(super) fn run(bench: &Bench<'_>) -> Tally {
+    if !bench.selection.compat_suite {
+        return Tally::default();
+    }
     let tally = compared(bench, "no");
     tally + sdk_tests(bench)
 }

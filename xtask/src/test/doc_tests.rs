@@ -12,8 +12,7 @@ pub(super) fn run(bench: &Bench<'_>) -> Tally {
         return Tally::default();
     }
     // A build of fewer crates would select other features and compile the dependencies again.
-    let arguments = ["test", "--doc", "--locked", "--workspace"];
-    let finished = bench.cargo(&arguments);
+    let finished = bench.cargo(&["test"], &["--doc"]);
     Tally::of_run(tally::libtest(&finished.output), finished.success)
 }
 

@@ -1,13 +1,14 @@
 //! Installs, lints and tests the client libraries and `cairn cp` against one server. `clients/tests` has the cases.
 
-use std::process::Command;
-
 use super::tally::{self, Tally};
-use super::{Bench, Length};
+use super::{Bench, Length, clients};
 use crate::console;
 use crate::subprocess::run_shown;
 
 pub(super) fn run(bench: &Bench<'_>) -> Tally {
+    if !bench.selection.libraries {
+        return Tally::default();
+    }
     let python = bench.clients().join("libraries/bin/python");
     if !python.exists() && !bench.strict {
         console::say("libraries: skipped, because their environment is not installed");
@@ -16,7 +17,7 @@ pub(super) fn run(bench: &Bench<'_>) -> Tally {
             ..Tally::default()
         };
     }
-    let mut tests = Command::new(bench.binaries().join("with-server"));
+    let mut tests = clients::installer(bench, bench.binaries().join("with-server"));
     tests
         .arg("--")
         .arg(python)

@@ -15,14 +15,20 @@ pub(crate) fn forget(target: &Path) {
     let _ = std::fs::remove_file(path(target));
 }
 
-/// Prints each skipped test with its reason and returns their number.
-pub(crate) fn print(target: &Path) -> u64 {
-    let log = std::fs::read_to_string(path(target)).unwrap_or_default();
-    let skipped = parse(&log);
-    for (test, reason) in &skipped {
+/// Prints each test that has skipped itself, with its reason.
+pub(crate) fn print(target: &Path) {
+    for (test, reason) in parse(&read(target)) {
         console::say(&format!("skipped: {test}: {reason}"));
     }
-    skipped.len() as u64
+}
+
+/// The number of tests that have skipped themselves.
+pub(crate) fn count(target: &Path) -> u64 {
+    parse(&read(target)).len() as u64
+}
+
+fn read(target: &Path) -> String {
+    std::fs::read_to_string(path(target)).unwrap_or_default()
 }
 
 /// Returns one reason per test, even if the log has several.

@@ -1,5 +1,4 @@
-//! Runs the unit, property and process tests of all crates with nextest or, if it is not installed, `cargo
-//! test`.
+//! Runs the tests of all crates with nextest, in three groups. Without nextest, `cargo test` runs them all at once.
 
 use std::num::NonZero;
 use std::sync::{Mutex, PoisonError};
@@ -9,49 +8,114 @@ use super::tally::{self, Tally};
 use super::{Bench, Length, skips};
 use crate::console;
 use crate::stopwatch::Stopwatch;
-use crate::subprocess::{on_path, run_filtered};
+use crate::subprocess::{on_path, run_filtered, with_niceness};
 
-pub(super) fn run(bench: &Bench<'_>) -> Tally {
-    skips::forget(&bench.target);
-    let tally = if on_path("cargo-nextest").is_some() {
-        by_nextest(bench)
-    } else {
-        by_cargo(bench)
-    };
-    if bench.length == Length::Short {
-        let repository = bench.repository;
-        let sources = repository.files(&repository.paths(), "rs");
-        for reason in skips::ignored(&sources) {
-            console::say(&format!("skipped without --long: {reason}"));
-        }
-    }
-    tally.with_skipped(skips::print(&bench.target))
+/// The tests that only compute, or have a simulated clock. They pass however little of a processor they get.
+const CRATES: &str = "package(/^cairn-(cutting|data|digest|erasure|explorer|keyspace|objects|placement|policy|s3|sites|state|storage-node|tlog|wire)$/) \
+    | binary_id(cairn-metadata::journal_durability) | binary_id(cairn-metadata::raft_cluster) | binary_id(cairn-tests::sim)";
+/// The tests with a cluster of processes. They mostly wait, but regard a slow process as failed.
+const CLUSTERS: &str =
+    "binary_id(cairn-tests::cluster) | (binary_id(cairn-tests::released) & test(/^cluster_/))";
+
+/// The tests of one run of nextest.
+struct TestGroup<'f> {
+    filter: &'f str,
+    /// The profile in `.config/nextest.toml` for a short run.
+    profile: &'static str,
+    threads: usize,
+    niceness: u8,
 }
 
-fn by_nextest(bench: &Bench<'_>) -> Tally {
-    let mut arguments = vec![
-        "nextest",
-        "run",
-        "--workspace",
-        "--locked",
+/// Runs the tests that have sockets, files or processes, and so real time limits.
+pub(super) fn of_servers(bench: &Bench<'_>) -> Tally {
+    if !has_nextest() {
+        return by_cargo(bench);
+    }
+    let group = TestGroup {
+        filter: &format!("not ({CRATES} | {CLUSTERS})"),
+        profile: "default",
+        // Many tests wait for disks, processes or timeouts.
+        threads: 2 * processors() + 1,
+        niceness: 0,
+    };
+    by_nextest(bench, &group)
+}
+
+pub(super) fn of_clusters(bench: &Bench<'_>) -> Tally {
+    let group = TestGroup {
+        filter: CLUSTERS,
+        profile: "clusters",
+        threads: processors(),
+        niceness: 0,
+    };
+    by_nextest(bench, &group)
+}
+
+pub(super) fn of_crates(bench: &Bench<'_>) -> Tally {
+    let group = TestGroup {
+        filter: CRATES,
+        profile: "crates",
+        threads: processors(),
+        // They yield to the tests of clusters, and the simulation yields to both.
+        niceness: 10,
+    };
+    by_nextest(bench, &group)
+}
+
+/// Prints why tests were skipped, and counts those that only the long run has.
+pub(super) fn skipped(bench: &Bench<'_>) -> Tally {
+    skips::print(&bench.target);
+    if bench.length == Length::Long || !bench.selection.is_complete {
+        return Tally::default();
+    }
+    let repository = bench.repository;
+    let reasons = skips::ignored(&repository.files(&repository.paths(), "rs"));
+    for reason in &reasons {
+        console::say(&format!("skipped without --long: {reason}"));
+    }
+    Tally {
+        skipped: reasons.len() as u64,
+        ..Tally::default()
+    }
+}
+
+fn has_nextest() -> bool {
+    on_path("cargo-nextest").is_some()
+}
+
+fn by_nextest(bench: &Bench<'_>, group: &TestGroup<'_>) -> Tally {
+    let Some(selected) = bench.selection.filter().filter(|_| has_nextest()) else {
+        return Tally::default();
+    };
+    let mut command = bench.command(&["nextest", "run"]);
+    // Without these, cargo would also compile the examples.
+    command.args(["--lib", "--bins", "--tests"]);
+    command.args(["--filterset", &format!("({}) & ({selected})", group.filter)]);
+    command.args([
         "--no-fail-fast",
-    ];
+        "--test-threads",
+        &group.threads.to_string(),
+    ]);
     // Print a line for each test. `Progress` shows only some of them.
-    arguments.extend(["--status-level", "pass"]);
-    let threads = threads();
-    arguments.extend(["--test-threads", &threads]);
-    if bench.length == Length::Long {
-        arguments.extend(["--profile", "long", "--run-ignored", "all"]);
+    command.args(["--status-level", "pass"]);
+    if !bench.selection.is_complete {
+        command.arg("--no-tests=pass");
     }
+    match bench.length {
+        Length::Short => command.args(["--profile", group.profile]),
+        Length::Long => command.args(["--profile", "long", "--run-ignored", "all"]),
+    };
     let progress = Progress::default();
-    let mut command = bench.command(&arguments);
     let shown = |line: &str| progress.shows(line);
+    let mut command = with_niceness(command, group.niceness);
     let finished = run_filtered(&mut command, bench.repository.root(), &shown);
-    console::say("the slowest tests:");
-    for line in slowest(&finished.output) {
-        console::say(line);
+    let slowest = slowest(&finished.output).join("\n");
+    console::say(&format!("the slowest tests:\n{slowest}"));
+    // nextest counts the tests of the other groups as skipped.
+    Tally {
+        skipped: 0,
+        ..Tally::of_run(tally::nextest(&finished.output), finished.success)
     }
-    Tally::of_run(tally::nextest(&finished.output), finished.success)
 }
 
 /// Number of slow tests that are listed.
@@ -78,10 +142,8 @@ fn slowest(output: &str) -> Vec<&str> {
         .collect()
 }
 
-/// Two test threads per CPU, because many tests wait for disks, processes or timeouts.
-fn threads() -> String {
-    let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
-    (2 * processors).to_string()
+fn processors() -> usize {
+    std::thread::available_parallelism().map_or(1, NonZero::get)
 }
 
 /// Selects the lines to show: all lines except those of passed tests, and one line of a passed test every 20
@@ -110,20 +172,18 @@ impl Progress {
 }
 
 fn by_cargo(bench: &Bench<'_>) -> Tally {
-    let mut arguments = vec![
-        "test",
-        "--workspace",
-        "--locked",
-        "--lib",
-        "--bins",
-        "--tests",
-    ];
-    arguments.extend(["--no-fail-fast", "--"]);
+    if !bench.selection.is_complete {
+        console::say("cargo-nextest is not installed, so the tests of all crates run");
+    }
+    let mut arguments = vec!["--lib", "--bins", "--tests", "--no-fail-fast", "--"];
     if bench.length == Length::Long {
         arguments.push("--include-ignored");
     }
-    let finished = bench.cargo(&arguments);
-    Tally::of_run(tally::libtest(&finished.output), finished.success)
+    let finished = bench.cargo(&["test"], &arguments);
+    Tally {
+        skipped: 0,
+        ..Tally::of_run(tally::libtest(&finished.output), finished.success)
+    }
 }
 
 #[cfg(test)]

@@ -1,0 +1,126 @@
+//! Provides the program of the newest release, from which the tests upgrade a cluster.
+//!
+//! ```text
+//! CAIRN_RELEASED ─ or ─ ../shared/released/COMMIT/cairn.xz ─ or, with --long ─ a build of the commit
+//! ```
+//!
+//! The program is kept in `target/released/COMMIT`, so a later short run finds what a long run has built.
+
+use std::fs::{self, File};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use super::{Bench, Length};
+use crate::console;
+use crate::subprocess::{cargo, run_quiet, run_shown};
+
+/// The list of releases: version and commit, the newest one last.
+const RELEASES: &str = "tests/released/releases.tsv";
+/// The folder beside the repository that has the programs of releases.
+const ARCHIVE: &str = "../shared/released";
+
+/// Returns the program, or `None` if only a long run could provide it.
+pub(super) fn program(bench: &Bench<'_>) -> Result<Option<PathBuf>, String> {
+    if let Some(given) = std::env::var_os("CAIRN_RELEASED").filter(|path| !path.is_empty()) {
+        let absolute = std::path::absolute(given);
+        return absolute.map(Some).map_err(|why| why.to_string());
+    }
+    let root = bench.repository.root();
+    let list = fs::read_to_string(root.join(RELEASES)).map_err(about(Path::new(RELEASES)))?;
+    let commit = newest_commit(&list).ok_or_else(|| format!("{RELEASES} names no release"))?;
+    let folder = bench.target.join("released").join(commit);
+    let program = folder.join("cairn");
+    if program.is_file() {
+        return Ok(Some(program));
+    }
+    fs::create_dir_all(&folder).map_err(about(&folder))?;
+    let packed = root.join(ARCHIVE).join(commit).join("cairn.xz");
+    let complete = if packed.is_file() {
+        unpack(&packed, &folder)?
+    } else if bench.length == Length::Long {
+        build(root, commit, &folder)?
+    } else {
+        console::say(&format!(
+            "there is no {ARCHIVE}/{commit}/cairn.xz; `--long` builds the release from its commit"
+        ));
+        return Ok(None);
+    };
+    // The program gets its name last, so that an interrupted run leaves no part of it.
+    fs::rename(complete, &program).map_err(about(&program))?;
+    let _ = fs::remove_dir_all(folder.join("source"));
+    Ok(Some(program))
+}
+
+fn newest_commit(list: &str) -> Option<&str> {
+    let mut lines = list.lines().map(str::trim);
+    let newest = lines.rfind(|line| !line.is_empty() && !line.starts_with('#'))?;
+    newest.split_whitespace().nth(1)
+}
+
+fn unpack(packed: &Path, folder: &Path) -> Result<PathBuf, String> {
+    let unpacked = folder.join("cairn.unpacked");
+    let file = File::create(&unpacked).map_err(about(&unpacked))?;
+    let mut xz = Command::new("xz");
+    xz.args(["--decompress", "--stdout"]).arg(packed);
+    let status = xz.stdout(file).status();
+    let status = status.map_err(|why| format!("cannot run xz: {why}"))?;
+    if !status.success() {
+        return Err(format!("xz cannot unpack {}", packed.display()));
+    }
+    fs::set_permissions(&unpacked, fs::Permissions::from_mode(0o755)).map_err(about(&unpacked))?;
+    Ok(unpacked)
+}
+
+fn build(root: &Path, commit: &str, folder: &Path) -> Result<PathBuf, String> {
+    console::say(&format!("building the release {commit} from its commit"));
+    let source = folder.join("source");
+    let _ = fs::remove_dir_all(&source);
+    let mut clone = Command::new("git");
+    clone.args(["clone", "--quiet", "--shared", "--no-checkout", "."]);
+    clone.arg(&source);
+    let mut checkout = Command::new("git");
+    checkout.arg("-C").arg(&source);
+    checkout.args(["checkout", "--quiet", "--detach", commit]);
+    for mut git in [clone, checkout] {
+        let finished = run_quiet(&mut git, root);
+        if !finished.success {
+            return Err(format!(
+                "cannot check out {commit}, which a shallow clone may lack: {}",
+                finished.output.trim()
+            ));
+        }
+    }
+    let mut build = cargo();
+    build.args(["build", "--quiet", "--locked", "--profile", "quick"]);
+    build.args(["--package", "cairn", "--target-dir", "target"]);
+    if !run_shown(&mut build, &source).success {
+        return Err(format!("the release {commit} cannot be compiled"));
+    }
+    Ok(source.join("target/quick/cairn"))
+}
+
+fn about(path: &Path) -> impl Fn(std::io::Error) -> String {
+    move |why| format!("{}: {why}", path.display())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::repository::Repository;
+
+    #[test]
+    fn the_last_line_names_the_newest_release() {
+        let list = "# version\tcommit\r\n0.1.0\te6f3ea21\r\n0.2.0\t12345678 \r\n\r\n# end\r\n";
+        assert_eq!(newest_commit(list), Some("12345678"));
+        assert_eq!(newest_commit("# version\tcommit\n"), None);
+    }
+
+    #[test]
+    fn the_newest_release_has_a_folder_of_lists() {
+        let repository = Repository::of_this_build();
+        let list = repository.root().join(RELEASES);
+        let text = fs::read_to_string(&list).unwrap();
+        assert!(list.with_file_name(newest_commit(&text).unwrap()).is_dir());
+    }
+}
