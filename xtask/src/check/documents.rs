@@ -11,10 +11,11 @@ const README: &str = "README.md";
 const INDEX: &str = "docs/README.md";
 
 /// Pages that readers expect: the index, and those in the root folder.
-const ROOT_PAGES: [&str; 6] = [
+const ROOT_PAGES: [&str; 7] = [
     README,
     INDEX,
     "ARCHITECTURE.md",
+    "CHANGELOG.md",
     "LICENSE",
     "CONTRIBUTING.md",
     "SECURITY.md",

@@ -8,7 +8,7 @@ use std::process::Command;
 use super::{Done, Release, output};
 
 /// Files of the repository, and where they are installed.
-const FILES: [(&str, &str); 11] = [
+const FILES: [(&str, &str); 12] = [
     ("packaging/systemd/cairn.service", SERVICES),
     ("packaging/systemd/cairn-gateway.service", SERVICES),
     ("packaging/systemd/cairn-storage-node.service", SERVICES),
@@ -20,6 +20,7 @@ const FILES: [(&str, &str); 11] = [
     ("monitoring/prometheus-alerts.yaml", EXAMPLES),
     ("monitoring/grafana-dashboard.json", EXAMPLES),
     ("README.md", DOCUMENTS),
+    ("CHANGELOG.md", DOCUMENTS),
 ];
 const SERVICES: &str = "usr/lib/systemd/system";
 pub(super) const SETTINGS: &str = "etc/cairn";
