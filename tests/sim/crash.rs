@@ -26,9 +26,7 @@ enum Effect {
 
 /// Returns bytes that differ for each name and offset.
 fn content(name: u8, length: usize) -> Vec<u8> {
-    (0..length)
-        .map(|at| name ^ u8::try_from((at * 31 + at / 251) % 256).unwrap())
-        .collect()
+    cairn_world::sim::seeded_bytes(name.into(), length)
 }
 
 fn put(key: &'static str, name: u8, length: usize) -> Step {

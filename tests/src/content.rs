@@ -1,8 +1,7 @@
 //! Object contents that can be recreated from a seed and a length.
 
 use cairn_compat_suite::checksums;
-
-use crate::random::Random;
+use cairn_world::sim::seeded_bytes;
 
 /// Bytes that follow from a seed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,13 +16,7 @@ impl Piece {
     /// The bytes.
     #[must_use]
     pub fn bytes(self) -> Vec<u8> {
-        let mut random = Random::new(self.seed);
-        let mut bytes = Vec::with_capacity(self.length + 8);
-        while bytes.len() < self.length {
-            bytes.extend_from_slice(&random.next_u64().to_le_bytes());
-        }
-        bytes.truncate(self.length);
-        bytes
+        seeded_bytes(self.seed, self.length)
     }
 }
 
@@ -53,10 +46,13 @@ impl Content {
     /// Returns all bytes.
     #[must_use]
     pub fn bytes(&self) -> Vec<u8> {
-        self.pieces()
-            .iter()
-            .flat_map(|piece| piece.bytes())
-            .collect()
+        // Collecting single bytes would take most of the time of a test, because this crate is not optimised.
+        let mut pieces = self.pieces().iter().map(|piece| piece.bytes());
+        let mut bytes = pieces.next().unwrap_or_default();
+        for piece in pieces {
+            bytes.extend_from_slice(&piece);
+        }
+        bytes
     }
 
     /// The ETag that S3 assigns to such an object, with its quotes.
@@ -93,6 +89,16 @@ mod tests {
             .bytes()
         );
         assert_eq!(Piece { seed: 3, length: 0 }.bytes(), b"");
+    }
+
+    /// The data directories of releases contain such pieces.
+    #[test]
+    fn the_bytes_of_a_seed_never_change() {
+        let piece = Piece {
+            seed: 0,
+            length: 11,
+        };
+        assert_eq!(hex::encode(piece.bytes()), "afcd1d7b39a820e2f465b9");
     }
 
     #[test]

@@ -64,6 +64,7 @@ const BLOCK: usize = 4_096;
 /// The file cannot be read.
 #[must_use]
 pub fn blocks_with_data(path: &Path) -> Vec<u64> {
+    static ZEROS: [u8; BLOCK] = [0; BLOCK];
     let mut file = OpenOptions::new()
         .read(true)
         .open(path)
@@ -79,7 +80,7 @@ pub fn blocks_with_data(path: &Path) -> Vec<u64> {
         if read == 0 {
             break;
         }
-        if block.iter().any(|byte| *byte != 0) {
+        if !ZEROS.starts_with(&block) {
             found.push(at);
         }
     }

@@ -18,6 +18,8 @@ const DIGEST_PREFIX: &[u8] = b"cairn cell table 1\0";
 
 /// CRC-32C (Castagnoli) as in iSCSI (RFC 3720).
 #[must_use]
+// The whole algorithm would be compiled into each caller, and in the build of the tests most callers are not optimised.
+#[inline(never)]
 pub fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(bytes)
 }

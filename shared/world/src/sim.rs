@@ -16,5 +16,5 @@ pub mod faults;
 
 pub use clock::SimClock;
 pub use disk::SimDisk;
-pub use entropy::{SeededRng, SimEntropy};
+pub use entropy::{SeededRng, SimEntropy, seeded_bytes};
 pub use faults::{Fault, FaultOn};

@@ -53,12 +53,27 @@ impl SeededRng {
 
     /// Fills `bytes`.
     pub fn fill(&mut self, bytes: &mut [u8]) {
-        for piece in bytes.chunks_mut(8) {
-            let drawn = self.next_u64().to_le_bytes();
-            piece
-                .iter_mut()
-                .zip(drawn)
-                .for_each(|(byte, drawn)| *byte = drawn);
+        fill_with(bytes, || self.next_u64());
+    }
+}
+
+/// Returns the first `length` bytes of the splitmix64 sequence of `seed`. Tests need gigabytes of them, and this crate
+/// is optimised in their build.
+#[must_use]
+pub fn seeded_bytes(mut seed: u64, length: usize) -> Vec<u8> {
+    let mut bytes = vec![0; length];
+    fill_with(&mut bytes, || split_mix(&mut seed));
+    bytes
+}
+
+fn fill_with(bytes: &mut [u8], mut next: impl FnMut() -> u64) {
+    let (words, rest) = bytes.as_chunks_mut::<8>();
+    for word in words {
+        *word = next().to_le_bytes();
+    }
+    if !rest.is_empty() {
+        for (byte, drawn) in rest.iter_mut().zip(next().to_le_bytes()) {
+            *byte = drawn;
         }
     }
 }

@@ -106,7 +106,9 @@ pub(super) fn cells(header: &ShardHeader) -> Vec<Bytes> {
     let stripes = 0..header.coding.stripes(header.chunk_len);
     let cell = |stripe| {
         let len = header.coding.cell_len(header.chunk_len, stripe);
-        (0..len).map(|at| (at * 7 + stripe * 13) as u8).collect()
+        let period: Vec<u8> = (0..256).map(|at| (at * 7 + stripe * 13) as u8).collect();
+        let len = usize::try_from(len).unwrap();
+        Bytes::from(period.repeat(len.div_ceil(period.len()))).slice(..len)
     };
     stripes.map(cell).collect()
 }
