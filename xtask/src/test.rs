@@ -1,9 +1,10 @@
 //! `cargo xtask test`: runs all checks and tests and counts the results.
 //!
 //! ```text
-//!                   ┌──────────────────── simulation, at the lowest priority ─────────────────────┐
-//! check ─┬─ build ──┴┬─ servers ─┬─ clusters ────────────────┬─┬─ compat-suite ─┬─ doc tests ─────┴─ public suite ─ guard
-//!        └─ clients ─┘           └─ crates, at low priority ─┘ └─ libraries ────┘
+//!                   ┌───────────── simulation, at the lowest priority ─────────────┐
+//! check ─┬─ build ──┴┬─ servers ─┬─ clusters ────────────────┬─┬─ compat-suite ─┬──┴─ public suite ─ guard
+//!        └─ clients ─┘           └─ crates, at low priority ─┘ ├─ libraries ────┤
+//!                                                              └─ doc tests ────┘
 //! ```
 //!
 //! With two processors, a run is as long as its work takes them, unless they are idle. So stages that mostly wait have
@@ -154,7 +155,7 @@ const fn stage(name: &'static str, run: fn(&Bench<'_>) -> Tally) -> Stage {
 }
 
 /// The steps of a run. The stages of one step run at the same time.
-const STEPS: [&[Stage]; 10] = [
+const STEPS: [&[Stage]; 9] = [
     &[stage("check", checked)],
     &[
         stage("build", built_and_simulating),
@@ -169,8 +170,8 @@ const STEPS: [&[Stage]; 10] = [
     &[
         stage("compat-suite", compat::run),
         stage("libraries", libraries::run),
+        stage("doc tests", doc_tests::run),
     ],
-    &[stage("doc tests", doc_tests::run)],
     &[stage("simulation", simulated)],
     &[stage("public suite", public_suite::run)],
     &[stage("guard", guard::run)],

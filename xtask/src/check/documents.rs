@@ -153,10 +153,11 @@ fn named_paths(text: &str) -> impl Iterator<Item = &str> {
 mod tests {
     use super::*;
 
-    const PATHS: [&str; 11] = [
+    const PATHS: [&str; 12] = [
         README,
         INDEX,
         "ARCHITECTURE.md",
+        "CHANGELOG.md",
         "LICENSE",
         "CONTRIBUTING.md",
         "SECURITY.md",

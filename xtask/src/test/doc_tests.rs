@@ -3,6 +3,7 @@
 use super::Bench;
 use super::tally::{self, Tally};
 use crate::console;
+use crate::subprocess::run_filtered;
 
 pub(super) fn run(bench: &Bench<'_>) -> Tally {
     let repository = bench.repository;
@@ -12,8 +13,17 @@ pub(super) fn run(bench: &Bench<'_>) -> Tally {
         return Tally::default();
     }
     // A build of fewer crates would select other features and compile the dependencies again.
-    let finished = bench.cargo(&["test"], &["--doc"]);
+    let mut command = bench.command(&["test", "--doc"]);
+    // Most crates have no example, and would fill the output with empty results.
+    let is_shown = |line: &str| !is_about_no_test(line);
+    let finished = run_filtered(&mut command, repository.root(), &is_shown);
     Tally::of_run(tally::libtest(&finished.output), finished.success)
+}
+
+fn is_about_no_test(line: &str) -> bool {
+    let starts = ["Doc-tests ", "running 0 tests", "test result: ok. 0 passed"];
+    let line = line.trim();
+    line.is_empty() || starts.iter().any(|start| line.starts_with(start))
 }
 
 /// Returns whether a documentation comment has a code block that rustdoc runs.

@@ -88,8 +88,8 @@ fn by_nextest(bench: &Bench<'_>, group: &TestGroup<'_>) -> Tally {
         return Tally::default();
     };
     let mut command = bench.command(&["nextest", "run"]);
-    // Without these, cargo would also compile the examples.
-    command.args(["--lib", "--bins", "--tests"]);
+    // Without this, cargo would also compile the examples.
+    command.arg("--tests");
     command.args(["--filterset", &format!("({}) & ({selected})", group.filter)]);
     command.args([
         "--no-fail-fast",
@@ -175,7 +175,7 @@ fn by_cargo(bench: &Bench<'_>) -> Tally {
     if !bench.selection.is_complete {
         console::say("cargo-nextest is not installed, so the tests of all crates run");
     }
-    let mut arguments = vec!["--lib", "--bins", "--tests", "--no-fail-fast", "--"];
+    let mut arguments = vec!["--tests", "--no-fail-fast", "--"];
     if bench.length == Length::Long {
         arguments.push("--include-ignored");
     }
