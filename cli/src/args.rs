@@ -613,7 +613,7 @@ pub(crate) struct HealthArgs {
     #[arg(long)]
     pub(crate) live: bool,
     /// Check also whether the process accepts writes. Without this option, it is enough that everything can be read.
-    /// Use it before you stop another node
+    /// It also succeeds while a node is missing; `cairn admin cluster` tells whether another one may stop
     #[arg(long, conflicts_with = "live")]
     pub(crate) writes: bool,
     /// Trusted certificates for https (PEM). By default those that the system trusts

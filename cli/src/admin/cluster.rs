@@ -193,6 +193,7 @@ fn lines(cluster: &Cluster) -> Vec<String> {
         let warnings = survival.warnings.iter();
         lines.extend(warnings.map(|warning| format!("WARNING: {warning}")));
     }
+    lines.extend(cluster.nodes.iter().filter_map(not_heard_yet));
     if cluster.nodes.is_empty() && !cluster.disks.is_empty() {
         let build = cluster.server_build.as_ref();
         let shown = build.map_or_else(|| UNREPORTED.to_owned(), |build| version(Some(build)));
@@ -223,6 +224,18 @@ fn lines(cluster: &Cluster) -> Vec<String> {
 
 /// Shown for a process that runs and does not name its program.
 const UNREPORTED: &str = "version not reported: 0.1.0 or older";
+
+/// A metadata node that has just started calls no node missing for a minute. That is when an operator who upgrades a
+/// cluster decides whether the next node may stop.
+fn not_heard_yet(node: &Node) -> Option<String> {
+    let has_disks = node.roles.iter().any(|role| role == "storage");
+    (has_disks && node.silent_ms.is_none()).then(|| {
+        format!(
+            "WARNING: not heard of yet: {}. It is starting or missing.",
+            or_dash(&node.address)
+        )
+    })
+}
 
 /// The version and the commit of a process, or why they are not known.
 fn version(build: Option<&Build>) -> String {
@@ -300,6 +313,20 @@ mod tests {
             lines[3].contains("ready\t7 partitions\t2 of 4 MiB free\t/mnt/d2\t"),
             "{}",
             lines[3]
+        );
+    }
+
+    #[test]
+    fn a_storage_node_that_has_never_reported_gets_a_warning() {
+        let answer = r#"{"cluster":"c1","partitions":1,"moving":0,"disks":[],"nodes":[
+            {"id":"1","address":"n1:1","zone":"","roles":["storage"],"votes":true,"leads":true,"silent_ms":100},
+            {"id":"2","address":"n2:1","zone":"","roles":["storage"],"votes":true,"leads":false,"silent_ms":null},
+            {"id":"3","address":"","zone":"","roles":["gateway"],"votes":false,"leads":false,"silent_ms":null}]}"#;
+        let mut lines = lines(&serde_json::from_str(answer).unwrap());
+        lines.retain(|line| line.starts_with("WARNING"));
+        assert_eq!(
+            lines,
+            ["WARNING: not heard of yet: n2:1. It is starting or missing."]
         );
     }
 

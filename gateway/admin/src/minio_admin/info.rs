@@ -1,7 +1,7 @@
 //! `mc admin info`: the servers, their disks, and what the buckets contain. Only the operator of the cluster sees them.
 
 use cairn_identity::check_operator;
-use cairn_service::cluster::{ClusterInfo, DiskInfo, NodeInfo};
+use cairn_service::cluster::{BuildInfo, ClusterInfo, DiskInfo, NodeInfo};
 use cairn_service::usage::Holders;
 use serde_json::{Value, json};
 
@@ -55,7 +55,7 @@ fn disk(disk: &DiskInfo, index: usize, width: usize) -> Value {
     })
 }
 
-/// Describes a server. The version and the uptime are known of the one that answers if it is the only one.
+/// Describes a server. The uptime is known of the one that answers if it is the only one.
 fn server(
     endpoint: &str,
     node: Option<&NodeInfo>,
@@ -74,7 +74,14 @@ fn server(
     });
     if let (Some(uptime), Some(members)) = (uptime, shown.as_object_mut()) {
         members.insert("uptime".to_owned(), json!(uptime));
-        members.insert("version".to_owned(), json!(env!("CARGO_PKG_VERSION")));
+    }
+    let version = match node.map(|node| &node.build) {
+        None => Some(env!("CARGO_PKG_VERSION")),
+        Some(BuildInfo::Reported { version, .. }) => Some(version.as_str()),
+        Some(_) => None,
+    };
+    if let (Some(version), Some(members)) = (version, shown.as_object_mut()) {
+        members.insert("version".to_owned(), json!(version));
     }
     shown
 }
@@ -141,4 +148,33 @@ pub(super) async fn show(ask: &Ask<'_>) -> Result<Reply, AdminError> {
         ask.head.host(),
         ask.uptime,
     )))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_of_a_cluster_has_the_version_that_it_reports() {
+        let version = |build| {
+            let node = NodeInfo {
+                id: 1,
+                address: "n1:9100".to_owned(),
+                zone: String::new(),
+                roles: vec!["storage"],
+                votes: true,
+                leads: false,
+                silent_ms: Some(100),
+                build,
+            };
+            let shown = server(&node.address, Some(&node), Vec::new(), None);
+            shown.get("version").cloned()
+        };
+        let reported = BuildInfo::Reported {
+            version: "7.1.0".to_owned(),
+            commit: None,
+        };
+        assert_eq!(version(reported), Some(json!("7.1.0")));
+        assert_eq!(version(BuildInfo::Unreported), None);
+    }
 }
