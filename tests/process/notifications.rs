@@ -194,6 +194,10 @@ fn prepare(site: &mut Site, targets: &[Target], certificate: &Certificate) {
         format!("SSL_CERT_FILE={}", certificate.certificate.display()),
         format!("CAIRN_NOTIFY_CREDENTIALS={credentials}"),
     ];
+    add_targets(site, targets);
+}
+
+fn add_targets(site: &mut Site, targets: &[Target]) {
     site.arguments = vec!["--notify-private-addresses".to_owned()];
     for Target { name, url, .. } in targets {
         let argument = format!("--notify={name}={url}");

@@ -9,20 +9,18 @@ use rdkafka::producer::DefaultProducerContext;
 use rdkafka::{ClientConfig, Message as _, Offset, TopicPartitionList};
 
 use super::inboxes::Inbox;
-use super::programs::Certificate;
-use super::{Received, Target, delete, prepare, write};
+use super::{Received, Target, add_targets, delete, write};
 
 #[test]
 fn a_topic_gets_all_events_in_order() {
     let mut site = Site::new(1);
-    let certificate = Certificate::create(site.home());
     let mut topic = Topic::create();
     let targets = [Target {
         name: "topic",
         kind: "kafka",
         url: format!("kafka://{}/events", topic.address),
     }];
-    prepare(&mut site, &targets, &certificate);
+    add_targets(&mut site, &targets);
 
     let mut server = site.start();
     targets[0].connect(&server, &[]);
