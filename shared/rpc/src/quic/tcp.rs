@@ -62,15 +62,16 @@ pub(crate) use pool::{Connections, TcpConnection};
 pub(crate) use records::{RecordReader, RecordWriter};
 pub(crate) use server::Listener;
 
-/// Prepares a new connection. The kernel closes it if the other machine does not answer for
-/// [`tuning::IDLE_TIMEOUT`].
+/// Prepares a new connection. The kernel closes it if it is idle and the other machine does not answer.
+///
+/// It has no `TCP_USER_TIMEOUT`, because that also ends a connection whose receiver does not read while its disk pauses.
+/// The QUIC connection beside it notices a machine that is gone.
 fn prepared(tcp: TcpStream) -> io::Result<TcpStream> {
     tcp.set_nodelay(true)?;
     sockopt::set_socket_keepalive(&tcp, true)?;
     sockopt::set_tcp_keepidle(&tcp, tuning::TCP_KEEP_ALIVE)?;
     sockopt::set_tcp_keepintvl(&tcp, tuning::TCP_KEEP_ALIVE)?;
-    let silence = u32::try_from(tuning::IDLE_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
-    sockopt::set_tcp_user_timeout(&tcp, silence)?;
+    sockopt::set_tcp_keepcnt(&tcp, tuning::TCP_KEEP_ALIVE_PROBES)?;
     Ok(tcp)
 }
 
@@ -93,6 +94,28 @@ fn beside(udp: SocketAddr, port: u16) -> SocketAddr {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_receiver_that_pauses_does_not_end_the_connection() {
+        use cairn_world::Clock as _;
+        use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        // The buffers must be full during the pause.
+        sockopt::set_socket_recv_buffer_size(&listener, 64 << 10).unwrap();
+        let connected = TcpStream::connect(listener.local_addr().unwrap()).await;
+        let mut sender = prepared(connected.unwrap()).unwrap();
+        let mut receiver = prepared(listener.accept().await.unwrap().0).unwrap();
+        let sent = vec![7; 8 << 20];
+        let mut received = vec![0; sent.len()];
+        let receive = async {
+            let clock = cairn_world::real::RealClock::new();
+            clock.sleep(2 * tuning::IDLE_TIMEOUT).await;
+            receiver.read_exact(&mut received).await
+        };
+        tokio::try_join!(sender.write_all(&sent), receive).unwrap();
+        assert!(received == sent);
+    }
 
     #[test]
     fn a_port_is_a_number_or_a_word() {

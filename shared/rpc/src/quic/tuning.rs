@@ -68,6 +68,8 @@ pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(5);
 pub(crate) const TCP_BUFFER: usize = 260 << 10;
 /// The interval of keep-alive packets on a TCP connection. The kernel counts whole seconds.
 pub(crate) const TCP_KEEP_ALIVE: Duration = Duration::from_secs(1);
+/// The keep-alive packets without an answer after which a TCP connection is closed.
+pub(crate) const TCP_KEEP_ALIVE_PROBES: u32 = 2;
 /// How long an idle TCP connection is kept.
 pub(crate) const TCP_IDLE: Duration = Duration::from_secs(30);
 /// After this time a server closes an idle TCP connection. Its client has closed it before.
