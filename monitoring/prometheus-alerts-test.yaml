@@ -33,6 +33,20 @@ tests:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 1h, exp_samples: []}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 9h, exp_samples: []}
 
+  - name: a lost disk is reported until its last slot has moved
+    interval: 1m
+    input_series:
+      - {series: 'cairn_slots_lost{job="cairn",instance="gateway1"}', values: 12x10 0x10}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: CairnLostDiskNotRebuilt
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn}
+            exp_annotations:
+              summary: The shards of a lost disk are not all rebuilt yet.
+              description: 12 slots are left. Until they have moved, the store survives fewer losses.
+      - {eval_time: 15m, alertname: CairnLostDiskNotRebuilt, exp_alerts: []}
+
   - name: no metrics arrive
     interval: 1m
     input_series: []

@@ -94,6 +94,13 @@ groups:
             is almost full.
           description: New objects can fill another {{ $value | humanizePercentage }} of it. After that, uploads are refused with the status 507. Add disks, or delete data.
 
+      - alert: CairnLostDiskNotRebuilt
+        expr: max by (job) (cairn_slots_lost) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The shards of a lost disk are not all rebuilt yet.
+          description: "{{ $value }} slots are left. Until they have moved, the store survives fewer losses."
+
       - alert: CairnRepairTakesLong
         expr: max by (job) (cairn_chunks_owed) > 0
         for: 6h

@@ -42,6 +42,7 @@ use site_upkeep::SiteUpkeep;
 use trim_changes::TrimChanges;
 use unfreeze_deletion::UnfreezeDeletion;
 
+mod batches;
 mod clear_text;
 mod count_objects;
 mod delete_keys;

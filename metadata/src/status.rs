@@ -17,8 +17,9 @@ use crate::raft::{Member, Members};
 
 /// How long a report is kept.
 const REPORT_KEPT: Duration = Duration::from_secs(24 * 3_600);
-/// How long a new replica waits for reports before it lists a node as silent.
-const GRACE: Duration = Duration::from_secs(60);
+/// How long a new replica waits for reports before it lists a node as silent. A node that has reported is silent
+/// after the same time.
+const GRACE: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Debug)]
 struct Report {

@@ -122,6 +122,7 @@ pub fn store_in(dirs: &[PathBuf]) -> Option<StoreIn> {
         parts: dirs.len(),
         incomplete: 0,
         missing: Vec::new(),
+        repair: Default::default(),
         shared: Vec::new(),
         voters: None,
     }))

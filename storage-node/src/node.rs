@@ -431,6 +431,11 @@ impl ShardService for StorageNode {
         })
     }
 
+    async fn read_for_repair(&self, read: ShardRead) -> Result<ShardCells, ShardError> {
+        let _turn = self.disk(read.disk)?.rebuilds.reading.lock().await;
+        self.read(read).await
+    }
+
     async fn delete(
         &self,
         disk: DiskId,

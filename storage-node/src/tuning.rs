@@ -114,5 +114,7 @@ const _: () = {
     // A record of a small chunk fits into one write.
     assert!(limits::SMALL_CHUNK_LEN as usize + 2 * UNIT <= RUN_LEN);
     assert!(limits::SMALL_CHUNK_LEN / UNIT_U64 + 2 <= SMALL_UNITS as u64);
+    // The batch of a deposed leader may still be at work.
+    assert!(REBUILD_ORDERS >= 2 * limits::REBUILD_BATCH_MAX);
     assert!(OPEN_UPLOADS >= limits::UPLOADS_MAX);
 };

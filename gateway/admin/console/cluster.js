@@ -13,8 +13,12 @@ const space = (disks) => {
   return [sum('free'), sum('total')]
 }
 
-const repair = (load) => {
+const isDegraded = (survival) => survival && survival.losses_now !== survival.losses
+
+const repair = (cluster, load) => {
   const owed = load.samples.at(-1)?.chunks_owed
+  // The shards of a disk that is lost or away are not counted as chunks.
+  if (!owed && isDegraded(cluster.survival)) return tile('Missing replicas', 'some', 'see the warning on this page', 'warn')
   if (owed === undefined || owed === null) return tile('Missing replicas', '–', 'not known yet')
   if (owed === 0) return tile('Missing replicas', 'none', 'everything is complete', 'good')
   const seconds = (new Date(load.repair_ends) - Date.now()) / 1000
@@ -35,13 +39,13 @@ const tiles = (cluster, load) => {
     tile('Room for objects', bytes(room), `${bytes(free)} of ${bytes(total)} are free on all disks`),
     tile('Disks', `${ready} of ${all}`, 'are in use', ready < all ? 'bad' : undefined),
     tile('Coding', cluster.coding ?? '–', cluster.failure_domain && `over ${cluster.failure_domain}s`),
-    parity === 0 ? tile('Missing replicas', 'none', 'each byte is stored only once') : repair(load))
+    parity === 0 ? tile('Missing replicas', 'none', 'each byte is stored only once') : repair(cluster, load))
 }
 
 // Says what the store survives, and what is missing for it.
 const survival = ({ survival: known }) => {
   if (!known) return undefined
-  const kind = known.losses_now === null ? 'bad' : known.losses_now === 0 ? 'warn' : 'good'
+  const kind = known.losses_now === null ? 'bad' : known.losses_now === 0 || isDegraded(known) ? 'warn' : 'good'
   return h('section', { class: `card padded stack tight survival ${kind}`, 'aria-label': 'What the store survives' },
     [known.data, known.metadata].filter(Boolean).map((text) => h('p', {}, text[0].toUpperCase() + text.slice(1))),
     known.warnings.map((text) => h('p', { class: 'small' }, text[0].toUpperCase() + text.slice(1))))

@@ -51,10 +51,10 @@ impl Jobs {
                 },
             )
         };
-        let damaged = status.work.map_or(0, |work| work.owed);
+        let work = status.work.unwrap_or_default();
         let repair = JobInfo {
-            expected: Some(damaged),
-            ..JobInfo::of_system(REPAIR, running(damaged != 0))
+            expected: Some(work.owed),
+            ..JobInfo::of_system(REPAIR, running(work.owed != 0 || work.lost_slots != 0))
         };
         let audit = JobInfo::of_system(AUDIT, JobStatus::Resting);
         let audit = match status.mark {

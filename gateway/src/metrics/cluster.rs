@@ -130,7 +130,7 @@ fn raft(raft: &RaftStatus) -> [Plain; 7] {
     ]
 }
 
-fn work(work: &WorkStatus) -> [Plain; 6] {
+fn work(work: &WorkStatus) -> [Plain; 7] {
     [
         (
             "cairn_cluster_sessions_open",
@@ -141,6 +141,11 @@ fn work(work: &WorkStatus) -> [Plain; 6] {
             "cairn_chunks_owed",
             "Suspect chunks and chunks with missing shards, which wait for repair. Counted up to 10000.",
             work.owed,
+        ),
+        (
+            "cairn_slots_lost",
+            "Slots of partitions on lost disks, whose shards are not all rebuilt yet.",
+            work.lost_slots,
         ),
         (
             "cairn_chunks_condemned",
@@ -289,6 +294,7 @@ mod tests {
             }),
             work: Some(WorkStatus {
                 owed: 7,
+                lost_slots: 5,
                 ..WorkStatus::default()
             }),
             mark: Some(MarkStatus {
@@ -319,6 +325,7 @@ mod tests {
             "cairn_raft_last_index 10".to_owned(),
             "cairn_raft_applied_index 9".to_owned(),
             "cairn_chunks_owed 7".to_owned(),
+            "cairn_slots_lost 5".to_owned(),
             "cairn_changes 8".to_owned(),
             "cairn_change_oldest_timestamp_seconds 3".to_owned(),
             "cairn_mark_discrepancies 2".to_owned(),

@@ -253,6 +253,13 @@ impl Pass {
         partitions
     }
 
+    /// The number of disks that the slots of the pass move to.
+    #[must_use]
+    pub fn disks(&self) -> usize {
+        let disks: BTreeSet<DiskId> = self.moving.values().map(|one| one.next).collect();
+        disks.len()
+    }
+
     /// The slots of a partition that belong to the pass and still have the same move as at its beginning.
     #[must_use]
     pub fn slots(&self, partition: u32, moving: &BTreeSet<Moving>) -> Vec<u8> {

@@ -1,7 +1,7 @@
-//! Rebuilds missing shards and moves shards between disks, one page of chunks at a time.
+//! Rebuilds missing shards and moves shards between disks, on all disks at once.
 //!
 //! [`super::orders`] decides which shard is rebuilt where, and [`super::moves`] which partition slots move.
-//! This task has the storage nodes do the work and proposes the entries that record it.
+//! This task hands the storage nodes [batches](super::batches) of work and proposes the entries that record it.
 //!
 //! ```text
 //!  GetCluster       ──> moves to begin, abandon or end; disks to remove ──> entries
@@ -16,8 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::{ChunkId, DiskId};
-use cairn_rpc::{MetadataError, MetadataService, Rebuild, ShardError, ShardRoutes};
+use cairn_model::{ChunkId, DiskId, limits};
+use cairn_rpc::{MetadataError, MetadataService, Rebuild, Rebuilt, ShardError, ShardRoutes};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
@@ -26,9 +26,10 @@ use cairn_wire::metadata::{
     GetMissingShards, GetSessions, LeavingDisk, MarkSuspect, Query, Refusal,
 };
 use cairn_world::{Clock, buggify};
-use futures_util::StreamExt as _;
-use futures_util::stream;
+use futures_util::future::join_all;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
+use super::batches::{self, OrderBatch};
 use super::leader_task::{LeaderTask, StepError};
 use super::moves::{self, Moving, Pass, Progress};
 use super::orders::{Seats, Subject};
@@ -41,15 +42,18 @@ const LATE: Duration = Duration::from_secs(25);
 const REST: Duration = Duration::from_secs(10);
 /// Time between two attempts to end moves that wait for sessions or missing shards.
 const END_MOVES_EVERY: Duration = Duration::from_secs(2);
-/// Longest wait for the rebuild of one shard.
+/// Longest wait for one batch of rebuilds.
 const REBUILD_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a disk is avoided after a rebuild on it took longer than [`REBUILD_TIMEOUT`], so that other
 /// rebuilds need not wait for it.
 const AVOID_HANGING: Duration = Duration::from_secs(600);
-/// Rebuilds at the same time.
-const CONCURRENT_REBUILDS: usize = 4;
-/// Chunks in one step.
-const PAGE: u32 = 64;
+/// Entries that are proposed at the same time, so that they share a flush of the journal.
+const CONCURRENT_ENTRIES: usize = 32;
+/// Chunks that one step of a pass collects for each disk that slots move to. The step lasts until the slowest disk is
+/// done, and with fewer chunks they would be divided too unevenly.
+const PASS_CHUNKS_PER_DISK: usize = 128;
+/// Pages that one step of a pass reads at most.
+const PASS_PAGES: usize = 32;
 /// Pages that one step reads to find a chunk that can be repaired now.
 const PAGES: usize = 8;
 /// The number of chunks with a remembered pause. Others are tried again sooner.
@@ -190,10 +194,10 @@ impl Repair {
             commands = self.progress.cut_overs(seats);
             commands.extend(moves::removable(cluster, seats));
         }
-        let mut changed = false;
-        for command in commands {
-            changed |= self.propose(command).await?;
-        }
+        // No two of these commands concern the same partition.
+        let proposals = stream::iter(commands).map(|command| self.propose(command));
+        let accepted: Vec<bool> = proposals.buffered(CONCURRENT_ENTRIES).try_collect().await?;
+        let changed = accepted.contains(&true);
         if changed {
             self.end_moves_due = now;
             if buggify("pass-late") {
@@ -260,15 +264,17 @@ impl Repair {
             }
         }
         let none = BTreeSet::new();
+        let good_of = |place: usize| good.get(&place).unwrap_or(&none);
+        let commands: Vec<Vec<Command>> = (subjects.iter().enumerate())
+            .map(|(place, subject)| subject.settle(good_of(place)))
+            .collect();
+        let proposals = stream::iter(commands).map(|commands| self.propose_in_order(commands));
+        let answers: Vec<Vec<bool>> = proposals.buffered(CONCURRENT_ENTRIES).try_collect().await?;
         let mut repaired = false;
-        for (place, subject) in subjects.iter().enumerate() {
-            let good = good.get(&place).unwrap_or(&none);
-            let mut whole = good.len() == subject.wanted().len();
-            for command in subject.settle(good) {
-                let accepted = self.propose(command).await?;
-                repaired |= accepted;
-                whole &= accepted;
-            }
+        for (place, (subject, accepted)) in subjects.iter().zip(answers).enumerate() {
+            repaired |= accepted.contains(&true);
+            let whole =
+                good_of(place).len() == subject.wanted().len() && !accepted.contains(&false);
             if lost.contains(&place) {
                 self.mark_suspect(subject.row()).await?;
             }
@@ -281,7 +287,7 @@ impl Repair {
         Ok(repaired)
     }
 
-    /// Does one page of the current pass over the chunk rows, or begins the next pass if one is due. Returns
+    /// Does one step of the current pass over the chunk rows, or begins the next pass if one is due. Returns
     /// whether there was a pass.
     async fn continue_pass(
         &mut self,
@@ -303,12 +309,7 @@ impl Repair {
                 }
             }
         };
-        let asked = GetChunkRows {
-            limit: page_size(),
-            after: pass.after.clone(),
-            partitions: pass.partitions(),
-        };
-        let page = self.page(Asked::GetChunkRows(asked)).await?;
+        let page = self.next_chunks(&pass).await?;
         self.rebuild_moving(&mut pass, &page, seats, moving).await?;
         pass.after = page.next;
         if !pass.after.is_empty() {
@@ -321,6 +322,31 @@ impl Repair {
             self.pass_due = now + REST;
         }
         Ok(true)
+    }
+
+    /// Reads the next chunks of a pass, enough to keep all disks busy that its slots move to.
+    async fn next_chunks(&self, pass: &Pass) -> Result<ChunkPage, MetadataError> {
+        let wanted = pass.disks() * PASS_CHUNKS_PER_DISK;
+        let mut all = ChunkPage {
+            chunks: Vec::new(),
+            next: pass.after.clone(),
+        };
+        for _ in 0..PASS_PAGES {
+            let limit = page_size();
+            let asked = GetChunkRows {
+                limit,
+                after: all.next,
+                partitions: pass.partitions(),
+            };
+            let page = self.page(Asked::GetChunkRows(asked)).await?;
+            all.chunks.extend(page.chunks);
+            all.next = page.next;
+            // The simulation asks for pages of one chunk, to have passes of many steps.
+            if all.next.is_empty() || all.chunks.len() >= wanted || limit == 1 {
+                break;
+            }
+        }
+        Ok(all)
     }
 
     /// Rebuilds the shards of moving slots on the disks that the slots move to, and notes in the pass which
@@ -397,51 +423,66 @@ impl Repair {
         Ok(rows.chunks.iter().any(same))
     }
 
-    /// Makes the storage nodes carry out all orders, a few at a time. Returns the outcome of each.
-    async fn rebuild_all(&self, orders: Vec<(usize, Rebuild)>) -> Vec<(usize, u8, Outcome)> {
-        let calls = orders.into_iter().map(|(place, order)| async move {
-            let shard = order.shard;
-            (place, shard, self.rebuild(order).await)
-        });
-        stream::iter(calls)
-            .buffer_unordered(CONCURRENT_REBUILDS)
-            .collect::<Vec<_>>()
-            .await
+    /// Makes the storage nodes carry out all orders. Each disk gets one batch at a time, and all disks work at once.
+    /// Returns the outcome of each order.
+    async fn rebuild_all(&self, mut orders: Vec<(usize, Rebuild)>) -> Vec<(usize, u8, Outcome)> {
+        let given_up = orders.extract_if(.., |_| buggify("rebuild-given-up"));
+        let mut outcomes: Vec<_> = given_up
+            .map(|(place, order)| (place, order.shard, Outcome::Failed))
+            .collect();
+        let disks = batches::by_disk(orders).into_iter();
+        let calls = disks.map(|(disk, batches)| self.rebuild_on(disk, batches));
+        outcomes.extend(join_all(calls).await.into_iter().flatten());
+        outcomes
     }
 
-    async fn rebuild(&self, order: Rebuild) -> Outcome {
-        let (chunk, shard, disk) = (order.chunk.sha256, order.shard, order.disk);
-        if self.hangs(disk) || buggify("rebuild-given-up") {
-            return Outcome::Failed;
+    async fn rebuild_on(
+        &self,
+        disk: DiskId,
+        batches: Vec<OrderBatch>,
+    ) -> Vec<(usize, u8, Outcome)> {
+        let mut outcomes = Vec::new();
+        for OrderBatch { places, orders, .. } in batches {
+            let mut results = self.send_batch(disk, orders.clone()).await.into_iter();
+            for (place, order) in places.into_iter().zip(&orders) {
+                let outcome = results.next().map(|result| outcome_of(order, result));
+                outcomes.push((place, order.shard, outcome.unwrap_or(Outcome::Failed)));
+            }
         }
-        let route = self.disks.route(disk);
+        outcomes
+    }
+
+    /// Returns the results of the orders, or none if the disk cannot be called or does not answer in time.
+    async fn send_batch(
+        &self,
+        disk: DiskId,
+        orders: Vec<Rebuild>,
+    ) -> Vec<Result<Rebuilt, ShardError>> {
+        let route = self.disks.route(disk).filter(|_| !self.hangs(disk));
         let Some(service) = route.and_then(|route| route.rebuild) else {
-            return Outcome::Failed;
+            return Vec::new();
         };
-        let call = service.rebuild(order);
-        let Some(rebuilt) = within(self.clock.as_ref(), REBUILD_TIMEOUT, call).await else {
-            tracing::warn!(%chunk, shard, %disk, "a rebuild takes too long, so the disk is avoided for a while");
+        let call = service.rebuild_batch(orders);
+        let Some(results) = within(self.clock.as_ref(), REBUILD_TIMEOUT, call).await else {
+            tracing::warn!(%disk, "a rebuild takes too long, so the disk is avoided for a while");
             let now = self.clock.monotonic();
             self.hanging.avoid(disk, now, AVOID_HANGING);
-            return Outcome::Failed;
+            return Vec::new();
         };
-        match rebuilt {
-            Ok(how) => {
-                tracing::debug!(%chunk, shard, %disk, ?how, "a shard is good");
-                Outcome::Good
-            }
-            Err(error) => {
-                tracing::warn!(%chunk, shard, %disk, %error, "a shard could not be rebuilt");
-                match error {
-                    ShardError::Missing => Outcome::Lost,
-                    _ => Outcome::Failed,
-                }
-            }
-        }
+        results
     }
 
     fn hangs(&self, disk: DiskId) -> bool {
         self.hanging.contains(disk, self.clock.monotonic())
+    }
+
+    /// Proposes commands one after the other. Returns for each whether the state machine accepted it.
+    async fn propose_in_order(&self, commands: Vec<Command>) -> Result<Vec<bool>, MetadataError> {
+        let mut accepted = Vec::new();
+        for command in commands {
+            accepted.push(self.propose(command).await?);
+        }
+        Ok(accepted)
     }
 
     /// Proposes a command. Returns whether the state machine accepted it.
@@ -469,11 +510,29 @@ impl Repair {
     }
 }
 
+fn outcome_of(order: &Rebuild, result: Result<Rebuilt, ShardError>) -> Outcome {
+    let Rebuild { shard, disk, .. } = *order;
+    let chunk = order.chunk.sha256;
+    match result {
+        Ok(how) => {
+            tracing::debug!(%chunk, shard, %disk, ?how, "a shard is good");
+            Outcome::Good
+        }
+        Err(error) => {
+            tracing::warn!(%chunk, shard, %disk, %error, "a shard could not be rebuilt");
+            match error {
+                ShardError::Missing => Outcome::Lost,
+                _ => Outcome::Failed,
+            }
+        }
+    }
+}
+
 fn page_size() -> u32 {
     if buggify("repair-page-of-one") {
         1
     } else {
-        PAGE
+        limits::CHUNK_PAGE_MAX
     }
 }
 

@@ -51,6 +51,8 @@ pub const RPC_UPLOAD_STEP: u64 = MIB;
 pub const RPC_DELETES_MAX: usize = 4_096;
 /// Shards per page of an inventory.
 pub const RPC_INVENTORY_MAX: usize = 8_192;
+/// Orders per batch of rebuilds.
+pub const REBUILD_BATCH_MAX: usize = 24;
 /// Disks from which a rebuild may read. A shard may be on its current disk, on the one it moves to,
 /// or on another.
 pub const REBUILD_SOURCES_MAX: usize = 4 * SHARDS_MAX as usize;
@@ -636,6 +638,7 @@ const _: () = {
     // sender could wait for a report that the node does not send yet.
     assert!(RPC_UPLOAD_STEP + DATA_FRAME_LEN <= RPC_UPLOAD_WINDOW);
     assert!(RPC_DELETES_MAX * 64 + 64 < WIRE_PAYLOAD_MAX as usize);
+    assert!(REBUILD_BATCH_MAX * (192 + 24 * REBUILD_SOURCES_MAX) < WIRE_PAYLOAD_MAX as usize);
     assert!(RPC_INVENTORY_MAX * 72 + 64 < WIRE_PAYLOAD_MAX as usize);
     assert!(RPC_SESSIONS_MAX * 10 + 64 < WIRE_PAYLOAD_MAX as usize);
     assert!(BUCKET_SETTINGS_MAX * BUCKET_SETTING_LEN_MAX < RPC_ANSWER_LEN_MAX);

@@ -39,6 +39,17 @@ pub struct Voters {
     pub missing: Vec<String>,
 }
 
+/// The shards that are known to be missing, whether all disks answer or not.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PendingRepair {
+    /// The number of lost disks that still have slots.
+    pub lost_disks: usize,
+    /// The number of chunks with missing or suspect shards, up to `limits::STATUS_COUNT_MAX`.
+    pub chunks: u64,
+    /// How many more shards the most endangered of these chunks can lose.
+    pub least_spare: Option<usize>,
+}
+
 /// What a store consists of, as far as its survival depends on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survival {
@@ -52,6 +63,8 @@ pub struct Survival {
     pub incomplete: usize,
     /// The names of the directories, disks and nodes that are missing.
     pub missing: Vec<String>,
+    /// What has to be rebuilt.
+    pub repair: PendingRepair,
     /// The directories that share a device with others, one list for each device.
     pub shared: Vec<Vec<String>>,
     /// The voters of a cluster. A server has none: it keeps the metadata in its first directories.
@@ -72,12 +85,26 @@ impl Survival {
     /// The number of parts that the store can lose now. `None` if data cannot be read already.
     #[must_use]
     pub fn losses_now(&self) -> Option<usize> {
-        self.losses().checked_sub(self.incomplete)
+        let left = self.losses().checked_sub(self.incomplete)?;
+        Some(left.min(self.repair.least_spare.unwrap_or(left)))
     }
 
     /// What the data survives, in a sentence such as `2+2: survives the loss of any 2 of 4 directories`.
     #[must_use]
     pub fn data(&self) -> String {
+        let whole = self.data_when_whole();
+        match self.losses_now() {
+            _ if self.losses() == 0 || self.parts < self.coding.shards() => whole,
+            None => format!("{whole} when it is whole. Now too many are missing"),
+            Some(0) => format!("{whole} when it is whole. Now it survives no loss"),
+            Some(left) if left < self.losses() => {
+                format!("{whole} when it is whole. Now it survives the loss of {left}")
+            }
+            Some(_) => whole,
+        }
+    }
+
+    fn data_when_whole(&self) -> String {
         let (coding, all) = (self.coding, self.part.count(self.parts));
         if self.parts < coding.shards() {
             let needed = self.part.count(coding.shards());
@@ -115,6 +142,8 @@ impl Survival {
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         warnings.extend(self.missing_parts());
+        warnings.extend(self.lost_disks());
+        warnings.extend(self.incomplete_chunks());
         warnings.extend(self.missing_voters());
         warnings.extend(self.few_voters());
         if matches!(self.part, Part::Directory | Part::Disk) && self.losses() > 0 {
@@ -129,19 +158,48 @@ impl Survival {
 
     fn missing_parts(&self) -> Option<String> {
         let names = names(&self.missing)?;
-        let further = match self.losses_now() {
-            None => "Data cannot be read until they are back".to_owned(),
-            Some(0) => "Until then, no further loss is survived".to_owned(),
-            Some(left) => format!(
-                "Until then, the loss of {} more is survived",
-                self.part.count(left)
-            ),
-        };
+        let further = self.until_then("Data cannot be read until they are back");
         let advice = match self.part {
             Part::Directory => "Mount them and start the server with all its directories",
             _ => "Start them again, or replace them",
         };
         Some(format!("missing: {names}. {advice}. {further}"))
+    }
+
+    fn lost_disks(&self) -> Option<String> {
+        let lost = self.repair.lost_disks;
+        let further = self.until_then("Some data may be lost");
+        (lost > 0).then(|| {
+            format!(
+                "lost and not rebuilt yet: {}. The repair needs {} that take data. {further}",
+                Part::Disk.count(lost),
+                self.part.count(self.coding.shards())
+            )
+        })
+    }
+
+    fn incomplete_chunks(&self) -> Option<String> {
+        let number = match self.repair.chunks {
+            0 => return None,
+            most if most >= limits::STATUS_COUNT_MAX as u64 => format!("at least {most}"),
+            number => number.to_string(),
+        };
+        let further = self.until_then("Some of them cannot be read now");
+        Some(format!(
+            "chunks with missing or suspect shards, which wait for their repair: {number}. {further}"
+        ))
+    }
+
+    /// What the store survives until it is whole again. `unreadable` is the sentence for too many missing parts.
+    fn until_then(&self, unreadable: &str) -> String {
+        match self.losses_now() {
+            None => unreadable.to_owned(),
+            Some(0) => "Until then, no further loss is survived".to_owned(),
+            Some(left) => format!(
+                "Until then, the loss of {} more is survived",
+                self.part.count(left)
+            ),
+        }
     }
 
     /// A cluster of several nodes can have the three voters that it takes to survive the loss of one.
@@ -198,6 +256,7 @@ mod tests {
             parts,
             incomplete: 0,
             missing: Vec::new(),
+            repair: PendingRepair::default(),
             shared: Vec::new(),
             voters: None,
         }

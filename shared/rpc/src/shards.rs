@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_model::{ChunkId, Coding, DiskId, Incarnation};
+use futures_util::future::join_all;
 
 /// What is known about a shard before its content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,6 +149,14 @@ pub trait ShardService: Send + Sync + std::fmt::Debug {
     /// All except `Full`.
     async fn read(&self, read: ShardRead) -> Result<ShardCells, ShardError>;
 
+    /// Reads cells for a rebuild. A disk carries out one such read at a time, so that clients keep their share of it.
+    ///
+    /// # Errors
+    /// As [`ShardService::read`].
+    async fn read_for_repair(&self, read: ShardRead) -> Result<ShardCells, ShardError> {
+        self.read(read).await
+    }
+
     /// Carries out deletes on one disk that were committed in this generation of the metadata.
     /// Returns once they are durable. Shards that do not exist are ignored.
     ///
@@ -275,4 +284,10 @@ pub trait ShardRebuild: Send + Sync + std::fmt::Debug {
     /// record could not be verified. `Full` if there is no space even for repairs. For other errors
     /// see [`ShardService::prepare`].
     async fn rebuild(&self, order: Rebuild) -> Result<Rebuilt, ShardError>;
+
+    /// Carries out up to `limits::REBUILD_BATCH_MAX` orders, and returns their results in the same order.
+    /// The node decides how many of them run at once.
+    async fn rebuild_batch(&self, orders: Vec<Rebuild>) -> Vec<Result<Rebuilt, ShardError>> {
+        join_all(orders.into_iter().map(|order| self.rebuild(order))).await
+    }
 }

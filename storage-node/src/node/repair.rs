@@ -19,7 +19,7 @@ use cairn_model::ChunkId;
 use cairn_model::planted::{Bug, planted};
 use cairn_rpc::{Rebuild, ShardCells, ShardError, ShardRead, ShardTrailer};
 use cairn_world::{Clock, buggify};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 
 use super::partitions::Access;
 use super::upload::Upload;
@@ -47,6 +47,9 @@ pub(crate) enum Existing {
 pub(super) struct Rebuilds {
     accepted: Arc<Semaphore>,
     running: Arc<Semaphore>,
+    /// Locked while the disk is read as a source of a rebuild. All disks rebuild at once, and their reads would
+    /// otherwise occupy every reader thread.
+    pub(super) reading: Mutex<()>,
 }
 
 impl Default for Rebuilds {
@@ -54,6 +57,7 @@ impl Default for Rebuilds {
         Self {
             accepted: Arc::new(Semaphore::new(REBUILD_ORDERS)),
             running: Arc::new(Semaphore::new(REBUILDS)),
+            reading: Mutex::default(),
         }
     }
 }

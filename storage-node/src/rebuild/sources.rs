@@ -194,7 +194,7 @@ impl Sources {
         Some(Box::pin(async move {
             let outcome = tokio::select! {
                 biased;
-                outcome = service.read(read) => outcome,
+                outcome = service.read_for_repair(read) => outcome,
                 () = timeout => Err(ShardError::Unavailable("the source did not respond in time".to_owned())),
             };
             (number, outcome)

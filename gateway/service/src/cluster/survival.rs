@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_model::limits;
-use cairn_placement::survival::{Part, Survival, Voters};
+use cairn_placement::survival::{Part, PendingRepair, Survival, Voters};
 use cairn_wire::metadata as wire;
 
 use super::info::{DiskInfo, Leaving, NodeInfo};
@@ -32,7 +32,11 @@ pub(super) fn of(
         Part::Directory | Part::Disk => disk.id.clone(),
     };
     // A disk that no node has reported yet may be ready.
-    let is_missing = |disk: &&DiskInfo| disk.report.is_some() && disk.is_ready != Some(true);
+    let is_away = |disk: &&DiskInfo| disk.report.is_some() && disk.is_ready != Some(true);
+    // Nothing is read from a lost disk, even if its node still reports it.
+    let is_lost = |disk: &&DiskInfo| disk.leaving == Some(Leaving::Lost);
+    let is_missing = |disk: &&DiskInfo| is_away(disk) || is_lost(disk);
+    let work = status.work.unwrap_or_default();
     let missing: Vec<&DiskInfo> = disks.iter().copied().filter(is_missing).collect();
     let places = Places { nodes, is_server };
     Some(Survival {
@@ -41,6 +45,11 @@ pub(super) fn of(
         parts: disks.iter().map(key).collect::<BTreeSet<_>>().len(),
         incomplete: missing.iter().map(key).collect::<BTreeSet<_>>().len(),
         missing: places.missing(&disks, &missing, status),
+        repair: PendingRepair {
+            lost_disks: disks.iter().copied().filter(is_lost).count(),
+            chunks: work.owed,
+            least_spare: work.least_spare.and_then(|spare| spare.try_into().ok()),
+        },
         shared: places.shared(&disks),
         voters: (!is_server).then(|| voters(nodes)),
     })
@@ -268,6 +277,40 @@ mod tests {
             (&["n4".to_owned()][..], Some(1))
         );
         assert_eq!(found.voters.unwrap().missing, ["n4"]);
+    }
+
+    #[test]
+    fn a_lost_disk_is_warned_of_until_its_last_slot_has_moved() {
+        let mut store = store("node", &["n1", "n2", "n3", "n4"]);
+        store.0.leaving.push(wire::LeavingDisk {
+            disk: id(4),
+            lost: true,
+        });
+        store.0.partitions.push(wire::PartitionRow {
+            current: (1..=4).map(id).collect(),
+            ..Default::default()
+        });
+        let found = survival(&store);
+        assert_eq!(found.losses_now(), Some(1));
+        assert!(found.data().ends_with("Now it survives the loss of 1"));
+        assert!(found.warnings()[0].starts_with("lost and not rebuilt yet: 1 disk."));
+        store.0.partitions[0].current[3] = id(5);
+        let found = survival(&store);
+        assert_eq!((found.losses_now(), found.warnings().len()), (Some(2), 0));
+    }
+
+    #[test]
+    fn chunks_that_lack_shards_count_although_all_disks_answer() {
+        let mut store = store("node", &["n1", "n2", "n3", "n4"]);
+        store.1.work = Some(wire::WorkStatus {
+            owed: 3,
+            least_spare: Some(0),
+            ..Default::default()
+        });
+        let found = survival(&store);
+        assert_eq!(found.losses_now(), Some(0));
+        assert!(found.data().ends_with("Now it survives no loss"));
+        assert!(found.warnings()[0].contains("repair: 3. Until then, no further loss"));
     }
 
     #[test]

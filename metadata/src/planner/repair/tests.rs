@@ -372,11 +372,22 @@ async fn a_lost_disk_is_replaced_and_every_row_is_whole_again() {
         cluster.disks.iter().all(|one| one.disk != disk(2)),
         "the lost disk was removed"
     );
-    assert!(fake.most_at_once.load(Ordering::SeqCst) <= CONCURRENT_REBUILDS);
-    assert_eq!(
-        fake.most_at_once.load(Ordering::SeqCst),
-        CONCURRENT_REBUILDS
-    );
+    assert_eq!(fake.most_at_once.load(Ordering::SeqCst), 24, "one batch");
+}
+
+#[tokio::test]
+async fn all_disks_rebuild_at_once_and_each_has_one_batch_at_a_time() {
+    let clock = SimClock::new();
+    let fake = tight();
+    let mut repair = fake.repair(&clock);
+    let session = fake.with(State::begin);
+    for name in 0..120 {
+        fake.put(session, name, &[u32::from(name) / 4 % 4]);
+    }
+    assert!(repair.advance().await.unwrap());
+    assert_eq!(fake.whole(0..=119), 120);
+    let most = fake.most_at_once.load(Ordering::SeqCst);
+    assert_eq!(most, 4 * limits::REBUILD_BATCH_MAX);
 }
 
 /// A session from before the move commits a chunk that the pass did not see. Its shard is missing on the new disk, and
@@ -560,7 +571,7 @@ async fn the_pause_begins_after_the_rebuild() {
     }
 }
 
-/// Forty chunks lack a shard on the disk that hangs. Only the first rebuilds may wait for that disk.
+/// Forty chunks lack a shard on the disk that hangs. Only the first batch may wait for that disk.
 #[tokio::test]
 async fn a_disk_that_hangs_is_waited_for_once() {
     let clock = SimClock::new();
@@ -578,7 +589,7 @@ async fn a_disk_that_hangs_is_waited_for_once() {
     };
     for _ in 0..3 {
         repair.advance().await.unwrap();
-        assert_eq!(orders(), CONCURRENT_REBUILDS);
+        assert_eq!(orders(), limits::REBUILD_BATCH_MAX);
     }
     assert_eq!(fake.whole(1..=41), 1);
     *fake.hangs.lock().unwrap() = None;

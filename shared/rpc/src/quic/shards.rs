@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   upload    Prepare ─> Accepted, raw frames ─> taken (cumulative) ..., Trailer ─> Receipt
-//!   rebuild   Rebuild ─> AtWork, AtWork ..., Rebuilt
+//!   rebuild   Rebuild ─> AtWork, AtWork ..., Rebuilt; the same for a batch
 //!   read      Read ─> Cells, then the raw bytes of the cells
 //!   others    one frame in each direction; long lists are split into several calls
 //! ```

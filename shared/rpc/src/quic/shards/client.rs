@@ -9,7 +9,7 @@ use cairn_model::{DiskId, Incarnation, limits};
 use cairn_wire::frame::FrameType;
 use cairn_wire::storage::reply::Outcome;
 use cairn_wire::storage::request::Call as RequestCall;
-use cairn_wire::storage::{Cells, Inventory, Reply, Request, Space};
+use cairn_wire::storage::{Cells, Inventory, Read, Reply, Request, Space};
 use prost::Message as _;
 
 use super::cells::CellCutter;
@@ -84,6 +84,36 @@ impl ShardClient {
         Ok((call, first))
     }
 
+    /// Sends `request`, which encodes `read`, and receives the cells.
+    async fn read_cells(&self, read: ShardRead, request: Read) -> Result<ShardCells, ShardError> {
+        let asked = self.ask_for_cells(RequestCall::Read(request), true);
+        let (mut call, Outcome::Cells(head)) = asked.await? else {
+            return Err(unexpected());
+        };
+        let mut cutter = cutter_of(&read, &head).ok_or_else(unexpected)?;
+        let cell_table = if head.has_table {
+            Some(convert::table_of(head.cell_table).ok_or_else(unexpected)?)
+        } else {
+            None
+        };
+        let mut cells = Vec::new();
+        while cutter.missing() > 0 {
+            let pieces = call.expect_pieces().await.map_err(of_call)?;
+            if pieces.is_empty() {
+                return Err(unexpected());
+            }
+            for piece in pieces {
+                cells.extend(cutter.take(piece).map_err(|_| unexpected())?);
+            }
+        }
+        call.complete();
+        Ok(ShardCells {
+            cells,
+            checksums: None,
+            cell_table,
+        })
+    }
+
     /// Sends one frame and receives one frame.
     async fn exchange(&self, requested: RequestCall) -> Result<Outcome, ShardError> {
         let mut call = self.ask(requested).await?;
@@ -107,7 +137,12 @@ pub(super) async fn outcome(call: &mut ClientCall) -> Result<Outcome, ShardError
 }
 
 fn outcome_of(reply: Bytes) -> Result<Outcome, ShardError> {
-    match Reply::decode(reply).ok().and_then(|reply| reply.outcome) {
+    result_of(Reply::decode(reply).unwrap_or_default())
+}
+
+/// The outcome in a reply. A failure becomes an error.
+pub(super) fn result_of(reply: Reply) -> Result<Outcome, ShardError> {
+    match reply.outcome {
         Some(Outcome::Failure(failure)) => Err(from_wire(failure)),
         Some(outcome) => Ok(outcome),
         None => Err(unexpected()),
@@ -147,32 +182,15 @@ impl ShardService for ShardClient {
     }
 
     async fn read(&self, read: ShardRead) -> Result<ShardCells, ShardError> {
-        let asked = self.ask_for_cells(RequestCall::Read(convert::read_to(&read)), true);
-        let (mut call, Outcome::Cells(head)) = asked.await? else {
-            return Err(unexpected());
+        self.read_cells(read, convert::read_to(&read)).await
+    }
+
+    async fn read_for_repair(&self, read: ShardRead) -> Result<ShardCells, ShardError> {
+        let request = Read {
+            for_repair: true,
+            ..convert::read_to(&read)
         };
-        let mut cutter = cutter_of(&read, &head).ok_or_else(unexpected)?;
-        let cell_table = if head.has_table {
-            Some(convert::table_of(head.cell_table).ok_or_else(unexpected)?)
-        } else {
-            None
-        };
-        let mut cells = Vec::new();
-        while cutter.missing() > 0 {
-            let pieces = call.expect_pieces().await.map_err(of_call)?;
-            if pieces.is_empty() {
-                return Err(unexpected());
-            }
-            for piece in pieces {
-                cells.extend(cutter.take(piece).map_err(|_| unexpected())?);
-            }
-        }
-        call.complete();
-        Ok(ShardCells {
-            cells,
-            checksums: None,
-            cell_table,
-        })
+        self.read_cells(read, request).await
     }
 
     async fn delete(

@@ -105,6 +105,7 @@ pub(super) fn read_to(read: &ShardRead) -> wire::Read {
         first_cell: read.first_cell,
         cells: read.cells,
         with_table: read.with_table,
+        for_repair: false,
     }
 }
 

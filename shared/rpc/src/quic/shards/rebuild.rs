@@ -9,11 +9,12 @@ use cairn_wire::storage as wire;
 use cairn_wire::storage::reply::Outcome;
 use cairn_wire::storage::request::Call as RequestCall;
 use cairn_world::Clock;
+use futures_util::future::join_all;
 
-use super::client::{ShardClient, outcome};
+use super::client::{ShardClient, outcome, result_of};
 use super::convert;
 use super::failure::unexpected;
-use super::server::answer;
+use super::server::{answer, reply_to};
 use crate::quic::dispatch::{Abort, ServerCall};
 use crate::quic::tuning;
 use crate::{Rebuild, Rebuilt, ShardError, ShardRebuild};
@@ -69,6 +70,12 @@ pub(super) fn order_of(requested: &wire::Rebuild) -> Option<Rebuild> {
     })
 }
 
+/// Decodes the orders of a batch, if there are not too many.
+pub(super) fn orders_of(requested: &wire::RebuildBatch) -> Option<Vec<Rebuild>> {
+    (requested.orders.len() <= limits::REBUILD_BATCH_MAX).then_some(())?;
+    requested.orders.iter().map(order_of).collect()
+}
+
 fn manner_to(rebuilt: Rebuilt) -> wire::Rebuilt {
     let manner = match rebuilt {
         Rebuilt::Found => wire::Manner::Found,
@@ -87,6 +94,17 @@ fn manner_of(rebuilt: &wire::Rebuilt) -> Option<Rebuilt> {
     }
 }
 
+fn outcome_to(rebuilt: Rebuilt) -> Outcome {
+    Outcome::Rebuilt(manner_to(rebuilt))
+}
+
+fn rebuilt_of(outcome: Outcome) -> Result<Rebuilt, ShardError> {
+    match outcome {
+        Outcome::Rebuilt(done) => manner_of(&done).ok_or_else(unexpected),
+        _ => Err(unexpected()),
+    }
+}
+
 /// The service that carries out rebuilds in this process.
 #[derive(Debug)]
 pub(super) struct Rebuilds {
@@ -101,17 +119,55 @@ impl Rebuilds {
         order: Rebuild,
         call: &mut ServerCall,
     ) -> Result<(), Abort> {
-        let mut work = self.rebuild.rebuild(order);
-        let outcome = loop {
+        let outcome = self.at_work(self.rebuild.rebuild(order), call).await?;
+        answer(call, outcome.map(outcome_to)).await
+    }
+
+    /// Carries out a batch of orders and periodically sends signs of life.
+    pub(super) async fn carry_out_batch(
+        &self,
+        orders: Vec<Rebuild>,
+        call: &mut ServerCall,
+    ) -> Result<(), Abort> {
+        let work = self.rebuild.rebuild_batch(orders);
+        let outcomes = self.at_work(work, call).await?.into_iter();
+        let replies = outcomes.map(|outcome| reply_to(outcome.map(outcome_to)));
+        let replies = replies.collect();
+        answer(
+            call,
+            Ok(Outcome::BatchRebuilt(wire::BatchRebuilt { replies })),
+        )
+        .await
+    }
+
+    async fn at_work<T>(
+        &self,
+        mut work: impl Future<Output = T> + Unpin,
+        call: &mut ServerCall,
+    ) -> Result<T, Abort> {
+        loop {
             tokio::select! {
                 biased;
-                outcome = &mut work => break outcome,
+                outcome = &mut work => return Ok(outcome),
                 () = self.clock.sleep(tuning::SIGN_OF_LIFE) => {
                     answer(call, Ok(Outcome::AtWork(wire::AtWork {}))).await?;
                 }
             }
-        };
-        answer(call, outcome.map(|done| Outcome::Rebuilt(manner_to(done)))).await
+        }
+    }
+}
+
+impl ShardClient {
+    /// Sends a request, and returns the first answer that is no sign of life.
+    async fn await_work(&self, requested: RequestCall) -> Result<Outcome, ShardError> {
+        let mut call = self.ask(requested).await?;
+        call.finish();
+        loop {
+            match outcome(&mut call).await? {
+                Outcome::AtWork(_) => call.until(self.peer.deadline(self.timeout)),
+                outcome => return Ok(outcome),
+            }
+        }
     }
 }
 
@@ -121,14 +177,25 @@ impl ShardRebuild for ShardClient {
         if order.sources.len() > limits::REBUILD_SOURCES_MAX {
             return Err(ShardError::Refused("too many sources"));
         }
-        let mut call = self.ask(RequestCall::Rebuild(order_to(&order))).await?;
-        call.finish();
-        loop {
-            match outcome(&mut call).await? {
-                Outcome::AtWork(_) => call.until(self.peer.deadline(self.timeout)),
-                Outcome::Rebuilt(done) => return manner_of(&done).ok_or_else(unexpected),
-                _ => return Err(unexpected()),
+        let requested = RequestCall::Rebuild(order_to(&order));
+        rebuilt_of(self.await_work(requested).await?)
+    }
+
+    async fn rebuild_batch(&self, orders: Vec<Rebuild>) -> Vec<Result<Rebuilt, ShardError>> {
+        let requested = RequestCall::RebuildBatch(wire::RebuildBatch {
+            orders: orders.iter().map(order_to).collect(),
+        });
+        match self.await_work(requested).await {
+            Ok(Outcome::BatchRebuilt(batch)) if batch.replies.len() == orders.len() => {
+                let replies = batch.replies.into_iter();
+                replies.map(|reply| rebuilt_of(result_of(reply)?)).collect()
             }
+            Ok(_) => vec![Err(unexpected()); orders.len()],
+            // A node of release 0.1.0 knows no batches.
+            Err(ShardError::Refused(_)) => {
+                join_all(orders.into_iter().map(|order| self.rebuild(order))).await
+            }
+            Err(error) => vec![Err(error); orders.len()],
         }
     }
 }

@@ -19,8 +19,8 @@ use crate::quic::error::Refusal;
 use crate::quic::identity::Peer;
 use crate::quic::roles::Call;
 use crate::{
-    ShardCells, ShardError, ShardHeader, ShardInventory, ShardRead, ShardRebuild, ShardService,
-    ShardUpload, trace,
+    ShardCells, ShardError, ShardHeader, ShardInventory, ShardRebuild, ShardService, ShardUpload,
+    trace,
 };
 
 /// Serves the shards of this node to other processes.
@@ -50,6 +50,10 @@ impl ShardHandler {
         self
     }
 
+    fn rebuilds(&self) -> Result<&Rebuilds, Abort> {
+        (self.rebuilds.as_ref()).ok_or(Abort::Refuse(Refusal::Unserved))
+    }
+
     async fn carry_out(&self, requested: RequestCall, call: &mut ServerCall) -> Result<(), Abort> {
         match requested {
             RequestCall::Prepare(prepare) => {
@@ -60,9 +64,14 @@ impl ShardHandler {
                 };
                 self.upload(header, step, call).await
             }
-            RequestCall::Read(read) => {
-                let read = convert::read_of(&read).ok_or_else(malformed)?;
-                self.read(read, call).await
+            RequestCall::Read(requested) => {
+                let read = convert::read_of(&requested).ok_or_else(malformed)?;
+                let found = if requested.for_repair {
+                    self.shards.read_for_repair(read).await
+                } else {
+                    self.shards.read(read).await
+                };
+                Self::send_cells(found, call).await
             }
             RequestCall::Delete(delete) => {
                 let (disk, generation, deletes) =
@@ -84,18 +93,25 @@ impl ShardHandler {
                 answer(call, found).await
             }
             RequestCall::Rebuild(requested) => {
-                let unserved = Abort::Refuse(Refusal::Unserved);
-                let rebuilds = self.rebuilds.as_ref().ok_or(unserved)?;
+                let rebuilds = self.rebuilds()?;
                 let order = rebuild::order_of(&requested).ok_or_else(malformed)?;
                 rebuilds.carry_out(order, call).await
+            }
+            RequestCall::RebuildBatch(requested) => {
+                let rebuilds = self.rebuilds()?;
+                let orders = rebuild::orders_of(&requested).ok_or_else(malformed)?;
+                rebuilds.carry_out_batch(orders, call).await
             }
         }
     }
 
-    async fn read(&self, read: ShardRead, call: &mut ServerCall) -> Result<(), Abort> {
+    async fn send_cells(
+        found: Result<ShardCells, ShardError>,
+        call: &mut ServerCall,
+    ) -> Result<(), Abort> {
         let ShardCells {
             cells, cell_table, ..
-        } = match self.shards.read(read).await {
+        } = match found {
             Ok(found) => found,
             Err(error) => return answer(call, Err(error)).await,
         };
@@ -185,9 +201,13 @@ pub(super) async fn answer(
 }
 
 fn reply(outcome: Result<Outcome, ShardError>) -> Bytes {
+    reply_to(outcome).encode_to_vec().into()
+}
+
+pub(super) fn reply_to(outcome: Result<Outcome, ShardError>) -> Reply {
     let outcome = outcome.unwrap_or_else(|error| Outcome::Failure(failure::to_wire(error)));
     let outcome = Some(outcome);
-    Reply { outcome }.encode_to_vec().into()
+    Reply { outcome }
 }
 
 fn call_of(requested: &RequestCall) -> Call {
@@ -197,7 +217,7 @@ fn call_of(requested: &RequestCall) -> Call {
         RequestCall::Delete(_) => Call::Delete,
         RequestCall::Space(_) => Call::Space,
         RequestCall::Inventory(_) => Call::Inventory,
-        RequestCall::Rebuild(_) => Call::Rebuild,
+        RequestCall::Rebuild(_) | RequestCall::RebuildBatch(_) => Call::Rebuild,
     }
 }
 
@@ -210,6 +230,7 @@ fn name_of(requested: &RequestCall) -> &'static str {
         RequestCall::Space(_) => "read free space",
         RequestCall::Inventory(_) => "list shards",
         RequestCall::Rebuild(_) => "rebuild shard",
+        RequestCall::RebuildBatch(_) => "rebuild shards",
     }
 }
 

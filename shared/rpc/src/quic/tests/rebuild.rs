@@ -137,6 +137,31 @@ async fn orders_and_what_became_of_them_arrive() {
 }
 
 #[tokio::test]
+async fn each_order_of_a_batch_has_its_result() {
+    let scene = voter(LONG);
+    let orders: Vec<Rebuild> = (0..6).map(|shard| Rebuild { shard, ..order() }).collect();
+    for answer in [Ok(Rebuilt::Written), Err(ShardError::Missing)] {
+        *scene.fake.answer.lock().unwrap() = answer.clone();
+        let results = scene.client.rebuild_batch(orders.clone()).await;
+        assert_eq!(results, vec![answer; 6]);
+        assert_eq!(
+            std::mem::take(&mut *scene.fake.orders.lock().unwrap()),
+            orders
+        );
+    }
+}
+
+/// A node refuses a batch that is too long in the same way as one of release 0.1.0 refuses every batch.
+#[tokio::test]
+async fn the_orders_of_a_refused_batch_are_sent_one_by_one() {
+    let scene = voter(LONG);
+    let count = limits::REBUILD_BATCH_MAX + 1;
+    let results = scene.client.rebuild_batch(vec![order(); count]).await;
+    assert_eq!(results, vec![Ok(Rebuilt::Written); count]);
+    assert_eq!(scene.fake.orders.lock().unwrap().len(), count);
+}
+
+#[tokio::test]
 async fn refuses_orders_of_any_but_a_voter() {
     for role in [Role::Gateway, Role::StorageNode] {
         let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
