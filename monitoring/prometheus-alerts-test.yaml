@@ -162,6 +162,22 @@ tests:
               summary: The disk d2 is almost full.
               description: New objects can fill another 5% of it. After that, uploads are refused with the status 507. Add disks, or delete data.
 
+  - name: the scrub of one of two disks is overdue
+    interval: 1m
+    input_series:
+      - {series: 'cairn_disk_scrub_age_seconds{job="cairn",instance="gateway1",node="2a",disk="d1"}', values: 1296000x70}
+      - {series: 'cairn_disk_scrub_period_seconds{job="cairn",instance="gateway1",node="2a",disk="d1"}', values: 1209600x70}
+      - {series: 'cairn_disk_scrub_age_seconds{job="cairn",instance="gateway1",node="2a",disk="d2"}', values: 1100000x70}
+      - {series: 'cairn_disk_scrub_period_seconds{job="cairn",instance="gateway1",node="2a",disk="d2"}', values: 1209600x70}
+    alert_rule_test:
+      - eval_time: 65m
+        alertname: CairnScrubOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, node: 2a, disk: d1}
+            exp_annotations:
+              summary: The disk d1 has data that was not checked for 15d 0h 0m 0s.
+              description: If `cairn doctor` finds no files that cannot be accessed on its node, the disk is too slow for the period. Raise --scrub-period.
+
   - name: a server with four directories has lost a copy of its metadata
     interval: 1m
     input_series:

@@ -101,6 +101,21 @@ groups:
           summary: The shards of a lost disk are not all rebuilt yet.
           description: "{{ $value }} slots are left. Until they have moved, the store survives fewer losses."
 
+      - alert: CairnScrubOverdue
+        expr: |
+          max by (job, node, disk) (cairn_disk_scrub_age_seconds)
+            > max by (job, node, disk) (cairn_disk_scrub_period_seconds)
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The disk
+            {{ range printf "max by (directory, address) (cairn_disk_info{disk='%s'})" $labels.disk | query }}
+            {{- or .Labels.directory $labels.disk }} {{ with .Labels.address }}of the node {{ . }} {{ end }}
+            {{- else }}{{ $labels.disk }} {{ end -}}
+            has data that was not checked for {{ $value | humanizeDuration }}.
+          description: If `cairn doctor` finds no files that cannot be accessed on its node, the disk is too slow for the period. Raise --scrub-period.
+
       - alert: CairnRepairTakesLong
         expr: max by (job) (cairn_chunks_owed) > 0
         for: 6h

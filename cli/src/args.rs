@@ -366,6 +366,20 @@ pub(crate) struct StoreArgs {
     pub(crate) keep_free: u8,
 }
 
+/// The option for scrubbing. It is not among [`StoreArgs`], because `doctor` has no use for it.
+#[derive(Debug, Parser)]
+pub(crate) struct ScrubArgs {
+    /// Days within which all data on the disks is read and checked, from 1 to 365
+    #[arg(
+        long,
+        value_name = "DAYS",
+        default_value = "14",
+        value_parser = Setting(parse::scrub_period),
+        env = "CAIRN_SCRUB_PERIOD"
+    )]
+    pub(crate) scrub_period: Duration,
+}
+
 /// The option for the master key. The key itself can only be in the environment, because other users see command lines.
 #[derive(Debug, Default, Parser)]
 pub(crate) struct MasterKeyArgs {
@@ -384,6 +398,8 @@ pub(crate) struct ServerArgs {
     #[command(flatten)]
     pub(crate) store: StoreArgs,
     #[command(flatten)]
+    pub(crate) scrub: ScrubArgs,
+    #[command(flatten)]
     pub(crate) serve: ServeArgs,
     #[command(flatten)]
     pub(crate) master_key: MasterKeyArgs,
@@ -401,6 +417,7 @@ impl ServerArgs {
         ServerSettings {
             dirs: self.dirs,
             keep_free: self.store.keep_free,
+            scrub_period: self.scrub.scrub_period,
             serve: self.serve.settings(ConsoleAddress::Default),
             bootstrap: self.bootstrap,
             coding: self.coding,
@@ -458,6 +475,8 @@ pub(crate) struct StorageNodeArgs {
     pub(crate) zone: String,
     #[command(flatten)]
     pub(crate) store: StoreArgs,
+    #[command(flatten)]
+    pub(crate) scrub: ScrubArgs,
     /// Keep a replica of the metadata and vote
     #[arg(long)]
     pub(crate) metadata: bool,
@@ -492,6 +511,7 @@ impl StorageNodeArgs {
             advertised: self.advertised()?,
             dirs: self.dirs,
             keep_free: self.store.keep_free,
+            scrub_period: self.scrub.scrub_period,
             listen: self.listen,
             tcp_port: self.tcp_port,
             zone: self.zone,

@@ -9,6 +9,7 @@
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use cairn_metadata::raft::{
     ForceError, RaftHost, RaftSettings, RaftTransport, StoreFactory, look_at_log,
@@ -42,7 +43,8 @@ pub(crate) const INDEX: &str = "index";
 pub(crate) fn storage_node(
     directories: &Directories,
     keep_free: u8,
-    entropy: &Arc<dyn Entropy>,
+    scrub_period: Duration,
+    world: &World,
 ) -> Result<StorageNode, Fatal> {
     let (mut sources, mut dirs) = (Vec::new(), Vec::new());
     let (mut smallest, mut failed) = (u64::MAX, None);
@@ -65,13 +67,17 @@ pub(crate) fn storage_node(
     if let (true, Some(error)) = (sources.is_empty(), failed) {
         return Err(error);
     }
-    let settings = settings(smallest, keep_free);
-    let node = StorageNode::open(
+    let settings = StorageSettings {
+        scrub_period,
+        ..settings(smallest, keep_free)
+    };
+    let node = StorageNode::open_with_clock(
         directories.cluster,
         directories.node,
         sources,
         &settings,
-        entropy,
+        &world.entropy,
+        &world.clock,
     )
     // No directory could be opened. The error is that of the first one.
     .map_err(|error| match directories.first() {

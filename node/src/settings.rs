@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use cairn_gateway::{Collector, ConsoleSettings, Settings as S3Settings};
 use cairn_model::Coding;
@@ -112,6 +113,8 @@ pub struct ServerSettings {
     pub dirs: Vec<PathBuf>,
     /// The percentage of each file system that writes leave free.
     pub keep_free: u8,
+    /// The time within which every record on the disks is verified.
+    pub scrub_period: Duration,
     /// Where and how S3 is served.
     pub serve: ServeSettings,
     /// A file of users and settings that is applied at every start.
@@ -133,6 +136,8 @@ pub struct StorageNodeSettings {
     pub dirs: Vec<PathBuf>,
     /// The percentage of each file system that writes leave free.
     pub keep_free: u8,
+    /// The time within which every record on the disks is verified.
+    pub scrub_period: Duration,
     /// The UDP address that the node listens on.
     pub listen: SocketAddr,
     /// The TCP port on which the node accepts and returns the cells of shards.

@@ -110,7 +110,8 @@ impl Node {
         let storage = Arc::new(data_dirs::storage_node(
             &directories,
             settings.keep_free,
-            &world.entropy,
+            settings.scrub_period,
+            world,
         )?);
         let raft = RaftClient::default();
         let metadata = if profile.roles.has(Role::MetadataVoter) {

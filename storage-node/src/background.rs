@@ -16,7 +16,8 @@ mod scrub;
 
 pub(crate) use compact::Compact;
 pub(crate) use reclaim::Reclaim;
-pub(crate) use scrub::Scrub;
+pub use scrub::ScrubReport;
+pub(crate) use scrub::{Scrub, ScrubWatch, verify_all};
 
 /// The result of one step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

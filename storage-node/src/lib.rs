@@ -33,7 +33,7 @@ mod tuning;
 pub mod upkeep;
 mod volume;
 
-pub use background::{BackgroundStep, Progress};
+pub use background::{BackgroundStep, Progress, ScrubReport};
 pub use node::{
     DirectoryNotes, DiskReport, DiskSource, DiskState, DiskStatus, PartitionUpdate, RowUpdate,
     StorageNode,

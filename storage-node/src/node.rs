@@ -12,6 +12,7 @@ mod upload;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use cairn_model::planted::{Bug, planted};
@@ -21,7 +22,9 @@ use cairn_rpc::{
     ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader, ShardRead, ShardService,
     ShardUpload,
 };
-use cairn_world::{Disk, Entropy, buggify};
+use cairn_world::real::RealClock;
+use cairn_world::sim::SimClock;
+use cairn_world::{Clock, Disk, Entropy, buggify};
 use tokio::sync::{Semaphore, oneshot};
 
 use crate::background::Progress;
@@ -104,6 +107,26 @@ impl StorageNode {
         settings: &Settings,
         entropy: &Arc<dyn Entropy>,
     ) -> Result<Self, OpenError> {
+        let clock: Arc<dyn Clock> = match settings.drive {
+            Drive::Threads => Arc::new(RealClock::new()),
+            // A simulation must not see the time of the machine, so its clock stands still.
+            Drive::Inline => Arc::new(SimClock::new()),
+        };
+        Self::open_with_clock(cluster, node, disks, settings, entropy, &clock)
+    }
+
+    /// Like [`StorageNode::open`], with the clock by which the disks are scrubbed.
+    ///
+    /// # Errors
+    /// Those of [`StorageNode::open`].
+    pub fn open_with_clock(
+        cluster: [u8; 16],
+        node: NodeId,
+        disks: Vec<DiskSource>,
+        settings: &Settings,
+        entropy: &Arc<dyn Entropy>,
+        clock: &Arc<dyn Clock>,
+    ) -> Result<Self, OpenError> {
         settings.check()?;
         let mut opened = Self {
             node,
@@ -123,7 +146,7 @@ impl StorageNode {
                 settings.clone(),
                 Arc::clone(entropy),
             );
-            if let Err(error) = volume.and_then(|volume| opened.add(position, volume)) {
+            if let Err(error) = volume.and_then(|volume| opened.add(position, volume, clock)) {
                 tracing::error!(position, %error, "a disk cannot be opened");
                 opened.unopened.push((position, error.to_string()));
                 first_error.get_or_insert(error);
@@ -147,14 +170,19 @@ impl StorageNode {
         &self.notes
     }
 
-    fn add(&mut self, position: usize, volume: Arc<Volume>) -> Result<(), OpenError> {
+    fn add(
+        &mut self,
+        position: usize,
+        volume: Arc<Volume>,
+        clock: &Arc<dyn Clock>,
+    ) -> Result<(), OpenError> {
         if self.disks.contains_key(&volume.id()) {
             return Err(OpenError::Twice);
         }
         tracing::info!(disk = %volume.id(), directory = volume.directory(), "a disk is open");
         self.keep_fence(&volume);
         volume.measure_space();
-        let maintenance = Arc::new(Maintenance::new(&volume));
+        let maintenance = Arc::new(Maintenance::new(&volume, clock));
         let threads = match volume.settings.drive {
             Drive::Threads => Some(DiskThreads::start(&volume, &maintenance)?),
             Drive::Inline => None,
@@ -232,6 +260,15 @@ impl StorageNode {
     /// `NotMine`.
     pub fn scrub_step(&self, disk: DiskId) -> Result<(Progress, ScrubCounts), ShardError> {
         Ok(self.disk(disk)?.maintenance.scrub_step())
+    }
+
+    /// Does one step of scrubbing if the period calls for it, as the background thread does.
+    /// Returns the time until the next step, or `None` if the disk is scrubbed on request only.
+    ///
+    /// # Errors
+    /// `NotMine`.
+    pub fn scrub_if_due(&self, disk: DiskId) -> Result<Option<Duration>, ShardError> {
+        Ok(self.disk(disk)?.maintenance.scrub_if_due())
     }
 
     /// Verifies all live records of a disk and returns the counts of this pass. This function

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use crate::tuning::{
-    KEEP_FREE_PERCENT, KEEP_FREE_PERCENT_MAX, KEEP_FREE_SEGMENTS, SEGMENT_UNITS_MIN, UNIT_U64,
+    KEEP_FREE_PERCENT, KEEP_FREE_PERCENT_MAX, KEEP_FREE_SEGMENTS, SCRUB_PERIOD, SCRUB_PERIOD_MAX,
+    SCRUB_PERIOD_MIN, SEGMENT_UNITS_MIN, UNIT_U64,
 };
 
 /// What runs the background steps and commits of a disk.
@@ -31,8 +32,10 @@ pub struct Settings {
     pub writers: usize,
     /// The pause after a step of reclaiming or compaction that did some work.
     pub maintenance_pause: Duration,
-    /// The pause between two scrub steps of 4 MiB each. With `None` the disk is scrubbed on request
-    /// only.
+    /// The time within which every record is verified, from 1 to 365 days.
+    pub scrub_period: Duration,
+    /// The longest time between two scrub steps of 4 MiB each on an idle disk. The steps follow
+    /// faster if the period requires it. With `None` the disk is scrubbed on request only.
     pub scrub_pause: Option<Duration>,
     /// Whether the node uses threads.
     pub drive: Drive,
@@ -46,6 +49,7 @@ impl Default for Settings {
             readers: 4,
             writers: 3,
             maintenance_pause: Duration::from_millis(20),
+            scrub_period: SCRUB_PERIOD,
             scrub_pause: Some(Duration::from_millis(200)),
             drive: Drive::Threads,
         }
@@ -61,6 +65,9 @@ pub enum SettingsError {
     /// `keep_free` is more than half of the disk.
     #[error("keep_free must be from 0 to 50 percent")]
     KeepFree,
+    /// `scrub_period` is too short or too long.
+    #[error("scrub_period must be from 1 to 365 days")]
+    ScrubPeriod,
     /// The number of reader or writer threads is 0 or too large.
     #[error("readers and writers must be from 1 to 64")]
     Threads,
@@ -91,6 +98,9 @@ impl Settings {
         }
         if self.keep_free > KEEP_FREE_PERCENT_MAX {
             return Err(SettingsError::KeepFree);
+        }
+        if !(SCRUB_PERIOD_MIN..=SCRUB_PERIOD_MAX).contains(&self.scrub_period) {
+            return Err(SettingsError::ScrubPeriod);
         }
         if !(1..=64).contains(&self.readers) || !(1..=64).contains(&self.writers) {
             return Err(SettingsError::Threads);
@@ -142,6 +152,13 @@ mod tests {
             ..Settings::default()
         };
         assert_eq!(greedy.check(), Err(SettingsError::KeepFree));
+        for days in [0, 366] {
+            let settings = Settings {
+                scrub_period: Duration::from_secs(days * 86_400),
+                ..Settings::default()
+            };
+            assert_eq!(settings.check(), Err(SettingsError::ScrubPeriod));
+        }
         let idle = Settings {
             readers: 0,
             ..Settings::default()

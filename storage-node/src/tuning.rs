@@ -102,8 +102,20 @@ pub(crate) const REBUILD_WINDOW: u64 = 4 << 20;
 pub(crate) const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often each step of a rebuild lets foreground work go first.
 pub(crate) const REBUILD_YIELDS: u32 = 5;
-/// Pause between two complete scrub passes.
-pub(crate) const SCRUB_REST: Duration = Duration::from_secs(6 * 3_600);
+/// The default time within which every record is verified.
+pub(crate) const SCRUB_PERIOD: Duration = Duration::from_secs(14 * 86_400);
+/// The shortest period that can be configured.
+pub(crate) const SCRUB_PERIOD_MIN: Duration = Duration::from_secs(86_400);
+/// The longest period that can be configured.
+pub(crate) const SCRUB_PERIOD_MAX: Duration = Duration::from_secs(365 * 86_400);
+/// Records that one step of scrubbing queues.
+pub(crate) const SCRUB_LIST_ROWS: usize = 1_024;
+/// Records that one step of scrubbing verifies at most.
+pub(crate) const SCRUB_CHECK_ROWS: usize = 64;
+/// While clients use the disk, scrubbing pauses this many times as long, if its period allows that.
+pub(crate) const SCRUB_BUSY_FACTOR: u32 = 5;
+/// How often the position of a pass is made durable. A crash repeats the work of this time.
+pub(crate) const SCRUB_SAVE_EVERY: Duration = Duration::from_secs(300);
 
 const _: () = {
     assert!(UNIT as u64 == UNIT_U64);

@@ -16,10 +16,12 @@ use cairn_rpc::{MetadataError, MetadataService};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as QueryKind;
-use cairn_wire::metadata::{ClusterAnswer, DiskStatus, GetCluster, MarkSuspect, Query};
+use cairn_wire::metadata::{
+    ClusterAnswer, DiskStatus, GetCluster, MarkSuspect, Query, ScrubStatus,
+};
 use cairn_world::Clock;
 
-use crate::{Damage, DiskState, PartitionUpdate, RowUpdate, StorageNode};
+use crate::{Damage, DiskState, PartitionUpdate, RowUpdate, ScrubReport, StorageNode};
 
 /// How often the partition rows are read when nothing requests them.
 const PARTITIONS_EVERY: Duration = Duration::from_secs(30);
@@ -124,6 +126,16 @@ fn suspect(damage: &Damage) -> MarkSuspect {
     }
 }
 
+fn scrub_status(report: &ScrubReport) -> ScrubStatus {
+    ScrubStatus {
+        age_seconds: report.age.as_secs(),
+        period_seconds: report.period.as_secs(),
+        left_bytes: report.left,
+        damaged: report.damaged,
+        inaccessible: report.inaccessible,
+    }
+}
+
 /// The state of the node's disks, for heartbeats. A directory that is missing has a row without a disk.
 #[must_use]
 pub fn status(storage: &StorageNode) -> Vec<DiskStatus> {
@@ -144,6 +156,7 @@ pub fn status(storage: &StorageNode) -> Vec<DiskStatus> {
             fenced: report.fenced.into(),
             doubt: report.doubt,
             directory: report.directory,
+            scrub: Some(scrub_status(&report.scrub)),
         }
     });
     let unopened = storage.disks().into_iter().filter_map(|status| {

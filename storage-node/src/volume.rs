@@ -50,7 +50,7 @@ use files::Files;
 pub use identity::VolumeIdentity;
 pub use index::IndexEngine;
 use index::{Effect, Index};
-pub(crate) use index::{Entry, SegmentRow};
+pub(crate) use index::{Entry, ScrubRow, ScrubStage, SegmentRow};
 pub(crate) use ledger::{Ledger, Phase, Place, Purpose};
 pub use open::OpenError;
 use recent::Recent;

@@ -1,6 +1,7 @@
 //! Parsers for the values of options.
 
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use cairn_gateway::{AddressRange, NotificationTarget};
 use cairn_model::{Coding, typed};
@@ -84,6 +85,12 @@ pub(super) fn part_size(text: &str) -> Result<u64, String> {
 /// Parses a number of days.
 pub(super) fn days(text: &str) -> Result<u64, String> {
     whole(text, 86_400, "days", 0..=u64::MAX / 86_400)
+}
+
+/// Parses the time within which all data is scrubbed, in days.
+pub(super) fn scrub_period(text: &str) -> Result<Duration, String> {
+    let days = whole(text, 86_400, "days", 1..=365)?;
+    Ok(Duration::from_secs(days * 86_400))
 }
 
 /// Parses the part of a file system that stays free, in percent.
@@ -195,6 +202,14 @@ mod tests {
             assert!(token_hours(bad).is_err(), "{bad}");
         }
         assert_eq!(leave("1m").unwrap_err(), "whole seconds from 0 to 15");
+    }
+
+    #[test]
+    fn the_scrub_period_is_from_a_day_to_a_year() {
+        assert_eq!(scrub_period("2w"), Ok(Duration::from_secs(14 * 86_400)));
+        for bad in ["0", "36h", "366"] {
+            assert_eq!(scrub_period(bad).unwrap_err(), "whole days from 1 to 365");
+        }
     }
 
     #[test]

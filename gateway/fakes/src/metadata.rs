@@ -425,6 +425,7 @@ fn status() -> wire::StatusAnswer {
     let disk = wire::DiskStatus {
         disk: Bytes::copy_from_slice(&[7; 16]),
         ready: true,
+        scrub: Some(wire::ScrubStatus::default()),
         ..Default::default()
     };
     wire::StatusAnswer {

@@ -29,6 +29,29 @@ const DISKS: [(&str, &str); 3] = [
     ),
     ("cairn_disk_total_bytes", "Size of the disk's file system."),
 ];
+/// The gauges of the scrubbing of a disk: age, period, bytes left, damaged and inaccessible records.
+const SCRUBS: [(&str, &str); 5] = [
+    (
+        "cairn_disk_scrub_age_seconds",
+        "Age of the oldest unchecked data: every record was verified or written within this time.",
+    ),
+    (
+        "cairn_disk_scrub_period_seconds",
+        "Time within which every record of the disk should be verified.",
+    ),
+    (
+        "cairn_disk_scrub_left_bytes",
+        "Bytes that the current scrub pass has yet to read, or 0 between two passes.",
+    ),
+    (
+        "cairn_disk_scrub_damaged_records",
+        "Damaged records that the latest scrub pass has found so far.",
+    ),
+    (
+        "cairn_disk_scrub_inaccessible_records",
+        "Records that the latest scrub pass could not access.",
+    ),
+];
 const DISK_INFO: (&str, &str) = (
     "cairn_disk_info",
     "Always 1. The labels tell where the disk is: its directory, and the address of its node.",
@@ -67,6 +90,7 @@ pub(super) fn show(
         registry.gauge(name, help, &[]).set(shown(value));
     }
     show_nodes(registry, &status.nodes);
+    show_scrubs(registry, &status.nodes);
     show_places(registry, &status.nodes, addresses);
 }
 
@@ -227,6 +251,36 @@ fn show_nodes(registry: &Registry, nodes: &[NodeStatus]) {
     }
 }
 
+/// Updates the metrics of scrubbing. A disk whose node does not report them has no series.
+fn show_scrubs(registry: &Registry, nodes: &[NodeStatus]) {
+    let mut held = BTreeSet::new();
+    for node in nodes {
+        let name = format!("{:016x}", node.node);
+        for disk in &node.disks {
+            let Some(scrub) = &disk.scrub else {
+                continue;
+            };
+            let id = hex(disk);
+            let values = [
+                // The data goes on ageing while its node is silent.
+                scrub.age_seconds.saturating_add(node.silent_ms / 1_000),
+                scrub.period_seconds,
+                scrub.left_bytes,
+                scrub.damaged,
+                scrub.inaccessible,
+            ];
+            for ((series, help), value) in SCRUBS.into_iter().zip(values) {
+                let labels = [("node", name.as_str()), ("disk", id.as_str())];
+                registry.gauge(series, help, &labels).set(shown(value));
+            }
+            held.insert(vec![name.clone(), id]);
+        }
+    }
+    for (series, _) in SCRUBS {
+        registry.retain(series, &held);
+    }
+}
+
 /// Updates the places of the disks. The directory of an unreported disk is unknown.
 fn show_places(registry: &Registry, nodes: &[NodeStatus], addresses: &BTreeMap<NodeId, String>) {
     let (series, help) = DISK_INFO;
@@ -345,6 +399,30 @@ mod tests {
             .lines()
             .filter(|line| line.starts_with("cairn_disk_ready{"));
         assert_eq!(disks.count(), 2, "one that could not be opened has no name");
+    }
+
+    #[test]
+    fn only_disks_that_report_their_scrub_have_its_series() {
+        let registry = Registry::new();
+        let mut reported = status();
+        reported.nodes[0].disks[0].scrub = Some(cairn_wire::metadata::ScrubStatus {
+            age_seconds: 100,
+            period_seconds: 200,
+            left_bytes: 300,
+            damaged: 4,
+            inaccessible: 5,
+        });
+        show(&registry, &reported);
+        let text = rendered(&registry);
+        let labels = format!("{{node=\"000000000000002a\",disk=\"{}\"}}", "01".repeat(16));
+        for ((series, _), value) in SCRUBS.into_iter().zip([109, 200, 300, 4, 5]) {
+            assert!(
+                text.contains(&format!("{series}{labels} {value}\n")),
+                "{text}"
+            );
+        }
+        show(&registry, &status());
+        assert!(!rendered(&registry).contains("cairn_disk_scrub_age_seconds{"));
     }
 
     #[test]

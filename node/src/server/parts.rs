@@ -47,7 +47,7 @@ pub(super) async fn open(
     world: &World,
 ) -> Result<Parts, Fatal> {
     let keep_free = server.keep_free;
-    let node = data_dirs::storage_node(directories, keep_free, &world.entropy)?;
+    let node = data_dirs::storage_node(directories, keep_free, server.scrub_period, world)?;
     let mut settings = RaftSettings::new(directories.cluster, directories.node.0);
     settings.delays_level = true;
     // This check comes before any file is created. If the missing metadata comes back later, it must not look older

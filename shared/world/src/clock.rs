@@ -8,7 +8,8 @@ use std::time::Duration;
 pub type WallMillis = u64;
 
 /// A clock. Durations are measured with monotonic time. Wall time is only displayed, compared with
-/// the date of a request, or assigned to an entry by the metadata leader.
+/// the date of a request, assigned to an entry by the metadata leader, or used to schedule scrubbing
+/// across restarts.
 pub trait Clock: Send + Sync + std::fmt::Debug + 'static {
     /// The time since a fixed point in the life of this process. It never decreases.
     fn monotonic(&self) -> Duration;

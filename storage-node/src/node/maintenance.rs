@@ -1,17 +1,21 @@
 //! The background work of one disk, and the order in which its parts run.
 
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use cairn_rpc::ShardError;
-use cairn_world::lock;
+use cairn_world::{Clock, lock};
 
-use crate::background::{BackgroundStep, Compact, Progress, Reclaim, Scrub};
+use crate::background::{
+    BackgroundStep, Compact, Progress, Reclaim, Scrub, ScrubReport, ScrubWatch, verify_all,
+};
 use crate::volume::{ScrubCounts, Volume};
 
 /// Reclaiming, compaction and scrubbing of one disk. Each call does one step.
 #[derive(Debug)]
 pub(super) struct Maintenance {
     steps: Mutex<Steps>,
+    scrub_watch: ScrubWatch,
 }
 
 #[derive(Debug)]
@@ -24,12 +28,14 @@ struct Steps {
 }
 
 impl Maintenance {
-    pub(super) fn new(volume: &Arc<Volume>) -> Self {
+    pub(super) fn new(volume: &Arc<Volume>, clock: &Arc<dyn Clock>) -> Self {
+        let scrub = Scrub::new(Arc::clone(volume), Arc::clone(clock));
         Self {
+            scrub_watch: scrub.watch.clone(),
             steps: Mutex::new(Steps {
                 reclaim: Reclaim::new(Arc::clone(volume)),
                 compact: Compact::new(Arc::clone(volume)),
-                scrub: Scrub::new(Arc::clone(volume)),
+                scrub,
                 compacts: true,
             }),
         }
@@ -69,18 +75,21 @@ impl Maintenance {
         (progress, steps.scrub.counts)
     }
 
+    /// Does a step of scrubbing if one is due, and returns the time until the next one.
+    pub(super) fn scrub_if_due(&self) -> Option<Duration> {
+        self.steps().scrub.step_if_due()
+    }
+
+    /// The state of scrubbing. This does not wait for a step.
+    pub(super) fn scrub_report(&self) -> ScrubReport {
+        self.scrub_watch.report()
+    }
+
     /// Runs one complete scrub pass that is independent of the regular one.
-    pub(super) fn verify_all(volume: &Arc<Volume>) -> Result<ScrubCounts, ShardError> {
-        let mut scrub = Scrub::new(Arc::clone(volume));
-        loop {
-            match scrub.step() {
-                Progress::Idle => return Ok(scrub.counts),
-                Progress::Worked(_) => {}
-                Progress::Stopped => {
-                    let fault = volume.fault().unwrap_or("the scrub stopped");
-                    return Err(ShardError::Failed(fault.to_owned()));
-                }
-            }
-        }
+    pub(super) fn verify_all(volume: &Volume) -> Result<ScrubCounts, ShardError> {
+        verify_all(volume).map_err(|_| {
+            let fault = volume.fault().unwrap_or("the scrub stopped");
+            ShardError::Failed(fault.to_owned())
+        })
     }
 }

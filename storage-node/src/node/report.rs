@@ -4,6 +4,7 @@
 use cairn_model::DiskId;
 
 use super::{OpenDisk, StorageNode};
+use crate::background::ScrubReport;
 use crate::settings::Drive;
 
 /// The state of a disk.
@@ -47,6 +48,8 @@ pub struct DiskReport {
     pub doubt: u64,
     /// The data directory, because operators identify drives by it. It is empty in simulation.
     pub directory: String,
+    /// The state of scrubbing.
+    pub scrub: ScrubReport,
 }
 
 impl OpenDisk {
@@ -100,6 +103,7 @@ impl StorageNode {
                 fenced: volume.fenced(),
                 doubt: volume.doubt,
                 directory: volume.directory(),
+                scrub: disk.maintenance.scrub_report(),
             }
         };
         self.disks.iter().map(report).collect()

@@ -10,4 +10,5 @@ mod real;
 mod recovery;
 mod rig;
 mod room;
+mod scrub;
 mod service;

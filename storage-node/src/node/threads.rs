@@ -10,9 +10,7 @@ use cairn_world::{ignore_poison, lock};
 use super::maintenance::Maintenance;
 use crate::background::Progress;
 use crate::thread_pool::ThreadPool;
-use crate::tuning::{
-    BACKGROUND_YIELDS, IDLE_PAUSE, READ_QUEUE, ROOM_PAUSE, SCRUB_REST, WRITE_QUEUE,
-};
+use crate::tuning::{BACKGROUND_YIELDS, IDLE_PAUSE, READ_QUEUE, ROOM_PAUSE, WRITE_QUEUE};
 use crate::volume::Volume;
 
 /// Reader threads, writer threads, the committer and the background thread of a disk.
@@ -128,7 +126,6 @@ fn commit(volume: &Volume, go_on: &AtomicBool) {
 fn run_maintenance(volume: &Volume, maintenance: &Maintenance, signal: &Signal) {
     let settings = &volume.settings;
     let mut pause = settings.maintenance_pause;
-    let mut until_scrub = settings.scrub_pause.unwrap_or(IDLE_PAUSE);
     let mut until_look = ROOM_PAUSE;
     let mut yields = 0;
     while !signal.pause(pause) {
@@ -137,27 +134,20 @@ fn run_maintenance(volume: &Volume, maintenance: &Maintenance, signal: &Signal) 
             volume.measure_space();
             until_look = ROOM_PAUSE;
         }
-        until_scrub = until_scrub.saturating_sub(pause);
         // On a full disk, clients wait for the space that this work frees.
         if volume.busy() && yields < BACKGROUND_YIELDS && !volume.was_full() {
             yields += 1;
             pause = settings.maintenance_pause;
-            continue;
-        }
-        yields = 0;
-        pause = match maintenance.step() {
-            Progress::Worked(_) => settings.maintenance_pause,
-            Progress::Idle | Progress::Stopped => IDLE_PAUSE,
-        };
-        let Some(scrub_pause) = settings.scrub_pause else {
-            continue;
-        };
-        if until_scrub.is_zero() {
-            until_scrub = match maintenance.scrub_step().0 {
-                Progress::Worked(_) => scrub_pause,
-                Progress::Idle | Progress::Stopped => SCRUB_REST,
+        } else {
+            yields = 0;
+            pause = match maintenance.step() {
+                Progress::Worked(_) => settings.maintenance_pause,
+                Progress::Idle | Progress::Stopped => IDLE_PAUSE,
             };
         }
-        pause = pause.min(until_scrub.max(settings.maintenance_pause));
+        // Scrubbing has a deadline, so it decides by itself how long it can give way.
+        if let Some(until_scrub) = maintenance.scrub_if_due() {
+            pause = pause.min(until_scrub.max(settings.maintenance_pause));
+        }
     }
 }

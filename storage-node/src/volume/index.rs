@@ -7,6 +7,8 @@
 //!  r incarnation shard                  the live record
 //!  d incarnation shard segment unit     a record that is on disk but not live
 //!  t incarnation chunk                  the newest tombstone, for as long as a `d` row needs it
+//!  p                                    the position of the scrub
+//!  q segment unit r incarnation shard   a record that the scrub has yet to verify in this pass
 //! ```
 //!
 //! After a crash, the store may lack the batches that were committed after it was last persisted.
@@ -15,6 +17,7 @@
 
 mod edit;
 mod rows;
+mod scrub;
 
 use std::ops::Bound;
 use std::sync::{Arc, Mutex};
@@ -25,6 +28,7 @@ use cairn_world::lock;
 
 pub(crate) use edit::{Edit, Effect};
 pub(crate) use rows::{Entry, SegmentRow, StateRow, TombstoneRow};
+pub(crate) use scrub::{ScrubRow, ScrubStage};
 
 use crate::tuning::CLEAR_ROWS;
 

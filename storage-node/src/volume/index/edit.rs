@@ -4,6 +4,7 @@ use cairn_model::{ChunkId, Incarnation};
 use cairn_store::{Batch, StoreError, View};
 
 use super::rows::{self, Entry, SegmentRow, StateRow, TombstoneRow};
+use super::scrub::{self, ScrubRow};
 use crate::format::Tombstone;
 use crate::volume::ledger::Place;
 use crate::volume::txn::Txn;
@@ -201,6 +202,24 @@ impl Edit {
 
     pub(crate) fn remove_segment_row(&mut self, number: u64) {
         self.txn.batch.delete(rows::segment_key(number));
+    }
+
+    /// Adds a record to the queue of the scrub.
+    pub(crate) fn enqueue(&mut self, entry: &Entry) {
+        self.txn
+            .batch
+            .put(scrub::queued_key(entry), rows::entry_value(entry));
+    }
+
+    /// Removes a record from the queue of the scrub.
+    pub(crate) fn dequeue(&mut self, entry: &Entry) {
+        self.txn.batch.delete(scrub::queued_key(entry));
+    }
+
+    pub(crate) fn put_scrub(&mut self, row: &ScrubRow) {
+        self.txn
+            .batch
+            .put(scrub::POSITION_KEY, scrub::position_value(row));
     }
 
     pub(crate) fn put_state(&mut self, row: &StateRow) {
