@@ -12,7 +12,7 @@ use cairn_tests::server::give_credentials;
 const NOTICED: Duration = Duration::from_secs(40);
 
 /// Runs `cairn admin cluster` on the first gateway. Returns whether it succeeded, and all that it printed.
-fn describe(cluster: &Cluster) -> (bool, String) {
+pub(crate) fn describe(cluster: &Cluster) -> (bool, String) {
     let mut command = Command::new(binary::cairn());
     give_credentials(&mut command);
     let gateway = cluster.gateways.first().expect("a gateway");

@@ -7,6 +7,8 @@ use cairn_tests::damage;
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::eventually;
 
+use crate::majority_lost::describe;
+
 const PATIENCE: Duration = Duration::from_secs(20);
 /// Time limit for the repair after the node is back.
 const REPAIRED: Duration = Duration::from_secs(90);
@@ -26,6 +28,8 @@ fn a_restarted_node_gets_its_missing_shards() {
     let before = blocks(&mut cluster, away);
     objects.write(&client, &LENGTHS);
     objects.must_be_there(&client, PATIENCE, "while one node is down");
+    let (_, said) = describe(&cluster);
+    assert!(said.contains("Now it survives the loss of 1"), "{said}");
 
     cluster.node(away).process.start();
     // A quarter of every object is missing on the node.
@@ -38,8 +42,16 @@ fn a_restarted_node_gets_its_missing_shards() {
             Err(format!("the node has {given} of {missed} blocks"))
         }
     });
-    // The last shards may be written before the metadata knows about them.
-    std::thread::sleep(Duration::from_secs(3));
+    // The blocks do not tell whether a small chunk is left, whose rebuild has failed and rests.
+    eventually("the cluster says that it is whole", REPAIRED, || {
+        let (_, said) = describe(&cluster);
+        let is_whole = |line: &str| line.ends_with("survives the loss of any 2 of 6 nodes");
+        if said.lines().any(is_whole) {
+            Ok(())
+        } else {
+            Err(said)
+        }
+    });
     for node in &plain[1..3] {
         cluster.node(*node).process.kill_nine();
     }
