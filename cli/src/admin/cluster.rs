@@ -225,8 +225,8 @@ fn lines(cluster: &Cluster) -> Vec<String> {
 /// Shown for a process that runs and does not name its program.
 const UNREPORTED: &str = "version not reported: 0.1.0 or older";
 
-/// A metadata node that has just started calls no node missing for a minute. That is when an operator who upgrades a
-/// cluster decides whether the next node may stop.
+/// A metadata node that has just started calls no node missing for ten seconds. That is when an operator who upgrades
+/// a cluster decides whether the next node may stop.
 fn not_heard_yet(node: &Node) -> Option<String> {
     let has_disks = node.roles.iter().any(|role| role == "storage");
     (has_disks && node.silent_ms.is_none()).then(|| {
