@@ -273,7 +273,7 @@ impl Metadata {
         let asked = GetChunkRows {
             limit: limits::CHUNK_PAGE_MAX,
             after,
-            partitions: Vec::new(),
+            ..GetChunkRows::default()
         };
         match self.ask(Asked::GetChunkRows(asked)).await? {
             Kind::ChunkPage(page) => Ok(page),

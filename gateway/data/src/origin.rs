@@ -177,6 +177,8 @@ fn field(command: &mut Command) -> Option<&mut Option<wire::Origin>> {
         Command::ChangeEncryptionKey(command) => &mut command.origin,
         Command::PutQuota(command) => &mut command.origin,
         Command::PutSettings(command) => &mut command.origin,
+        Command::PutRepairSettings(command) => &mut command.origin,
+        Command::AnnounceMaintenance(command) => &mut command.origin,
         Command::PutStorageClass(command) => &mut command.origin,
         Command::AcceptClock(command) => &mut command.origin,
         Command::PutTarget(command) => &mut command.origin,

@@ -32,7 +32,7 @@ pub const COMPLETE_TRIES: u32 = 4;
 pub(crate) const READER_LAPSE: Duration = Duration::from_secs(20);
 
 /// How long the last report of a node about its disks is valid. Nodes report every two seconds.
-pub(crate) const NODE_SILENT: Duration = Duration::from_secs(10);
+pub(crate) const NODE_SILENT: Duration = Duration::from_millis(cairn_model::limits::NODE_SILENT_MS);
 
 /// The keys that one call of a restoration looks at.
 pub const RESTORED_PER_CALL: u32 = 500;

@@ -1,8 +1,12 @@
 //! `0x01` the cluster row, `0x02` the counters, `0x03` the settings. There is one row of each.
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::planted::{Bug, planted};
-use cairn_wire::metadata::{ChangeLogLimits, Disk, Header, LeavingDisk, StorageClass};
+use cairn_wire::metadata::{
+    ChangeLogLimits, Disk, DiskRoom, Header, LeavingDisk, NodeMaintenance, RepairSettings,
+    StorageClass,
+};
 
 use super::KeyKind;
 
@@ -66,6 +70,21 @@ pub struct ClusterRow {
     /// Whether the sums still lack versions from before the cluster became a site.
     #[prost(bool, tag = "17")]
     pub is_summing: bool,
+    /// Whether chunks from before [`LEVEL_OF_GROWTH`] are still being [indexed](super::chunk_index).
+    #[prost(bool, tag = "18")]
+    pub is_indexing: bool,
+    /// The sizes of the disks that have been weighed.
+    #[prost(message, repeated, tag = "19")]
+    pub rooms: Vec<DiskRoom>,
+    /// The disks that are emptied because they have failed or are silent.
+    #[prost(bytes = "bytes", repeated, tag = "20")]
+    pub absent: Vec<Bytes>,
+    /// What an operator has chosen for repair and balancing.
+    #[prost(message, optional, tag = "21")]
+    pub repair: Option<RepairSettings>,
+    /// The nodes that an operator has announced to be away.
+    #[prost(message, repeated, tag = "22")]
+    pub maintenance: Vec<NodeMaintenance>,
 }
 
 /// The layout of rows that this build reads and writes.
@@ -92,6 +111,18 @@ impl ClusterRow {
     #[must_use]
     pub fn has_level(&self, level: u32) -> bool {
         self.level >= level
+    }
+
+    /// Whether all chunks are in the index by incarnation and in the totals of their partitions.
+    #[must_use]
+    pub fn is_indexed(&self) -> bool {
+        self.has_level(LEVEL_OF_GROWTH) && !self.is_indexing
+    }
+
+    /// Whether a disk belongs to the cluster.
+    #[must_use]
+    pub fn has_disk(&self, disk: &Bytes) -> bool {
+        self.disks.iter().any(|member| member.disk == disk)
     }
 
     /// Whether a disk is marked lost.

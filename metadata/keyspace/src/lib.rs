@@ -14,6 +14,7 @@ pub mod annotation;
 pub mod bucket;
 pub mod change;
 pub mod chunk;
+pub mod chunk_index;
 pub mod cluster;
 pub mod condemned;
 pub mod deletion;

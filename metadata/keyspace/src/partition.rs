@@ -29,6 +29,40 @@ pub struct PartitionRow {
     /// The first epoch for which `past` is complete.
     #[prost(uint64, tag = "6")]
     pub told_from: u64,
+    /// How far the moves have come, for those slots of which the leader has said so.
+    #[prost(message, repeated, tag = "7")]
+    pub progress: Vec<SlotProgress>,
+    /// The disks from which the shards of a slot may be deleted, because the slot has left them.
+    #[prost(message, repeated, tag = "8")]
+    pub releases: Vec<ReleasedDisk>,
+}
+
+/// How far the shards of a moving slot have been copied.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct SlotProgress {
+    /// The slot.
+    #[prost(uint32, tag = "1")]
+    pub slot: u32,
+    /// An incarnation (16 bytes). The shards of all earlier ones are on the next disk.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub position: Bytes,
+    /// The bytes of these shards.
+    #[prost(uint64, tag = "3")]
+    pub copied: u64,
+}
+
+/// A disk that still has shards of a slot which has left it.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct ReleasedDisk {
+    /// The slot.
+    #[prost(uint32, tag = "1")]
+    pub slot: u32,
+    /// The disk (16 bytes).
+    #[prost(bytes = "bytes", tag = "2")]
+    pub disk: Bytes,
+    /// The epoch of the row when the release began.
+    #[prost(uint64, tag = "3")]
+    pub epoch: u64,
 }
 
 /// A disk on which a slot was written before.

@@ -8,6 +8,7 @@ use super::annotation::AnnotationKey;
 use super::bucket::{BucketKey, BucketNameKey, BucketSettingKey, DeadBucketKey};
 use super::change::{ChangeKey, ReaderKey, TrimmedKey};
 use super::chunk::{ChunkKey, ChunkRow};
+use super::chunk_index::{IncarnationKey, IndexingKey, TotalKey};
 use super::cluster::{ClusterKey, CountersKey, SettingsKey};
 use super::condemned::CondemnedKey;
 use super::encryption_key::EncryptionKeyKey;
@@ -48,6 +49,14 @@ proptest! {
         round_trip(&CountersKey);
         round_trip(&SettingsKey);
         round_trip(&PartitionKey(small));
+        round_trip(&IndexingKey);
+        let [pool, data, parity, ..] = digest;
+        let suspect = number.is_multiple_of(2);
+        round_trip(&TotalKey { pool, partition: small, data, parity, missing: !small, suspect });
+        round_trip(&IncarnationKey {
+            incarnation: Incarnation::from_bytes(&stamp).unwrap(),
+            chunk: ChunkId { domain: DomainId(number), sha256: Sha256(digest) },
+        });
         round_trip(&NodeKey(number));
         round_trip(&JoinTokenKey(digest));
         round_trip(&UserKey(name.clone()));

@@ -328,8 +328,8 @@ impl Repair {
     async fn next_chunks(&self, pass: &Pass) -> Result<ChunkPage, MetadataError> {
         let wanted = pass.disks() * PASS_CHUNKS_PER_DISK;
         let mut all = ChunkPage {
-            chunks: Vec::new(),
             next: pass.after.clone(),
+            ..ChunkPage::default()
         };
         for _ in 0..PASS_PAGES {
             let limit = page_size();
@@ -337,6 +337,7 @@ impl Repair {
                 limit,
                 after: all.next,
                 partitions: pass.partitions(),
+                ..GetChunkRows::default()
             };
             let page = self.page(Asked::GetChunkRows(asked)).await?;
             all.chunks.extend(page.chunks);

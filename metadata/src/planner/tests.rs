@@ -68,6 +68,7 @@ impl Node {
                 shards: Arc::clone(self) as _,
                 inventory: Arc::clone(self) as _,
                 rebuild: None,
+                release: None,
             };
             (id(*name), route)
         };

@@ -228,6 +228,7 @@ impl World {
             limit: 2,
             after: pass.after.clone(),
             partitions: pass.partitions(),
+            ..Default::default()
         }));
         match query::answer(&self.state, Query { query: asked })
             .unwrap()

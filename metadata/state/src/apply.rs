@@ -8,7 +8,7 @@
 //!                                                  │      └── versions  locks  usage  changes  lifecycle
 //!                                                  ├── manifests ── chunks <── leases
 //!                                                  ├── garbage    Condemned ──> Deleting ──> gone
-//!                                                  ├── nodes  moves  repairs  generation
+//!                                                  ├── nodes  moves  slot_releases  repairs  generation
 //!                                                  └── jobs  replication  targets  sites
 //! ```
 //!
@@ -39,6 +39,7 @@ mod adoptions;
 mod annotations;
 mod buckets;
 mod changes;
+mod chunk_index;
 mod chunks;
 mod clock;
 mod cluster;
@@ -46,6 +47,7 @@ mod conditions;
 mod copies;
 mod deletions;
 mod disk_removal;
+mod disk_states;
 mod encryption_keys;
 mod garbage;
 mod generation;
@@ -68,6 +70,7 @@ mod sessions;
 mod settings;
 mod shard_locations;
 pub(crate) mod sites;
+mod slot_releases;
 mod stamps;
 mod targets;
 mod transaction;
@@ -361,6 +364,15 @@ fn carry_out(
         Command::PurgeTombstones(command) => sites::tombstones::purge(txn, context, &command),
         Command::SumVersions(_) => sites::sums::add_next(txn),
         Command::PutSiteOptions(command) => sites::buckets::put_options(txn, context, command),
+        Command::IndexChunks(_) => chunk_index::add_next(txn, context),
+        Command::RecordMoves(command) => moves::record(txn, command),
+        Command::RecordRepairBatch(command) => repairs::settle_batch(txn, context, &command),
+        Command::BeginReleases(command) => slot_releases::begin(txn, context, command),
+        Command::EndReleases(command) => slot_releases::end(txn, &command),
+        Command::WeighDisks(command) => disk_states::weigh(txn, context, command),
+        Command::MarkAbsent(command) => disk_states::mark_absent(txn, context, command),
+        Command::PutRepairSettings(command) => disk_states::put_settings(txn, context, &command),
+        Command::AnnounceMaintenance(command) => disk_states::announce(txn, context, &command),
     }
 }
 

@@ -12,6 +12,7 @@
 //!    versions, by bucket and by account           the `0x24` and `0x25` rows
 //!    changes                                      the `0x02` and `0x61` rows
 //!    chunks without references                    the `0x51` rows that exist
+//!    chunks, by partition                         the `0x58` and `0x59` rows
 //! ```
 //!
 //! In addition, each row is checked against the one that belongs to it: the name of a bucket, the
@@ -49,6 +50,7 @@ use crate::keyspace::{KeyKind, RowError};
 
 mod annotations;
 mod balances;
+mod chunk_index;
 mod discrepancy;
 mod indexes;
 mod references;
@@ -61,6 +63,7 @@ mod versions;
 
 pub use discrepancy::Discrepancy;
 
+use chunk_index::IndexCheck;
 use references::Run;
 use shared::Shared;
 use tally::Tally;
@@ -156,6 +159,7 @@ pub struct Audit {
     bucket: Option<(u64, Option<u64>)>,
     /// The usage of the bucket whose versions were read last.
     counted: Option<Counted>,
+    index: IndexCheck,
     /// The number of rows that this step has read.
     read: usize,
 }
@@ -184,6 +188,7 @@ impl Audit {
             run: None,
             bucket: None,
             counted: None,
+            index: IndexCheck::begin(view)?,
             read: 0,
         })
     }
@@ -266,6 +271,7 @@ impl Audit {
         self.end_usage();
         if self.is_first_pass() {
             self.check_log(view)?;
+            self.end_totals();
         }
         if matches!(self.tally, Tally::Sums(_)) {
             for discrepancy in self.shared.differences() {

@@ -10,15 +10,17 @@ use cairn_store::{See, View, prefix_end};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    Answer, Bucket, BucketSetting, BucketsAnswer, ChangeLogStatus, GetBucket, Query,
+    Answer, Bucket, BucketSetting, BucketsAnswer, ChangeLogStatus, ClusterAnswer, GetBucket, Query,
     SessionsAnswer, User, WorkStatus,
 };
 
 use crate::apply::ApplyError;
 use crate::keyspace::KeyKind;
 use crate::keyspace::bucket::{BucketKey, BucketNameKey, BucketSettingKey, BucketSettingRow};
+use crate::keyspace::chunk_index::{ChunkTotal, TotalKey};
 use crate::keyspace::cluster::{ClusterKey, ClusterRow, CountersKey};
 use crate::keyspace::master_key::{MasterKeyKey, MasterKeyRow};
+use crate::keyspace::missing::RepairKey;
 use crate::keyspace::session::SessionKey;
 use crate::keyspace::user::AccountKey;
 
@@ -115,7 +117,7 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         Asked::ListParts(query) => Kind::Parts(uploads::parts(&rows, &query)?),
         Asked::GetGarbage(query) => Kind::Garbage(garbage::work(&rows, &query)?),
         Asked::GetMissingShards(query) => Kind::ChunkPage(chunk_pages::to_repair(&rows, &query)?),
-        Asked::GetChunkRows(query) => Kind::ChunkPage(chunk_pages::by_name(&rows, &query)?),
+        Asked::GetChunkRows(query) => Kind::ChunkPage(chunk_pages::all(&rows, &query)?),
         Asked::GetEncryptionKeys(query) => {
             Kind::EncryptionKeys(encryption_keys::get(&rows, query)?)
         }
@@ -123,6 +125,7 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         Asked::GetMembers(_) => Kind::Members(cluster::members(&rows)?),
         // The service answers these, since they are not stored in rows.
         Asked::GetStatus(_) => return Err(QueryError::Malformed("status is no state")),
+        Asked::GetRepair(_) => return Err(QueryError::Malformed("a repair is no state")),
         Asked::GetBackup(_) => return Err(QueryError::Malformed("a backup is no state")),
         Asked::GetMasterKey(_) => return Err(QueryError::Malformed("the master key is no state")),
     };
@@ -135,6 +138,37 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
 /// The store fails, or its rows cannot be read.
 pub fn waiting(view: &dyn View) -> Result<WorkStatus, ApplyError> {
     waiting::count(&Rows(view))
+}
+
+/// The answer to `GetCluster`.
+///
+/// # Errors
+/// The store fails, or its rows cannot be read.
+pub fn cluster(view: &dyn View) -> Result<ClusterAnswer, ApplyError> {
+    cluster::get(&Rows(view))
+}
+
+/// The totals of all partitions. There are a few for each partition, however many chunks it has. They are complete only
+/// if [`ClusterRow::is_indexed`].
+///
+/// # Errors
+/// The store fails, or its rows cannot be read.
+pub fn chunk_totals(view: &dyn View) -> Result<Vec<ChunkTotal>, ApplyError> {
+    let rows = Rows(view);
+    let totals = rows.scan::<TotalKey>(&[TotalKey::PREFIX]);
+    totals
+        .map(|total| total.map(|(key, row)| ChunkTotal { key, row }))
+        .collect()
+}
+
+/// How many more shards the most endangered of the chunks with missing or suspect shards can lose.
+///
+/// # Errors
+/// The store fails, or a row cannot be read.
+pub fn least_spare_listed(view: &dyn View) -> Result<Option<u8>, ApplyError> {
+    let rows = Rows(view);
+    let first = rows.scan::<RepairKey>(&[RepairKey::PREFIX]).next();
+    Ok(first.transpose()?.map(|(key, _)| key.spare))
 }
 
 /// How many changes the change log has, and how old they are.

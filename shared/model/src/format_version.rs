@@ -19,10 +19,11 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// parts in completed objects, encryption, lifecycle rules, storage classes with a coding,
 /// jobs, access logs, times of imported versions. Level 8: row versions that no other cluster can assign, stamps of
 /// changed attributes, complete change records, random account numbers. Level 9: replication of buckets. Level 10: sites.
-/// Level 11: replies with the position of their change, and receipts.
+/// Level 11: replies with the position of their change, and receipts. Level 12: the index of chunks by incarnation, the
+/// totals of partitions, releases of moved slots, the sizes of disks, and repair without an operator.
 ///
-/// All levels up to 11 have been released, so whatever changes the outcome of their entries needs a new level.
-pub const FEATURE_LEVEL: u32 = 11;
+/// All levels up to 12 have been released, so whatever changes the outcome of their entries needs a new level.
+pub const FEATURE_LEVEL: u32 = 12;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -56,6 +57,9 @@ pub const LEVEL_OF_REPLICATION: u32 = 9;
 pub const LEVEL_OF_SITES: u32 = 10;
 /// From this level on, replies have the position of their change, and the rows of readers can be listed and deleted.
 pub const LEVEL_OF_RECEIPTS: u32 = 11;
+/// From this level on, chunks are indexed by incarnation and counted by partition, moved slots are released, disks have
+/// sizes, and absent disks are emptied.
+pub const LEVEL_OF_GROWTH: u32 = 12;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].

@@ -51,6 +51,8 @@ pub const RPC_UPLOAD_STEP: u64 = MIB;
 pub const RPC_DELETES_MAX: usize = 4_096;
 /// Shards per page of an inventory.
 pub const RPC_INVENTORY_MAX: usize = 8_192;
+/// Shards per call that lists, finds or releases the shards of moved slots.
+pub const RPC_STRAYS_MAX: usize = 512;
 /// Orders per batch of rebuilds.
 pub const REBUILD_BATCH_MAX: usize = 24;
 /// Disks from which a rebuild may read. A shard may be on its current disk, on the one it moves to,
@@ -105,9 +107,23 @@ pub const LEFT_DISKS_MAX: usize = 256;
 pub const PAST_PLACES_MAX: usize = 64;
 /// Slots that move away from lost disks at the same time.
 pub const MOVES_URGENT_MAX: usize = 1_024;
-/// Slots that move for any other reason at the same time. During a move, readers may have to try
-/// two disks.
+/// Slots that move for any other reason at the same time, as long as their sizes are unknown. During a
+/// move, readers may have to try two disks.
 pub const MOVES_MAX: usize = 64;
+/// Slots whose progress or release one entry records.
+pub const SLOTS_PER_ENTRY: usize = 1_024;
+/// Releases of slots that the row of a partition can have.
+pub const PARTITION_RELEASES_MAX: usize = 32;
+/// The longest deadline of a repair, maintenance of a node or wait for a silent disk, in milliseconds.
+pub const REPAIR_DURATION_MS_MAX: u64 = 366 * 24 * 3_600_000;
+/// The shortest wait for a silent disk that an operator can choose, in milliseconds.
+pub const REPAIR_BEGIN_AFTER_MS_MIN: u64 = 15_000;
+/// How long a disk may be silent before it is emptied, in milliseconds, unless an operator chooses another time.
+pub const REPAIR_BEGIN_AFTER_MS_DEFAULT: u64 = 3_600_000;
+/// The lowest rate of repair that an operator can choose, in bytes per second.
+pub const REPAIR_RATE_MIN: u64 = 100_000;
+/// The disks of a node are away if it has not reported for this many milliseconds.
+pub const NODE_SILENT_MS: u64 = 10_000;
 /// Chunks per page of the list of chunks with missing shards, and of the list of chunks in moving
 /// slots.
 pub const CHUNK_PAGE_MAX: u32 = 512;
@@ -638,7 +654,10 @@ const _: () = {
     // sender could wait for a report that the node does not send yet.
     assert!(RPC_UPLOAD_STEP + DATA_FRAME_LEN <= RPC_UPLOAD_WINDOW);
     assert!(RPC_DELETES_MAX * 64 + 64 < WIRE_PAYLOAD_MAX as usize);
+    assert!(RPC_STRAYS_MAX * 96 + (1 << PARTITION_BITS_MAX) < WIRE_PAYLOAD_MAX as usize);
     assert!(REBUILD_BATCH_MAX * (192 + 24 * REBUILD_SOURCES_MAX) < WIRE_PAYLOAD_MAX as usize);
+    assert!(SLOTS_PER_ENTRY * 64 < ENTRY_LEN_MAX as usize);
+    assert!(DISKS_MAX * 40 < ENTRY_LEN_MAX as usize);
     assert!(RPC_INVENTORY_MAX * 72 + 64 < WIRE_PAYLOAD_MAX as usize);
     assert!(RPC_SESSIONS_MAX * 10 + 64 < WIRE_PAYLOAD_MAX as usize);
     assert!(BUCKET_SETTINGS_MAX * BUCKET_SETTING_LEN_MAX < RPC_ANSWER_LEN_MAX);

@@ -150,6 +150,12 @@ bugs! {
     CutOverUnverified = "cut-over-unverified",
     /// A rebuild verifies neither the existing record nor the new one.
     RebuildUnverified = "rebuild-unverified",
+    /// A storage node carries out a release that was delayed until the slot has returned to its disk.
+    ReleaseIgnoresEpoch = "release-ignores-epoch",
+    /// The old disk of a slot is released when the move begins, and not at the cut-over.
+    ReleaseBeforeCutOver = "release-before-cut-over",
+    /// The state claims full protection for a slot of a lost disk as soon as its move has begun.
+    ProtectionClaimedEarly = "protection-claimed-early",
 
     // Gateways and storage nodes.
     /// A gateway commits with only k receipts and does not report the missing shards.

@@ -149,6 +149,15 @@ commands! {
     PurgeTombstones      10 Deletes  Leader   Cluster
     SumVersions          10 Deletes  Leader   Bucket
     PutSiteOptions       10 Deletes  Gateway  Bucket
+    IndexChunks          12 Rows     Leader   Bucket
+    RecordMoves          12 Deletes  Leader   Cluster
+    RecordRepairBatch    12 Deletes  Leader   Bucket
+    BeginReleases        12 Deletes  Leader   Cluster
+    EndReleases          12 Deletes  Leader   Cluster
+    WeighDisks           12 Deletes  Leader   Cluster
+    MarkAbsent           12 Deletes  Leader   Cluster
+    PutRepairSettings    12 Deletes  Gateway  Cluster
+    AnnounceMaintenance  12 Deletes  Gateway  Cluster
 }
 
 /// Returns the disk space that a command needs with these fields.

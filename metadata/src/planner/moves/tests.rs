@@ -56,6 +56,7 @@ fn moving(cluster: &mut ClusterAnswer, partition: u32, slot: u8, to: u8, gate: u
         partition,
         slot: u32::from(slot),
         session: gate,
+        ..MoveUnderWay::default()
     });
 }
 

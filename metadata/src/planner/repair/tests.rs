@@ -206,6 +206,7 @@ impl ShardRoutes for Nodes {
             shards: node.clone(),
             inventory: node.clone(),
             rebuild: Some(node),
+            release: None,
         })
     }
 

@@ -105,6 +105,7 @@ impl ShardRoutes for Disks {
             shards: Arc::new(self.clone()),
             inventory: Arc::new(self.clone()),
             rebuild: None,
+            release: None,
         })
     }
 

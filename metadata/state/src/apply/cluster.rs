@@ -1,14 +1,16 @@
 //! The cluster row: its creation, feature level and settings.
 
 use bytes::Bytes;
-use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_GATEWAYS, LEVEL_OF_STAMPS};
+use cairn_model::format_version::{
+    FEATURE_LEVEL, LEVEL_OF_GATEWAYS, LEVEL_OF_GROWTH, LEVEL_OF_STAMPS,
+};
 use cairn_model::{Coding, TimedVersion, limits};
 use cairn_wire::metadata::{
     ChangeEvent, ChangeLogLimits, ChangeRecord, InitCluster, PutSettings, RaiseLevel, Refusal,
     Reply, StorageClass,
 };
 
-use super::{ApplyError, Context, Stop, Transaction, changes, malformed, refuse};
+use super::{ApplyError, Context, Stop, Transaction, changes, chunk_index, malformed, refuse};
 use crate::keyspace::cluster::{ClusterKey, ClusterRow, LAYOUT, SettingsKey, SettingsRow};
 use crate::keyspace::partition::{PartitionKey, PartitionRow};
 
@@ -66,6 +68,11 @@ pub(super) fn init(
         is_summing: false,
         sealed_site_key: Default::default(),
         sum_key: Default::default(),
+        is_indexing: false,
+        rooms: Vec::new(),
+        absent: Vec::new(),
+        repair: None,
+        maintenance: Vec::new(),
     };
     txn.put(&ClusterKey, &row);
     Ok(Reply::default())
@@ -167,6 +174,9 @@ pub(super) fn raise_level(
         let mut row = row.clone();
         if !row.has_level(LEVEL_OF_STAMPS) && level >= LEVEL_OF_STAMPS {
             begin_stamps(&mut row, command.site)?;
+        }
+        if !row.has_level(LEVEL_OF_GROWTH) && level >= LEVEL_OF_GROWTH {
+            row.is_indexing = chunk_index::has_chunks(txn)?;
         }
         txn.put(&ClusterKey, &ClusterRow { level, ..row });
     }

@@ -13,7 +13,9 @@ use cairn_wire::metadata::{
     ChangeEvent, Disk, LeavingDisk, MarkDisk, Refusal, RemoveDisk, RemoveNode, Reply,
 };
 
-use super::{Context, Stop, Transaction, changes, generation, malformed, refuse, repairs};
+use super::{
+    Context, Stop, Transaction, changes, disk_states, generation, malformed, refuse, repairs,
+};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
 use crate::keyspace::missing::MissingDiskKey;
@@ -50,6 +52,9 @@ pub(super) fn mark(
     };
     let node = node_of(&cluster, &mark.disk);
     changes::log_member(txn, context, event, node, mark.disk.clone())?;
+    if mark.lost && !command.stay {
+        disk_states::forget(&mut cluster, &mark.disk);
+    }
     if !command.stay {
         cluster.leaving.push(LeavingDisk {
             disk: mark.disk,
@@ -89,6 +94,17 @@ pub(super) fn remove_disk(
         changes::log_member(txn, context, ChangeEvent::DiskRemoved, node, id)?;
         remember(txn, &mut cluster, disk)?;
     }
+    for (key, mut row) in rows {
+        if row
+            .releases
+            .iter()
+            .any(|release| release.disk == command.disk)
+        {
+            row.releases.retain(|release| release.disk != command.disk);
+            txn.put(&key, &row);
+        }
+    }
+    disk_states::forget(&mut cluster, &command.disk);
     cluster.disks.retain(|disk| disk.disk != command.disk);
     cluster.leaving.retain(|disk| disk.disk != command.disk);
     txn.put(&ClusterKey, &cluster);
@@ -121,7 +137,7 @@ fn node_of(cluster: &ClusterRow, disk: &Bytes) -> u64 {
 }
 
 fn require_member(cluster: &ClusterRow, disk: &Bytes) -> Result<(), Stop> {
-    if cluster.disks.iter().any(|member| member.disk == disk) {
+    if cluster.has_disk(disk) {
         Ok(())
     } else {
         refuse(Refusal::NoSuchDisk)

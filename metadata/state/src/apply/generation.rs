@@ -115,6 +115,9 @@ fn raise_epochs(txn: &mut Transaction<'_>, generation: u16) -> Result<(), Stop> 
         row.epoch = epoch;
         row.told_from = epoch;
         row.past.clear();
+        // The old history may have moved the slots again, and released the disks that they were moving to.
+        row.progress.clear();
+        row.releases.clear();
         txn.put(&key, &row);
     }
     txn.counters_mut().table_epoch = epoch;

@@ -1,7 +1,7 @@
-//! Records which shards are not where the rows expect them after a new generation began.
+//! Records which shards are not where the rows expect them.
 //!
-//! After a restore the disks are compared with the chunk rows. Each shard is then recorded like one
-//! that an upload could not write, and is repaired in the same way:
+//! After a restore the disks are compared with the chunk rows, and so is every stray shard before it
+//! is released. Each shard is then recorded like one that an upload could not write, and is repaired in the same way:
 //!
 //! ```text
 //!   the shard was found            it is recorded as
@@ -16,6 +16,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::{Incarnation, limits};
 use cairn_wire::metadata::{MissingShard, MissingShards, RecordMissing, Refusal, Reply};
 
@@ -25,8 +26,8 @@ use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
 use crate::keyspace::cluster::ClusterRow;
 use crate::keyspace::partition::{PartitionKey, PartitionRow};
 
-/// Records missing shards, which is possible only while deletion is frozen. `number` in the reply
-/// counts the chunk rows that were changed.
+/// Records missing shards. Below [`LEVEL_OF_GROWTH`] this is possible only while deletion is frozen.
+/// `number` in the reply counts the chunk rows that were changed.
 pub(super) fn record(
     txn: &mut Transaction<'_>,
     context: &Context,
@@ -36,7 +37,8 @@ pub(super) fn record(
     if command.chunks.len() > limits::MISSING_CHUNKS_PER_ENTRY {
         return malformed("too many chunks for one entry");
     }
-    if !cluster.is_frozen() || command.generation != cluster.generation {
+    let is_allowed = cluster.is_frozen() || cluster.has_level(LEVEL_OF_GROWTH);
+    if !is_allowed || command.generation != cluster.generation {
         return refuse(Refusal::RowChanged);
     }
     let mut recorded = 0;

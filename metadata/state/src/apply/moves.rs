@@ -8,10 +8,10 @@
 //! While the slot moves, its shards are written on B and read from both disks. The planner copies
 //! the shards that B lacks. Once every session has ended that was open when the move began, it goes
 //! through the chunk rows again and verifies that all shards are on B. Then `CutOver` ends the
-//! move.
+//! move and [releases](super::slot_releases) A.
 //!
-//! `AbandonMove` reverses the direction, since B has new shards by now that A lacks. If both disks
-//! are lost, the slot stays on A, and the next move rebuilds its shards.
+//! `AbandonMove` reverses the direction, since B has new shards by now that A lacks. If A is lost and
+//! B is lost or absent, the slot stays on A, and the next move rebuilds its shards.
 //!
 //! Each step gives the partition row a new epoch. The row also keeps the disks on which its slots
 //! were written before. A gateway may have placed an upload by an older row and commit it much
@@ -19,13 +19,13 @@
 //! move.
 
 use bytes::Bytes;
-use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
-use cairn_wire::metadata::{AbandonMove, BeginMove, CutOver, Refusal, Reply};
+use cairn_model::{Incarnation, limits};
+use cairn_wire::metadata::{AbandonMove, BeginMove, CutOver, RecordMoves, Refusal, Reply};
 
-use super::{Context, Stop, Transaction, malformed, refuse, repairs, sessions};
+use super::{Context, Stop, Transaction, malformed, refuse, repairs, sessions, slot_releases};
 use crate::keyspace::missing::MissingSlotKey;
-use crate::keyspace::partition::{PartitionKey, PartitionRow, PastDisk};
+use crate::keyspace::partition::{PartitionKey, PartitionRow, PastDisk, SlotProgress};
 
 /// Begins a move by setting the slot's `next` disk.
 pub(super) fn begin(
@@ -40,14 +40,49 @@ pub(super) fn begin(
     }
     let stays = cluster.disks.iter().any(|disk| disk.disk == command.to)
         && !(cluster.leaving.iter()).any(|disk| disk.disk == command.to);
-    if !stays {
+    if !stays || cluster.absent.contains(&command.to) {
         return refuse(Refusal::NoSuchDisk);
     }
     if row.disks().any(|disk| *disk == command.to) {
         return malformed("two shards of a partition on one disk");
     }
+    if row
+        .releases
+        .iter()
+        .any(|release| release.disk == command.to)
+    {
+        return refuse(Refusal::InUse);
+    }
     set_next(txn, &mut row, slot, Some(command.to.clone()))?;
+    if planted(Bug::ReleaseBeforeCutOver) {
+        slot_releases::add(cluster, &mut row, command.slot, command.from.clone());
+    }
     txn.put(&key, &row);
+    Ok(Reply::default())
+}
+
+/// Stores how far moves have come. The epochs of the rows stay, because no shard has another place.
+pub(super) fn record(txn: &mut Transaction<'_>, command: RecordMoves) -> Result<Reply, Stop> {
+    if command.moves.len() > limits::SLOTS_PER_ENTRY {
+        return malformed("too many slots for one entry");
+    }
+    for one in command.moves {
+        let key = PartitionKey(one.partition);
+        let Some(mut row) = txn.get(&key)?.filter(|row| row.epoch == one.epoch) else {
+            continue;
+        };
+        let slot = usize::try_from(one.slot).unwrap_or(usize::MAX);
+        if row.next_of(slot).is_none() || one.position.len() != Incarnation::LEN {
+            return malformed("the slot does not move, or its position is no incarnation");
+        }
+        row.progress.retain(|known| known.slot != one.slot);
+        row.progress.push(SlotProgress {
+            slot: one.slot,
+            position: one.position,
+            copied: one.copied,
+        });
+        txn.put(&key, &row);
+    }
     Ok(Reply::default())
 }
 
@@ -78,10 +113,10 @@ pub(super) fn cut_over(
     if repairs::forbid_change(txn, cluster, chunks, |one| one.shard == command.slot)? {
         return refuse(Refusal::ShardsMissing);
     }
-    if let Some(current) = row.current.get_mut(slot) {
-        *current = next;
-    }
+    let current = row.current.get_mut(slot);
+    let left = current.map(|current| std::mem::replace(current, next));
     set_next(txn, &mut row, slot, None)?;
+    slot_releases::add(cluster, &mut row, command.slot, left.unwrap_or_default());
     keep_past_disks(&mut row, command.slot, txn.counters().session);
     txn.put(&key, &row);
     Ok(Reply::default())
@@ -103,7 +138,7 @@ fn keep_past_disks(row: &mut PartitionRow, slot: u32, newest: u64) {
     }
 }
 
-/// Reverses a move. If both disks are lost, the slot stays where it is.
+/// Reverses a move. If there is nothing to move back to or from, the slot stays where it is.
 pub(super) fn abandon(
     txn: &mut Transaction<'_>,
     context: &Context,
@@ -115,7 +150,7 @@ pub(super) fn abandon(
     else {
         return malformed("the slot does not move");
     };
-    if cluster.is_lost(&current) && cluster.is_lost(&next) {
+    if cluster.is_lost(&current) && (cluster.is_lost(&next) || cluster.absent.contains(&next)) {
         set_next(txn, &mut row, slot, None)?;
     } else {
         set_next(txn, &mut row, slot, Some(current))?;
@@ -171,6 +206,7 @@ fn set_next(
         *place = next.unwrap_or_default();
     }
     row.epoch = epoch;
+    (row.progress).retain(|known| usize::try_from(known.slot) != Ok(slot));
     if let Some(disk) = before.filter(|disk| row.write_disk(slot) != Some(disk)) {
         forget_past(row, oldest);
         row.past.push(PastDisk {

@@ -13,10 +13,12 @@
 //! either has changed, the command is refused.
 
 use cairn_model::{ChunkId, Incarnation, limits};
-use cairn_wire::metadata::{ClearSuspect, MissingShard, RecordRepairs, Refusal, Reply};
+use cairn_wire::metadata::{
+    ClearSuspect, MissingShard, RecordRepairBatch, RecordRepairs, Refusal, Reply,
+};
 
 use super::chunks::chunk_id;
-use super::{Context, Stop, Transaction, malformed, refuse, shard_locations};
+use super::{Context, Stop, Transaction, chunk_index, malformed, refuse, shard_locations};
 use crate::keyspace::Present;
 use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
 use crate::keyspace::cluster::ClusterRow;
@@ -35,7 +37,9 @@ pub(super) fn store(
 ) -> Result<(), Stop> {
     let key = ChunkKey(chunk);
     let keys_of = |row: &ChunkRow| index_keys(chunk, row);
-    let before = txn.get(&key)?.as_ref().map(keys_of).unwrap_or_default();
+    let stored = txn.get(&key)?;
+    chunk_index::update(txn, chunk, stored.as_ref(), row)?;
+    let before = stored.as_ref().map(keys_of).unwrap_or_default();
     let after = row.map(keys_of).unwrap_or_default();
     for old in before.difference(&after) {
         match old {
@@ -110,6 +114,27 @@ pub(super) fn settle(
     }
     store(txn, chunk, Some(&row))?;
     Ok(Reply::default())
+}
+
+/// Records the repairs of several chunks. The number in the reply counts those that were not refused.
+pub(super) fn settle_batch(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: &RecordRepairBatch,
+) -> Result<Reply, Stop> {
+    if command.chunks.len() > limits::MISSING_CHUNKS_PER_ENTRY {
+        return malformed("too many chunks for one entry");
+    }
+    let mut reply = Reply::default();
+    for chunk in &command.chunks {
+        // `settle` changes nothing before it refuses.
+        match settle(txn, context, chunk) {
+            Ok(_) => reply.number += 1,
+            Err(Stop::Refused(..)) => {}
+            Err(halt) => return Err(halt),
+        }
+    }
+    Ok(reply)
 }
 
 /// Records that all shards of a chunk were read and are good, so that new references may use it

@@ -89,8 +89,7 @@ fn written_disk(row: &PartitionRow, slot: usize, epoch: u64) -> Option<&Bytes> {
 
 /// Whether a disk belongs to the cluster and is not lost.
 pub(super) fn stays(cluster: &ClusterRow, disk: &Bytes) -> bool {
-    let member = cluster.disks.iter().any(|member| member.disk == disk);
-    member && !cluster.is_lost(disk)
+    cluster.has_disk(disk) && !cluster.is_lost(disk)
 }
 
 /// How many shards of a stored chunk are missing or were on a lost disk. The chunk's row does not

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use cairn_model::{ChunkId, Incarnation, RowVersion};
 
 use crate::keyspace::chunk::ChunkState;
+use crate::keyspace::chunk_index::{IncarnationKey, TotalKey, TotalRow};
 use crate::keyspace::missing::MissingKey;
 use crate::keyspace::pin::PinTarget;
 
@@ -192,6 +193,22 @@ pub enum Discrepancy {
     IndexedNotMissing {
         /// The key.
         key: MissingKey,
+    },
+    /// The index by incarnation lacks a chunk, or has a key that no chunk row has.
+    #[error("the index by incarnation and the row of the chunk disagree: {key:?}")]
+    IncarnationIndex {
+        /// The key that is missing or too much.
+        key: IncarnationKey,
+    },
+    /// A total of a partition is wrong.
+    #[error("{key:?} has {counted:?}, but its row says {recorded:?}")]
+    PartitionTotal {
+        /// What the chunks have in common.
+        key: TotalKey,
+        /// The chunks that exist.
+        counted: TotalRow,
+        /// The row of the total.
+        recorded: TotalRow,
     },
     /// The row of a chunk lists a missing shard twice.
     #[error("the row of {chunk:?} lists the missing shard {shard} twice")]

@@ -14,6 +14,7 @@ use super::{Audit, Discrepancy, Fault, decode, get, has};
 use crate::keyspace::KeyKind;
 use crate::keyspace::bucket::{BucketKey, BucketNameKey, BucketSettingKey};
 use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
+use crate::keyspace::chunk_index::{IncarnationKey, TotalKey};
 use crate::keyspace::condemned::CondemnedKey;
 use crate::keyspace::lease::{LeaseEndKey, LeaseKey};
 use crate::keyspace::manifest::ManifestKey;
@@ -59,7 +60,10 @@ impl Audit {
             ChunkKey::PREFIX => {
                 let (ChunkKey(chunk), row) = decode::<ChunkKey>(key, value)?;
                 self.check_chunk(view, chunk, &row)?;
+                self.check_indexed(view, chunk, &row)?;
             }
+            IncarnationKey::PREFIX => self.check_incarnation_key(view, key)?,
+            TotalKey::PREFIX => self.check_total(key, value)?,
             CondemnedKey::PREFIX => self.check_condemned(view, key, value)?,
             LeaseKey::PREFIX => {
                 let (LeaseKey(chunk), row) = decode::<LeaseKey>(key, value)?;

@@ -13,6 +13,7 @@ use super::{QueryError, Rows, page_size};
 use crate::apply::ApplyError;
 use crate::keyspace::KeyKind;
 use crate::keyspace::chunk::{ChunkKey, ChunkState};
+use crate::keyspace::chunk_index::IncarnationKey;
 use crate::keyspace::cluster::ClusterKey;
 use crate::keyspace::missing::RepairKey;
 
@@ -40,14 +41,65 @@ pub(super) fn to_repair(
     Ok(page)
 }
 
-/// Chunks that may be read, in the order of their keys. An empty page is not always the last one.
-pub(super) fn by_name(rows: &Rows<'_>, query: &GetChunkRows) -> Result<ChunkPage, QueryError> {
-    let limit = page_size(query.limit, limits::CHUNK_PAGE_MAX);
-    let bits = rows.get(&ClusterKey)?.map_or(1, |row| row.partition_bits);
+/// Chunks that may be read. An empty page is not always the last one.
+pub(super) fn all(rows: &Rows<'_>, query: &GetChunkRows) -> Result<ChunkPage, QueryError> {
+    let cluster = rows.get(&ClusterKey)?;
+    let bits = cluster.as_ref().map_or(1, |row| row.partition_bits);
     let asked: BTreeSet<u32> = query.partitions.iter().copied().collect();
+    let is_asked = |stamp: Incarnation| asked.is_empty() || asked.contains(&stamp.partition(bits));
+    if query.from_incarnation.is_empty() {
+        by_name(rows, query, is_asked)
+    } else if cluster.is_some_and(|cluster| cluster.is_indexed()) {
+        by_incarnation(rows, query, is_asked)
+    } else {
+        Err(QueryError::Malformed(
+            "the index by incarnation is not complete",
+        ))
+    }
+}
+
+/// Reads the rows only of those chunks that are asked for.
+fn by_incarnation(
+    rows: &Rows<'_>,
+    query: &GetChunkRows,
+    is_asked: impl Fn(Incarnation) -> bool,
+) -> Result<ChunkPage, QueryError> {
+    let limit = page_size(query.limit, limits::CHUNK_PAGE_MAX);
+    let start = if query.after.is_empty() {
+        let from = Incarnation::from_bytes(&query.from_incarnation);
+        IncarnationKey::before(from.ok_or(QueryError::Malformed("an incarnation is 16 bytes"))?)
+    } else {
+        start::<IncarnationKey>(&query.after)?
+    };
+    let mut page = ChunkPage::default();
+    let prefix = [IncarnationKey::PREFIX];
+    let found = rows.scan_from::<IncarnationKey>(Bound::Excluded(&start), &prefix);
+    for (scanned, key) in (1..).zip(found) {
+        let (key, _) = key?;
+        if is_asked(key.incarnation) {
+            let row = rows.get(&ChunkKey(key.chunk))?;
+            let row = row.ok_or(ApplyError::Inconsistent("an indexed chunk has no row"))?;
+            if row.state() != ChunkState::Deleting {
+                page.chunks.push(chunk(key.chunk, row));
+            }
+        }
+        if page.chunks.len() >= limit || scanned >= limits::CHUNK_SCAN_MAX {
+            page.next = key.encode().into();
+            page.reached = Bytes::copy_from_slice(&key.incarnation.to_bytes());
+            break;
+        }
+    }
+    Ok(page)
+}
+
+fn by_name(
+    rows: &Rows<'_>,
+    query: &GetChunkRows,
+    is_asked: impl Fn(Incarnation) -> bool,
+) -> Result<ChunkPage, QueryError> {
+    let limit = page_size(query.limit, limits::CHUNK_PAGE_MAX);
     let taken = |incarnation: &Bytes| {
-        let partition = Incarnation::from_bytes(incarnation).map(|stamp| stamp.partition(bits));
-        asked.is_empty() || partition.is_some_and(|partition| asked.contains(&partition))
+        query.partitions.is_empty() || Incarnation::from_bytes(incarnation).is_some_and(&is_asked)
     };
     let mut page = ChunkPage::default();
     let start = start::<ChunkKey>(&query.after)?;

@@ -1,14 +1,16 @@
 //! Answers with the cluster's members, storage classes and partition table.
 
 use cairn_wire::jobs::DATA_MOVEMENT;
-use cairn_wire::metadata::{ClusterAnswer, MembersAnswer, MoveUnderWay, Node, PartitionRow};
+use cairn_wire::metadata::{
+    ClusterAnswer, MembersAnswer, MoveUnderWay, Node, PartitionRow, SlotRelease,
+};
 
 use super::Rows;
 use crate::apply::ApplyError;
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::{ClusterKey, CountersKey, SettingsKey};
 use crate::keyspace::node::NodeKey;
-use crate::keyspace::partition::PartitionKey;
+use crate::keyspace::partition::{self, PartitionKey};
 
 /// All that a gateway needs to place and find shards. Before `InitCluster` the answer is empty.
 pub(super) fn get(rows: &Rows<'_>) -> Result<ClusterAnswer, ApplyError> {
@@ -18,17 +20,18 @@ pub(super) fn get(rows: &Rows<'_>) -> Result<ClusterAnswer, ApplyError> {
     };
     let settings = rows.get(&SettingsKey)?.unwrap_or_default();
     let mut moves = Vec::new();
+    let mut releases = Vec::new();
     let mut partitions = Vec::new();
     for row in rows.scan::<PartitionKey>(&[PartitionKey::PREFIX]) {
         let (key, row) = row?;
-        let moving = (0..).zip(0..row.next.len());
-        moves.extend(moving.filter(|(_, slot)| row.next_of(*slot).is_some()).map(
-            |(number, slot)| MoveUnderWay {
-                partition: key.0,
-                slot: number,
-                session: row.gate(slot),
-            },
-        ));
+        moves.extend(moves_of(key, &row));
+        releases.extend(row.releases.into_iter().map(|release| SlotRelease {
+            pool: 0,
+            partition: key.0,
+            slot: release.slot,
+            disk: release.disk,
+            epoch: release.epoch,
+        }));
         partitions.push(PartitionRow {
             epoch: row.epoch,
             current: row.current,
@@ -37,6 +40,7 @@ pub(super) fn get(rows: &Rows<'_>) -> Result<ClusterAnswer, ApplyError> {
     }
     let nodes = nodes(rows)?;
     Ok(ClusterAnswer {
+        is_indexed: cluster.is_indexed(),
         cluster: cluster.cluster,
         generation: cluster.generation,
         group: cluster.group,
@@ -55,6 +59,30 @@ pub(super) fn get(rows: &Rows<'_>) -> Result<ClusterAnswer, ApplyError> {
         feature_level: cluster.level,
         change_log: settings.change_log,
         movement_paused: super::jobs::is_paused(rows, DATA_MOVEMENT)?,
+        releases,
+        rooms: cluster.rooms,
+        absent: cluster.absent,
+        repair: cluster.repair,
+        maintenance: cluster.maintenance,
+    })
+}
+
+fn moves_of(
+    key: PartitionKey,
+    row: &partition::PartitionRow,
+) -> impl Iterator<Item = MoveUnderWay> {
+    let slots = (0..).zip(0..row.next.len());
+    let moving = slots.filter(|(_, slot)| row.next_of(*slot).is_some());
+    moving.map(move |(number, slot)| {
+        let progress = row.progress.iter().find(|known| known.slot == number);
+        let progress = progress.cloned().unwrap_or_default();
+        MoveUnderWay {
+            partition: key.0,
+            slot: number,
+            session: row.gate(slot),
+            position: progress.position,
+            copied: progress.copied,
+        }
     })
 }
 

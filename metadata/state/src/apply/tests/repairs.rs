@@ -234,6 +234,7 @@ fn chunk_rows_are_told_by_partition_page_by_page() {
             limit,
             after,
             partitions,
+            ..Default::default()
         };
         page(&state, Asked::GetChunkRows(asked))
     };
