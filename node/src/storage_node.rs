@@ -294,6 +294,7 @@ fn shards(storage: &Arc<StorageNode>, disks: &LateDiskClients, world: &World) ->
     let rebuilder = Rebuilder::new(Arc::clone(storage), Arc::new(disks.clone()), clock());
     let handler = ShardHandler::new(storage.clone(), storage.clone());
     let handler = handler.with_rebuild(Arc::new(rebuilder), clock());
+    let handler = handler.with_release(storage.clone());
     Dispatcher::default().with(FrameType::Storage, Arc::new(handler))
 }
 

@@ -4,6 +4,7 @@ mod fence;
 mod inventory;
 mod maintenance;
 mod partitions;
+mod release;
 mod repair;
 mod report;
 mod threads;
@@ -11,7 +12,7 @@ mod upload;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU16;
+use std::sync::atomic::{AtomicU16, AtomicU64};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -65,6 +66,8 @@ struct OpenDisk {
     volume: Arc<Volume>,
     uploads: Arc<Semaphore>,
     rebuilds: Rebuilds,
+    /// Locked from the check of a release until it is durable.
+    releasing: Arc<tokio::sync::Mutex<()>>,
     maintenance: Arc<Maintenance>,
     /// `None` with [`Drive::Inline`].
     threads: Option<DiskThreads>,
@@ -90,6 +93,8 @@ pub struct StorageNode {
     partitions: Partitions,
     /// Writes and deletes of an older generation than this are refused.
     generation: Arc<AtomicU16>,
+    /// The highest epoch at which a rebuild has been ordered.
+    rebuild_epoch: AtomicU64,
 }
 
 impl StorageNode {
@@ -135,6 +140,7 @@ impl StorageNode {
             notes: DirectoryNotes::default(),
             partitions: Partitions::default(),
             generation: Arc::default(),
+            rebuild_epoch: AtomicU64::default(),
         };
         let mut first_error = None;
         for (position, source) in disks.into_iter().enumerate() {
@@ -192,6 +198,7 @@ impl StorageNode {
             volume,
             uploads: Arc::new(Semaphore::new(OPEN_UPLOADS)),
             rebuilds: Rebuilds::default(),
+            releasing: Arc::default(),
             maintenance,
             threads,
         };

@@ -92,6 +92,8 @@ pub(crate) const IDLE_PAUSE: Duration = Duration::from_secs(1);
 pub(crate) const ROOM_PAUSE: Duration = Duration::from_secs(1);
 /// How often the background thread lets foreground work go first before it does a step anyway.
 pub(crate) const BACKGROUND_YIELDS: u32 = 50;
+/// Index rows that one call reads to find stray shards.
+pub(crate) const STRAY_SCAN_ROWS: usize = 1 << 17;
 /// Rebuilds that run on one disk at the same time.
 pub(crate) const REBUILDS: usize = 2;
 /// Rebuild orders that a disk accepts, including those that wait.

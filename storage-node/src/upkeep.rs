@@ -157,6 +157,7 @@ pub fn status(storage: &StorageNode) -> Vec<DiskStatus> {
             doubt: report.doubt,
             directory: report.directory,
             scrub: Some(scrub_status(&report.scrub)),
+            ..DiskStatus::default()
         }
     });
     let unopened = storage.disks().into_iter().filter_map(|status| {

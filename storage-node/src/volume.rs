@@ -242,11 +242,7 @@ impl Volume {
         }
         self.index
             .each_live(after, |entry| {
-                rows.push(ShardFound {
-                    incarnation: entry.shape.incarnation,
-                    shard: entry.shape.shard,
-                    chunk: entry.chunk,
-                });
+                rows.push(entry.found());
                 rows.len() < limit
             })
             .map_err(|error| self.index_unread(&error))?;

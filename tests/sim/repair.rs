@@ -90,6 +90,7 @@ fn storage(
     let route = DiskRoute {
         shards: Arc::clone(&node) as _,
         inventory: Arc::clone(&node) as _,
+        release: Some(Arc::clone(&node) as _),
         rebuild: Some(Arc::new(Rebuilder::new(
             Arc::clone(&node),
             others,

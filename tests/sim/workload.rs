@@ -170,6 +170,7 @@ async fn simulate(
         shards: node.storage.clone(),
         inventory: node.storage.clone(),
         rebuild: None,
+        release: None,
     };
     let nodes = Arc::new(BTreeMap::from([(disk, route)]));
     let mut planner = Planner::new(Arc::clone(&node.metadata), nodes);

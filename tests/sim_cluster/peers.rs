@@ -143,6 +143,7 @@ impl PeerNetwork for SimulatedNetwork {
         Some(DiskRoute {
             shards: remote.clone(),
             inventory: remote.clone(),
+            release: Some(remote.clone()),
             rebuild: Some(remote),
         })
     }

@@ -86,6 +86,7 @@ impl ShardRoutes for DiskClients {
         Some(DiskRoute {
             shards: own.clone(),
             inventory: own.clone(),
+            release: Some(own.clone()),
             rebuild: Some(Arc::new(Rebuilder::new(own, routes, clock))),
         })
     }

@@ -60,6 +60,7 @@ impl PeerNetwork for QuicNetwork {
         Some(DiskRoute {
             shards: client.clone(),
             inventory: client.clone(),
+            release: Some(client.clone()),
             rebuild: Some(client),
         })
     }

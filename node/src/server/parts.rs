@@ -196,6 +196,7 @@ impl ShardRoutes for OwnDisks {
         self.is_reachable(disk).then(|| DiskRoute {
             shards: node(),
             inventory: node(),
+            release: Some(node()),
             rebuild: Some(Arc::new(rebuild)),
         })
     }

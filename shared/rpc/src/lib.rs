@@ -9,6 +9,7 @@ pub mod group;
 pub mod liveness;
 pub mod metadata;
 pub mod quic;
+pub mod release;
 pub mod routes;
 pub mod shards;
 pub mod sites;
@@ -16,6 +17,7 @@ pub mod trace;
 
 pub use group::{MetadataGroup, Replica, Replicas};
 pub use metadata::{MetadataError, MetadataService};
+pub use release::{DiskSlots, ReleasedShard, ShardRelease, StrayPage};
 pub use routes::{DiskRoute, Distance, ShardRoutes};
 pub use shards::{
     Rebuild, Rebuilt, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader, ShardInventory,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cairn_model::DiskId;
 
-use crate::{ShardInventory, ShardRebuild, ShardService};
+use crate::{ShardInventory, ShardRebuild, ShardRelease, ShardService};
 
 /// The services of one disk.
 #[derive(Clone, Debug)]
@@ -17,6 +17,8 @@ pub struct DiskRoute {
     pub inventory: Arc<dyn ShardInventory>,
     /// Rebuilds shards. `None` if the disk's node cannot do this.
     pub rebuild: Option<Arc<dyn ShardRebuild>>,
+    /// Frees the room of moved slots. `None` if the disk's node cannot do this.
+    pub release: Option<Arc<dyn ShardRelease>>,
 }
 
 /// How far a disk is from this process, from the nearest to the farthest.

@@ -52,6 +52,8 @@ impl StorageNode {
         let mut outcome = Ok(());
         for disk in self.disks.values() {
             if disk.volume.fenced() < generation {
+                // The check after a restore relies on what it finds on a fenced disk.
+                disk.await_releases().await;
                 let noted = disk.on_reader(move |volume| volume.fence(generation)).await;
                 outcome = outcome.and(noted);
             }

@@ -13,7 +13,7 @@
 use std::sync::RwLock;
 
 use cairn_model::{DiskId, Incarnation, limits};
-use cairn_rpc::ShardError;
+use cairn_rpc::{ReleasedShard, ShardError};
 use cairn_world::{read_lock, write_lock};
 use tokio::sync::Notify;
 
@@ -186,6 +186,35 @@ impl Partitions {
         drop(known);
         if newer {
             self.want(epoch);
+        }
+        Ok(())
+    }
+
+    /// Checks that the rows of these shards are the ones in which the caller has seen their releases. `ordered` is the
+    /// highest epoch at which a rebuild has been ordered: a row that has changed since the last update may have any
+    /// epoch up to that.
+    pub(super) fn check_release(
+        &self,
+        generation: u16,
+        shards: &[ReleasedShard],
+        ordered: u64,
+    ) -> Result<(), ShardError> {
+        let known = read_lock(&self.known);
+        let newest = known.rows.iter().flatten().map(|row| row.epoch).max();
+        let mut is_behind = known.generation != generation || newest < Some(ordered);
+        for one in shards {
+            match known.row(one.shard.incarnation).map(|row| row.epoch) {
+                Some(current) if current > one.epoch => {
+                    return Err(ShardError::StaleEpoch { current });
+                }
+                current => is_behind |= current != Some(one.epoch),
+            }
+        }
+        drop(known);
+        if is_behind {
+            self.want(ordered);
+            let why = "the node has yet to read the partition table";
+            return Err(ShardError::Unavailable(why.to_owned()));
         }
         Ok(())
     }

@@ -11,6 +11,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -98,6 +99,8 @@ impl StorageNode {
     pub(crate) async fn repair(&self, order: &Rebuild) -> Result<Repair, ShardError> {
         let (stamp, epoch) = (order.incarnation, order.epoch);
         let disk = self.disk_at(order.disk, stamp, epoch, Access::Write)?;
+        self.rebuild_epoch.fetch_max(epoch, Ordering::SeqCst);
+        disk.await_releases().await;
         let permits = disk.rebuilds.enter().await?;
         // The partition's row may have changed while the order waited.
         self.disk_at(order.disk, stamp, epoch, Access::Write)?;

@@ -18,9 +18,9 @@
 mod group;
 mod queue;
 
-use cairn_rpc::{ShardDelete, ShardError};
+use cairn_rpc::{ShardDelete, ShardError, ShardFound};
 use cairn_world::lock;
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, oneshot};
 
 use super::index::{SegmentRow, StateRow};
 use super::{Reservation, Volume};
@@ -53,6 +53,15 @@ pub(crate) enum Job {
     Delete {
         /// The incarnations to delete.
         deletes: Vec<ShardDelete>,
+        /// Notified when the deletes are durable.
+        ack: Ack,
+    },
+    /// Deletes the shards of slots that have left the disk.
+    Release {
+        /// The shards. Other shards of their incarnations stay.
+        shards: Vec<ShardFound>,
+        /// The lock of the disk's releases. It is held until the job is done, even if the caller no longer waits.
+        lock: OwnedMutexGuard<()>,
         /// Notified when the deletes are durable.
         ack: Ack,
     },

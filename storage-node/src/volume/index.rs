@@ -111,6 +111,30 @@ impl Index {
             .any(|entry| entry.chunk == chunk && entry.sequence >= shadowed))
     }
 
+    /// The sequence of a tombstone that deletes these shards of an incarnation and keeps its others. `None` if the disk
+    /// has none of them, or if it keeps an older shard, which every such tombstone would delete too.
+    pub(crate) fn sequence_to_release(
+        &self,
+        incarnation: Incarnation,
+        chunk: cairn_model::ChunkId,
+        shards: &[u8],
+    ) -> Result<Option<u64>, StoreError> {
+        let look = self.look();
+        let mut live = look.live_of(incarnation)?;
+        live.retain(|entry| entry.chunk == chunk);
+        let is_released =
+            |entry: &Entry| entry.chunk == chunk && shards.contains(&entry.shape.shard);
+        if !live.iter().any(is_released) {
+            return Ok(None);
+        }
+        // A scan of the segments would find the dead records again.
+        let dead = look.dead_of(incarnation)?;
+        let released = live.iter().chain(&dead).filter(|entry| is_released(entry));
+        let sequence = released.map(|entry| entry.sequence + 1).max();
+        let mut kept = live.iter().filter(|entry| !is_released(entry));
+        Ok(sequence.filter(|sequence| kept.all(|entry| entry.sequence >= *sequence)))
+    }
+
     /// Returns a snapshot for reading several rows consistently.
     pub(crate) fn look(&self) -> Edit {
         Edit::new(self.store.view())

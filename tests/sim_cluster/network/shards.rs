@@ -9,8 +9,9 @@ use bytes::Bytes;
 use cairn_model::{DiskId, Incarnation};
 use cairn_node::member::timeouts;
 use cairn_rpc::{
-    Rebuild, Rebuilt, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader, ShardInventory,
-    ShardRead, ShardRebuild, ShardReceipt, ShardService, ShardTrailer, ShardUpload,
+    DiskSlots, Rebuild, Rebuilt, ReleasedShard, ShardCells, ShardDelete, ShardError, ShardFound,
+    ShardHeader, ShardInventory, ShardRead, ShardRebuild, ShardReceipt, ShardRelease, ShardService,
+    ShardTrailer, ShardUpload, StrayPage,
 };
 use cairn_storage_node::StorageNode;
 use tokio::sync::Mutex;
@@ -119,6 +120,39 @@ impl ShardInventory for RemoteShards {
         limit: usize,
     ) -> Result<Vec<ShardFound>, ShardError> {
         let work = async move |storage: Arc<StorageNode>| storage.inventory(disk, after, limit);
+        self.there(work).await
+    }
+}
+
+#[async_trait]
+impl ShardRelease for RemoteShards {
+    async fn strays(
+        &self,
+        disk: DiskId,
+        slots: DiskSlots,
+        after: Option<(Incarnation, u8)>,
+    ) -> Result<StrayPage, ShardError> {
+        let work = async move |storage: Arc<StorageNode>| storage.strays(disk, slots, after).await;
+        self.there(work).await
+    }
+
+    async fn find(
+        &self,
+        disk: DiskId,
+        shards: Vec<ShardFound>,
+    ) -> Result<Vec<ShardFound>, ShardError> {
+        let work = async move |storage: Arc<StorageNode>| storage.find(disk, shards).await;
+        self.there(work).await
+    }
+
+    async fn release(
+        &self,
+        disk: DiskId,
+        generation: u16,
+        shards: Vec<ReleasedShard>,
+    ) -> Result<(), ShardError> {
+        let work =
+            async move |storage: Arc<StorageNode>| storage.release(disk, generation, shards).await;
         self.there(work).await
     }
 }

@@ -1,4 +1,4 @@
-//! The implementation of `ShardService`, `ShardInventory` and `ShardRebuild` over the network.
+//! The implementation of `ShardService`, `ShardInventory`, `ShardRebuild` and `ShardRelease` over the network.
 //!
 //! ```text
 //!   upload    Prepare ─> Accepted, raw frames ─> taken (cumulative) ..., Trailer ─> Receipt
@@ -17,6 +17,7 @@ mod client;
 mod convert;
 mod failure;
 mod rebuild;
+mod release;
 mod server;
 mod upload;
 

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cairn_model::Incarnation;
 use cairn_model::planted::{Bug, planted};
-use cairn_rpc::{ShardDelete, ShardError};
+use cairn_model::{ChunkId, Incarnation};
+use cairn_rpc::{ShardDelete, ShardError, ShardFound};
 use cairn_store::StoreError;
 use cairn_world::AlignedBuf;
+use tokio::sync::OwnedMutexGuard;
 
 use super::{Ack, CommitState, Job};
 use crate::format::writer::Finished;
@@ -31,7 +32,7 @@ impl Member {
     fn is_held(&self) -> bool {
         match &self.work {
             Work::Finish { reservation, .. } => reservation.is_repair && self.verdict.is_ok(),
-            Work::Delete(_) => false,
+            Work::Delete(_) | Work::Release { .. } => false,
         }
     }
 }
@@ -46,6 +47,10 @@ enum Work {
         entry: Option<Entry>,
     },
     Delete(Vec<ShardDelete>),
+    Release {
+        shards: Vec<ShardFound>,
+        _lock: OwnedMutexGuard<()>,
+    },
 }
 
 /// Bytes to write, and the jobs that fail if the write fails.
@@ -98,6 +103,14 @@ impl Group {
                     verdict: Ok(()),
                     work: Work::Delete(deletes),
                 },
+                Job::Release { shards, lock, ack } => Member {
+                    ack,
+                    verdict: Ok(()),
+                    work: Work::Release {
+                        shards,
+                        _lock: lock,
+                    },
+                },
             })
             .collect();
         Self {
@@ -116,7 +129,7 @@ impl Group {
     ) -> Result<(), ShardError> {
         let mut arriving: BTreeSet<Incarnation> = BTreeSet::new();
         for (number, member) in self.members.iter_mut().enumerate() {
-            match &mut member.work {
+            let tombstones = match &mut member.work {
                 Work::Finish {
                     reservation,
                     finished,
@@ -142,29 +155,18 @@ impl Group {
                             bytes: run.bytes,
                             members: vec![number],
                         }));
+                    continue;
                 }
-                Work::Delete(deletes) => {
-                    for delete in deletes.iter() {
-                        // An incarnation without records on this disk needs no tombstone.
-                        let here = arriving.contains(&delete.incarnation)
-                            || volume
-                                .index
-                                .needs_tombstone(delete.incarnation, delete.chunk)
-                                .map_err(|error| volume.index_failed(&error))?;
-                        if here {
-                            self.new_tombstones.push(NewTombstone {
-                                tombstone: Tombstone {
-                                    incarnation: delete.incarnation,
-                                    chunk: delete.chunk,
-                                    sequence: next(commit_state),
-                                },
-                                member: number,
-                                segment: 0,
-                            });
-                        }
-                    }
-                }
-            }
+                Work::Delete(deletes) => for_deletes(volume, deletes, &arriving, commit_state),
+                Work::Release { shards, .. } => for_release(volume, shards),
+            };
+            let tombstones = tombstones.map_err(|error| volume.index_failed(&error))?;
+            let new = tombstones.into_iter().map(|tombstone| NewTombstone {
+                tombstone,
+                member: number,
+                segment: 0,
+            });
+            self.new_tombstones.extend(new);
         }
         self.place_tombstones(volume);
         Ok(())
@@ -235,7 +237,7 @@ impl Group {
     pub(super) fn sync(&self, volume: &Volume) -> Result<(), ShardError> {
         let finishes = self.members.iter().filter_map(|member| match &member.work {
             Work::Finish { reservation, .. } => Some(reservation.place.segment),
-            Work::Delete(_) => None,
+            Work::Delete(_) | Work::Release { .. } => None,
         });
         let touched: BTreeSet<u64> = finishes
             .chain(self.tombstone_places.iter().map(|place| place.segment))
@@ -307,6 +309,48 @@ impl Group {
     }
 }
 
+/// The tombstones that delete whole incarnations. One without records on this disk needs none.
+fn for_deletes(
+    volume: &Volume,
+    deletes: &[ShardDelete],
+    arriving: &BTreeSet<Incarnation>,
+    commit_state: &mut CommitState,
+) -> Result<Vec<Tombstone>, StoreError> {
+    let mut tombstones = Vec::new();
+    for &ShardDelete { chunk, incarnation } in deletes {
+        if arriving.contains(&incarnation) || volume.index.needs_tombstone(incarnation, chunk)? {
+            tombstones.push(Tombstone {
+                incarnation,
+                chunk,
+                sequence: next(commit_state),
+            });
+        }
+    }
+    Ok(tombstones)
+}
+
+/// The tombstones that delete single shards. A tombstone names no shard, so its sequence is just above theirs. It then
+/// spares the shard of another slot that came to this disk later.
+fn for_release(volume: &Volume, shards: &[ShardFound]) -> Result<Vec<Tombstone>, StoreError> {
+    let mut numbers: BTreeMap<(Incarnation, ChunkId), Vec<u8>> = BTreeMap::new();
+    for one in shards {
+        let of_incarnation = numbers.entry((one.incarnation, one.chunk)).or_default();
+        of_incarnation.push(one.shard);
+    }
+    let mut tombstones = Vec::new();
+    for ((incarnation, chunk), numbers) in numbers {
+        let sequence = volume
+            .index
+            .sequence_to_release(incarnation, chunk, &numbers)?;
+        tombstones.extend(sequence.map(|sequence| Tombstone {
+            incarnation,
+            chunk,
+            sequence,
+        }));
+    }
+    Ok(tombstones)
+}
+
 /// A delete is acknowledged only after its tombstone was written.
 fn write_tombstones(writes: &mut Vec<Write>, write: Write) {
     if !planted(Bug::DeleteWithoutTombstone) {
@@ -343,7 +387,7 @@ fn condemn(members: &mut [Member], numbers: &[usize], error: &ShardError) {
         if let Some(member) = members.get_mut(*number) {
             member.verdict = Err(match &member.work {
                 Work::Finish { .. } => error.clone(),
-                Work::Delete(_) => no_room(error.clone()),
+                Work::Delete(_) | Work::Release { .. } => no_room(error.clone()),
             });
         }
     }

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use cairn_model::{ChunkId, Coding, DiskId, Incarnation};
+use cairn_rpc::ShardFound;
 use cairn_store::StoreError;
 
 use crate::format::fields::Fields;
@@ -25,6 +26,17 @@ pub(crate) struct Entry {
     pub(crate) place: Place,
     pub(crate) sequence: u64,
     pub(crate) chunk: ChunkId,
+}
+
+impl Entry {
+    /// The shard that the record has.
+    pub(crate) fn found(&self) -> ShardFound {
+        ShardFound {
+            chunk: self.chunk,
+            incarnation: self.shape.incarnation,
+            shard: self.shape.shard,
+        }
+    }
 }
 
 /// The state of the index as a whole.

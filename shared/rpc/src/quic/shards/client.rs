@@ -115,7 +115,7 @@ impl ShardClient {
     }
 
     /// Sends one frame and receives one frame.
-    async fn exchange(&self, requested: RequestCall) -> Result<Outcome, ShardError> {
+    pub(super) async fn exchange(&self, requested: RequestCall) -> Result<Outcome, ShardError> {
         let mut call = self.ask(requested).await?;
         call.finish();
         outcome(&mut call).await

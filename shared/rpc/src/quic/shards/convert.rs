@@ -159,39 +159,46 @@ pub(super) fn place_to((incarnation, shard): Place) -> wire::Place {
     }
 }
 
+/// Decodes a position that may be absent. The outer `None` stands for an invalid one.
+pub(super) fn place_of(place: Option<&wire::Place>) -> Option<Option<Place>> {
+    let Some(place) = place else {
+        return Some(None);
+    };
+    let shard = u8::try_from(place.shard).ok()?;
+    Some(Some((stamp_of(&place.incarnation)?, shard)))
+}
+
 /// Returns the disk, the position to continue at, and the number of shards.
 pub(super) fn inventory_of(requested: &wire::Inventory) -> Option<(DiskId, Option<Place>, usize)> {
     let limit = usize::try_from(requested.limit).ok()?;
-    let after = match &requested.after {
-        Some(place) => Some((
-            stamp_of(&place.incarnation)?,
-            u8::try_from(place.shard).ok()?,
-        )),
-        None => None,
-    };
+    let after = place_of(requested.after.as_ref())?;
     (limit <= limits::RPC_INVENTORY_MAX).then_some((disk_of(&requested.disk)?, after, limit))
 }
 
-pub(super) fn found_to(found: &[ShardFound]) -> wire::Found {
-    let shard = |found: &ShardFound| wire::FoundShard {
+pub(super) fn shard_to(found: &ShardFound) -> wire::FoundShard {
+    wire::FoundShard {
         chunk: bytes(found.chunk.to_bytes()),
         incarnation: bytes(found.incarnation.to_bytes()),
         shard: u32::from(found.shard),
-    };
+    }
+}
+
+pub(super) fn shard_of(found: &wire::FoundShard) -> Option<ShardFound> {
+    Some(ShardFound {
+        chunk: ChunkId::from_bytes(&found.chunk)?,
+        incarnation: stamp_of(&found.incarnation)?,
+        shard: u8::try_from(found.shard).ok()?,
+    })
+}
+
+pub(super) fn found_to(found: &[ShardFound]) -> wire::Found {
     wire::Found {
-        shards: found.iter().map(shard).collect(),
+        shards: found.iter().map(shard_to).collect(),
     }
 }
 
 pub(super) fn found_of(found: &wire::Found) -> Option<Vec<ShardFound>> {
-    let shard = |found: &wire::FoundShard| {
-        Some(ShardFound {
-            chunk: ChunkId::from_bytes(&found.chunk)?,
-            incarnation: stamp_of(&found.incarnation)?,
-            shard: u8::try_from(found.shard).ok()?,
-        })
-    };
-    found.shards.iter().map(shard).collect()
+    found.shards.iter().map(shard_of).collect()
 }
 
 #[cfg(test)]

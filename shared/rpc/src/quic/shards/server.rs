@@ -13,14 +13,14 @@ use prost::Message as _;
 
 use super::cells::raw_frames;
 use super::rebuild::{self, Rebuilds};
-use super::{convert, failure};
+use super::{convert, failure, release};
 use crate::quic::dispatch::{Abort, Handler, ServerCall};
 use crate::quic::error::Refusal;
 use crate::quic::identity::Peer;
 use crate::quic::roles::Call;
 use crate::{
-    ShardCells, ShardError, ShardHeader, ShardInventory, ShardRebuild, ShardService, ShardUpload,
-    trace,
+    ShardCells, ShardError, ShardHeader, ShardInventory, ShardRebuild, ShardRelease, ShardService,
+    ShardUpload, trace,
 };
 
 /// Serves the shards of this node to other processes.
@@ -29,6 +29,7 @@ pub struct ShardHandler {
     shards: Arc<dyn ShardService>,
     inventory: Arc<dyn ShardInventory>,
     rebuilds: Option<Rebuilds>,
+    release: Option<Arc<dyn ShardRelease>>,
 }
 
 impl ShardHandler {
@@ -39,6 +40,7 @@ impl ShardHandler {
             shards,
             inventory,
             rebuilds: None,
+            release: None,
         }
     }
 
@@ -50,8 +52,19 @@ impl ShardHandler {
         self
     }
 
+    /// Also serves the calls about stray shards. A server without this service refuses them.
+    #[must_use]
+    pub fn with_release(mut self, release: Arc<dyn ShardRelease>) -> Self {
+        self.release = Some(release);
+        self
+    }
+
     fn rebuilds(&self) -> Result<&Rebuilds, Abort> {
         (self.rebuilds.as_ref()).ok_or(Abort::Refuse(Refusal::Unserved))
+    }
+
+    fn release(&self) -> Result<&dyn ShardRelease, Abort> {
+        (self.release.as_deref()).ok_or(Abort::Refuse(Refusal::Unserved))
     }
 
     async fn carry_out(&self, requested: RequestCall, call: &mut ServerCall) -> Result<(), Abort> {
@@ -101,6 +114,18 @@ impl ShardHandler {
                 let rebuilds = self.rebuilds()?;
                 let orders = rebuild::orders_of(&requested).ok_or_else(malformed)?;
                 rebuilds.carry_out_batch(orders, call).await
+            }
+            RequestCall::ListStrays(requested) => {
+                let served = release::list_strays(self.release()?, requested).await;
+                answer(call, served.ok_or_else(malformed)?).await
+            }
+            RequestCall::Find(requested) => {
+                let served = release::find(self.release()?, requested).await;
+                answer(call, served.ok_or_else(malformed)?).await
+            }
+            RequestCall::Release(requested) => {
+                let served = release::release(self.release()?, requested).await;
+                answer(call, served.ok_or_else(malformed)?).await
             }
         }
     }
@@ -214,9 +239,11 @@ fn call_of(requested: &RequestCall) -> Call {
     match requested {
         RequestCall::Prepare(_) => Call::Prepare,
         RequestCall::Read(_) => Call::Read,
-        RequestCall::Delete(_) => Call::Delete,
+        RequestCall::Delete(_) | RequestCall::Release(_) => Call::Delete,
         RequestCall::Space(_) => Call::Space,
-        RequestCall::Inventory(_) => Call::Inventory,
+        RequestCall::Inventory(_) | RequestCall::ListStrays(_) | RequestCall::Find(_) => {
+            Call::Inventory
+        }
         RequestCall::Rebuild(_) | RequestCall::RebuildBatch(_) => Call::Rebuild,
     }
 }
@@ -231,6 +258,9 @@ fn name_of(requested: &RequestCall) -> &'static str {
         RequestCall::Inventory(_) => "list shards",
         RequestCall::Rebuild(_) => "rebuild shard",
         RequestCall::RebuildBatch(_) => "rebuild shards",
+        RequestCall::ListStrays(_) => "list stray shards",
+        RequestCall::Find(_) => "find shards",
+        RequestCall::Release(_) => "release shards",
     }
 }
 
