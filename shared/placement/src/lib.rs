@@ -14,6 +14,8 @@
 //! moves begin, how many run at the same time, and when a cut-over is allowed
 //! (`docs/design/placement.md`).
 
+pub mod amounts;
+pub mod capacity;
 mod chain;
 pub mod plan;
 mod planned_table;

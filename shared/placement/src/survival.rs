@@ -48,6 +48,12 @@ pub struct PendingRepair {
     pub chunks: u64,
     /// How many more shards the most endangered of these chunks can lose.
     pub least_spare: Option<usize>,
+    /// How many more parts the least protected data can lose, with its listed and its unreachable shards together. Below
+    /// 0 it cannot be read. `None` if the leader has not counted it.
+    pub counted_spare: Option<i64>,
+    /// The number of directories of a server that have failed since its start. Each may have had a copy of the metadata,
+    /// which only the next start replaces.
+    pub failed_directories: usize,
 }
 
 /// What a store consists of, as far as its survival depends on it.
@@ -59,7 +65,7 @@ pub struct Survival {
     pub part: Part,
     /// The number of parts that have data.
     pub parts: usize,
-    /// The number of parts that lack a disk.
+    /// The number of parts that lack a disk which still has slots.
     pub incomplete: usize,
     /// The names of the directories, disks and nodes that are missing.
     pub missing: Vec<String>,
@@ -85,7 +91,17 @@ impl Survival {
     /// The number of parts that the store can lose now. `None` if data cannot be read already.
     #[must_use]
     pub fn losses_now(&self) -> Option<usize> {
-        let left = self.losses().checked_sub(self.incomplete)?;
+        let left = match self.repair.counted_spare {
+            Some(spare) => usize::try_from(spare).ok()?.min(self.losses()),
+            None => self.losses().checked_sub(self.incomplete)?,
+        };
+        let left = match self.part {
+            Part::Directory => {
+                let copies = limits::METADATA_COPIES.saturating_sub(self.repair.failed_directories);
+                left.min(copies.saturating_sub(1))
+            }
+            _ => left,
+        };
         Some(left.min(self.repair.least_spare.unwrap_or(left)))
     }
 
@@ -158,7 +174,11 @@ impl Survival {
 
     fn missing_parts(&self) -> Option<String> {
         let names = names(&self.missing)?;
-        let further = self.until_then("Data cannot be read until they are back");
+        let further = if self.incomplete == 0 && self.losses_now() == Some(self.losses()) {
+            "Their shards have been rebuilt on other disks".to_owned()
+        } else {
+            self.until_then("Data cannot be read until they are back")
+        };
         let advice = match self.part {
             Part::Directory => "Mount them and start the server with all its directories",
             _ => "Start them again, or replace them",
@@ -235,7 +255,7 @@ fn majority_losses(voters: usize) -> usize {
 }
 
 /// Joins names, of which a warning has a limited number.
-fn names(names: &[String]) -> Option<String> {
+pub(crate) fn names(names: &[String]) -> Option<String> {
     const MOST: usize = 8;
     let shown = names.get(..MOST).unwrap_or(names).join(", ");
     match names.len() {
@@ -319,6 +339,15 @@ mod tests {
         assert!(three.contains("cannot be read"), "{three}");
         let many: Vec<String> = (0..10).map(|name| name.to_string()).collect();
         assert!(names(&many).unwrap().ends_with("7 and 2 more"));
+    }
+
+    #[test]
+    fn a_directory_that_fails_may_take_a_copy_of_the_metadata_with_it() {
+        let mut store = server(2, 2, 5);
+        store.repair.counted_spare = Some(2);
+        assert_eq!(store.losses_now(), Some(2));
+        store.repair.failed_directories = 1;
+        assert_eq!(store.losses_now(), Some(1));
     }
 
     #[test]
