@@ -215,6 +215,8 @@ queries! {
     sessions(GetSessions) -> Sessions: wire::SessionsAnswer;
     /// Returns the latest status reports of the nodes.
     status(GetStatus) -> Status: wire::StatusAnswer;
+    /// Returns the protection of the data and the work that is left. A leader of 0.1.0 refuses this query.
+    repair(GetRepair) -> Repair: wire::RepairAnswer;
     /// Returns the user with an access key, if there is one.
     user(GetUser) -> Users: wire::UsersAnswer;
     /// Returns all users.

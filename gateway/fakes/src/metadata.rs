@@ -307,6 +307,9 @@ impl FakeMetadata {
         if matches!(asked, Asked::GetStatus(_)) {
             return Kind::Status(status());
         }
+        if matches!(asked, Asked::GetRepair(_)) {
+            return Kind::Repair(repair(self.cluster()));
+        }
         if matches!(asked, Asked::GetMasterKey(_)) {
             let key = Bytes::copy_from_slice(master_key().as_bytes());
             return Kind::MasterKey(wire::MasterKeyAnswer { key });
@@ -398,6 +401,17 @@ impl MetadataService for FakeMetadata {
 /// The master key of the cluster.
 fn master_key() -> MasterKey {
     MasterKey::from_bytes(&[9; 32]).unwrap()
+}
+
+/// Returns the state of a repair without work, with the settings of the cluster.
+fn repair(cluster: wire::ClusterAnswer) -> wire::RepairAnswer {
+    wire::RepairAnswer {
+        settings: cluster.repair,
+        maintenance: cluster.maintenance,
+        time_ms: cluster.time_ms,
+        paused: cluster.movement_paused,
+        ..Default::default()
+    }
 }
 
 /// Returns a part of a backup. In the product it is a snapshot with all rows.

@@ -6,32 +6,42 @@
 //!   leaving    removes disks and nodes
 //!   refusal    says why a disk or a node cannot be removed yet, and what to do
 //!   survival   what the cluster survives, and which parts are missing
+//!   capacity   how much it can hold, and which room cannot be used
+//!   repair     how much data has how much protection, and the work that is left
+//!   repair_settings  the pace of that work, when it begins, and the maintenance of nodes
 //!   classes    the codings of storage classes
 //!   clock      the state-machine time, and its suspension after a jump
 //!   change_log how much the change log keeps
 //! ```
 
 mod build;
+mod capacity;
 mod change_log;
 mod classes;
 mod clock;
 mod info;
 mod leaving;
 mod refusal;
+mod repair;
+mod repair_settings;
 mod survival;
 
 use cairn_data::error;
 use cairn_objects::S3Error;
 pub use cairn_placement::Survival;
+pub use cairn_placement::capacity::UnusableReason;
 use cairn_wire::metadata as wire;
 
 pub use build::BuildInfo;
+pub use capacity::CapacityInfo;
 pub use change_log::{ChangeLogInfo, KeepChanges};
 pub use classes::ClassCoding;
 pub use clock::ClockInfo;
 pub use info::{AuditInfo, ClusterInfo, DiskInfo, Leaving, NodeInfo, ReportInfo, is_ready};
 pub use leaving::LeaveDisk;
 pub use refusal::{ClusterError, Obstacle};
+pub use repair::{AwayInfo, MaintenanceInfo, REMEDIES, RepairInfo};
+pub use repair_settings::{BeginAfter, RepairChange, RepairDeadline, RepairRate};
 
 use crate::Service;
 

@@ -3,9 +3,9 @@
 use cairn_metadata::Metadata;
 use cairn_service::cluster::ClusterInfo;
 use cairn_storage_node::{StorageNode, upkeep};
-use cairn_wire::metadata::GetStatus;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
+use cairn_wire::metadata::{GetRepair, GetStatus};
 
 use crate::{Fatal, Notice, Notify, startup_calls};
 
@@ -21,7 +21,12 @@ pub(super) async fn tell(
     else {
         return Err(Fatal::new("metadata", "another answer than asked"));
     };
-    if let Some(survival) = &ClusterInfo::new(&cluster, &status).survival {
+    // Without this answer, the directories alone tell what the store survives.
+    let repair = match startup_calls::ask(metadata, Asked::GetRepair(GetRepair {})).await {
+        Ok(Kind::Repair(repair)) => Some(repair),
+        _ => None,
+    };
+    if let Some(survival) = &ClusterInfo::with_repair(&cluster, &status, repair).survival {
         notify(&Notice::Survival(survival));
     }
     Ok(())

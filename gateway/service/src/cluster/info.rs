@@ -7,7 +7,7 @@ use cairn_objects::S3Error;
 use cairn_placement::Survival;
 use cairn_wire::metadata as wire;
 
-use super::{BuildInfo, survival};
+use super::{BuildInfo, CapacityInfo, RepairInfo, capacity, survival};
 use crate::{Service, tuning};
 
 /// The cluster.
@@ -37,6 +37,10 @@ pub struct ClusterInfo {
     pub disks: Vec<DiskInfo>,
     /// What the cluster survives. Unknown before it is founded.
     pub survival: Option<Survival>,
+    /// The protection of the data and the work that is left. Unknown if the leader runs 0.1.0 or older.
+    pub repair: Option<RepairInfo>,
+    /// How much the cluster can hold. Unknown before it is founded.
+    pub capacity: Option<CapacityInfo>,
 }
 
 /// The result of a metadata audit.
@@ -110,6 +114,10 @@ pub struct ReportInfo {
     pub free: u64,
     /// The size of its file system in bytes.
     pub total: u64,
+    /// The bytes that shards can use. Nodes of 0.1.0 and older do not report them.
+    pub usable: Option<u64>,
+    /// The bytes that shards use of these.
+    pub used: u64,
     /// Its directory on the node.
     pub directory: String,
     /// Why it is not ready.
@@ -124,7 +132,8 @@ impl Service {
     pub async fn cluster_info(&self) -> Result<ClusterInfo, S3Error> {
         let cluster = self.read_cluster().await?;
         let status = self.read_status().await?;
-        Ok(ClusterInfo::new(&cluster, &status))
+        let repair = self.read_repair().await?;
+        Ok(ClusterInfo::with_repair(&cluster, &status, repair))
     }
 }
 
@@ -132,6 +141,16 @@ impl ClusterInfo {
     /// Combines the members of the cluster with what the nodes reported.
     #[must_use]
     pub fn new(cluster: &wire::ClusterAnswer, status: &wire::StatusAnswer) -> Self {
+        Self::with_repair(cluster, status, None)
+    }
+
+    /// As [`ClusterInfo::new`], and with what the leader knows about the data.
+    #[must_use]
+    pub fn with_repair(
+        cluster: &wire::ClusterAnswer,
+        status: &wire::StatusAnswer,
+        repair: Option<wire::RepairAnswer>,
+    ) -> Self {
         let class = cluster.classes.first();
         let coding = class.and_then(|class| class.coding.as_ref());
         let nodes = cluster.nodes.iter();
@@ -139,7 +158,9 @@ impl ClusterInfo {
         let nodes: Vec<_> = nodes.map(|node| NodeInfo::new(node, status)).collect();
         let disks = disks.map(|disk| DiskInfo::new(disk, cluster, status));
         let disks: Vec<_> = disks.collect();
-        Self {
+        let survival =
+            class.and_then(|class| survival::of(class, &nodes, &disks, status, repair.as_ref()));
+        let mut info = Self {
             id: cluster.cluster.to_vec(),
             coding: coding.map(|coding| (coding.data, coding.parity)),
             failure_domain: class.map(|class| class.domain.clone()),
@@ -148,13 +169,17 @@ impl ClusterInfo {
             moving: cluster.moves.len(),
             frozen_since: (cluster.frozen_since > 0).then_some(cluster.frozen_since),
             audit: status.mark.as_ref().map(AuditInfo::new),
-            survival: class.and_then(|class| survival::of(class, &nodes, &disks, status)),
+            survival,
+            repair: repair.map(|repair| RepairInfo::new(repair, &nodes, &disks)),
+            capacity: None,
             server_build: nodes
                 .is_empty()
                 .then(|| BuildInfo::of(status.leader, status)),
             nodes,
             disks,
-        }
+        };
+        info.capacity = capacity::of(&info, cluster);
+        info
     }
 }
 
@@ -214,10 +239,21 @@ impl DiskInfo {
             report: report.map(|report| ReportInfo {
                 free: report.free,
                 total: report.total,
+                // Other files can leave no usable room. Nodes that measure it also report their scrub.
+                usable: (report.usable > 0 || (report.free == 0 && report.scrub.is_some()))
+                    .then_some(report.usable),
+                used: report.used,
                 directory: report.directory.clone(),
                 detail: report.detail.clone(),
             }),
         }
+    }
+
+    /// The node and the device of a disk that shares its device with another one. A ready disk has a remark that names
+    /// the device.
+    pub(super) fn shared_device(&self) -> Option<(u64, &str)> {
+        let remark = self.report.as_ref()?.detail.as_str();
+        (self.is_ready == Some(true) && !remark.is_empty()).then_some((self.node, remark))
     }
 }
 

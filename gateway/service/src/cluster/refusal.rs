@@ -58,6 +58,11 @@ pub enum Obstacle {
         `cairn admin disk remove`, or with `cairn admin disk lost` if the node does not work any more."
     )]
     NodeHasDisks(usize),
+    /// The node has no disks that a maintenance could concern.
+    #[error(
+        "The node has no disks, so it needs no maintenance: nothing is rebuilt while it is away."
+    )]
+    NodeHasNoDisks,
     /// No other node has the metadata.
     #[error(
         "The node is the only one with the metadata of the cluster. Add another metadata node first."

@@ -15,15 +15,18 @@ pub(super) fn of(
     nodes: &[NodeInfo],
     disks: &[DiskInfo],
     status: &wire::StatusAnswer,
+    repair: Option<&wire::RepairAnswer>,
 ) -> Option<Survival> {
-    // A server has no address for other members.
-    let is_server = nodes.iter().all(|node| node.address.is_empty());
+    let places = DiskPlaces::new(nodes);
+    let is_server = places.is_server;
     let part = match class.domain.as_str() {
         "node" => Part::Node,
         "zone" => Part::Zone,
         _ if is_server => Part::Directory,
         _ => Part::Disk,
     };
+    let has_failed = |disk: &&DiskInfo| disk.is_ready == Some(false) && places.of(disk).is_some();
+    let failed_directories = disks.iter().filter(has_failed).count();
     let has_data = |disk: &&DiskInfo| disk.leaving.is_none() || disk.partitions > 0;
     let disks: Vec<&DiskInfo> = disks.iter().filter(has_data).collect();
     let key = |disk: &&DiskInfo| match part {
@@ -38,21 +41,41 @@ pub(super) fn of(
     let is_missing = |disk: &&DiskInfo| is_away(disk) || is_lost(disk);
     let work = status.work.unwrap_or_default();
     let missing: Vec<&DiskInfo> = disks.iter().copied().filter(is_missing).collect();
-    let places = Places { nodes, is_server };
+    let emptied = repair.iter().flat_map(|repair| &repair.away);
+    let emptied = emptied.filter(|away| away.remedy() == wire::Remedy::Emptied);
+    let emptied: BTreeSet<&[u8]> = emptied.map(|away| &*away.disk).collect();
+    let count_parts = |disks: &[&DiskInfo]| {
+        let has_slots = |disk: &&&DiskInfo| !emptied.contains(disk.id.as_slice());
+        let parts: BTreeSet<_> = disks.iter().filter(has_slots).map(key).collect();
+        parts.len()
+    };
     Some(Survival {
         coding: class.coding.as_ref()?.read()?,
         part,
-        parts: disks.iter().map(key).collect::<BTreeSet<_>>().len(),
-        incomplete: missing.iter().map(key).collect::<BTreeSet<_>>().len(),
+        parts: count_parts(&disks),
+        incomplete: count_parts(&missing),
         missing: places.missing(&disks, &missing, status),
         repair: PendingRepair {
             lost_disks: disks.iter().copied().filter(is_lost).count(),
             chunks: work.owed,
             least_spare: work.least_spare.and_then(|spare| spare.try_into().ok()),
+            counted_spare: repair.and_then(|repair| counted_spare(repair, &missing)),
+            failed_directories,
         },
         shared: places.shared(&disks),
         voters: (!is_server).then(|| voters(nodes)),
     })
+}
+
+/// How many more failure domains the least protected data can lose, if the answer of the leader tells.
+fn counted_spare(repair: &wire::RepairAnswer, missing: &[&DiskInfo]) -> Option<i64> {
+    // The status is another answer, perhaps of another replica, and may know of a failure earlier.
+    let is_known = |disk: &&DiskInfo| repair.away.iter().any(|away| away.disk == disk.id);
+    // Without data, the disks tell what the next object will survive.
+    if repair.counting || repair.protection.is_empty() || !missing.iter().all(is_known) {
+        return None;
+    }
+    Some(repair.least_spare.map_or(i64::MAX, i64::from))
 }
 
 /// The metadata nodes. Each of them gets a vote, up to a limit.
@@ -82,12 +105,32 @@ impl NodeInfo {
 }
 
 /// Names disks by their places.
-struct Places<'a> {
+pub(super) struct DiskPlaces<'a> {
     nodes: &'a [NodeInfo],
     is_server: bool,
 }
 
-impl Places<'_> {
+impl<'a> DiskPlaces<'a> {
+    pub(super) fn new(nodes: &'a [NodeInfo]) -> Self {
+        Self {
+            nodes,
+            // A server has no address for other members.
+            is_server: nodes.iter().all(|node| node.address.is_empty()),
+        }
+    }
+
+    /// The address of a node, or its id.
+    pub(super) fn node(&self, id: u64) -> String {
+        let node = self.nodes.iter().find(|node| node.id == id);
+        node.map_or_else(|| format!("node {id:016x}"), NodeInfo::name)
+    }
+
+    /// The place of a disk, or its id.
+    pub(super) fn name(&self, disk: &DiskInfo) -> String {
+        let id = || format!("disk {}", hex::encode(&disk.id));
+        self.of(disk).unwrap_or_else(id)
+    }
+
     /// Names the `missing` disks among `disks`. A node without any other disk is named as a whole.
     fn missing(
         &self,
@@ -134,7 +177,7 @@ impl Places<'_> {
     }
 
     /// The directory of a disk, with its node in a cluster.
-    fn of(&self, disk: &DiskInfo) -> Option<String> {
+    pub(super) fn of(&self, disk: &DiskInfo) -> Option<String> {
         let directory = disk.report.as_ref()?.directory.as_str();
         let directory = directory.strip_suffix("/shards").unwrap_or(directory);
         let node = self.nodes.iter().find(|node| node.id == disk.node);
@@ -145,14 +188,12 @@ impl Places<'_> {
         }
     }
 
-    /// The directories that share a device. A ready disk has a remark that names the device.
+    /// The directories that share a device.
     fn shared(&self, disks: &[&DiskInfo]) -> Vec<Vec<String>> {
         let mut devices: BTreeMap<(u64, &str), Vec<String>> = BTreeMap::new();
-        for disk in disks.iter().filter(|disk| disk.is_ready == Some(true)) {
-            let remark = disk.report.as_ref().map(|report| report.detail.as_str());
-            let remark = remark.filter(|remark| !remark.is_empty());
-            if let (Some(remark), Some(place)) = (remark, self.of(disk)) {
-                devices.entry((disk.node, remark)).or_default().push(place);
+        for disk in disks {
+            if let (Some(device), Some(place)) = (disk.shared_device(), self.of(disk)) {
+                devices.entry(device).or_default().push(place);
             }
         }
         devices
@@ -163,7 +204,7 @@ impl Places<'_> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use bytes::Bytes;
 
     use super::super::ClusterInfo;
@@ -175,8 +216,11 @@ mod tests {
         Bytes::copy_from_slice(&[name; 16])
     }
 
-    /// A store with four disks, which are on as many nodes if there are `addresses`.
-    fn store(domain: &str, addresses: &[&str]) -> (wire::ClusterAnswer, wire::StatusAnswer) {
+    /// A server with four disks, or a cluster with a disk at each of `addresses`.
+    pub(in crate::cluster) fn store(
+        domain: &str,
+        addresses: &[&str],
+    ) -> (wire::ClusterAnswer, wire::StatusAnswer) {
         let coding = wire::Coding::from(cairn_model::Coding::new(2, 2).unwrap());
         let nodes = (1..).zip(addresses).map(|(node, address)| wire::Node {
             node,
@@ -191,6 +235,7 @@ mod tests {
                 u64::from(disk)
             }
         };
+        let disks = 1..=u8::try_from(addresses.len().max(4)).unwrap();
         let cluster = wire::ClusterAnswer {
             classes: vec![wire::StorageClass {
                 name: "STANDARD".to_owned(),
@@ -198,7 +243,8 @@ mod tests {
                 domain: domain.to_owned(),
             }],
             nodes: nodes.collect(),
-            disks: (1..=4)
+            disks: disks
+                .clone()
                 .map(|disk| wire::Disk {
                     disk: id(disk),
                     node: node(disk),
@@ -218,7 +264,7 @@ mod tests {
             }],
         };
         let status = wire::StatusAnswer {
-            nodes: (1..=4).map(report).collect(),
+            nodes: disks.map(report).collect(),
             ..Default::default()
         };
         (cluster, status)
@@ -311,6 +357,46 @@ mod tests {
         assert_eq!(found.losses_now(), Some(0));
         assert!(found.data().ends_with("Now it survives no loss"));
         assert!(found.warnings()[0].contains("repair: 3. Until then, no further loss"));
+    }
+
+    /// What a cluster survives whose fifth node is silent, if the leader has this to say about its disk and the data.
+    fn with_silent_node(remedy: Option<wire::Remedy>, least_spare: Option<i32>) -> Survival {
+        let (cluster, mut status) = store("node", &["n1", "n2", "n3", "n4", "n5"]);
+        status.nodes[4].silent_ms = 12_000;
+        let away = remedy.map(|remedy| wire::AwayDisk {
+            disk: id(5),
+            remedy: remedy.into(),
+            ..Default::default()
+        });
+        let repair = wire::RepairAnswer {
+            protection: vec![wire::Protection::default()],
+            least_spare,
+            away: away.into_iter().collect(),
+            ..Default::default()
+        };
+        let info = ClusterInfo::with_repair(&cluster, &status, Some(repair));
+        info.survival.unwrap()
+    }
+
+    #[test]
+    fn a_silent_disk_and_a_listed_shard_of_one_chunk_add_up() {
+        let waiting = Some(wire::Remedy::Waiting);
+        assert_eq!(with_silent_node(waiting, Some(0)).losses_now(), Some(0));
+        assert_eq!(with_silent_node(waiting, Some(-1)).losses_now(), None);
+    }
+
+    #[test]
+    fn an_emptied_disk_is_named_although_the_data_is_whole() {
+        let found = with_silent_node(Some(wire::Remedy::Emptied), None);
+        assert_eq!(found.data(), "2+2: survives the loss of any 2 of 4 nodes");
+        let warning = &found.warnings()[0];
+        assert!(warning.starts_with("missing: n5."), "{warning}");
+        assert!(warning.ends_with("rebuilt on other disks"), "{warning}");
+    }
+
+    #[test]
+    fn a_failure_counts_before_the_leader_knows_of_it() {
+        assert_eq!(with_silent_node(None, None).losses_now(), Some(1));
     }
 
     #[test]

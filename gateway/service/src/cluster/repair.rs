@@ -1,0 +1,342 @@
+//! The state of repair and balancing, with the sentences that the command line and the console show.
+
+use cairn_data::error;
+use cairn_data::metadata::QueryError;
+use cairn_model::limits;
+use cairn_objects::S3Error;
+use cairn_placement::amounts::{duration, rate, size};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::Remedy;
+
+use super::info::{DiskInfo, NodeInfo};
+use super::survival::DiskPlaces;
+use crate::Service;
+
+/// The remedies for a disk that is away, with the names that programs see.
+pub const REMEDIES: [(Remedy, &str); 11] = [
+    (Remedy::Unknown, "unknown"),
+    (Remedy::Waiting, "waiting"),
+    (Remedy::Emptying, "emptying"),
+    (Remedy::Emptied, "emptied"),
+    (Remedy::SwitchedOff, "switched_off"),
+    (Remedy::Maintenance, "maintenance"),
+    (Remedy::SeveralDomains, "several_domains"),
+    (Remedy::TooFewDomains, "too_few_domains"),
+    (Remedy::NoRoom, "no_room"),
+    (Remedy::Restore, "restore"),
+    (Remedy::OldLevel, "old_level"),
+];
+
+/// The protection of the data, and the work that is left.
+#[derive(Clone, Debug, PartialEq)]
+pub struct RepairInfo {
+    /// The answer of the leader.
+    pub state: wire::RepairAnswer,
+    /// The disks that are lost, have failed or are silent.
+    pub away: Vec<AwayInfo>,
+    /// The nodes that are in maintenance.
+    pub maintenance: Vec<MaintenanceInfo>,
+}
+
+// prost derives no `Eq` for a message with lists of messages, although this one has no floats.
+impl Eq for RepairInfo {}
+
+/// A disk that is away.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AwayInfo {
+    /// What the leader says about it.
+    pub state: wire::AwayDisk,
+    /// Its node, if it is still a member.
+    pub node: Option<u64>,
+    /// Its directory and the address of its node, as far as they are known.
+    pub place: Option<String>,
+}
+
+/// A node whose disks are not emptied because they are silent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MaintenanceInfo {
+    /// Its id.
+    pub node: u64,
+    /// Its address. A server has none.
+    pub address: Option<String>,
+    /// The end of the maintenance, in milliseconds since 1970.
+    pub until_ms: u64,
+}
+
+impl Service {
+    /// Reads the state of the repair. Returns `None` if the leader runs a release that does not know it.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn read_repair(&self) -> Result<Option<wire::RepairAnswer>, S3Error> {
+        match self.path.metadata.repair(wire::GetRepair {}).await {
+            Ok(answer) => Ok(Some(answer)),
+            Err(QueryError::Protocol(_)) => Ok(None),
+            Err(error) => Err(error::of_query(error)),
+        }
+    }
+
+    /// Describes the repair.
+    ///
+    /// # Errors
+    /// `NotImplemented` if the leader runs an older release, and `ServiceUnavailable`.
+    pub async fn repair_info(&self) -> Result<RepairInfo, S3Error> {
+        self.cluster_info().await?.repair.ok_or_else(|| {
+            S3Error::not_implemented(
+                "The leading metadata node runs 0.1.0 or older. `cairn admin cluster` shows what it knows about \
+                 missing shards. Until it is upgraded, the state of the repair",
+            )
+        })
+    }
+}
+
+impl RepairInfo {
+    pub(super) fn new(state: wire::RepairAnswer, nodes: &[NodeInfo], disks: &[DiskInfo]) -> Self {
+        let places = DiskPlaces::new(nodes);
+        let address = |id: u64| {
+            let node = nodes.iter().find(|node| node.id == id)?;
+            (!node.address.is_empty()).then(|| node.address.clone())
+        };
+        let away = state.away.iter().map(|away| {
+            let disk = disks.iter().find(|disk| disk.id == away.disk);
+            AwayInfo {
+                state: away.clone(),
+                node: disk.map(|disk| disk.node),
+                place: disk.and_then(|disk| places.of(disk).or_else(|| address(disk.node))),
+            }
+        });
+        let maintenance = state.maintenance.iter().map(|one| MaintenanceInfo {
+            node: one.node,
+            address: address(one.node),
+            until_ms: one.until_ms,
+        });
+        Self {
+            away: away.collect(),
+            maintenance: maintenance.collect(),
+            state,
+        }
+    }
+
+    /// What an operator has chosen.
+    #[must_use]
+    pub fn settings(&self) -> wire::RepairSettings {
+        self.state.settings.unwrap_or_default()
+    }
+
+    /// How long a disk may be silent before it is emptied, in milliseconds. `None` stands for never.
+    #[must_use]
+    pub fn begin_after_ms(&self) -> Option<u64> {
+        match self.settings().begin_after_ms {
+            0 => Some(limits::REPAIR_BEGIN_AFTER_MS_DEFAULT),
+            u64::MAX => None,
+            chosen => Some(chosen),
+        }
+    }
+
+    /// The bytes to go, the rate and the expected end in one line. `None` if there is no work.
+    #[must_use]
+    pub fn progress(&self) -> Option<String> {
+        let state = &self.state;
+        if state.counting {
+            let has_work = state.moving_slots > 0 || !state.away.is_empty();
+            let unknown = "the bytes to go are not known yet, because the chunks are being counted";
+            return has_work.then(|| unknown.to_owned());
+        }
+        let paused = if state.paused { " (paused)" } else { "" };
+        let balancing = format!("to balance{paused}");
+        let kinds = [
+            (state.repair_bytes, "to rebuild"),
+            (state.balance_bytes, balancing.as_str()),
+            (state.waiting_bytes, "waiting for disks that are away"),
+        ];
+        let kinds = kinds.into_iter().filter(|(bytes, _)| *bytes > 0);
+        let kinds = kinds.map(|(bytes, kind)| format!("{} {kind}", size(bytes)));
+        let mut parts: Vec<String> = kinds.collect();
+        if state.repair_bytes > 0 || (state.balance_bytes > 0 && !state.paused) {
+            parts.push(rate(state.rate));
+            parts.push(self.end());
+        }
+        (!parts.is_empty()).then(|| parts.join(", "))
+    }
+
+    fn end(&self) -> String {
+        let time = |ms: u64| duration(ms.div_ceil(1_000));
+        match (self.state.repair_ends_in_ms, self.state.all_ends_in_ms) {
+            (Some(repair), Some(all)) if self.state.balance_bytes > 0 => {
+                let repair = time(repair);
+                format!("rebuilt in about {repair}, balanced in about {}", time(all))
+            }
+            (Some(repair), _) => format!("rebuilt in about {}", time(repair)),
+            (None, Some(all)) => format!("ends in about {}", time(all)),
+            (None, None) => "the end is not known yet".to_owned(),
+        }
+    }
+
+    /// A deadline that cannot be met, and what holds the work up.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        let missed = self.state.misses_deadline.then(|| self.missed_deadline());
+        let obstacles = self.state.obstacles.iter().cloned();
+        missed.into_iter().chain(obstacles).collect()
+    }
+
+    fn missed_deadline(&self) -> String {
+        let state = &self.state;
+        let left_ms = self.settings().deadline_ms.saturating_sub(state.time_ms);
+        if left_ms == 0 {
+            return "the deadline has passed, and the work has not ended".to_owned();
+        }
+        let bytes = state.repair_bytes.saturating_add(state.balance_bytes);
+        format!(
+            "the deadline in {} cannot be met: it needs {}, and the rate is {}",
+            duration(left_ms.div_ceil(1_000)),
+            rate(bytes.saturating_mul(1_000) / left_ms),
+            rate(state.rate)
+        )
+    }
+}
+
+impl AwayInfo {
+    /// The name of the remedy.
+    #[must_use]
+    pub fn remedy(&self) -> &'static str {
+        let mut remedies = REMEDIES.into_iter();
+        let known = remedies.find(|(remedy, _)| *remedy == self.state.remedy());
+        known.map_or("unknown", |(_, name)| name)
+    }
+
+    /// What happens to the data of the disk, or why nothing does.
+    #[must_use]
+    pub fn explanation(&self) -> String {
+        let disk = &self.state;
+        let not_rebuilt = |why: &str| format!("its shards are not rebuilt, because {why}");
+        match disk.remedy() {
+            Remedy::Unknown => "this gateway is too old to know what happens to it".to_owned(),
+            Remedy::Waiting => format!(
+                "its shards are rebuilt on other disks unless it is back in {}",
+                duration(disk.begins_in_ms.div_ceil(1_000))
+            ),
+            Remedy::Emptying => "its shards are being rebuilt on other disks".to_owned(),
+            Remedy::Emptied if disk.lost => {
+                "its shards have been rebuilt, and it is removed soon".to_owned()
+            }
+            Remedy::Emptied => {
+                "its shards have been rebuilt, and it takes slots again when it is back".to_owned()
+            }
+            Remedy::SwitchedOff => not_rebuilt("--begin-after is `never`"),
+            Remedy::Maintenance => not_rebuilt("its node is in maintenance"),
+            Remedy::SeveralDomains => not_rebuilt(
+                "disks of several failure domains are away. Bring them back, or declare lost those that are gone",
+            ),
+            Remedy::TooFewDomains => not_rebuilt(
+                "the other failure domains are fewer than the shards of a chunk. Bring it back, or add a replacement",
+            ),
+            Remedy::NoRoom => not_rebuilt(&format!(
+                "the other disks lack {}. Add disks, or delete data",
+                size(disk.lacking)
+            )),
+            Remedy::Restore => not_rebuilt("the check after a restore has not ended"),
+            Remedy::OldLevel => not_rebuilt(
+                "the cluster is below feature level 12. Finish the upgrade, or declare the disk lost",
+            ),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn info(state: wire::RepairAnswer) -> RepairInfo {
+        RepairInfo::new(state, &[], &[])
+    }
+
+    fn working() -> wire::RepairAnswer {
+        wire::RepairAnswer {
+            repair_bytes: 3 << 30,
+            rate: 200_000_000,
+            repair_ends_in_ms: Some(16_100),
+            all_ends_in_ms: Some(16_100),
+            ..Default::default()
+        }
+    }
+
+    #[test]
+    fn the_progress_has_bytes_rate_and_end_while_there_is_work() {
+        assert_eq!(info(wire::RepairAnswer::default()).progress(), None);
+        let line = info(working()).progress().unwrap();
+        assert_eq!(line, "3 GiB to rebuild, 200 MB/s, rebuilt in about 17s");
+        let both = info(wire::RepairAnswer {
+            balance_bytes: 9 << 30,
+            all_ends_in_ms: Some(64_000),
+            ..working()
+        });
+        let line = both.progress().unwrap();
+        assert!(line.contains("9 GiB to balance"), "{line}");
+        assert!(line.ends_with("balanced in about 1m4s"), "{line}");
+    }
+
+    #[test]
+    fn work_that_does_not_run_has_no_rate_and_no_end() {
+        let idle = info(wire::RepairAnswer {
+            waiting_bytes: 1 << 20,
+            balance_bytes: 2 << 20,
+            paused: true,
+            ..Default::default()
+        });
+        let line = "2 MiB to balance (paused), 1 MiB waiting for disks that are away";
+        assert_eq!(idle.progress().unwrap(), line);
+    }
+
+    #[test]
+    fn work_that_is_not_counted_yet_is_not_shown_as_none() {
+        let counting = info(wire::RepairAnswer {
+            counting: true,
+            moving_slots: 3,
+            ..Default::default()
+        });
+        assert!(counting.progress().unwrap().contains("not known yet"));
+    }
+
+    #[test]
+    fn a_deadline_that_cannot_be_met_is_told_with_the_rate_that_it_needs() {
+        let at = |time_ms| {
+            let settings = wire::RepairSettings {
+                deadline_ms: 20_000,
+                ..Default::default()
+            };
+            let state = wire::RepairAnswer {
+                misses_deadline: true,
+                settings: Some(settings),
+                time_ms,
+                ..working()
+            };
+            info(state).warnings().join("\n")
+        };
+        let early =
+            "the deadline in 10s cannot be met: it needs 322.1 MB/s, and the rate is 200 MB/s";
+        assert_eq!(at(10_000), early);
+        assert!(at(20_000).starts_with("the deadline has passed"));
+        assert!(info(working()).warnings().is_empty());
+    }
+
+    #[test]
+    fn every_remedy_has_a_name_and_an_explanation_of_its_own() {
+        let known = (0..).map_while(|number: i32| Remedy::try_from(number).ok());
+        assert!(known.eq(REMEDIES.map(|(remedy, _)| remedy)));
+        let explained = REMEDIES.map(|(remedy, name)| {
+            let state = wire::AwayDisk {
+                remedy: remedy.into(),
+                ..Default::default()
+            };
+            let away = AwayInfo {
+                state,
+                node: None,
+                place: None,
+            };
+            assert_eq!(away.remedy(), name);
+            away.explanation()
+        });
+        assert_eq!(std::collections::BTreeSet::from(explained).len(), 11);
+    }
+}
