@@ -4,6 +4,7 @@ import { json } from './api.js'
 import { chart } from './charts.js'
 import { command, h, refresh, show, table, tile } from './dom.js'
 import { bytes, duration, number, plural } from './format.js'
+import { missing, sentence, unusable, work } from './repair.js'
 import { isServer, nameOf, warnings } from './warnings.js'
 
 const EVERY = 5_000
@@ -16,6 +17,7 @@ const space = (disks) => {
 const isDegraded = (survival) => survival && survival.losses_now !== survival.losses
 
 const repair = (cluster, load) => {
+  if (cluster.repair && !cluster.repair.counting) return missing(cluster.repair)
   const owed = load.samples.at(-1)?.chunks_owed
   // The shards of a disk that is lost or away are not counted as chunks.
   if (!owed && isDegraded(cluster.survival)) return tile('Missing replicas', 'some', 'see the warning on this page', 'warn')
@@ -29,14 +31,24 @@ const repair = (cluster, load) => {
 // Returns the shards of the coding: those with data, and those that can be lost.
 const shards = ({ coding }) => (coding ?? '').split('+').map(Number)
 
-const tiles = (cluster, load) => {
+const room = (cluster) => {
+  const { capacity } = cluster
+  if (capacity) {
+    const all = `${capacity.estimated ? 'about ' : ''}${bytes(capacity.object_bytes)}`
+    return tile('Room for objects', bytes(capacity.free_bytes), `of ${all}, on disks of ${bytes(capacity.disk_bytes)}`)
+  }
+  // A gateway of 0.1.0 behind the same load balancer reports only the disks.
   const [free, total] = space(cluster.disks)
+  const [data, parity] = shards(cluster)
+  return tile('Room for objects', bytes(data ? (free * data) / (data + parity) : free), `${bytes(free)} of ${bytes(total)} are free on all disks`)
+}
+
+const tiles = (cluster, load) => {
   const ready = cluster.disks.filter((disk) => disk.ready).length
   const all = cluster.disks.length
-  const [data, parity] = shards(cluster)
-  const room = data ? (free * data) / (data + parity) : free
+  const [, parity] = shards(cluster)
   return h('dl', { class: 'tiles' },
-    tile('Room for objects', bytes(room), `${bytes(free)} of ${bytes(total)} are free on all disks`),
+    room(cluster),
     tile('Disks', `${ready} of ${all}`, 'are in use', ready < all ? 'bad' : undefined),
     tile('Coding', cluster.coding ?? '–', cluster.failure_domain && `over ${cluster.failure_domain}s`),
     parity === 0 ? tile('Missing replicas', 'none', 'each byte is stored only once') : repair(cluster, load))
@@ -47,8 +59,8 @@ const survival = ({ survival: known }) => {
   if (!known) return undefined
   const kind = known.losses_now === null ? 'bad' : known.losses_now === 0 || isDegraded(known) ? 'warn' : 'good'
   return h('section', { class: `card padded stack tight survival ${kind}`, 'aria-label': 'What the store survives' },
-    [known.data, known.metadata].filter(Boolean).map((text) => h('p', {}, text[0].toUpperCase() + text.slice(1))),
-    known.warnings.map((text) => h('p', { class: 'small' }, text[0].toUpperCase() + text.slice(1))))
+    [known.data, known.metadata].filter(Boolean).map((text) => h('p', {}, sentence(text))),
+    known.warnings.map((text) => h('p', { class: 'small' }, sentence(text))))
 }
 
 const warning = ({ title, text, command: line, isBad }) =>
@@ -117,7 +129,7 @@ export const open = async ({ main, signal }) => {
     const paths = ['/v1/cluster', '/v1/load', '/v1/clock']
     const [cluster, load, clock] = await Promise.all(paths.map((path) => json('GET', path, undefined, signal)))
     refresh(attention, warnings(cluster, clock).map(warning)).hidden = !attention.children.length
-    show(summary, survival(cluster), tiles(cluster, load))
+    show(summary, survival(cluster), tiles(cluster, load), work(cluster), unusable(cluster))
     show(nodes, !isServer(cluster) && [h('h2', {}, 'Nodes'), table('Nodes', NODES, cluster.nodes)])
     show(disks, table('Disks', disksOf(cluster), cluster.disks))
     drawLoad(charts, load)

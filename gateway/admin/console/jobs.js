@@ -19,7 +19,16 @@ const wait = (signal) => new Promise((resolve) => {
   signal.addEventListener('abort', () => { clearTimeout(timer); resolve() }, { once: true })
 })
 
+// Repair and balancing count the bytes that are left.
+const toGo = (job) => {
+  const rate = job.status === 'running' && job.bytes_left > 0 && `${bytes(job.bytes_per_second)} per second`
+  const left = job.seconds_left !== null && `${duration(job.seconds_left)} left`
+  return h('div', { class: 'usage' }, h('span', {}, [`${bytes(job.bytes_left)} to go`, rate, left].filter(Boolean).join(' · ')),
+    job.problem && h('span', { class: 'small bad wrap' }, job.problem))
+}
+
 const progress = (job) => {
+  if (typeof job.bytes_left === 'number') return toGo(job)
   const looked = job.objects + job.skipped + job.failures
   const count = job.expected ? `${number(looked)} of ${plural(job.expected, 'object')}` : plural(looked, 'object')
   const left = job.status === 'running' && job.expected > looked && job.objects_per_second > 0

@@ -20,9 +20,12 @@ const place = (disk, { nodes }) => {
 const ofDisk = (disk, cluster) => {
   if (disk.leaving === 'lost') return undefined
   if (disk.ready !== true) {
+    const away = cluster.repair?.away.find((one) => one.disk === disk.id)
+    const remedy = away ? `Now ${away.explanation}. If it is gone for good, declare it lost.`
+      : 'If it comes back, do nothing. If it is gone for good, declare it lost: its shards are then rebuilt elsewhere.'
     return {
       title: `A disk does not work: ${place(disk, cluster)}`,
-      text: `${disk.detail ?? 'Its node does not report it.'} If it comes back, do nothing. If it is gone for good, declare it lost: its shards are then rebuilt elsewhere.`,
+      text: `${disk.detail ?? 'Its node does not report it.'} ${remedy}`,
       command: `cairn admin disk lost ${disk.id}`,
       isBad: true,
     }

@@ -19,6 +19,7 @@ mod limits;
 mod load;
 mod nodes;
 mod receipts;
+mod repair;
 mod replication;
 mod replication_targets;
 mod restore;

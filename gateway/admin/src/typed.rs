@@ -50,6 +50,14 @@ pub fn size<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error>
     either(from, number, typed::size)
 }
 
+/// Reads a value as a text, for a setting that takes amounts and words.
+///
+/// # Errors
+/// A value that is no number, text or switch.
+pub fn text<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    either(from, |_| None, |text| Ok(text.to_owned()))
+}
+
 /// Reads a number of things.
 ///
 /// # Errors

@@ -92,6 +92,10 @@ pub struct JobInfo {
     pub failures: u64,
     /// The objects that it will have looked at when it is complete, if this is known.
     pub expected: Option<u64>,
+    /// The bytes of shards that repair or balancing has yet to write, if this is known.
+    pub bytes_left: Option<u64>,
+    /// The expected time for them in seconds.
+    pub seconds_left: Option<u64>,
     /// The objects that it looks at in a second.
     pub objects_per_second: f64,
     /// The bytes that it processes in a second.
@@ -121,6 +125,8 @@ impl JobInfo {
             skipped: 0,
             failures: 0,
             expected: None,
+            bytes_left: None,
+            seconds_left: None,
             objects_per_second: 0.0,
             bytes_per_second: 0.0,
             problem: None,
@@ -155,6 +161,8 @@ impl JobInfo {
             skipped: progress.skipped,
             failures: progress.failures,
             expected: progress.expected,
+            bytes_left: None,
+            seconds_left: None,
             objects_per_second: rate(progress.objects_per_second),
             bytes_per_second: rate(progress.bytes_per_second),
             problem: progress.problem,

@@ -31,6 +31,40 @@ fn running(is_running: bool) -> JobStatus {
     }
 }
 
+/// Describes a job with bytes to go. The leader measures one rate for repair and balancing together.
+fn show_running(job: &mut JobInfo, state: &wire::RepairAnswer, ends_in_ms: Option<u64>) {
+    job.status = JobStatus::Running;
+    job.bytes_per_second = state.rate as f64;
+    job.seconds_left = ends_in_ms.map(|millis| millis.div_ceil(1_000));
+    job.problem = state.obstacles.first().cloned();
+}
+
+/// Adds the bytes to go to the movement of data.
+fn count_movement(job: &mut JobInfo, state: &wire::RepairAnswer) {
+    job.bytes_left = Some(state.balance_bytes);
+    if state.balance_bytes > 0 {
+        show_running(job, state, state.all_ends_in_ms);
+    } else if state.repair_bytes > 0 {
+        // The slots that move are those of the repair.
+        job.status = JobStatus::Resting;
+    }
+}
+
+/// Adds the bytes to go to the repair.
+fn count_repair(job: &mut JobInfo, state: &wire::RepairAnswer) {
+    job.bytes_left = Some(state.repair_bytes.saturating_add(state.waiting_bytes));
+    if state.repair_bytes > 0 {
+        show_running(job, state, state.repair_ends_in_ms);
+    } else if state.waiting_bytes > 0 {
+        job.status = JobStatus::Waiting;
+    }
+    if state.waiting_bytes > 0 {
+        let problem = "shards wait for disks that are away: `cairn admin repair` says why";
+        job.problem = Some(problem.to_owned());
+        job.seconds_left = None;
+    }
+}
+
 impl Jobs {
     /// Describes the background work. `jobs` are the rows of all jobs.
     pub(super) async fn system_jobs(&self, jobs: &[wire::Job]) -> Result<Vec<JobInfo>, S3Error> {
@@ -40,22 +74,24 @@ impl Jobs {
         let is_paused = jobs
             .iter()
             .any(|job| job.name == DATA_MOVEMENT && job.state() == JobState::Paused);
-        let movement = JobInfo {
-            expected: Some(moving),
-            ..JobInfo::of_system(
-                DATA_MOVEMENT,
-                if is_paused {
-                    JobStatus::Paused
-                } else {
-                    running(moving != 0)
-                },
-            )
-        };
+        let counted = self.service.read_repair().await?;
+        let counted = counted.filter(|state| !state.counting);
         let work = status.work.unwrap_or_default();
-        let repair = JobInfo {
-            expected: Some(work.owed),
-            ..JobInfo::of_system(REPAIR, running(work.owed != 0 || work.lost_slots != 0))
-        };
+        let mut movement = JobInfo::of_system(DATA_MOVEMENT, running(moving != 0));
+        let mut repair =
+            JobInfo::of_system(REPAIR, running(work.owed != 0 || work.lost_slots != 0));
+        if let Some(state) = &counted {
+            count_movement(&mut movement, state);
+            count_repair(&mut repair, state);
+        } else {
+            movement.expected = Some(moving);
+            repair.expected = Some(work.owed);
+        }
+        if is_paused {
+            movement.status = JobStatus::Paused;
+            movement.bytes_per_second = 0.0;
+            movement.seconds_left = None;
+        }
         let audit = JobInfo::of_system(AUDIT, JobStatus::Resting);
         let audit = match status.mark {
             None => audit,
@@ -80,5 +116,36 @@ impl Jobs {
         // The row exists once the movement of data was paused for the first time.
         self.create_job(name).await?;
         self.put_job_state(name, steer).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repair_runs_with_its_bytes_or_waits_for_a_disk() {
+        let mut state = wire::RepairAnswer {
+            repair_bytes: 900,
+            rate: 100,
+            repair_ends_in_ms: Some(9_000),
+            ..Default::default()
+        };
+        let mut repair = JobInfo::of_system(REPAIR, JobStatus::Resting);
+        count_repair(&mut repair, &state);
+        assert_eq!(repair.status, JobStatus::Running);
+        assert_eq!(
+            (repair.bytes_left, repair.seconds_left),
+            (Some(900), Some(9))
+        );
+        let mut movement = JobInfo::of_system(DATA_MOVEMENT, JobStatus::Running);
+        count_movement(&mut movement, &state);
+        assert_eq!(movement.status, JobStatus::Resting);
+
+        state.repair_bytes = 0;
+        state.waiting_bytes = 70;
+        count_repair(&mut repair, &state);
+        assert_eq!(repair.status, JobStatus::Waiting);
+        assert_eq!((repair.bytes_left, repair.seconds_left), (Some(70), None));
     }
 }

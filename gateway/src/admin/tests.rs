@@ -9,6 +9,7 @@ mod jobs;
 mod keys;
 mod limits;
 mod minio_admin;
+mod repair;
 mod replication;
 mod restore;
 mod storage_classes;

@@ -70,6 +70,7 @@ files! {
     "/preview.html"
     "/preview.js"
     "/protection.js"
+    "/repair.js"
     "/rights.js"
     "/settings.js"
     "/settings/cors.js"

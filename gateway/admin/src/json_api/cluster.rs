@@ -6,13 +6,13 @@ use axum::body::Body;
 use axum::extract::State;
 use cairn_requests::json;
 use cairn_service::cluster::{
-    AuditInfo, BuildInfo, ClusterError, ClusterInfo, DiskInfo, Leaving, NodeInfo, ReportInfo,
-    Survival,
+    AuditInfo, BuildInfo, CapacityInfo, ClusterError, ClusterInfo, DiskInfo, Leaving, NodeInfo,
+    ReportInfo, Survival,
 };
 use http::{Request, Response, StatusCode};
 use serde_json::{Value, json};
 
-use super::admit;
+use super::{admit, repair};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
@@ -56,6 +56,21 @@ fn render(cluster: &ClusterInfo) -> Value {
         "nodes": cluster.nodes.iter().map(render_node).collect::<Vec<_>>(),
         "disks": cluster.disks.iter().map(render_disk).collect::<Vec<_>>(),
         "survival": cluster.survival.as_ref().map(render_survival),
+        "repair": cluster.repair.as_ref().map(repair::render),
+        "capacity": cluster.capacity.as_ref().map(render_capacity),
+    })
+}
+
+fn render_capacity(capacity: &CapacityInfo) -> Value {
+    let unusable = capacity.room.unusable.iter().map(|room| {
+        json!({ "reason": room.reason.name(), "bytes": room.bytes, "explanation": room.explanation })
+    });
+    json!({
+        "disk_bytes": capacity.room.disks,
+        "object_bytes": capacity.room.objects,
+        "free_bytes": capacity.room.free,
+        "estimated": capacity.is_estimate,
+        "unusable": unusable.collect::<Vec<_>>(),
     })
 }
 
@@ -121,6 +136,8 @@ fn render_disk(disk: &DiskInfo) -> Value {
         "ready": disk.is_ready,
         "free": report.map(|report| report.free),
         "total": report.map(|report| report.total),
+        "usable": report.and_then(|report| report.usable),
+        "used": report.and_then(|report| report.usable.map(|_| report.used)),
         "directory": text(|report| &report.directory),
         "detail": text(|report| &report.detail),
     })

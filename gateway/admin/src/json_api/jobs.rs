@@ -87,6 +87,8 @@ fn render(job: &JobInfo) -> Value {
         "skipped": job.skipped,
         "failures": job.failures,
         "expected": job.expected,
+        "bytes_left": job.bytes_left,
+        "seconds_left": job.seconds_left,
         "objects_per_second": job.objects_per_second.round(),
         "bytes_per_second": job.bytes_per_second.round(),
         "problem": job.problem,

@@ -21,7 +21,7 @@ pub(crate) async fn remove(
     Ok(cluster::answer(&cluster))
 }
 
-fn parse(id: &str) -> Result<u64, ApiError> {
+pub(super) fn parse(id: &str) -> Result<u64, ApiError> {
     let is_plain = id.len() == 16 && id.bytes().all(|digit| digit.is_ascii_hexdigit());
     let node = u64::from_str_radix(id, 16).ok().filter(|_| is_plain);
     node.ok_or_else(|| ApiError::invalid("a node is named by 16 hexadecimal digits"))

@@ -7,7 +7,7 @@ use axum::routing::{any, delete, get, post, put};
 
 use super::{
     accounts, backup, caller, change_log, clock, cluster, description, disks, imports, jobs, keys,
-    limits, load, nodes, receipts, replication, replication_targets, restore, sites,
+    limits, load, nodes, receipts, repair, replication, replication_targets, restore, sites,
     storage_classes, targets, usage, users, witness,
 };
 use crate::state::AdminState;
@@ -117,6 +117,10 @@ routes! {
     post "/v1/disks/{id}/stay" disks::stay;
     delete "/v1/disks/{id}" disks::remove;
     delete "/v1/nodes/{id}" nodes::remove;
+    put "/v1/nodes/{id}/maintenance" repair::begin_maintenance;
+    delete "/v1/nodes/{id}/maintenance" repair::end_maintenance;
+    get "/v1/repair" repair::show;
+    put "/v1/repair" repair::change;
     get "/v1/change-log" change_log::show;
     put "/v1/change-log" change_log::limit;
     get "/v1/clock" clock::show;

@@ -1,0 +1,67 @@
+// How much protection the data has, the work that is left, and the room that cannot be used.
+
+import { h, table, tile } from './dom.js'
+import { bytes, duration, number, plural, time } from './format.js'
+
+export const sentence = (text) => text[0].toUpperCase() + text.slice(1)
+
+const section = (title, ...content) => h('section', { class: 'stack tight' }, h('h2', {}, title), content)
+
+const isDegraded = (data) => data.spare < data.parity
+
+// Sums up the data that lacks shards. `repair` has been counted.
+export const missing = (repair) => {
+  const degraded = repair.protection.filter(isDegraded)
+  if (!degraded.length) return tile('Missing replicas', 'none', 'everything is complete', 'good')
+  const end = repair.waiting_bytes ? 'waits for disks that are away'
+    : repair.repair_seconds_left === null ? 'the end of the repair is not known yet' : `repaired in about ${duration(repair.repair_seconds_left)}`
+  const all = degraded.reduce((sum, data) => sum + data.bytes, 0)
+  return tile('Missing replicas', `of ${bytes(all)}`, end, repair.least_spare > 0 ? 'warn' : 'bad')
+}
+
+const protection = (data) => {
+  if (data.spare < 0) return h('span', { class: 'badge bad' }, 'cannot be read')
+  if (!isDegraded(data)) return h('span', { class: 'badge good' }, data.spare ? `whole, survives ${plural(data.spare, 'loss', 'losses')}` : 'whole, stored once')
+  return data.spare === 0 ? h('span', { class: 'badge bad' }, 'no protection left')
+    : h('span', { class: 'badge warn' }, `survives ${plural(data.spare, 'more loss', 'more losses')}`)
+}
+
+const PROTECTION = [
+  ['Protection', protection],
+  ['Data', (data) => bytes(data.bytes), 'number'],
+  ['Chunks', (data) => number(data.chunks), 'number'],
+]
+
+const AWAY = [
+  ['Disk that is away', (disk) => [disk.place ?? '–', h('div', { class: 'quiet small' }, h('code', {}, disk.disk))], 'name'],
+  ['State', (disk) => (disk.lost ? 'lost' : `away for ${duration(disk.away_seconds)}`)],
+  ['What happens', (disk) => h('span', { class: 'wrap' }, sentence(disk.explanation))],
+]
+
+const settings = ({ settings: { rate, deadline, begin_after_seconds: wait } }) => [
+  rate ? `The rate is limited to ${bytes(rate)} per second.` : deadline ? `The deadline is ${time(deadline)}.` : 'The rate is not limited.',
+  wait === null ? 'A silent disk is never emptied.' : `A disk is emptied when it has been silent for ${duration(wait)}.`,
+].join(' ')
+
+// Describes repair and balancing. A leader of 0.1.0 says nothing about them.
+export const work = ({ repair }) => repair && section('Repair and balancing',
+  h('div', { class: 'card padded stack tight' },
+    h('p', {}, repair.progress ? sentence(repair.progress) : repair.counting ? 'The chunks have not been counted yet.' : 'There are no bytes to go.'),
+    repair.moving_slots + repair.planned_slots + repair.releasing_slots > 0 && h('p', { class: 'small' },
+      `Slots: ${number(repair.moving_slots)} moving, ${number(repair.planned_slots)} planned, ${number(repair.releasing_slots)} waiting for their release`),
+    repair.maintenance.map((node) => h('p', { class: 'small' }, `${node.address ?? `Node ${node.node}`} is in maintenance until ${time(node.until)}.`)),
+    repair.warnings.map((text) => h('p', { class: 'note warn' }, sentence(text))),
+    h('p', { class: 'quiet small' }, settings(repair))),
+  repair.protection.length > 0 && table('Protection of the data', PROTECTION, repair.protection),
+  repair.away.length > 0 && table('Disks that are away', AWAY, repair.away))
+
+const UNUSABLE = [
+  ['Reason', (room) => h('span', { class: 'wrap' }, sentence(room.explanation))],
+  ['Room', (room) => bytes(room.bytes), 'number'],
+]
+
+// Lists the room that cannot be used. Less than 1 % of the disks is not worth a line.
+export const unusable = ({ capacity }) => {
+  const rooms = capacity?.unusable.filter((room) => room.bytes >= capacity.disk_bytes / 100)
+  return rooms?.length > 0 && section('Room that cannot be used', table('Room that cannot be used', UNUSABLE, rooms))
+}

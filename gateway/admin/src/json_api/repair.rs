@@ -1,0 +1,210 @@
+//! `/v1/repair` and `/v1/nodes/{id}/maintenance`: the state of repair and balancing, and their settings.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{Path, State};
+use cairn_model::typed;
+use cairn_requests::json;
+use cairn_s3::Timestamp;
+use cairn_service::cluster::{
+    AwayInfo, BeginAfter, MaintenanceInfo, RepairChange, RepairDeadline, RepairInfo, RepairRate,
+};
+use cairn_wire::metadata::{Protection, Remedy};
+use http::{Request, Response, StatusCode};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{admit, nodes};
+use crate::api_error::ApiError;
+use crate::state::AdminState;
+
+/// New settings. An absent one stays as it is.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SettingsDocument {
+    #[serde(default, deserialize_with = "crate::typed::text")]
+    rate: Option<String>,
+    #[serde(default, deserialize_with = "crate::typed::text")]
+    deadline: Option<String>,
+    #[serde(default, deserialize_with = "crate::typed::text")]
+    begin_after: Option<String>,
+}
+
+/// The announcement of a maintenance.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct MaintenanceDocument {
+    #[serde(deserialize_with = "crate::typed::text")]
+    duration: Option<String>,
+}
+
+/// `GET /v1/repair`
+pub(crate) async fn show(
+    State(gateway): State<Arc<AdminState>>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    admit(&gateway, request).await?;
+    Ok(answer(&gateway.service.repair_info().await?))
+}
+
+/// `PUT /v1/repair`
+pub(crate) async fn change(
+    State(gateway): State<Arc<AdminState>>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let document = admit(&gateway, request).await?;
+    let document: SettingsDocument =
+        json::read(&document, "settings of the repair").map_err(ApiError::invalid)?;
+    let change = RepairChange {
+        rate: member("rate", document.rate, read_rate)?,
+        deadline: member("deadline", document.deadline, read_deadline)?,
+        begin_after: member("begin_after", document.begin_after, read_wait)?,
+    };
+    Ok(answer(&gateway.service.change_repair(change).await?))
+}
+
+/// `PUT /v1/nodes/{id}/maintenance`
+pub(crate) async fn begin_maintenance(
+    State(gateway): State<Arc<AdminState>>,
+    Path(id): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let document = admit(&gateway, request).await?;
+    let document: MaintenanceDocument =
+        json::read(&document, "a maintenance").map_err(ApiError::invalid)?;
+    let seconds = typed::seconds(&document.duration.unwrap_or_default(), 1);
+    let seconds = seconds.map_err(ApiError::invalid)?;
+    let service = &gateway.service;
+    let announced = service.announce_maintenance(nodes::parse(&id)?, Some(seconds));
+    Ok(answer(&announced.await?))
+}
+
+/// `DELETE /v1/nodes/{id}/maintenance`
+pub(crate) async fn end_maintenance(
+    State(gateway): State<Arc<AdminState>>,
+    Path(id): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    admit(&gateway, request).await?;
+    let service = &gateway.service;
+    let ended = service.announce_maintenance(nodes::parse(&id)?, None);
+    Ok(answer(&ended.await?))
+}
+
+/// Reads a member of a document, if it is present.
+fn member<T>(
+    name: &str,
+    text: Option<String>,
+    read: fn(&str) -> Result<T, String>,
+) -> Result<Option<T>, ApiError> {
+    let read = text.map(|text| read(typed::trim(&text))).transpose();
+    read.map_err(|why| ApiError::invalid(format!("{name}: {why}")))
+}
+
+fn read_rate(text: &str) -> Result<RepairRate, String> {
+    match text {
+        "unlimited" => Ok(RepairRate::Unlimited),
+        _ => typed::size(text).map(RepairRate::BytesPerSecond),
+    }
+}
+
+fn read_deadline(text: &str) -> Result<RepairDeadline, String> {
+    match text {
+        "none" => Ok(RepairDeadline::None),
+        _ => typed::seconds(text, 1).map(RepairDeadline::InSeconds),
+    }
+}
+
+fn read_wait(text: &str) -> Result<BeginAfter, String> {
+    match text {
+        "default" => Ok(BeginAfter::Default),
+        "never" => Ok(BeginAfter::Never),
+        _ => typed::seconds(text, 1).map(BeginAfter::Seconds),
+    }
+}
+
+fn answer(repair: &RepairInfo) -> Response<Body> {
+    json::answer(StatusCode::OK, &render(repair))
+}
+
+fn seconds(millis: u64) -> u64 {
+    millis.div_ceil(1_000)
+}
+
+/// Returns the JSON form of the repair.
+pub(super) fn render(repair: &RepairInfo) -> Value {
+    let state = &repair.state;
+    // While the chunks are being counted, a 0 would claim that there is no work.
+    let counted = |number: u64| (!state.counting).then_some(number);
+    let maintenance = repair.maintenance.iter();
+    let maintenance = maintenance.map(|node| render_maintenance(node, state.time_ms));
+    json!({
+        "counting": state.counting,
+        "protection": state.protection.iter().map(render_protection).collect::<Vec<_>>(),
+        "least_spare": state.least_spare,
+        "degraded_chunks": counted(state.degraded_chunks),
+        "repair_bytes": counted(state.repair_bytes),
+        "waiting_bytes": counted(state.waiting_bytes),
+        "balance_bytes": counted(state.balance_bytes),
+        "bytes_per_second": state.rate,
+        "limit": (state.limit != 0).then_some(state.limit),
+        "repair_seconds_left": state.repair_ends_in_ms.map(seconds),
+        "seconds_left": state.all_ends_in_ms.map(seconds),
+        "misses_deadline": state.misses_deadline,
+        "paused": state.paused,
+        "moving_slots": state.moving_slots,
+        "planned_slots": state.planned_slots,
+        "releasing_slots": state.releasing_slots,
+        "away": repair.away.iter().map(render_away).collect::<Vec<_>>(),
+        "maintenance": maintenance.collect::<Vec<_>>(),
+        "settings": render_settings(repair),
+        "progress": repair.progress(),
+        "warnings": repair.warnings(),
+    })
+}
+
+fn render_protection(protection: &Protection) -> Value {
+    json!({
+        "spare": protection.spare,
+        "parity": protection.parity,
+        "chunks": protection.chunks,
+        "bytes": protection.bytes,
+    })
+}
+
+fn render_away(away: &AwayInfo) -> Value {
+    let disk = &away.state;
+    json!({
+        "disk": hex::encode(&disk.disk),
+        "node": away.node.map(|node| format!("{node:016x}")),
+        "place": away.place,
+        "lost": disk.lost,
+        "away_seconds": disk.away_ms / 1_000,
+        "remedy": away.remedy(),
+        "begins_in_seconds": (disk.remedy() == Remedy::Waiting).then(|| seconds(disk.begins_in_ms)),
+        "lacking_bytes": (disk.remedy() == Remedy::NoRoom).then_some(disk.lacking),
+        "explanation": away.explanation(),
+    })
+}
+
+fn render_maintenance(maintenance: &MaintenanceInfo, time_ms: u64) -> Value {
+    json!({
+        "node": format!("{:016x}", maintenance.node),
+        "address": maintenance.address,
+        "until": Timestamp::from_millis(maintenance.until_ms).to_iso8601(),
+        "seconds_left": seconds(maintenance.until_ms.saturating_sub(time_ms)),
+    })
+}
+
+fn render_settings(repair: &RepairInfo) -> Value {
+    let settings = repair.settings();
+    let deadline = (settings.deadline_ms != 0).then_some(settings.deadline_ms);
+    let left = |deadline: u64| seconds(deadline.saturating_sub(repair.state.time_ms));
+    json!({
+        "rate": (settings.rate != 0).then_some(settings.rate),
+        "deadline": deadline.map(|deadline| Timestamp::from_millis(deadline).to_iso8601()),
+        "deadline_in_seconds": deadline.map(left),
+        "begin_after_seconds": repair.begin_after_ms().map(seconds),
+    })
+}
