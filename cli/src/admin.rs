@@ -13,6 +13,7 @@ mod kms_keys;
 mod limits;
 pub(crate) mod receipt;
 mod receipts;
+mod repair;
 mod replication;
 pub(crate) mod sites;
 mod storage_classes;
@@ -58,7 +59,9 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::Backup { file } => backup::run(&client, &file),
         AdminCommand::Cluster { json: false } => cluster::show(&client),
         AdminCommand::Cluster { json: true } => cluster::show_json(&client),
+        AdminCommand::Repair(args) => repair::run(&client, &args),
         AdminCommand::Disk(command) => cluster::disk(&client, &command),
+        AdminCommand::Node(NodeCommand::Maintenance(args)) => repair::maintenance(&client, &args),
         AdminCommand::Node(NodeCommand::Remove { id }) => cluster::remove_node(&client, &id),
         AdminCommand::Clock(ClockCommand::Show) => clock(&client, "GET", "/v1/clock"),
         AdminCommand::Clock(ClockCommand::Accept) => clock(&client, "POST", "/v1/clock/accept"),

@@ -10,6 +10,7 @@ mod import_all;
 mod jobs;
 mod parse;
 mod receipts;
+mod repair;
 mod replication;
 mod setting;
 mod sites;
@@ -50,6 +51,7 @@ pub(crate) use receipts::{
     GetReceiptArgs, LogArgs, ReceiptCommand, ReceiptsCommand, VerifyArgs, WitnessArgs,
     WitnessCommand,
 };
+pub(crate) use repair::{MaintenanceArgs, RepairArgs};
 pub(crate) use replication::{
     NewTargetArgs, ReplicatingKeyCommand, ReplicationCommand, TargetCommand,
 };

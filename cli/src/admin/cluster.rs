@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
+use cairn_placement::amounts::size;
 use serde::Deserialize;
 
+use super::repair::RepairState;
 use super::{Client, printable};
 use crate::args::DiskCommand;
 use crate::{Fatal, console};
@@ -27,6 +29,25 @@ struct Cluster {
     disks: Vec<Disk>,
     /// What the store survives. Older gateways do not report it.
     survival: Option<Survival>,
+    /// The work that is left. Older gateways and leaders do not report it.
+    repair: Option<RepairState>,
+    /// The room for objects. Older gateways do not report it.
+    capacity: Option<Capacity>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Capacity {
+    disk_bytes: u64,
+    object_bytes: u64,
+    free_bytes: u64,
+    estimated: bool,
+    unusable: Vec<UnusableRoom>,
+}
+
+#[derive(Debug, Deserialize)]
+struct UnusableRoom {
+    bytes: u64,
+    explanation: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -194,6 +215,8 @@ fn lines(cluster: &Cluster) -> Vec<String> {
         lines.extend(warnings.map(|warning| format!("WARNING: {warning}")));
     }
     lines.extend(cluster.nodes.iter().filter_map(not_heard_yet));
+    lines.extend(cluster.repair.iter().flat_map(RepairState::summary));
+    lines.extend(cluster.capacity.iter().flat_map(capacity_lines));
     if cluster.nodes.is_empty() && !cluster.disks.is_empty() {
         let build = cluster.server_build.as_ref();
         let shown = build.map_or_else(|| UNREPORTED.to_owned(), |build| version(Some(build)));
@@ -219,6 +242,24 @@ fn lines(cluster: &Cluster) -> Vec<String> {
         ));
     }
     lines.extend(cluster.disks.iter().map(|disk| disk_line(cluster, disk)));
+    lines
+}
+
+/// The room for objects, and the room that cannot be used. Less than 1 % of the disks is not worth a line.
+fn capacity_lines(capacity: &Capacity) -> Vec<String> {
+    let about = if capacity.estimated { "about " } else { "" };
+    let mut lines = vec![format!(
+        "capacity\t{about}{} for objects, {} free\ton disks of {}",
+        size(capacity.object_bytes),
+        size(capacity.free_bytes),
+        size(capacity.disk_bytes)
+    )];
+    for room in &capacity.unusable {
+        if room.bytes >= capacity.disk_bytes / 100 {
+            let explanation = printable(&room.explanation);
+            lines.push(format!("not usable\t{}\t{explanation}", size(room.bytes)));
+        }
+    }
     lines
 }
 
@@ -358,6 +399,18 @@ mod tests {
         assert!(shown(r#"{"state":"away"}"#).ends_with("the process is away"));
         assert!(shown(r#"{"state":"unknown"}"#).contains("a metadata node of 0.1.0"));
         assert!(shown("null").contains("a gateway of 0.1.0"));
+    }
+
+    #[test]
+    fn the_capacity_is_shown_with_the_room_that_cannot_be_used() {
+        let answer = r#"{"cluster":"c1","partitions":1,"moving":0,"nodes":[],"disks":[],"capacity":{
+            "disk_bytes":4096,"object_bytes":2048,"free_bytes":512,"estimated":true,
+            "unusable":[{"bytes":1024,"explanation":"the reserve"},{"bytes":3,"explanation":"rounding"}]}}"#;
+        let expected = [
+            "capacity\tabout 2 KiB for objects, 512 B free\ton disks of 4 KiB",
+            "not usable\t1 KiB\tthe reserve",
+        ];
+        assert_eq!(lines(&serde_json::from_str(answer).unwrap())[1..], expected);
     }
 
     #[test]

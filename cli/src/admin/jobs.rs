@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cairn_placement::amounts::{duration, rate, size};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -40,6 +41,9 @@ struct Job {
     skipped: u64,
     failures: u64,
     expected: Option<u64>,
+    /// The bytes that repair or balancing has yet to write. Older servers do not report them.
+    bytes_left: Option<u64>,
+    seconds_left: Option<u64>,
     objects_per_second: f64,
     bytes_per_second: f64,
     problem: Option<String>,
@@ -280,6 +284,15 @@ fn read_list(list: &str, keys: Option<Keys>) -> Result<Value, Fatal> {
 impl Job {
     /// Returns how far the job is.
     fn progress(&self) -> String {
+        if let Some(bytes) = self.bytes_left {
+            let mut parts = vec![format!("{} to go", size(bytes))];
+            if self.status == "running" && bytes > 0 {
+                parts.push(rate(self.bytes_per_second as u64));
+            }
+            let end = self.seconds_left.map(duration);
+            parts.extend(end.map(|left| format!("about {left} left")));
+            return parts.join(", ");
+        }
         let looked_at = self.objects + self.skipped + self.failures;
         match self.expected {
             Some(expected) if expected > 0 => {
@@ -353,6 +366,15 @@ impl Job {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_repair_shows_its_bytes_to_go() {
+        let answer = r#"{"name":"repair","kind":"system","status":"running","specification":null,"objects":0,"bytes":0,
+            "skipped":0,"failures":0,"bytes_left":3145728,"seconds_left":90,"objects_per_second":0.0,
+            "bytes_per_second":35000.0,"reports":[]}"#;
+        let job: Job = read(answer).unwrap();
+        assert_eq!(job.progress(), "3 MiB to go, 35 kB/s, about 1m30s left");
+    }
 
     #[test]
     fn a_line_has_the_progress_and_the_problem() {

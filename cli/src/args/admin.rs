@@ -9,6 +9,7 @@ use super::accounts::{GroupCommand, KeyCommand, KmsKeysCommand, PolicyCommand, R
 use super::import::{ImportArgs, ImportIamArgs};
 use super::jobs::JobCommand;
 use super::receipts::{ReceiptsCommand, WitnessCommand};
+use super::repair::{MaintenanceArgs, RepairArgs};
 use super::replication::{ReplicationArgs, TargetCommand};
 use super::usage::{AccountQuotaArgs, BucketQuotaArgs};
 use super::{parse, setting};
@@ -101,16 +102,18 @@ pub(crate) enum AdminCommand {
         /// File to write, or - for standard output
         file: PathBuf,
     },
-    /// Show nodes and disks with their state, and the version of each process
+    /// Show what the store survives, its capacity, nodes and disks with their state, and the version of each process
     Cluster {
         /// Print the answer of the JSON API
         #[arg(long)]
         json: bool,
     },
+    /// Show how much protection the data has and how far repair and balancing are, and choose their pace
+    Repair(RepairArgs),
     /// Take disks out of the cluster
     #[command(subcommand)]
     Disk(DiskCommand),
-    /// Remove nodes
+    /// Announce the maintenance of nodes, and remove nodes
     #[command(subcommand)]
     Node(NodeCommand),
 }
@@ -228,6 +231,8 @@ pub(crate) enum DiskCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
+    /// Announce that a node will be away. Until the maintenance ends, its shards are not rebuilt on other disks
+    Maintenance(MaintenanceArgs),
     /// Remove a node without disks from the cluster. It cannot connect any more
     Remove {
         /// Id of the node, as `cairn admin cluster` shows it
