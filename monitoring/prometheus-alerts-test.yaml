@@ -16,6 +16,8 @@ tests:
       - {series: 'cairn_disk_total_bytes{job="cairn",instance="gateway1",node="2a",disk="d1"}', values: 1000x600}
       - {series: 'cairn_node_silent_seconds{job="cairn",instance="gateway1",node="2a"}', values: 2x600}
       - {series: 'cairn_chunks_owed{job="cairn",instance="gateway1"}', values: 7x300 0x300}
+      - {series: 'cairn_protection_bytes{job="cairn",instance="gateway1",spare="0",state="whole"}', values: 5000x600}
+      - {series: 'cairn_repair_state_known{job="cairn",instance="gateway1"}', values: 0x30 1x570}
       - {series: 'cairn_mark_discrepancies{job="cairn",instance="gateway1"}', values: 0x600}
       - {series: 'cairn_session_oldest_seconds{job="cairn",instance="gateway1"}', values: 70x600}
       - {series: 'cairn_metadata_copies{job="cairn",instance="gateway1"}', values: 1x600}
@@ -46,6 +48,70 @@ tests:
               summary: The shards of a lost disk are not all rebuilt yet.
               description: 12 slots are left. Until they have moved, the store survives fewer losses.
       - {eval_time: 15m, alertname: CairnLostDiskNotRebuilt, exp_alerts: []}
+
+  - name: a repair stalls while data has no protection left
+    interval: 1m
+    input_series:
+      - {series: 'cairn_protection_bytes{job="cairn",instance="gateway1",spare="0",state="degraded"}', values: 2048x60 0x20}
+      - {series: 'cairn_protection_bytes{job="cairn",instance="gateway1",spare="-1",state="degraded"}', values: 1024x5 0x75}
+      - {series: 'cairn_repair_left_bytes{job="cairn",instance="gateway1",kind="repair"}', values: 1024x60 0x20}
+      - {series: 'cairn_repair_bytes_per_second{job="cairn",instance="gateway1"}', values: 5x30 0x50}
+      - {series: 'cairn_connections{job="cairn",instance="gateway1"}', values: 3x80}
+      - {series: 'cairn_repair_deadline_missed{job="cairn",instance="gateway1"}', values: 1x60 0x20}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: CairnDataUnreadable
+        exp_alerts:
+          - exp_labels: {severity: critical, job: cairn}
+            exp_annotations:
+              summary: 1kiB of data cannot be read, because too many shards are missing.
+              description: Bring back the disks that are away. `cairn admin repair` lists them.
+      - eval_time: 10m
+        alertname: CairnDataUnprotected
+        exp_alerts:
+          - exp_labels: {severity: critical, job: cairn}
+            exp_annotations:
+              summary: 2kiB of data have no protection left.
+              description: One more failure loses them. Stop no machine. `cairn admin repair` shows the repair and its expected end.
+      - {eval_time: 29m, alertname: CairnRepairStalled, exp_alerts: []}
+      - eval_time: 50m
+        alertname: CairnRepairStalled
+        exp_alerts:
+          - exp_labels: {severity: critical, job: cairn}
+            exp_annotations:
+              summary: The repair does not advance, and 1kiB are left.
+              description: "`cairn admin repair` names what holds it up."
+      - eval_time: 20m
+        alertname: CairnRepairMissesDeadline
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn}
+            exp_annotations:
+              summary: Repair and balancing will not end by their deadline.
+              description: "`cairn admin repair` shows the expected end, and the rate that the deadline needs."
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 70m, exp_samples: []}
+
+  - name: a repair does not begin, and the protection is not known
+    interval: 1m
+    input_series:
+      - {series: 'cairn_disks_away{job="cairn",instance="gateway1",remedy="old_level"}', values: 1x70}
+      - {series: 'cairn_disks_away{job="cairn",instance="gateway1",remedy="maintenance"}', values: 1x70}
+      - {series: 'cairn_repair_state_known{job="cairn",instance="gateway1"}', values: 0x70}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: CairnRepairDoesNotBegin
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, remedy: old_level}
+            exp_annotations:
+              summary: "The shards of disks that are away are not rebuilt: old_level."
+              description: "`cairn admin repair` names the disks, and docs/operations/repair.md what to do."
+      - eval_time: 65m
+        alertname: CairnProtectionUnknown
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn}
+            exp_annotations:
+              summary: The protection of the data has not been known for an hour, so its alerts cannot fire.
+              description: After an upgrade the chunks are counted, once all metadata nodes and gateways run the new release.
 
   - name: no metrics arrive
     interval: 1m

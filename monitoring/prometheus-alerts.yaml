@@ -94,6 +94,58 @@ groups:
             is almost full.
           description: New objects can fill another {{ $value | humanizePercentage }} of it. After that, uploads are refused with the status 507. Add disks, or delete data.
 
+      - alert: CairnDataUnreadable
+        expr: max by (job) (cairn_protection_bytes{spare="-1"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value | humanize1024 }}B of data cannot be read, because too many shards are missing."
+          description: Bring back the disks that are away. `cairn admin repair` lists them.
+
+      # Data that is stored without parity is `whole`, and does not count.
+      - alert: CairnDataUnprotected
+        expr: max by (job) (cairn_protection_bytes{spare="0",state="degraded"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value | humanize1024 }}B of data have no protection left."
+          description: One more failure loses them. Stop no machine. `cairn admin repair` shows the repair and its expected end.
+
+      - alert: CairnRepairStalled
+        expr: |
+          max by (job) (cairn_repair_left_bytes{kind="repair"}) > 0
+            and on (job) max by (job) (cairn_repair_bytes_per_second) == 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: The repair does not advance, and {{ $value | humanize1024 }}B are left.
+          description: "`cairn admin repair` names what holds it up."
+
+      # The remedies that are left out are the normal course of a repair, and an announced maintenance.
+      - alert: CairnRepairDoesNotBegin
+        expr: max by (job, remedy) (cairn_disks_away{remedy!~"waiting|emptying|emptied|maintenance"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The shards of disks that are away are not rebuilt: {{ $labels.remedy }}."
+          description: "`cairn admin repair` names the disks, and docs/operations/repair.md what to do."
+
+      - alert: CairnRepairMissesDeadline
+        expr: max by (job) (cairn_repair_deadline_missed) == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Repair and balancing will not end by their deadline.
+          description: "`cairn admin repair` shows the expected end, and the rate that the deadline needs."
+
+      - alert: CairnProtectionUnknown
+        expr: max by (job) (cairn_repair_state_known) == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The protection of the data has not been known for an hour, so its alerts cannot fire.
+          description: After an upgrade the chunks are counted, once all metadata nodes and gateways run the new release.
+
       - alert: CairnLostDiskNotRebuilt
         expr: max by (job) (cairn_slots_lost) > 0
         labels: {severity: warning}

@@ -322,6 +322,12 @@ impl Gateway {
                 }
                 Err(_) => metrics.no_status(),
             }
+            let cluster = if answers {
+                service.cluster_info().await.ok()
+            } else {
+                None
+            };
+            metrics.show_repair(cluster.as_ref());
             let now = Timestamp::from_millis(clock.wall());
             metrics.sample(now, service.transferred(), owed);
             clock.sleep(tuning::STATUS_EVERY).await;

@@ -3,12 +3,14 @@
 //! ```text
 //!   every response ──> cairn_requests_total{operation,status}, cairn_request_seconds{operation}
 //!   every 15 s ──────> status of a metadata replica ──> Raft, nodes, disks, pending work
+//!              ├─────> the leader ──> protection, bytes to go, capacity
 //!              └─────> the load of the last hour
 //!   every minute ────> the largest buckets and accounts
 //! ```
 
 mod cluster;
 pub(crate) mod names;
+mod repair;
 mod usage;
 
 use std::collections::BTreeMap;
@@ -18,6 +20,7 @@ use std::time::Duration;
 use cairn_admin::history::{History, Totals};
 use cairn_model::NodeId;
 use cairn_s3::Timestamp;
+use cairn_service::cluster::ClusterInfo;
 use cairn_service::usage::{Holders, Usage};
 use cairn_telemetry::{Buckets, Counter, Gauge, Histogram, Registry};
 use cairn_world::{read_lock, write_lock};
@@ -142,6 +145,14 @@ impl Metrics {
     /// Updates the metrics of the cluster from the status of a metadata replica and the addresses of the nodes.
     pub(crate) fn show_cluster(&self, status: &StatusAnswer, addresses: &BTreeMap<NodeId, String>) {
         cluster::show(&self.registry, status, addresses);
+    }
+
+    /// Replaces the metrics of the repair and of the capacity. `None` removes them, because they are not known.
+    pub(crate) fn show_repair(&self, cluster: Option<&ClusterInfo>) {
+        let repair = cluster.and_then(|cluster| cluster.repair.as_ref());
+        repair::show(&self.registry, repair.map(|repair| &repair.state));
+        let capacity = cluster.and_then(|cluster| cluster.capacity.as_ref());
+        repair::show_capacity(&self.registry, capacity);
     }
 
     /// Records that the metadata does not respond.
