@@ -65,8 +65,9 @@ pub(crate) const RECENT_RECORDS: usize = 8_192;
 pub(crate) const DAMAGE_KEPT: usize = 1_024;
 /// A segment is compacted if at least this percentage of its blocks is garbage.
 pub(crate) const COMPACT_PERCENT: u64 = 50;
-/// The percentage that is sufficient on a disk on which clients have no space left.
-pub(crate) const COMPACT_PERCENT_FULL: u64 = 10;
+/// The percentage that is sufficient on a disk on which clients have no space left. It bounds the work: at most
+/// 32 bytes are copied to free one.
+pub(crate) const COMPACT_PERCENT_FULL: u64 = 3;
 /// A sealed segment is short if it is less than this fraction (one eighth) of a full one.
 pub(crate) const SHORT_SEGMENT_PART: u32 = 8;
 /// Short segments are merged if there are at least this many.

@@ -156,8 +156,9 @@ pub fn status(storage: &StorageNode) -> Vec<DiskStatus> {
             fenced: report.fenced.into(),
             doubt: report.doubt,
             directory: report.directory,
+            usable: report.usable,
+            used: report.used,
             scrub: Some(scrub_status(&report.scrub)),
-            ..DiskStatus::default()
         }
     });
     let unopened = storage.disks().into_iter().filter_map(|status| {

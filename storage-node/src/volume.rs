@@ -23,6 +23,7 @@ mod read;
 mod recent;
 mod recovery;
 mod reservation;
+mod room;
 mod scanner;
 mod segments;
 mod span;
@@ -55,6 +56,7 @@ pub(crate) use ledger::{Ledger, Phase, Place, Purpose};
 pub use open::OpenError;
 use recent::Recent;
 pub(crate) use reservation::Reservation;
+pub(crate) use room::MeasuredRoom;
 pub(crate) use scanner::{Item, Scanner};
 pub(crate) use span::Source;
 pub use verify::ScrubCounts;
@@ -77,8 +79,7 @@ pub(crate) struct Volume {
     commit_state: Mutex<CommitState>,
     fault: OnceLock<String>,
     damage: DamageLog,
-    /// The space available to clients and the total size, in bytes, as last measured.
-    measured_space: Mutex<(u64, u64)>,
+    measured_room: Mutex<MeasuredRoom>,
     /// Dead large records that still occupy blocks.
     punches: Mutex<VecDeque<Entry>>,
     /// The number of reads in progress. Background work gives way to them.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  pick a segment   sealed and mostly garbage, or the shortest of many short ones;
-//!                   on a full disk, one with some garbage
+//!                   the fuller the disk, the less garbage is enough
 //!  in steps         copy live records to another segment, sync, read back, update the index
 //!  at the end       copy the tombstones that are still needed, sync
 //!  then             remove the segment's index rows, persist the index, delete the file, sync the directory
@@ -92,12 +92,14 @@ impl Compact {
     fn next_victim(&mut self) -> Option<Victim> {
         self.victim.take().or_else(|| {
             let short = self.volume.settings.segment_units() / SHORT_SEGMENT_PART;
+            let is_full = self.volume.is_full();
             let share = if buggify("compact-now") {
                 1
+            } else if is_full {
+                COMPACT_PERCENT_FULL
             } else {
-                COMPACT_PERCENT
+                garbage_percent(self.volume.free_permille())
             };
-            let is_full = self.volume.is_full();
             // Only a completed compaction frees space; until then its copies take some. So a
             // segment is chosen only if all of its live records fit.
             let room = self.volume.units_for_compaction();
@@ -105,10 +107,9 @@ impl Compact {
             let number = ledger.most_wasted(share, room).or_else(|| {
                 // Merging short segments frees no space and needs some.
                 if is_full {
-                    ledger.most_wasted(COMPACT_PERCENT_FULL, room)
-                } else {
-                    ledger.shortest_of_many(short, SHORT_SEGMENTS)
+                    return None;
                 }
+                ledger.shortest_of_many(short, SHORT_SEGMENTS)
             })?;
             Some(Victim {
                 number,
@@ -263,6 +264,12 @@ impl Compact {
         }
         Ok(())
     }
+}
+
+/// The share of garbage from which a segment is compacted. It falls once less than a tenth of the disk is free, so that
+/// the space is back before clients are refused.
+fn garbage_percent(free_permille: u64) -> u64 {
+    (free_permille * COMPACT_PERCENT / 100).clamp(COMPACT_PERCENT_FULL, COMPACT_PERCENT)
 }
 
 fn gone() -> ShardError {

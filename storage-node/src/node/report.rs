@@ -1,11 +1,15 @@
 //! The state of a node's disks, for heartbeats and administration. Nothing here waits for a disk:
 //! one that hangs must not delay the heartbeats of its node.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use cairn_model::DiskId;
 
 use super::{OpenDisk, StorageNode};
 use crate::background::ScrubReport;
 use crate::settings::Drive;
+use crate::volume::MeasuredRoom;
 
 /// The state of a disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +42,11 @@ pub struct DiskReport {
     pub free: u64,
     /// The total size in bytes.
     pub total: u64,
+    /// The bytes that shards can use: the size without the headroom, the metadata and other files. It
+    /// stays the same while the disk fills. Directories on one device have equal parts. It is at least 1.
+    pub usable: u64,
+    /// The bytes of the live records.
+    pub used: u64,
     /// The state of the disk.
     pub state: DiskState,
     /// The disk durably refuses writes of generations before this one.
@@ -88,17 +97,25 @@ impl StorageNode {
     /// space.
     #[must_use]
     pub fn report(&self) -> Vec<DiskReport> {
-        let report = |(id, disk): (&DiskId, &std::sync::Arc<OpenDisk>)| {
+        let is_inline = |disk: &&Arc<OpenDisk>| disk.volume.settings.drive == Drive::Inline;
+        for disk in self.disks.values().filter(is_inline) {
+            disk.volume.measure_space();
+        }
+        let shared = self.shared_devices();
+        let report = |(id, disk): (&DiskId, &Arc<OpenDisk>)| {
             let volume = &disk.volume;
-            if volume.settings.drive == Drive::Inline {
-                volume.measure_space();
-            }
-            let (free, total) = volume.measured_space();
+            let own = [volume.measured_room()];
+            let [room] = own;
+            let device = self.notes.shared.get(id).and_then(|name| shared.get(name));
+            let directories = device.map_or(own.as_slice(), Vec::as_slice);
+            let free = volume.measured_for_clients();
             let state = disk.state();
             DiskReport {
                 disk: *id,
                 free: if state == DiskState::Ready { free } else { 0 },
-                total,
+                total: room.total,
+                usable: usable(directories, volume.settings.headroom(room.total)),
+                used: room.live,
                 state,
                 fenced: volume.fenced(),
                 doubt: volume.doubt,
@@ -108,4 +125,36 @@ impl StorageNode {
         };
         self.disks.iter().map(report).collect()
     }
+
+    /// Measures the room of all disks now, for the next report. This function blocks.
+    pub fn measure_room(&self) {
+        for disk in self.disks.values() {
+            disk.volume.measure_space();
+        }
+    }
+
+    /// The last measurements of the directories on each device that has several.
+    fn shared_devices(&self) -> BTreeMap<&String, Vec<MeasuredRoom>> {
+        let mut devices: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (id, disk) in &self.disks {
+            if let Some(device) = self.notes.shared.get(id) {
+                let directories = devices.entry(device).or_default();
+                directories.push(disk.volume.measured_room());
+            }
+        }
+        devices
+    }
+}
+
+/// The usable room of each of the directories of one device. They get equal parts of all of it. If each kept what it has
+/// written, one with more slots would get a higher weight, and then even more slots.
+fn usable(directories: &[MeasuredRoom], headroom: u64) -> u64 {
+    let Some(first) = directories.first() else {
+        return 1;
+    };
+    let allocated: u64 = directories.iter().map(|room| room.allocated).sum();
+    // A scan does not see the holes of a segment, so `allocated` can be too high.
+    let device = allocated.saturating_add(first.free).min(first.total);
+    // A heartbeat with 0 comes from a node that does not measure this.
+    (device.saturating_sub(headroom) / directories.len() as u64).max(1)
 }

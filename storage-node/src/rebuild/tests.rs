@@ -5,5 +5,6 @@ mod faulty_sources;
 mod orders;
 mod quic;
 mod real;
+mod release;
 mod rig;
 mod swap;

@@ -131,7 +131,14 @@ impl Index {
         let dead = look.dead_of(incarnation)?;
         let released = live.iter().chain(&dead).filter(|entry| is_released(entry));
         let sequence = released.map(|entry| entry.sequence + 1).max();
-        let mut kept = live.iter().filter(|entry| !is_released(entry));
+        // The record of a rebuild is among the dead ones until it is read back, and may become live at any moment.
+        let covered = look
+            .tombstone(incarnation, chunk)?
+            .map_or(0, |row| row.sequence);
+        let is_kept = |entry: &&Entry| {
+            entry.chunk == chunk && !is_released(entry) && entry.sequence >= covered
+        };
+        let mut kept = live.iter().chain(&dead).filter(is_kept);
         Ok(sequence.filter(|sequence| kept.all(|entry| entry.sequence >= *sequence)))
     }
 

@@ -25,12 +25,24 @@ pub(crate) enum Class {
     Small,
     /// Larger client records.
     Large,
-    /// Records that compaction copies or repair rebuilds. Clients never use these segments, so the
-    /// headroom stays reserved.
+    /// Records that compaction copies or repair rebuilds. Clients use these segments only on a full
+    /// disk, and only the part that is not headroom.
     Maintenance,
 }
 
 impl Class {
+    const ALL: [Self; 3] = [Self::Large, Self::Small, Self::Maintenance];
+
+    /// The units at the end of a segment that clients must leave, if the free space is `lacking` units below
+    /// the headroom.
+    fn kept_from_clients(self, lacking: u32) -> u32 {
+        match self {
+            Self::Small => TOMBSTONE_RESERVE,
+            Self::Large => 0,
+            Self::Maintenance => lacking.max(TOMBSTONE_RESERVE),
+        }
+    }
+
     /// The class of a client record.
     pub(crate) fn of(units: u32) -> Self {
         if units <= SMALL_UNITS {
@@ -197,12 +209,7 @@ impl Ledger {
         match purpose {
             Purpose::Client(units) => {
                 let class = Class::of(units);
-                let kept = if class == Class::Small {
-                    TOMBSTONE_RESERVE
-                } else {
-                    0
-                };
-                self.take(class, units, kept)
+                self.take(class, units, class.kept_from_clients(0))
             }
             Purpose::Tombstone => self
                 .take(Class::Small, 1, 0)
@@ -211,6 +218,13 @@ impl Ledger {
                 self.take(Class::Maintenance, units, 0)
             }
         }
+    }
+
+    /// Allocates space for a client record in any segment that is being filled, because no new one can
+    /// be created. `lacking` is the number of units by which the free space is below the headroom.
+    pub(crate) fn reserve_anywhere(&mut self, units: u32, lacking: u32) -> Option<Place> {
+        let mut classes = Class::ALL.into_iter();
+        classes.find_map(|class| self.take(class, units, class.kept_from_clients(lacking)))
     }
 
     fn take(&mut self, class: Class, units: u32, kept: u32) -> Option<Place> {
@@ -337,9 +351,11 @@ impl Ledger {
     }
 
     /// The number of bytes that clients can still write to the segments that are being filled.
-    pub(crate) fn client_room(&self) -> u64 {
-        [(Class::Small, TOMBSTONE_RESERVE), (Class::Large, 0)]
+    /// `lacking` is as in [`Ledger::reserve_anywhere`].
+    pub(crate) fn client_room(&self, lacking: u32) -> u64 {
+        Class::ALL
             .into_iter()
+            .map(|class| (class, class.kept_from_clients(lacking)))
             .filter_map(|(class, kept)| Some((self.active.get(&class)?, kept)))
             .filter_map(|(number, kept)| Some((self.segments.get(number)?, kept)))
             .map(|(segment, kept)| {
@@ -350,6 +366,18 @@ impl Ledger {
                 u64::from(tail) * UNIT_U64
             })
             .sum()
+    }
+
+    /// The bytes of the file system that the segments occupy.
+    pub(crate) fn allocated(&self) -> u64 {
+        let units = |segment: &Segment| u64::from(segment.units).saturating_sub(segment.punched);
+        self.segments.values().map(units).sum::<u64>() * UNIT_U64
+    }
+
+    /// The bytes of the live records.
+    pub(crate) fn live(&self) -> u64 {
+        let units = self.segments.values().map(|segment| segment.live);
+        units.sum::<u64>() * UNIT_U64
     }
 }
 

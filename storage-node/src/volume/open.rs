@@ -98,7 +98,7 @@ impl Volume {
             }),
             fault: OnceLock::new(),
             damage: DamageLog::default(),
-            measured_space: Mutex::default(),
+            measured_room: Mutex::default(),
             punches: Mutex::new(VecDeque::from(found.punches)),
             reading: AtomicUsize::new(0),
             closed: AtomicBool::new(false),

@@ -33,7 +33,14 @@ impl Volume {
             if let Some(place) = self.ledger().reserve(purpose) {
                 return Ok(place);
             }
-            self.grow(purpose)?;
+            match (self.grow(purpose), purpose) {
+                (Err(ShardError::Full), Purpose::Client(units)) => {
+                    let lacking = self.lacking_units(self.space()?);
+                    let place = self.ledger().reserve_anywhere(units, lacking);
+                    return place.ok_or(ShardError::Full);
+                }
+                (grown, _) => grown?,
+            }
         }
     }
 
@@ -50,25 +57,36 @@ impl Volume {
     fn grow(&self, purpose: Purpose) -> Result<(), ShardError> {
         self.check()?;
         let units = self.settings.segment_units();
-        let (class, needed) = match purpose {
-            Purpose::Client(needed) => {
-                self.check_headroom()?;
-                (Class::of(needed), needed + TOMBSTONE_RESERVE)
-            }
+        let needed = match purpose {
+            Purpose::Client(needed) => return self.grow_for_client(needed, units),
             Purpose::Tombstone => return self.grow_for_tombstones(units),
             Purpose::Compaction(needed) if needed < units => {
                 return self.grow_for_compaction(needed, units);
             }
-            Purpose::Compaction(needed) => (Class::Maintenance, needed),
+            Purpose::Compaction(needed) => needed,
             Purpose::Repair(needed) => {
                 self.check_spare(self.settings.segment_len)?;
-                (Class::Maintenance, needed)
+                needed
             }
         };
         if needed >= units {
             return Err(ShardError::Refused("the record is longer than a segment"));
         }
-        self.make(class, units)
+        self.make(Class::Maintenance, units)
+    }
+
+    /// Creates a segment for clients. They leave headroom for deletes, compaction and repair, so the last
+    /// segment of a disk is shorter.
+    fn grow_for_client(&self, needed: u32, units: u32) -> Result<(), ShardError> {
+        if needed + TOMBSTONE_RESERVE >= units {
+            return Err(ShardError::Refused("the record is longer than a segment"));
+        }
+        let room = self.for_new_segments(self.space()?) / UNIT_U64;
+        let most = u32::try_from(room).map_or(units, |room| room.min(units));
+        if needed + TOMBSTONE_RESERVE >= most {
+            return Err(ShardError::Full);
+        }
+        self.make(Class::of(needed), most)
     }
 
     /// Creates a segment for compaction. If a full one would take space that is reserved for the
@@ -93,22 +111,13 @@ impl Volume {
     /// Creates a segment for tombstones. Deletes must be able to free space on a full disk, so this
     /// segment is small. It is smallest on a full disk, where compaction needs the rest.
     fn grow_for_tombstones(&self, units: u32) -> Result<(), ShardError> {
-        if self.check_headroom().is_ok() {
+        if !self.is_full() {
             match self.make(Class::Maintenance, TOMBSTONE_UNITS.min(units)) {
                 Err(ShardError::Full) => {}
                 made => return made,
             }
         }
         self.make(Class::Maintenance, FULL_DISK_SEGMENT_UNITS)
-    }
-
-    /// Client writes leave headroom for deletes, compaction and repair.
-    fn check_headroom(&self) -> Result<(), ShardError> {
-        let (free, _total) = self.free_space()?;
-        if free < self.settings.segment_len {
-            return Err(ShardError::Full);
-        }
-        Ok(())
     }
 
     /// Repair can use the headroom, except for one segment or twice the metadata's reserve,
@@ -124,7 +133,7 @@ impl Volume {
         Ok(())
     }
 
-    fn space(&self) -> Result<Space, ShardError> {
+    pub(super) fn space(&self) -> Result<Space, ShardError> {
         let space = self.disk().space();
         space.map_err(|error| ShardError::Unavailable(format!("space: {error}")))
     }
@@ -138,49 +147,6 @@ impl Volume {
         };
         let metadata = self.settings.metadata_room(space.total);
         (space.free / 2).max(space.free.saturating_sub(metadata)) / UNIT_U64
-    }
-
-    /// The space of the file system that clients can use, and its total size, in bytes.
-    fn free_space(&self) -> Result<(u64, u64), ShardError> {
-        let space = self.space()?;
-        let headroom = self.settings.headroom(space.total);
-        Ok((space.free.saturating_sub(headroom), space.total))
-    }
-
-    /// The space available to clients and the total size, in bytes.
-    pub(crate) fn room(&self) -> Result<(u64, u64), ShardError> {
-        let (free, total) = self.free_space()?;
-        Ok((self.for_clients(free), total))
-    }
-
-    /// Whether there is no space for another segment of client records.
-    pub(crate) fn is_full(&self) -> bool {
-        self.check_headroom() == Err(ShardError::Full)
-    }
-
-    /// Like [`Volume::is_full`], but uses the last measurement.
-    pub(crate) fn was_full(&self) -> bool {
-        lock(&self.measured_space).0 < self.settings.segment_len
-    }
-
-    /// Measures the free space. If that fails, the last measurement stays.
-    pub(crate) fn measure_space(&self) {
-        if let Ok(seen) = self.free_space() {
-            *lock(&self.measured_space) = seen;
-        }
-    }
-
-    /// The space available to clients and the total size, in bytes, as last measured.
-    pub(crate) fn measured_space(&self) -> (u64, u64) {
-        let (free, total) = *lock(&self.measured_space);
-        (self.for_clients(free), total)
-    }
-
-    /// The space available to clients if the file system has `free` bytes for them: whole segments,
-    /// and the rest of the segments that are being filled.
-    fn for_clients(&self, free: u64) -> u64 {
-        let whole = free / self.settings.segment_len * self.settings.segment_len;
-        whole + self.ledger().client_room()
     }
 
     /// Creates a segment. It is durable before the first record is written to it.

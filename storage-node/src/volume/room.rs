@@ -1,0 +1,123 @@
+//! Measures the room of a disk.
+//!
+//! ```text
+//!   file system   | other files, metadata | segments              | free                 |
+//!                                         | live | garbage | rest |           | headroom |
+//!   usable                                |-----------------------------------|
+//!   for clients                                            |------------------|
+//! ```
+
+use cairn_rpc::ShardError;
+use cairn_world::{Space, lock};
+
+use super::Volume;
+use crate::tuning::{SEGMENT_UNITS_MIN, SHORT_SEGMENT_PART, UNIT_U64};
+
+/// One measurement of a disk. All numbers are bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct MeasuredRoom {
+    /// The size of the file system.
+    pub(crate) total: u64,
+    /// The free space of the file system, with the headroom.
+    pub(crate) free: u64,
+    /// What the segments occupy.
+    pub(crate) allocated: u64,
+    /// The live records.
+    pub(crate) live: u64,
+}
+
+impl MeasuredRoom {
+    fn space(self) -> Space {
+        Space {
+            total: self.total,
+            free: self.free,
+        }
+    }
+}
+
+impl Volume {
+    /// The space available to clients and the total size, in bytes.
+    pub(crate) fn room(&self) -> Result<(u64, u64), ShardError> {
+        let space = self.space()?;
+        Ok((self.for_clients(space), space.total))
+    }
+
+    /// Whether there is no space for another whole segment of client records.
+    pub(crate) fn is_full(&self) -> bool {
+        self.space().is_ok_and(|space| self.lacks_a_segment(space))
+    }
+
+    /// Like [`Volume::is_full`], but uses the last measurement.
+    pub(crate) fn was_full(&self) -> bool {
+        self.lacks_a_segment(self.measured_room().space())
+    }
+
+    fn lacks_a_segment(&self, space: Space) -> bool {
+        self.above_headroom(space) < self.settings.segment_len
+    }
+
+    /// The share of the file system that is free for new segments of clients, in thousandths.
+    pub(crate) fn free_permille(&self) -> u64 {
+        let share = |space: Space| self.above_headroom(space) / space.total.div_ceil(1_000).max(1);
+        self.space().map_or(1_000, share)
+    }
+
+    /// Measures the room. If that fails, the last measurement stays.
+    pub(crate) fn measure_space(&self) {
+        // A segment that is being created is neither free nor in the ledger.
+        let _lock = lock(&self.creation);
+        let Ok(space) = self.space() else {
+            return;
+        };
+        let ledger = self.ledger();
+        let measured = MeasuredRoom {
+            total: space.total,
+            free: space.free,
+            allocated: ledger.allocated(),
+            live: ledger.live(),
+        };
+        drop(ledger);
+        *lock(&self.measured_room) = measured;
+    }
+
+    /// The last measurement.
+    pub(crate) fn measured_room(&self) -> MeasuredRoom {
+        *lock(&self.measured_room)
+    }
+
+    /// The bytes that clients could write at the last measurement.
+    pub(crate) fn measured_for_clients(&self) -> u64 {
+        self.for_clients(self.measured_room().space())
+    }
+
+    /// The bytes that clients can write: to new segments, and to those that are being filled.
+    fn for_clients(&self, space: Space) -> u64 {
+        self.for_new_segments(space) + self.ledger().client_room(self.lacking_units(space))
+    }
+
+    /// The bytes that new segments of clients may take. A very short segment is not created: a full disk on which
+    /// objects come and go would end up with a file for each.
+    pub(super) fn for_new_segments(&self, space: Space) -> u64 {
+        let shortest = (self.settings.segment_units() / SHORT_SEGMENT_PART).max(SEGMENT_UNITS_MIN);
+        let free = self.above_headroom(space);
+        if free < u64::from(shortest) * UNIT_U64 {
+            return 0;
+        }
+        free
+    }
+
+    fn above_headroom(&self, space: Space) -> u64 {
+        space
+            .free
+            .saturating_sub(self.settings.headroom(space.total))
+    }
+
+    /// The units by which the free space is below the headroom.
+    pub(super) fn lacking_units(&self, space: Space) -> u32 {
+        let lacking = self
+            .settings
+            .headroom(space.total)
+            .saturating_sub(space.free);
+        u32::try_from(lacking.div_ceil(UNIT_U64)).unwrap_or(u32::MAX)
+    }
+}
