@@ -9,6 +9,7 @@
 //! |---|---|
 //! | [`maintenance`] | ends leases and silent sessions, deletes garbage, places the first table, raises the level |
 //! | [`repair`] | rebuilds missing shards, moves shards between disks |
+//! | [`weigh_disks`] | stores the usable room of the disks |
 //! | [`find_orphans`] | finds shards on disks that no chunk row names |
 //! | [`recheck_disks`] | finds shards that a disk lost in a crash |
 //! | [`secret_keys`] | introduces the master key, encrypts secret keys that are in clear text |
@@ -41,6 +42,7 @@ use secret_keys::SecretKeys;
 use site_upkeep::SiteUpkeep;
 use trim_changes::TrimChanges;
 use unfreeze_deletion::UnfreezeDeletion;
+use weigh_disks::WeighDisks;
 
 mod batches;
 mod clear_text;
@@ -68,6 +70,7 @@ mod site_upkeep;
 mod trim_changes;
 mod unfreeze_deletion;
 pub mod voters;
+mod weigh_disks;
 
 /// Longest wait for an answer of a disk. The task that calls it waits too.
 const DISK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -130,6 +133,7 @@ impl Planner {
                 run(&metadata, &stop, secret_keys),
                 run(&metadata, &stop, count),
                 run(&metadata, &stop, trim),
+                run(&metadata, &stop, WeighDisks::new(Arc::clone(&metadata))),
                 run(&metadata, &stop, keys),
                 run(&metadata, &stop, SiteUpkeep(Arc::clone(&metadata))),
                 clear_text::run(&metadata, stop.clone()),

@@ -39,7 +39,7 @@ use crate::raft::{
     StateMachine,
 };
 use crate::sessions::Sessions;
-use crate::status::Reports;
+use crate::status::{ReportedRoom, Reports};
 
 /// The error for an answer that does not belong to the query.
 pub(crate) const UNEXPECTED_ANSWER: MetadataError =
@@ -210,6 +210,11 @@ impl Metadata {
     /// disk has another number.
     pub(crate) fn doubts(&self) -> BTreeMap<DiskId, u64> {
         self.reports.doubts()
+    }
+
+    /// The room of the disks that have reported it to this replica lately.
+    pub(crate) fn reported_rooms(&self) -> BTreeMap<Bytes, ReportedRoom> {
+        self.reports.rooms(self.clock.monotonic())
     }
 
     /// The fence of each disk, as last reported to this replica.

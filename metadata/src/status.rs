@@ -1,7 +1,7 @@
 //! The last status report of every node, for operators and metrics.
 //!
-//! The reports are in the memory of this replica only. Two decisions depend on them: which disks are rechecked after a
-//! crash, and after a restore how long deletion stays frozen.
+//! The reports are in the memory of this replica only. Some decisions depend on them: the weights of the disks, which
+//! disks are rechecked after a crash, and after a restore how long deletion stays frozen.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
@@ -25,6 +25,13 @@ const GRACE: Duration = Duration::from_secs(10);
 struct Report {
     at: Duration,
     disks: Vec<DiskStatus>,
+}
+
+/// What a disk has reported of its room, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ReportedRoom {
+    pub(crate) usable: u64,
+    pub(crate) used: u64,
 }
 
 /// The last report of every node.
@@ -65,6 +72,21 @@ impl Reports {
     /// The fence of each disk, as last reported.
     pub(crate) fn fences(&self) -> BTreeMap<DiskId, u32> {
         self.by_disk(|status| Some(status.fenced))
+    }
+
+    /// The room of the disks that are ready and have reported lately. Release 0.1.0 reports none.
+    pub(crate) fn rooms(&self, now: Duration) -> BTreeMap<Bytes, ReportedRoom> {
+        let all = self.all();
+        let recent = (all.values()).filter(|report| now.saturating_sub(report.at) < GRACE);
+        let disks = recent.flat_map(|report| &report.disks);
+        let room = |status: &DiskStatus| ReportedRoom {
+            usable: status.usable,
+            used: status.used,
+        };
+        disks
+            .filter(|status| status.ready && status.usable != 0)
+            .map(|status| (status.disk.clone(), room(status)))
+            .collect()
     }
 
     fn by_disk<T>(&self, read: impl Fn(&DiskStatus) -> Option<T>) -> BTreeMap<DiskId, T> {

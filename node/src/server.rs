@@ -57,7 +57,16 @@ pub async fn run(settings: ServerSettings) -> Result<(), Fatal> {
     let disks = parts.disks();
     let notify = settings.notify;
     let metadata = parts.metadata.as_ref();
-    cluster::ensure(metadata, &directories, &disks, settings.coding, notify).await?;
+    let weights = parts.weights();
+    cluster::ensure(
+        metadata,
+        &directories,
+        &disks,
+        &weights,
+        settings.coding,
+        notify,
+    )
+    .await?;
     parts.tell_survival(notify).await?;
     directories.note_founded()?;
     let checked = parts.metadata.check_key(true);

@@ -16,6 +16,7 @@ mod encrypted_objects;
 mod etags;
 mod flush_before_answer;
 mod flush_fails;
+mod growth;
 mod import;
 mod import_iam;
 mod import_minio;

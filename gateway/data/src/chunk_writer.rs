@@ -40,6 +40,8 @@ struct Draw {
     epoch: u64,
     /// The disk of each shard, and whether to ask it.
     disks: Vec<(DiskId, bool)>,
+    /// Whether the partition can take the chunk, as far as the gateway knows.
+    is_promising: bool,
 }
 
 /// The upload of one shard to its disk.
@@ -114,8 +116,8 @@ impl ChunkWriter {
         let deadline = path.clock.monotonic() + tuning::OPEN_PATIENCE;
         let mut rereads = tuning::VIEW_REREADS;
         let mut pause = tuning::PREPARE_PAUSE;
-        let mut refusal = None;
-        for round in 1_u32.. {
+        let mut rounds = 0;
+        loop {
             let drawn = draw(path, &view, session, coding);
             let asked = drawn.disks.iter().filter(|(_, ask)| *ask).count();
             let left = deadline.saturating_sub(path.clock.monotonic());
@@ -130,7 +132,11 @@ impl ChunkWriter {
             let lanes = prepared.lanes;
             let accepted = lanes.iter().filter(|lane| lane.upload.is_some()).count();
             let left = deadline.saturating_sub(path.clock.monotonic());
-            let last = round >= tuning::PREPARE_ROUNDS || left.is_zero();
+            // The next draw avoids a disk that has turned out to be full, and other partitions may have room.
+            if !(drawn.is_promising && lanes.iter().any(|lane| lane.is_full)) {
+                rounds += 1;
+            }
+            let last = rounds >= tuning::PREPARE_ROUNDS || left.is_zero();
             if could_be_met(&view, coding, &lanes) {
                 if accepted == asked || last {
                     let encoder = StripeEncoder::new(coding, length).map_err(internal)?;
@@ -148,15 +154,14 @@ impl ChunkWriter {
                 }
                 continue;
             }
-            refusal = Some(too_few(path, &view, coding, &lanes));
+            let refusal = too_few(path, &view, coding, &lanes);
             if prepared.away && pause < left {
                 path.clock.sleep(pause).await;
                 pause = (pause * 2).min(tuning::PREPARE_PAUSE_MAX);
             } else if prepared.away || last {
-                break;
+                return Err(refusal);
             }
         }
-        Err(refusal.unwrap_or_else(|| path.not_enough_disks()))
     }
 
     /// Encodes and sends the next whole stripes; only the last one of the chunk may be shorter. It returns when every
@@ -299,7 +304,12 @@ impl Lane {
 fn draw(path: &DataPath, view: &View, session: &Entered, coding: Coding) -> Draw {
     let stamp = || session.stamp(view.group);
     let among = |up: &BTreeSet<DiskId>| {
-        let stamps = (0..tuning::INCARNATION_DRAWS).map(|_| stamp());
+        let draws = if path.nodes.has_full_disk() {
+            cairn_placement::draws_to_find_best(view.table(), up, coding)
+        } else {
+            0
+        };
+        let stamps = (0..draws.max(tuning::INCARNATION_DRAWS)).map(|_| stamp());
         cairn_placement::draw(view.table(), up, coding, stamps)
     };
     let mut up = path.nodes.writable(false);
@@ -318,6 +328,7 @@ fn draw(path: &DataPath, view: &View, session: &Entered, coding: Coding) -> Draw
         incarnation,
         epoch: row.epoch,
         disks: disks.collect(),
+        is_promising: drawn.is_some(),
     }
 }
 

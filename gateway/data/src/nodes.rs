@@ -136,6 +136,13 @@ impl Nodes {
         self.down().get(&disk).is_some_and(is_full)
     }
 
+    /// Returns whether any disk had no room for a recent write.
+    pub(crate) fn has_full_disk(&self) -> bool {
+        let down = self.down();
+        let mut disks = down.iter();
+        disks.any(|(disk, down)| down.failure == Failure::Full && self.counts(*disk, down))
+    }
+
     /// Returns whether the node of the disk answers.
     pub fn is_reachable(&self, disk: DiskId) -> bool {
         self.routes.is_reachable(disk)

@@ -3,13 +3,14 @@
 //!
 //! A cluster of several nodes is created without disks. The disks join one after the other, and the first
 //! table spreads data only over those that it knows. So the table is placed once there are enough disks
-//! and none has joined for [`QUIET`].
+//! and none has joined for [`QUIET`]. It waits as long again for the sizes of the disks.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::{Coding, DiskId, NodeId};
+use cairn_model::format_version::LEVEL_OF_GROWTH;
+use cairn_model::{Coding, DiskId, NodeId, limits};
 use cairn_placement::{
     Candidate, DomainLevel, PartitionRow, PartitionTable, PlacementError, Slot, first_table,
 };
@@ -17,6 +18,9 @@ use cairn_wire::metadata::{self as wire, ClusterAnswer, Disk, PlaceTable};
 
 /// How long no disk may join before the first table is placed.
 pub const QUIET: Duration = Duration::from_secs(3);
+
+/// Sizes that differ by at most this percentage count as equal.
+pub(super) const TOLERANCE_PERCENT: u64 = 3;
 
 /// The disks of the cluster, and since when none has joined.
 #[derive(Debug, Default)]
@@ -35,7 +39,12 @@ impl Quiet {
             self.disks.clone_from(&cluster.disks);
             self.since = now;
         }
-        if now.saturating_sub(self.since) < QUIET {
+        let wait = if is_weighed(cluster) {
+            QUIET
+        } else {
+            2 * QUIET
+        };
+        if now.saturating_sub(self.since) < wait {
             return None;
         }
         match first(cluster) {
@@ -88,19 +97,76 @@ pub fn class(cluster: &ClusterAnswer) -> Option<(Coding, DomainLevel)> {
     Some((coding, level))
 }
 
-/// The disks of the cluster. A disk that leaves has weight 0, and all others have the same weight.
+/// The disks of the cluster, weighted by their usable room. A disk that leaves or is absent has weight 0.
 #[must_use]
 pub fn candidates(cluster: &ClusterAnswer) -> Vec<Candidate> {
-    let leaving: BTreeSet<&Bytes> = cluster.leaving.iter().map(|one| &one.disk).collect();
-    let candidate = |disk: &Disk| {
+    let emptied = emptied(cluster);
+    let rooms = (cluster.rooms.iter()).filter(|room| !emptied.contains(&room.disk));
+    let rooms = rooms.filter_map(|room| Some((disk_id(&room.disk)?, room.usable)));
+    let weights = DiskWeights::new(rooms);
+    let candidate = |member: &Disk| {
+        let disk = disk_id(&member.disk)?;
+        let takes_data = !emptied.contains(&member.disk);
         Some(Candidate {
-            disk: disk_id(&disk.disk)?,
-            node: NodeId(disk.node),
-            zone: disk.zone.clone(),
-            weight: u32::from(!leaving.contains(&disk.disk)),
+            disk,
+            node: NodeId(member.node),
+            zone: member.zone.clone(),
+            weight: if takes_data { weights.of(disk) } else { 0 },
         })
     };
     cluster.disks.iter().filter_map(candidate).collect()
+}
+
+/// Whether the sizes are known of all disks that take data. Below [`LEVEL_OF_GROWTH`] no size is awaited.
+#[must_use]
+pub fn is_weighed(cluster: &ClusterAnswer) -> bool {
+    let mut settled = emptied(cluster);
+    settled.extend(cluster.rooms.iter().map(|room| &room.disk));
+    cluster.feature_level < LEVEL_OF_GROWTH
+        || (cluster.disks.iter()).all(|member| settled.contains(&member.disk))
+}
+
+/// The disks that take no data.
+fn emptied(cluster: &ClusterAnswer) -> BTreeSet<&Bytes> {
+    let leaving = cluster.leaving.iter().map(|one| &one.disk);
+    leaving.chain(&cluster.absent).collect()
+}
+
+/// The weights of disks that take data: their usable room in MiB, and at least 1.
+///
+/// Disks of almost the same size get the same weight, so that no data moves because one of them has a few other files.
+#[derive(Debug)]
+pub struct DiskWeights {
+    known: BTreeMap<DiskId, u32>,
+    median: u32,
+}
+
+impl DiskWeights {
+    /// Takes disks with their usable room in bytes.
+    pub fn new(rooms: impl IntoIterator<Item = (DiskId, u64)>) -> Self {
+        let mut rooms: Vec<(DiskId, u64)> = rooms.into_iter().collect();
+        rooms.sort_unstable_by_key(|(_, usable)| *usable);
+        let mut weights = Vec::new();
+        let mut smallest_alike = 0;
+        for (disk, usable) in rooms {
+            if usable - smallest_alike > smallest_alike / 100 * TOLERANCE_PERCENT {
+                smallest_alike = usable;
+            }
+            let weight = u32::try_from(smallest_alike / limits::MIB).unwrap_or(u32::MAX);
+            weights.push((disk, weight.max(1)));
+        }
+        let middle = weights.get(weights.len() / 2);
+        Self {
+            median: middle.map_or(1, |(_, weight)| *weight),
+            known: weights.into_iter().collect(),
+        }
+    }
+
+    /// The weight of a disk. One of unknown size gets the median of the others.
+    #[must_use]
+    pub fn of(&self, disk: DiskId) -> u32 {
+        self.known.get(&disk).copied().unwrap_or(self.median)
+    }
 }
 
 /// The partition table; `None` before the first one is placed.

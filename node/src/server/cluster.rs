@@ -2,6 +2,7 @@
 //! matches the directories, and adds new disks.
 
 use bytes::Bytes;
+use cairn_metadata::planner::placement::DiskWeights;
 use cairn_model::{Coding, DiskId, NodeId, limits};
 use cairn_placement::{Candidate, DomainLevel, first_table};
 use cairn_rpc::MetadataService;
@@ -20,6 +21,7 @@ pub(super) async fn ensure(
     metadata: &dyn MetadataService,
     directories: &Directories,
     disks: &[DiskId],
+    weights: &DiskWeights,
     asked: Option<Coding>,
     notify: Notify,
 ) -> Result<(), Fatal> {
@@ -29,7 +31,7 @@ pub(super) async fn ensure(
             Some(coding) => coding,
             None => default_coding(disks.len())?,
         };
-        let init = init(directories, disks, coding)?;
+        let init = init(directories, disks, weights, coding)?;
         startup_calls::command(metadata, Command::InitCluster(init)).await?;
         startup_calls::command(metadata, Command::PutSettings(first_settings())).await?;
     } else {
@@ -94,7 +96,12 @@ pub(crate) fn default_coding(disks: usize) -> Result<Coding, Fatal> {
     Coding::new(data, parity).map_err(|error| Fatal::new("coding", error))
 }
 
-fn init(directories: &Directories, disks: &[DiskId], coding: Coding) -> Result<InitCluster, Fatal> {
+fn init(
+    directories: &Directories,
+    disks: &[DiskId],
+    weights: &DiskWeights,
+    coding: Coding,
+) -> Result<InitCluster, Fatal> {
     if let Some(dir) = directories.left_out.first() {
         let why = "it was named at a first start that failed, and is empty: put an empty file cairn-new-disk there";
         return Err(Fatal::new(dir.display(), why));
@@ -119,7 +126,7 @@ fn init(directories: &Directories, disks: &[DiskId], coding: Coding) -> Result<I
             disk: *disk,
             node: directories.node,
             zone: String::new(),
-            weight: 1,
+            weight: weights.of(*disk),
         })
         .collect();
     let bits = limits::PARTITION_BITS_DEFAULT;
@@ -187,6 +194,11 @@ fn check(
 mod tests {
     use super::*;
 
+    /// The first entry for disks of equal size.
+    fn init(ours: &Directories, disks: &[DiskId], coding: Coding) -> Result<InitCluster, Fatal> {
+        super::init(ours, disks, &DiskWeights::new([]), coding)
+    }
+
     fn directories(disks: u8) -> (Directories, Vec<DiskId>) {
         let paths = (1..=disks).map(|name| format!("/d{name}").into()).collect();
         let disks = (1..=disks).map(|name| DiskId([name; 16])).collect();
@@ -216,6 +228,16 @@ mod tests {
         let (directories, disks) = directories(6);
         let init = init(&directories, &disks, default_coding(6).unwrap()).unwrap();
         assert_eq!(init.slots.len(), (6 << limits::PARTITION_BITS_DEFAULT) * 2);
+    }
+
+    #[test]
+    fn a_larger_directory_gets_more_slots_of_the_first_table() {
+        let (directories, disks) = directories(2);
+        let weights = DiskWeights::new([(disks[0], limits::GIB), (disks[1], 3 * limits::GIB)]);
+        let coding = Coding::new(1, 0).unwrap();
+        let init = super::init(&directories, &disks, &weights, coding).unwrap();
+        let on_first = init.slots.chunks(2).filter(|slot| slot[1] == 0).count();
+        assert!(on_first.abs_diff(256) <= 4, "{on_first}");
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::time::Duration;
 use cairn_gateway::{Gateway, Settings};
 use cairn_keys::MasterKey;
 use cairn_metadata::mirror::Copies;
+use cairn_metadata::planner::placement::DiskWeights;
 use cairn_metadata::raft::network::NoPeers;
 use cairn_metadata::raft::{Member, RaftSettings};
 use cairn_metadata::{Metadata, Planner, recorded_check};
@@ -110,6 +111,13 @@ impl Parts {
     /// The usable disks in the order of the directories.
     pub(super) fn disks(&self) -> Vec<DiskId> {
         data_dirs::disks(&self.node)
+    }
+
+    /// The weights of the disks, now that the metadata has taken its room.
+    pub(super) fn weights(&self) -> DiskWeights {
+        self.node.measure_room();
+        let reports = self.node.report().into_iter();
+        DiskWeights::new(reports.map(|report| (report.disk, report.usable)))
     }
 
     /// Tells the operator what the store survives.

@@ -29,4 +29,4 @@ pub use plan::{Move, MoveReason, PlacementError, first_table, plan_moves};
 pub use survival::Survival;
 pub use table::{PartitionRow, PartitionTable, Slot, TableError};
 pub use topology::{Candidate, DomainLevel};
-pub use writable::{Writable, draw, writable};
+pub use writable::{Writable, draw, draws_to_find_best, writable};

@@ -64,6 +64,22 @@ pub fn draw(
     fallback
 }
 
+/// The number of stamps with which [`draw`] almost surely finds one of the best partitions, however few they are. It is 0
+/// if no partition accepts a write. This looks at every row.
+#[must_use]
+pub fn draws_to_find_best(table: &PartitionTable, up: &BTreeSet<DiskId>, coding: Coding) -> u32 {
+    /// The best partitions are all missed with a probability of e^-12.
+    const HITS_EXPECTED: usize = 12;
+    let all: Vec<Writable> = (table.rows().iter())
+        .map(|row| writable(row, up, coding))
+        .collect();
+    let Some(best) = all.iter().max().filter(|best| **best != Writable::No) else {
+        return 0;
+    };
+    let count = all.iter().filter(|row| *row == best).count();
+    u32::try_from(HITS_EXPECTED * all.len() / count).unwrap_or(u32::MAX)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -135,6 +151,19 @@ mod tests {
             session: SessionId(1),
             counter,
         })
+    }
+
+    #[test]
+    fn enough_draws_find_the_only_partition_with_room() {
+        let coding = Coding::new(1, 1).unwrap();
+        let mut rows = vec![row(&[0, 1]); 1_024];
+        rows[700] = row(&[1, 2]);
+        let table = PartitionTable::new(1, 10, rows).unwrap();
+        let draws = draws_to_find_best(&table, &up([1, 2]), coding) as usize;
+        let (stamp, _) = draw(&table, &up([1, 2]), coding, stamps().take(draws)).unwrap();
+        assert_eq!(stamp.partition(10), 700);
+        assert_eq!(draws_to_find_best(&table, &up(0..3), coding), 12);
+        assert_eq!(draws_to_find_best(&table, &up([1]), coding), 0);
     }
 
     #[test]

@@ -286,6 +286,16 @@ async fn a_partition_that_is_fully_up_is_drawn_where_there_is_one() {
 }
 
 #[tokio::test]
+async fn a_write_finds_the_partitions_with_room_among_many_full_disks() {
+    let rig = Rig::new(1, 0, 16).await;
+    (1..16).for_each(|disk| rig.disks.fault(disk, DiskFault::Full));
+    for length in 0..20 {
+        let written = rig.write(Script::new(pattern(70_000 + length))).await;
+        assert!(chunks(&written.unwrap())[0].missing.is_empty());
+    }
+}
+
+#[tokio::test]
 async fn full_disks_refuse_writes_and_take_them_again() {
     let rig = Rig::new(1, 0, 1).await;
     rig.disks.fault(0, DiskFault::Full);

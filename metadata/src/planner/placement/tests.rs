@@ -1,4 +1,4 @@
-use cairn_wire::metadata::StorageClass;
+use cairn_wire::metadata::{DiskRoom, LeavingDisk, StorageClass};
 
 use super::*;
 
@@ -90,4 +90,87 @@ fn no_table_is_placed_without_a_cluster_or_beside_another_table() {
         assert_eq!(quiet.place(&cluster, secs(1)), None);
         assert_eq!(quiet.place(&cluster, secs(100)), None);
     }
+}
+
+/// A cluster whose first disks have this many MiB.
+fn weighed(disks: u8, mebibytes: &[u64]) -> ClusterAnswer {
+    let room = |(name, size): (u8, &u64)| DiskRoom {
+        disk: disk(name).disk,
+        usable: size * limits::MIB,
+    };
+    ClusterAnswer {
+        feature_level: LEVEL_OF_GROWTH,
+        partition_bits: 10,
+        rooms: (0..).zip(mebibytes).map(room).collect(),
+        ..cluster(disks, "disk")
+    }
+}
+
+fn weights(cluster: &ClusterAnswer) -> Vec<u32> {
+    candidates(cluster).iter().map(|one| one.weight).collect()
+}
+
+fn slots_by_disk(cluster: &ClusterAnswer) -> Vec<u32> {
+    let mut held = vec![0; cluster.disks.len()];
+    for slot in first(cluster).unwrap().unwrap().slots.chunks(2) {
+        held[usize::from(slot[1])] += 1;
+    }
+    held
+}
+
+#[test]
+fn disks_of_almost_the_same_size_have_the_same_weight() {
+    let cluster = weighed(5, &[1_020, 1_000, 1_040, 4_000, 3_990]);
+    assert_eq!(weights(&cluster), [1_000, 1_000, 1_040, 3_990, 3_990]);
+}
+
+#[test]
+fn only_a_disk_that_leaves_or_is_absent_has_no_weight() {
+    let mut cluster = weighed(5, &[0, 500, 500, 500, u64::MAX / limits::MIB]);
+    cluster.absent.push(disk(1).disk);
+    cluster.leaving.push(LeavingDisk {
+        disk: disk(2).disk,
+        lost: false,
+    });
+    assert_eq!(weights(&cluster), [1, 0, 0, 500, u32::MAX]);
+}
+
+#[test]
+fn a_disk_of_unknown_size_is_taken_for_a_usual_one() {
+    assert_eq!(weights(&weighed(3, &[])), [1, 1, 1]);
+    assert_eq!(weights(&weighed(4, &[900, 100, 400])), [900, 100, 400, 400]);
+}
+
+#[test]
+fn sizes_are_awaited_only_of_disks_that_take_data() {
+    let mut cluster = weighed(4, &[100, 100, 100]);
+    assert!(!is_weighed(&cluster));
+    cluster.absent.push(disk(3).disk);
+    assert!(is_weighed(&cluster));
+    cluster.rooms.clear();
+    assert!(!is_weighed(&cluster));
+    cluster.feature_level = LEVEL_OF_GROWTH - 1;
+    assert!(is_weighed(&cluster));
+}
+
+#[test]
+fn the_first_table_waits_a_little_for_the_sizes() {
+    let mut quiet = Quiet::default();
+    let unweighed = weighed(3, &[100, 100]);
+    assert_eq!(quiet.place(&unweighed, secs(100)), None);
+    assert_eq!(quiet.place(&unweighed, secs(105)), None);
+    assert!(quiet.place(&weighed(3, &[100; 3]), secs(105)).is_some());
+    assert!(quiet.place(&unweighed, secs(106)).is_some());
+}
+
+#[test]
+fn the_first_table_follows_the_sizes_as_far_as_the_domains_allow() {
+    let held = slots_by_disk(&weighed(6, &[800, 800, 400, 400, 400, 400]));
+    for (held, ideal) in held.iter().zip([768, 768, 384, 384, 384, 384]) {
+        assert!(held.abs_diff(ideal) <= ideal / 50, "{held} for {ideal}");
+    }
+    // Disks of 100 TB and of 100 MiB. No disk can have two slots of a partition.
+    let held = slots_by_disk(&weighed(4, &[95_000_000, 95_000_000, 100, 100]));
+    assert_eq!(held[..2], [1_024, 1_024]);
+    assert!(held[2].abs_diff(held[3]) <= 16, "{held:?}");
 }
