@@ -12,6 +12,7 @@
 
 mod backup;
 mod builds;
+mod disk_health;
 pub mod journal;
 pub mod keys;
 pub mod mirror;

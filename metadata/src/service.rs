@@ -34,12 +34,15 @@ use crate::backup::Backups;
 use crate::builds::RunningBuilds;
 use crate::journal::LogPosition;
 use crate::keys::Keys;
+use crate::planner::repair_state::RepairNotes;
 use crate::raft::{
     Applied, ApplyError, Committed, ProposeError, RaftHost, RaftMetrics, ReadError, Room,
     StateMachine,
 };
 use crate::sessions::Sessions;
 use crate::status::{ReportedRoom, Reports};
+
+mod repair;
 
 /// The error for an answer that does not belong to the query.
 pub(crate) const UNEXPECTED_ANSWER: MetadataError =
@@ -111,6 +114,7 @@ pub struct Metadata {
     salts: Salts,
     calls: Sessions,
     reports: Reports,
+    repair_notes: Arc<Mutex<RepairNotes>>,
     builds: RunningBuilds,
     backups: Backups,
     audited: Mutex<Option<MarkStatus>>,
@@ -136,6 +140,7 @@ impl Metadata {
             host,
             salts: Salts::new(secret),
             reports: Reports::new(clock.monotonic()),
+            repair_notes: Arc::default(),
             builds: RunningBuilds::default(),
             clock,
             calls: Sessions::default(),
@@ -476,6 +481,10 @@ impl MetadataService for Metadata {
             drop(view);
             let piece = self.backups.read(&self.host, &self.clock, query).await;
             let answer = Some(Kind::Backup(piece));
+            return Ok(Answer { answer });
+        }
+        if let Some(Asked::GetRepair(_)) = query.query {
+            let answer = Some(Kind::Repair(self.repair_state(view).await?));
             return Ok(Answer { answer });
         }
         let answer = query::answer(view.as_ref(), query);

@@ -1,7 +1,8 @@
 //! The last status report of every node, for operators and metrics.
 //!
-//! The reports are in the memory of this replica only. Some decisions depend on them: the weights of the disks, which
-//! disks are rechecked after a crash, and after a restore how long deletion stays frozen.
+//! The reports are in the memory of this replica only. These decisions depend on them: the weights of the disks, which
+//! disks are rechecked after a crash, which are emptied because they are away, and after a restore how long deletion
+//! stays frozen.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
@@ -12,6 +13,7 @@ use cairn_model::{DiskId, limits};
 use cairn_wire::metadata::{Disk, DiskStatus, NodeStatus, StatusAnswer};
 use cairn_world::lock;
 
+use crate::disk_health::{HealthMap, HeardDisks};
 use crate::planner::placement::disk_id;
 use crate::raft::{Member, Members};
 
@@ -19,7 +21,7 @@ use crate::raft::{Member, Members};
 const REPORT_KEPT: Duration = Duration::from_secs(24 * 3_600);
 /// How long a new replica waits for reports before it lists a node as silent. A node that has reported is silent
 /// after the same time.
-const GRACE: Duration = Duration::from_secs(10);
+const GRACE: Duration = Duration::from_millis(limits::NODE_SILENT_MS);
 
 #[derive(Clone, Debug)]
 struct Report {
@@ -39,6 +41,7 @@ pub(crate) struct ReportedRoom {
 pub(crate) struct Reports {
     since: Duration,
     last: Mutex<BTreeMap<u64, Report>>,
+    heard: Mutex<HeardDisks>,
 }
 
 impl Reports {
@@ -47,6 +50,7 @@ impl Reports {
         Self {
             since: now,
             last: Mutex::default(),
+            heard: Mutex::new(HeardDisks::new(now)),
         }
     }
 
@@ -59,8 +63,16 @@ impl Reports {
         let mut all = self.all();
         all.retain(|_, report| now.saturating_sub(report.at) < REPORT_KEPT);
         if all.len() < limits::NODES_MAX || all.contains_key(&node) {
+            lock(&self.heard).note(&disks, now);
             all.insert(node, Report { at: now, disks });
         }
+    }
+
+    /// The state of each of these disks.
+    pub(crate) fn health(&self, disks: &[Disk], now: Duration) -> HealthMap {
+        let all = self.all();
+        let reported_at = |node: u64| all.get(&node).map(|report| report.at);
+        lock(&self.heard).health(disks, reported_at, now)
     }
 
     /// The disks that may have lost shards, each with the `doubt` that its node has reported. After another crash the

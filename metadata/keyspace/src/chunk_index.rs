@@ -67,6 +67,8 @@ pub struct TotalKey {
     pub parity: u8,
     /// Bit n is set if the rows list shard n as missing.
     pub missing: u32,
+    /// How many of the missing shards were found on other disks.
+    pub elsewhere: u8,
     /// Whether the chunks are suspect.
     pub suspect: bool,
 }
@@ -128,12 +130,14 @@ impl ChunkTotal {
         let (data, parity, ..) = coding.parts();
         let shards = chunk.missing.iter().map(|missing| missing.shard);
         let bits_of_shards = shards.filter_map(|shard| 1_u32.checked_shl(shard));
+        let found = chunk.missing.iter().filter(|one| !one.found.is_empty());
         let key = TotalKey {
             pool: 0,
             partition: Incarnation::from_bytes(&chunk.incarnation)?.partition(bits),
             data,
             parity,
             missing: bits_of_shards.fold(0, |all, bit| all | bit),
+            elsewhere: u8::try_from(found.count()).ok()?,
             suspect: chunk.suspect,
         };
         let row = TotalRow {
@@ -153,14 +157,14 @@ impl KeyKind for TotalKey {
         out.push(self.pool);
         out.extend_from_slice(&self.partition.to_be_bytes());
         out.extend_from_slice(&self.missing.to_be_bytes());
-        out.extend_from_slice(&[self.data, self.parity, u8::from(self.suspect)]);
+        out.extend_from_slice(&[self.data, self.parity, self.elsewhere, self.suspect.into()]);
     }
 
     fn read(fields: &[u8]) -> Option<Self> {
         let (pool, rest) = fields.split_first()?;
         let (partition, rest) = read_u32(rest)?;
         let (missing, rest) = read_u32(rest)?;
-        let [data, parity, suspect @ 0..=1] = *rest else {
+        let [data, parity, elsewhere, suspect @ 0..=1] = *rest else {
             return None;
         };
         Some(Self {
@@ -169,6 +173,7 @@ impl KeyKind for TotalKey {
             data,
             parity,
             missing,
+            elsewhere,
             suspect: suspect == 1,
         })
     }

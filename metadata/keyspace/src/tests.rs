@@ -50,9 +50,9 @@ proptest! {
         round_trip(&SettingsKey);
         round_trip(&PartitionKey(small));
         round_trip(&IndexingKey);
-        let [pool, data, parity, ..] = digest;
+        let [pool, data, parity, elsewhere, ..] = digest;
         let suspect = number.is_multiple_of(2);
-        round_trip(&TotalKey { pool, partition: small, data, parity, missing: !small, suspect });
+        round_trip(&TotalKey { pool, partition: small, data, parity, missing: !small, elsewhere, suspect });
         round_trip(&IncarnationKey {
             incarnation: Incarnation::from_bytes(&stamp).unwrap(),
             chunk: ChunkId { domain: DomainId(number), sha256: Sha256(digest) },

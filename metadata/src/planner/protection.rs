@@ -1,0 +1,149 @@
+//! Computes how much data has how much protection left, and the bytes that have to be written, from the totals of the
+//! partitions. It reads no chunk row. This module does no I/O.
+//!
+//! The shards of a partition are in distinct failure domains, so a chunk can lose as many domains as it has parity shards
+//! left. The slots of a partition are rebuilt in the same order of chunks. The chunks that one of them lacks are therefore
+//! among those that a slower one lacks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cairn_model::DiskId;
+use cairn_model::planted::{Bug, planted};
+use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey};
+use cairn_wire::metadata::Protection;
+
+use super::orders::Seats;
+use super::passes::SlotCopied;
+use super::slot_sizes::SlotSizes;
+
+/// A share of all chunks of a slot is a number of such parts.
+const WHOLE: u64 = 1 << 32;
+
+/// What the protection of the data depends on.
+#[derive(Debug)]
+pub(super) struct ProtectionFacts<'a> {
+    pub(super) seats: &'a Seats,
+    /// The disks that are lost, have failed or are silent.
+    pub(super) away: &'a BTreeSet<DiskId>,
+    /// Those of them whose slots are rebuilt on other disks.
+    pub(super) emptying: &'a BTreeSet<DiskId>,
+    /// For each moving slot, by partition and number, how much is on its next disk.
+    pub(super) copied: &'a BTreeMap<(u32, u8), SlotCopied>,
+    pub(super) sizes: &'a SlotSizes,
+}
+
+/// The protection of all data, and the bytes of shards that are left to write.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct DataState {
+    /// The least protected first.
+    pub(super) protection: Vec<Protection>,
+    /// The least protection of the chunks that lack shards.
+    pub(super) least_spare: Option<i32>,
+    pub(super) degraded_chunks: u64,
+    pub(super) repair_bytes: u64,
+    pub(super) waiting_bytes: u64,
+    /// Only of the moves that have begun.
+    pub(super) balance_bytes: u64,
+}
+
+/// Rounds up, so that no share of anything counts as nothing.
+fn part(amount: u64, share: u64) -> u64 {
+    let exact = (u128::from(amount) * u128::from(share)).div_ceil(WHOLE.into());
+    u64::try_from(exact).unwrap_or(amount)
+}
+
+impl ProtectionFacts<'_> {
+    pub(super) fn assess(&self, totals: &[ChunkTotal]) -> DataState {
+        let mut state = DataState::default();
+        let mut classes: BTreeMap<(i32, u8), Protection> = BTreeMap::new();
+        for total in totals {
+            let mut shares = self.lacking_shares(total, &mut state);
+            shares.sort_unstable();
+            shares.push(WHOLE);
+            // The chunks up to each share lack the shards of this slot and of all later ones.
+            let mut before = 0;
+            for (lacking, share) in (0..shares.len()).rev().zip(shares) {
+                let between = |amount| part(amount, share) - part(amount, before);
+                let chunks = between(total.row.chunks);
+                let bytes = between(total.row.bytes);
+                before = share;
+                if chunks == 0 && bytes == 0 {
+                    continue;
+                }
+                let spare = spare(&total.key, lacking);
+                if spare < i32::from(total.key.parity) {
+                    state.degraded_chunks += chunks;
+                    state.least_spare = Some(state.least_spare.unwrap_or(spare).min(spare));
+                }
+                let class = classes.entry((spare, total.key.parity)).or_default();
+                class.spare = spare;
+                class.parity = total.key.parity.into();
+                class.chunks += chunks;
+                class.bytes += bytes;
+            }
+        }
+        state.protection = classes.into_values().collect();
+        state
+    }
+
+    /// For each shard, the share of the chunks that lack it. Adds the work on these shards to `state`.
+    fn lacking_shares(&self, total: &ChunkTotal, state: &mut DataState) -> Vec<u64> {
+        let ChunkTotal { key, row } = total;
+        let mut shares = Vec::new();
+        for shard in 0..key.data.saturating_add(key.parity) {
+            let Some(slot) = self.seats.slot(key.partition, shard) else {
+                continue;
+            };
+            let is_listed = key.missing.checked_shr(shard.into()).unwrap_or(0) & 1 == 1;
+            let target = slot.write_disk();
+            // It is unknown which chunks only the next disk has, so all count as lacking while it is away.
+            let is_all = is_listed || self.away.contains(&target);
+            let share = if is_all {
+                WHOLE
+            } else if slot.next.is_some() {
+                self.uncopied(key.partition, shard)
+            } else {
+                0
+            };
+            let bytes = part(row.shard_bytes, share);
+            if !is_all && !self.away.contains(&slot.current) {
+                state.balance_bytes += bytes;
+                continue;
+            }
+            if self.away.contains(&target) && !self.emptying.contains(&target) {
+                state.waiting_bytes += bytes;
+            } else {
+                state.repair_bytes += bytes;
+            }
+            if slot.next.is_none() || !planted(Bug::ProtectionClaimedEarly) {
+                shares.push(share);
+            }
+        }
+        shares
+    }
+
+    /// The share of a moving slot that is not on its next disk. Deletions can make the slot smaller than what was copied,
+    /// so only the end of a pass makes it 0.
+    fn uncopied(&self, partition: u32, slot: u8) -> u64 {
+        let copied = match self.copied.get(&(partition, slot)) {
+            Some(SlotCopied::All) => return 0,
+            Some(SlotCopied::Part(bytes)) => *bytes,
+            None => 0,
+        };
+        let size = self.sizes.of(partition, slot).max(1);
+        let left = u128::from(size.saturating_sub(copied).max(1));
+        u64::try_from((left * u128::from(WHOLE)).div_ceil(size.into())).unwrap_or(WHOLE)
+    }
+}
+
+/// The domains that chunks can still lose if they lack so many shards.
+fn spare(key: &TotalKey, lacking: usize) -> i32 {
+    // A suspect chunk has a damaged shard, unless the missing ones are the reason.
+    let damaged = i32::from(key.suspect && key.missing == 0);
+    let spare = i32::from(key.parity) - i32::try_from(lacking).unwrap_or(i32::MAX) - damaged;
+    // Shards on other disks than their own can be read, but they may share a failure domain.
+    spare.max((spare + i32::from(key.elsewhere)).min(0))
+}
+
+#[cfg(test)]
+pub(super) mod tests;

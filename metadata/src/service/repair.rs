@@ -1,0 +1,76 @@
+//! What a replica knows about repair: for the leader's task, and for the answer to `GetRepair`.
+
+use std::sync::{Arc, Mutex};
+
+use async_trait::async_trait;
+use cairn_rpc::MetadataError;
+use cairn_state::apply::ApplyError;
+use cairn_state::keyspace::chunk_index::ChunkTotal;
+use cairn_state::query;
+use cairn_store::View;
+use cairn_wire::metadata::{ClusterAnswer, Disk, RepairAnswer};
+use cairn_world::lock;
+
+use super::Metadata;
+use crate::disk_health::HealthMap;
+use crate::planner::repair::RepairReplica;
+use crate::planner::repair_state::{RepairFacts, RepairNotes};
+
+/// The rows that the state of the repair follows from. Their number grows with the partitions, and not with the chunks.
+struct RepairRows {
+    cluster: ClusterAnswer,
+    totals: Vec<ChunkTotal>,
+    least_spare_listed: Option<u8>,
+}
+
+impl Metadata {
+    pub(super) async fn repair_state(
+        &self,
+        view: Box<dyn View>,
+    ) -> Result<RepairAnswer, MetadataError> {
+        let read = move || {
+            Ok(RepairRows {
+                cluster: query::cluster(view.as_ref())?,
+                totals: query::chunk_totals(view.as_ref())?,
+                least_spare_listed: query::least_spare_listed(view.as_ref())?,
+            })
+        };
+        let rows = self.read_rows(read).await?;
+        let facts = RepairFacts {
+            cluster: &rows.cluster,
+            totals: &rows.totals,
+            least_spare_listed: rows.least_spare_listed,
+            health: &self.health(&rows.cluster.disks),
+            now: self.clock.monotonic(),
+            now_ms: self.clock.wall(),
+        };
+        let notes = lock(&self.repair_notes).clone();
+        Ok(facts.answer(notes))
+    }
+
+    async fn read_rows<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> Result<T, ApplyError> + Send + 'static,
+    ) -> Result<T, MetadataError> {
+        let read = move || read().map_err(std::io::Error::other);
+        let rows = self.host.blocking(read).await;
+        rows.map_err(|error| MetadataError::Unavailable(error.to_string()))
+    }
+}
+
+#[async_trait]
+impl RepairReplica for Metadata {
+    async fn totals(&self) -> Result<Vec<ChunkTotal>, MetadataError> {
+        let view = self.host.stale_view();
+        self.read_rows(move || query::chunk_totals(view.as_ref()))
+            .await
+    }
+
+    fn health(&self, disks: &[Disk]) -> HealthMap {
+        self.reports.health(disks, self.clock.monotonic())
+    }
+
+    fn repair_notes(&self) -> Arc<Mutex<RepairNotes>> {
+        Arc::clone(&self.repair_notes)
+    }
+}
