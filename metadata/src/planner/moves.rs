@@ -1,33 +1,37 @@
-//! Decides which moves of partition slots to begin, to abandon and to end. This module does no I/O.
+//! Decides which moves of partition slots to begin and to abandon. This module does no I/O.
 //!
-//! A move takes a slot from its current disk to its next one. Both disks get new shards during the move, and
-//! repair copies the old ones in passes over the chunk rows. One pass serves all moving slots.
+//! A move takes a slot from its current disk to its next one. New shards go to the next disk, and
+//! [passes](super::passes) over the chunk rows copy the old ones.
 //!
 //! ```text
-//!   plan_moves ── from lost disks first, of those the most endangered partitions ──> BeginMove
-//!   a move to a disk that is lost ────────────────────────────────────────────────> AbandonMove
-//!   pass 1, at once: rebuild every shard of the moving slots on `next`
-//!   pass 2, after all sessions that began before the move have ended: check all of them again
-//!                    none failed ──> ready ──> CutOver, repeated until it is accepted
+//!   plan_moves ── from lost and absent disks first, of those the most endangered partitions ──> BeginMove
+//!   a move to a disk that is lost or absent, or from an absent disk that is back ─────────────> AbandonMove
 //!   a lost disk that no partition names ──> RemoveDisk (an operator removes an emptied disk)
 //! ```
-//!
-//! The second pass is needed because a session that began before the move may not know `next`, and commit
-//! chunks without a shard there.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, limits};
-use cairn_placement::{Move, MoveReason, PlacementError, plan_moves};
+use cairn_placement::{
+    Move, MoveReason, PartitionRow, PartitionTable, PlacementError, Slot, plan_moves,
+};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
-    AbandonMove, BeginMove, ClusterAnswer, CutOver, RemoveDisk, SessionsAnswer,
+    AbandonMove, BeginMove, ClusterAnswer, EndReleases, MoveUnderWay, RemoveDisk,
 };
 
 use super::orders::Seats;
+pub use super::passes::{Pass, Progress};
 use super::placement;
+use super::slot_sizes::SlotSizes;
+
+/// The bytes that may be on their way to one disk for balance. The old disks get their room back only when moves end, and
+/// the moves of one pass end together.
+const BYTES_PER_DISK: u64 = 32 << 30;
+/// The slots that may move to one disk for balance, however large they are.
+const SLOTS_PER_DISK: usize = 4;
 
 /// A slot that moves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,27 +50,51 @@ pub struct Moving {
 /// The moves in progress.
 #[must_use]
 pub fn under_way(cluster: &ClusterAnswer, seats: &Seats) -> BTreeSet<Moving> {
-    let moving = cluster.moves.iter().filter_map(|found| {
-        let slot = u8::try_from(found.slot).ok()?;
-        let row = seats.table.row(found.partition)?;
-        let next = row.slots.get(usize::from(slot))?.next?;
-        Some(Moving {
-            partition: found.partition,
-            slot,
-            next,
-            gate: found.session,
-        })
-    });
-    moving.collect()
+    let moves = cluster.moves.iter();
+    moves.filter_map(|found| read(found, seats)).collect()
 }
 
-/// Abandons the moves to lost disks.
+pub(super) fn read(found: &MoveUnderWay, seats: &Seats) -> Option<Moving> {
+    let slot = u8::try_from(found.slot).ok()?;
+    Some(Moving {
+        partition: found.partition,
+        slot,
+        next: seats.slot(found.partition, slot)?.next?,
+        gate: found.session,
+    })
+}
+
+/// Abandons the moves to lost and absent disks. A move between two absent disks stays, because either may return.
 #[must_use]
 pub fn abandon(moving: &BTreeSet<Moving>, seats: &Seats) -> Vec<Command> {
-    let hopeless = moving.iter().filter(|one| seats.lost.contains(&one.next));
+    let hopeless = moving.iter().filter(|one| {
+        let leaves_absent = current_of(one, seats).is_some_and(|disk| seats.absent.contains(&disk));
+        seats.lost.contains(&one.next) || (seats.absent.contains(&one.next) && !leaves_absent)
+    });
+    reverse(hopeless, seats)
+}
+
+/// Abandons the moves away from absent disks that are back. Most of their shards are still there.
+pub(super) fn take_back(
+    moving: &BTreeSet<Moving>,
+    seats: &Seats,
+    back: &BTreeSet<DiskId>,
+) -> Vec<Command> {
+    let needless = moving.iter().filter(|one| {
+        current_of(one, seats).is_some_and(|disk| back.contains(&disk))
+            && !seats.absent.contains(&one.next)
+    });
+    reverse(needless, seats)
+}
+
+fn current_of(one: &Moving, seats: &Seats) -> Option<DiskId> {
+    Some(seats.slot(one.partition, one.slot)?.current)
+}
+
+fn reverse<'a>(moves: impl Iterator<Item = &'a Moving>, seats: &Seats) -> Vec<Command> {
     // Each change needs the current epoch of the partition, so a second slot of it waits for the next step.
     let mut rows = BTreeSet::new();
-    hopeless
+    moves
         .filter(|one| rows.insert(one.partition))
         .filter_map(|one| {
             Some(Command::AbandonMove(AbandonMove {
@@ -78,62 +106,159 @@ pub fn abandon(moving: &BTreeSet<Moving>, seats: &Seats) -> Vec<Command> {
         .collect()
 }
 
-/// Begins moves, up to the number that may be in progress at the same time.
+/// How full the slots and the disks are.
+#[derive(Debug, Default)]
+pub(super) struct StoreFill {
+    /// `None` until all chunks are counted.
+    pub(super) sizes: Option<SlotSizes>,
+    /// The bytes that each disk can still take after the moves in progress. A disk that has not said so is left out.
+    pub(super) free: BTreeMap<DiskId, u64>,
+}
+
+/// The moves that can begin now.
+#[derive(Debug, Default)]
+pub(super) struct MovePlan {
+    /// No two of them concern the same partition.
+    pub(super) commands: Vec<Command>,
+    /// The disks that have no room for a slot that they should get.
+    pub(super) full: BTreeSet<DiskId>,
+}
+
+/// The moves in progress and those of a plan, as far as they limit further ones.
+#[derive(Debug, Default)]
+struct Traffic {
+    urgent: usize,
+    others: usize,
+    /// The sizes of the slots that move to each disk.
+    incoming: BTreeMap<DiskId, Vec<u64>>,
+}
+
+impl Traffic {
+    fn add(&mut self, is_urgent: bool, to: DiskId, size: Option<u64>) {
+        if is_urgent {
+            self.urgent += 1;
+        } else {
+            self.others += 1;
+        }
+        self.incoming.entry(to).or_default().extend(size);
+    }
+
+    fn admits(&self, is_urgent: bool, to: DiskId, size: Option<u64>) -> bool {
+        if is_urgent {
+            return self.urgent < limits::MOVES_URGENT_MAX;
+        }
+        let Some(size) = size else {
+            return self.urgent + self.others < limits::MOVES_MAX;
+        };
+        let incoming = self.incoming.get(&to).map_or(&[][..], Vec::as_slice);
+        incoming.len() < SLOTS_PER_DISK || incoming.iter().sum::<u64>() + size <= BYTES_PER_DISK
+    }
+}
+
+/// Begins moves, up to the number that may be in progress at the same time if nothing is known about their sizes.
 ///
 /// # Errors
 /// Too few failure domains accept data, so the shards have to stay where they are.
 pub fn begin(cluster: &ClusterAnswer, seats: &Seats) -> Result<Vec<Command>, PlacementError> {
+    Ok(plan(cluster, seats, StoreFill::default())?.commands)
+}
+
+/// Begins the moves away from lost and absent disks, and as many others as their next disks can take.
+pub(super) fn plan(
+    cluster: &ClusterAnswer,
+    seats: &Seats,
+    mut fill: StoreFill,
+) -> Result<MovePlan, PlacementError> {
+    let mut planned = needed(cluster, &seats.table)?;
+    planned.sort_by_key(|step| (Reverse(seats.danger(step.partition, step.slot)), *step));
+    let size_of = |partition, slot| Some(fill.sizes.as_ref()?.of(partition, slot));
+    let mut traffic = Traffic::default();
+    for one in under_way(cluster, seats) {
+        let is_urgent = seats.is_urgent(one.partition, one.slot);
+        traffic.add(is_urgent, one.next, size_of(one.partition, one.slot));
+    }
+    let mut rows = BTreeSet::new();
+    let mut plan = MovePlan::default();
+    for step in planned {
+        let is_urgent = seats.is_urgent(step.partition, step.slot);
+        let size = size_of(step.partition, step.slot);
+        if rows.contains(&step.partition)
+            || !traffic.admits(is_urgent, step.to, size)
+            || !(is_urgent || is_timely(cluster, seats, &step))
+        {
+            continue;
+        }
+        if let Some((free, size)) = fill.free.get_mut(&step.to).zip(size) {
+            if *free < size {
+                plan.full.insert(step.to);
+                if !is_urgent {
+                    continue;
+                }
+            }
+            *free = free.saturating_sub(size);
+        }
+        rows.insert(step.partition);
+        traffic.add(is_urgent, step.to, size);
+        plan.commands.extend(first_step(cluster, seats, &step));
+    }
+    Ok(plan)
+}
+
+/// Whether a move may begin that restores no protection.
+fn is_timely(cluster: &ClusterAnswer, seats: &Seats, step: &Move) -> bool {
+    // After a restore the shards may be anywhere, and nothing that moves gives its room back.
+    let is_settled = cluster.frozen_since == 0;
+    !cluster.movement_paused
+        && seats.reachable.contains(&step.to)
+        && (is_settled || step.reason != MoveReason::Balance)
+}
+
+/// Begins a move, or ends the releases that keep the partition off its next disk.
+fn first_step(cluster: &ClusterAnswer, seats: &Seats, step: &Move) -> Option<Command> {
+    let to = Bytes::copy_from_slice(&step.to.0);
+    let releases = super::garbage::releases_of(cluster, step.partition).iter();
+    let releases: Vec<_> = releases.filter(|one| one.disk == to).cloned().collect();
+    if !releases.is_empty() {
+        return Some(Command::EndReleases(EndReleases { releases }));
+    }
+    Some(Command::BeginMove(BeginMove {
+        partition: step.partition,
+        slot: u32::from(step.slot),
+        epoch: seats.table.row(step.partition)?.epoch,
+        from: Bytes::copy_from_slice(&step.from.0),
+        to,
+    }))
+}
+
+fn needed(cluster: &ClusterAnswer, table: &PartitionTable) -> Result<Vec<Move>, PlacementError> {
     let Some((_, level)) = placement::class(cluster) else {
         return Ok(Vec::new());
     };
     let view = placement::candidates(cluster);
-    let seed = placement::seed(&cluster.cluster);
-    let mut planned = plan_moves(&view, level, &seats.table, seed)?;
-    let urgent = |step: &Move| seats.lost.contains(&step.from);
-    let mut lost_slots: BTreeMap<u32, usize> = BTreeMap::new();
-    for step in planned.iter().filter(|step| urgent(step)) {
-        *lost_slots.entry(step.partition).or_default() += 1;
-    }
-    let endangered = |step: &Move| lost_slots.get(&step.partition).copied().unwrap_or(0);
-    planned.sort_by_key(|step| (!urgent(step), std::cmp::Reverse(endangered(step)), *step));
-    let mut under_way = cluster.moves.len();
-    let mut rows = BTreeSet::new();
-    let mut commands = Vec::new();
-    if cluster.movement_paused {
-        planned.retain(urgent);
-    }
-    for step in planned {
-        let most = match step.reason {
-            MoveReason::Leaving if urgent(&step) => limits::MOVES_URGENT_MAX,
-            _ => limits::MOVES_MAX,
-        };
-        let (Some(row), true) = (seats.table.row(step.partition), under_way < most) else {
-            continue;
-        };
-        if !rows.insert(step.partition) {
-            continue;
-        }
-        under_way += 1;
-        commands.push(Command::BeginMove(BeginMove {
-            partition: step.partition,
-            slot: u32::from(step.slot),
-            epoch: row.epoch,
-            from: Bytes::copy_from_slice(&step.from.0),
-            to: Bytes::copy_from_slice(&step.to.0),
-        }));
-    }
-    Ok(commands)
+    plan_moves(&view, level, table, placement::seed(&cluster.cluster))
+}
+
+/// The moves that will be needed when those in progress have ended.
+pub(super) fn remaining(
+    cluster: &ClusterAnswer,
+    seats: &Seats,
+) -> Result<Vec<Move>, PlacementError> {
+    let at_rest = |row: &PartitionRow| PartitionRow {
+        epoch: row.epoch,
+        slots: (row.slots.iter())
+            .map(|slot| Slot::at(slot.write_disk()))
+            .collect(),
+    };
+    let rows = seats.table.rows().iter().map(at_rest).collect();
+    let table = PartitionTable::new(0, seats.table.bits(), rows);
+    table.map_or(Ok(Vec::new()), |table| needed(cluster, &table))
 }
 
 /// Whether the shards of moving slots are copied now. An operator can pause this, but not while slots move away from
-/// lost disks.
+/// lost or absent disks.
 #[must_use]
 pub fn may_copy(cluster: &ClusterAnswer, moving: &BTreeSet<Moving>, seats: &Seats) -> bool {
-    let is_urgent = |one: &Moving| {
-        let row = seats.table.row(one.partition);
-        let slot = row.and_then(|row| row.slots.get(usize::from(one.slot)));
-        slot.is_some_and(|slot| seats.lost.contains(&slot.current))
-    };
+    let is_urgent = |one: &Moving| seats.is_urgent(one.partition, one.slot);
     !cluster.movement_paused || moving.iter().any(is_urgent)
 }
 
@@ -156,132 +281,5 @@ pub fn removable(cluster: &ClusterAnswer, seats: &Seats) -> Vec<Command> {
         .collect()
 }
 
-/// What this leader has verified of the moves in its term.
-#[derive(Debug, Default)]
-pub struct Progress {
-    /// Slots that some pass has completely rebuilt on `next`.
-    made: BTreeSet<Moving>,
-    /// Slots that were complete on `next` in a pass that began after the gate. They can be cut over.
-    ready: BTreeSet<Moving>,
-}
-
-/// One pass over the chunk rows.
-#[derive(Debug)]
-pub struct Pass {
-    moving: BTreeMap<(u32, u8), Moving>,
-    failed: BTreeSet<Moving>,
-    /// The oldest session that was open when the pass began.
-    oldest: u64,
-    /// The key after which the next page begins.
-    pub after: Bytes,
-}
-
-/// Whether every session has ended that began before the move.
-fn is_past_gate(oldest: u64, one: &Moving) -> bool {
-    oldest > one.gate || planted(Bug::CutOverWithoutSessions)
-}
-
-/// Whether a pass found every shard of a slot good on its next disk.
-fn is_verified(pass: &Pass, one: &Moving) -> bool {
-    !pass.failed.contains(one) || planted(Bug::CutOverUnverified)
-}
-
-impl Progress {
-    /// Forgets moves that have ended or changed.
-    pub fn keep(&mut self, moving: &BTreeSet<Moving>) {
-        self.made.retain(|one| moving.contains(one));
-        self.ready.retain(|one| moving.contains(one));
-    }
-
-    /// Creates the next pass, if any slot needs one. `sessions` must be read after `moving` and before any chunk
-    /// row.
-    #[must_use]
-    pub fn pass(
-        &self,
-        moving: &BTreeSet<Moving>,
-        sessions: &SessionsAnswer,
-        seats: &Seats,
-    ) -> Option<Pass> {
-        let oldest = sessions.open.iter().copied().min().unwrap_or(u64::MAX);
-        let due = moving.iter().filter(|one| {
-            let counts = is_past_gate(oldest, one) && !self.ready.contains(one);
-            seats.reachable.contains(&one.next) && (counts || !self.made.contains(one))
-        });
-        let moving: BTreeMap<_, _> = due.map(|one| ((one.partition, one.slot), *one)).collect();
-        (!moving.is_empty()).then(|| Pass {
-            moving,
-            failed: BTreeSet::new(),
-            oldest,
-            after: Bytes::new(),
-        })
-    }
-
-    /// Takes over the result of a complete pass. Returns whether every shard was good.
-    pub fn finish(&mut self, pass: Pass) -> bool {
-        for one in pass.moving.values().filter(|one| is_verified(&pass, one)) {
-            self.made.insert(*one);
-            if is_past_gate(pass.oldest, one) {
-                self.ready.insert(*one);
-            }
-        }
-        pass.failed.is_empty()
-    }
-
-    /// Ends the moves that are ready, one slot of a partition at a time.
-    #[must_use]
-    pub fn cut_overs(&self, seats: &Seats) -> Vec<Command> {
-        let mut rows = BTreeSet::new();
-        let ready = self.ready.iter().filter(|one| rows.insert(one.partition));
-        ready
-            .filter_map(|one| {
-                Some(Command::CutOver(CutOver {
-                    partition: one.partition,
-                    slot: u32::from(one.slot),
-                    epoch: seats.table.row(one.partition)?.epoch,
-                }))
-            })
-            .collect()
-    }
-}
-
-impl Pass {
-    /// The partitions of the pass.
-    #[must_use]
-    pub fn partitions(&self) -> Vec<u32> {
-        let mut partitions: Vec<u32> = self.moving.keys().map(|(number, _)| *number).collect();
-        partitions.dedup();
-        partitions
-    }
-
-    /// The number of disks that the slots of the pass move to.
-    #[must_use]
-    pub fn disks(&self) -> usize {
-        let disks: BTreeSet<DiskId> = self.moving.values().map(|one| one.next).collect();
-        disks.len()
-    }
-
-    /// The slots of a partition that belong to the pass and still have the same move as at its beginning.
-    #[must_use]
-    pub fn slots(&self, partition: u32, moving: &BTreeSet<Moving>) -> Vec<u8> {
-        let slots = self.moving.range((partition, 0)..=(partition, u8::MAX));
-        slots
-            .filter(|(_, one)| moving.contains(one))
-            .map(|((_, slot), _)| *slot)
-            .collect()
-    }
-
-    /// Notes that a chunk row could not be read. It may have a shard in any of the slots.
-    pub fn fail_all(&mut self) {
-        self.failed.extend(self.moving.values().copied());
-    }
-
-    /// Notes that a shard is not good on the next disk of its slot.
-    pub fn fail(&mut self, partition: u32, slot: u8) {
-        if let Some(one) = self.moving.get(&(partition, slot)) {
-            self.failed.insert(*one);
-        }
-    }
-}
-
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -4,11 +4,11 @@
 //! A shard is rebuilt on the disk that its slot is written to now, which is `next` during a move. The row's
 //! record of the missing shard may name a disk that the slot has begun to leave since.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use cairn_model::{ChunkId, Coding, DiskId, Incarnation};
-use cairn_placement::{PartitionRow, PartitionTable};
+use cairn_model::{ChunkId, Coding, DiskId, Incarnation, limits};
+use cairn_placement::{PartitionRow, PartitionTable, Slot};
 use cairn_rpc::Rebuild;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
@@ -28,13 +28,31 @@ pub struct Seats {
     pub staying: BTreeSet<DiskId>,
     /// Disks that answer.
     pub reachable: BTreeSet<DiskId>,
+    /// Disks that are emptied because they have failed or are silent.
+    pub absent: BTreeSet<DiskId>,
+    /// For each partition, the slots that have left a disk which may still have their shards.
+    pub released: BTreeMap<u32, Vec<(u8, DiskId)>>,
+    /// The metadata group.
+    pub group: u16,
+    /// Whether the chunks can be read in the order of their incarnations.
+    pub is_indexed: bool,
 }
 
 impl Seats {
     /// Reads the cluster row. `None` before the first partition table is placed.
     #[must_use]
     pub fn read(cluster: &ClusterAnswer, reachable: BTreeSet<DiskId>) -> Option<Self> {
+        let mut released: BTreeMap<u32, Vec<(u8, DiskId)>> = BTreeMap::new();
+        for release in &cluster.releases {
+            let slot = u8::try_from(release.slot).ok();
+            let place = slot.zip(placement::disk_id(&release.disk));
+            released.entry(release.partition).or_default().extend(place);
+        }
         Some(Self {
+            absent: (cluster.absent.iter().filter_map(placement::disk_id)).collect(),
+            released,
+            group: u16::try_from(cluster.group).ok()?,
+            is_indexed: cluster.is_indexed,
             table: placement::table(cluster)?,
             lost: placement::lost(cluster),
             staying: placement::staying(cluster).into_iter().collect(),
@@ -45,9 +63,34 @@ impl Seats {
     /// Whether a slot is on a lost disk. Then its shards are lost too, whether the slot moves or not.
     #[must_use]
     pub fn is_lost(&self, partition: u32, slot: u8) -> bool {
-        let row = self.table.row(partition);
-        let slot = row.and_then(|row| row.slots.get(usize::from(slot)));
+        let slot = self.slot(partition, slot);
         slot.is_some_and(|slot| self.lost.contains(&slot.current))
+    }
+
+    pub(crate) fn slot(&self, partition: u32, slot: u8) -> Option<Slot> {
+        let row = self.table.row(partition)?;
+        row.slots.get(usize::from(slot)).copied()
+    }
+
+    /// Whether a disk is lost or absent, so that its shards are rebuilt on other disks.
+    pub(crate) fn is_gone(&self, disk: DiskId) -> bool {
+        self.lost.contains(&disk) || self.absent.contains(&disk)
+    }
+
+    /// Whether the move of a slot restores protection.
+    pub(crate) fn is_urgent(&self, partition: u32, slot: u8) -> bool {
+        let slot = self.slot(partition, slot);
+        slot.is_some_and(|slot| self.is_gone(slot.current))
+    }
+
+    /// How urgent the move of a slot is: the number of slots that its partition lacks, or 0 if it is not among those that
+    /// are rebuilt.
+    pub(crate) fn danger(&self, partition: u32, slot: u8) -> usize {
+        let row = self.table.row(partition);
+        let row = row.filter(|_| self.is_urgent(partition, slot));
+        let lacks =
+            |slot: &&Slot| self.is_gone(slot.current) || !self.reachable.contains(&slot.current);
+        row.map_or(0, |row| row.slots.iter().filter(lacks).count())
     }
 }
 
@@ -86,6 +129,16 @@ impl<'a> Subject<'a> {
     #[must_use]
     pub fn chunk(&self) -> ChunkId {
         self.chunk
+    }
+
+    /// The incarnation of the chunk.
+    pub(crate) fn incarnation(&self) -> Incarnation {
+        self.incarnation
+    }
+
+    /// The length of each shard.
+    pub(crate) fn shard_len(&self) -> u64 {
+        self.coding.shard_len(self.row.length.into())
     }
 
     /// The chunk row.
@@ -166,7 +219,8 @@ impl<'a> Subject<'a> {
     }
 
     /// The places to read shards from. Disks that answer come first, and among them those with the wanted shard
-    /// itself. Lost and removed disks are left out, and disks that are known to lack their shard.
+    /// itself. Disks that a slot has left come last. Lost and removed disks are left out, and disks that are known to
+    /// lack their shard.
     fn sources(&self, wanted: u8, target: DiskId) -> Vec<(u8, DiskId)> {
         let mut sources: Vec<(u8, DiskId)> = Vec::new();
         for shard in self.shards() {
@@ -179,9 +233,16 @@ impl<'a> Subject<'a> {
                 .chain(usual.flat_map(|slot| slot.read_disks()));
             sources.extend(disks.map(|disk| (shard, disk)));
         }
+        sources.sort_by_key(|(shard, _)| *shard != wanted);
+        let released = self.seats.released.get(&self.partition);
+        for place in released.into_iter().flatten() {
+            if self.has(place.0) && !sources.contains(place) {
+                sources.push(*place);
+            }
+        }
         sources.retain(|(_, disk)| *disk != target && self.seats.staying.contains(disk));
-        sources
-            .sort_by_key(|(shard, disk)| (!self.seats.reachable.contains(disk), *shard != wanted));
+        sources.sort_by_key(|(_, disk)| !self.seats.reachable.contains(disk));
+        sources.truncate(limits::REBUILD_SOURCES_MAX);
         sources
     }
 

@@ -10,6 +10,9 @@
 //!                   ──> the disk's inventory ──> rows as they are now ──> MarkSuspect
 //! ```
 //!
+//! The rows expect the shards of a moving slot on its old disk. So a disk is checked once more when the slots have arrived
+//! that were moving to it.
+//!
 //! Only the leader remembers which disks are done, so a new leader checks them again. Every window of
 //! 65,536 chunks costs one pass over all chunk rows.
 
@@ -26,6 +29,7 @@ use cairn_wire::metadata::{Chunk, MarkSuspect};
 use super::disk_inventory::search_disk;
 use super::inventory::{self, ChunkIncarnation, Places, Window};
 use super::leader_task::{LeaderTask, StepError};
+use super::moves::{self, Moving};
 use super::orders::{Seats, Subject};
 use super::pace::AvoidedDisks;
 use crate::service::{Metadata, UNEXPECTED_ANSWER};
@@ -57,6 +61,8 @@ pub(super) struct RecheckDisks {
     checked: BTreeMap<DiskId, u64>,
     /// Disks that are being checked, each with the `doubt` that its node has reported.
     doubted: BTreeMap<DiskId, u64>,
+    /// The moves to disks in doubt that were in progress when their checks began.
+    incoming: BTreeSet<Moving>,
     hanging: AvoidedDisks,
     stage: Option<Stage>,
     /// The partition table at the start of a pass over the rows.
@@ -70,6 +76,7 @@ impl LeaderTask for RecheckDisks {
 
     fn start_over(&mut self) {
         self.checked.clear();
+        self.incoming.clear();
         self.stage = None;
         self.seats = None;
     }
@@ -78,10 +85,14 @@ impl LeaderTask for RecheckDisks {
         let stage = match self.stage.take() {
             Some(stage) => stage,
             None => {
+                self.forget_checks_before_arrivals().await?;
                 self.doubted = self.unchecked();
                 if self.doubted.is_empty() {
                     return Ok(Self::POLL);
                 }
+                let mut moving = self.moving().await?;
+                moving.retain(|one| self.doubted.contains_key(&one.next));
+                self.incoming.extend(moving);
                 tracing::info!(disks = self.doubted.len(), "checking disks in doubt");
                 window_behind(None)
             }
@@ -102,10 +113,35 @@ impl RecheckDisks {
             disks,
             checked: BTreeMap::new(),
             doubted: BTreeMap::new(),
+            incoming: BTreeSet::new(),
             hanging: AvoidedDisks::default(),
             stage: None,
             seats: None,
         }
+    }
+
+    async fn moving(&self) -> Result<BTreeSet<Moving>, StepError> {
+        let cluster = self.metadata.cluster().await?;
+        let seats = Seats::read(&cluster, BTreeSet::new());
+        Ok(seats.map_or_else(BTreeSet::new, |seats| moves::under_way(&cluster, &seats)))
+    }
+
+    /// Makes the disks unchecked whose incoming moves have all ended.
+    async fn forget_checks_before_arrivals(&mut self) -> Result<(), StepError> {
+        if self.incoming.is_empty() {
+            return Ok(());
+        }
+        let moving = self.moving().await?;
+        let waiting: BTreeSet<DiskId> = (self.incoming.intersection(&moving))
+            .map(|one| one.next)
+            .collect();
+        for one in self
+            .incoming
+            .extract_if(.., |one| !waiting.contains(&one.next))
+        {
+            self.checked.remove(&one.next);
+        }
+        Ok(())
     }
 
     /// Disks in doubt that were not checked since, and can be read now.

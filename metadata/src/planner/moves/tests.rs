@@ -1,17 +1,17 @@
-use cairn_wire::metadata::{Coding, Disk, LeavingDisk, MoveUnderWay, PartitionRow, StorageClass};
+use cairn_wire::metadata::{Coding, Disk, LeavingDisk, PartitionRow, SessionsAnswer, StorageClass};
 
 use super::*;
 
-fn bytes(name: u8) -> Bytes {
+pub(in crate::planner) fn bytes(name: u8) -> Bytes {
     vec![name; 16].into()
 }
 
-fn id(name: u8) -> DiskId {
+pub(in crate::planner) fn id(name: u8) -> DiskId {
     DiskId([name; 16])
 }
 
 /// A cluster with `2^bits` partitions, coded 2+1, all on disks 1 to 3 of `disks`. Every disk has its own node.
-fn cluster(bits: u32, disks: u8) -> ClusterAnswer {
+pub(in crate::planner) fn cluster(bits: u32, disks: u8) -> ClusterAnswer {
     let class = StorageClass {
         name: "STANDARD".into(),
         coding: Some(Coding {
@@ -43,14 +43,20 @@ fn cluster(bits: u32, disks: u8) -> ClusterAnswer {
     }
 }
 
-fn lose(cluster: &mut ClusterAnswer, name: u8, lost: bool) {
+pub(in crate::planner) fn lose(cluster: &mut ClusterAnswer, name: u8, lost: bool) {
     cluster.leaving.push(LeavingDisk {
         disk: bytes(name),
         lost,
     });
 }
 
-fn moving(cluster: &mut ClusterAnswer, partition: u32, slot: u8, to: u8, gate: u64) {
+pub(in crate::planner) fn moving(
+    cluster: &mut ClusterAnswer,
+    partition: u32,
+    slot: u8,
+    to: u8,
+    gate: u64,
+) {
     cluster.partitions[partition as usize].next[usize::from(slot)] = bytes(to);
     cluster.moves.push(MoveUnderWay {
         partition,
@@ -60,7 +66,7 @@ fn moving(cluster: &mut ClusterAnswer, partition: u32, slot: u8, to: u8, gate: u
     });
 }
 
-fn seats(cluster: &ClusterAnswer) -> Seats {
+pub(in crate::planner) fn seats(cluster: &ClusterAnswer) -> Seats {
     Seats::read(cluster, (1..=9).map(id).collect()).unwrap()
 }
 
@@ -268,10 +274,7 @@ fn a_move_that_has_changed_is_verified_again() {
         let mut after = cluster(1, 6);
         moving(&mut after, 0, 0, to, gate);
         let seats = seats(&after);
-        let mut progress = Progress {
-            ready: progress.ready.clone(),
-            made: progress.made.clone(),
-        };
+        let mut progress = progress.clone();
         progress.keep(&under_way(&after, &seats));
         assert!(progress.cut_overs(&seats).is_empty());
     }
@@ -304,4 +307,64 @@ fn a_disk_that_is_away_delays_only_its_own_moves() {
     let under_way = under_way(&cluster, &seats);
     let pass = Progress::default().pass(&under_way, &sessions(&[]), &seats);
     assert_eq!(pass.unwrap().partitions(), [1]);
+}
+
+fn fill(slot_bytes: u64, free: &[(u8, u64)]) -> StoreFill {
+    let total = |partition| crate::planner::protection::tests::total(partition, 1, slot_bytes);
+    let totals: Vec<_> = (0..512).map(total).collect();
+    StoreFill {
+        sizes: Some(SlotSizes::new(&totals)),
+        free: free
+            .iter()
+            .map(|(name, bytes)| (id(*name), *bytes))
+            .collect(),
+    }
+}
+
+#[test]
+fn moves_for_balance_are_limited_by_the_bytes_for_each_disk() {
+    let cluster = cluster(9, 4);
+    let begun = |slot_bytes| {
+        let plan = plan(&cluster, &seats(&cluster), fill(slot_bytes, &[]));
+        plan.unwrap().commands.len()
+    };
+    assert!(begun(1 << 20) > 360, "the whole share of the new disk");
+    assert_eq!(begun(1 << 30), 32);
+    assert_eq!(begun(1 << 40), SLOTS_PER_DISK);
+}
+
+#[test]
+fn only_a_repair_moves_slots_to_a_disk_without_room() {
+    let mut cluster = cluster(3, 4);
+    let planned = plan(&cluster, &seats(&cluster), fill(100, &[(4, 250)])).unwrap();
+    assert_eq!(planned.commands.len(), 2);
+    assert_eq!(planned.full, BTreeSet::from([id(4)]));
+    lose(&mut cluster, 1, true);
+    let planned = plan(&cluster, &seats(&cluster), fill(100, &[(4, 250)])).unwrap();
+    assert_eq!(planned.commands.len(), 8);
+}
+
+#[test]
+fn nothing_is_balanced_after_a_restore_or_onto_a_disk_that_is_away() {
+    let mut cluster = cluster(3, 4);
+    let mut away = seats(&cluster);
+    away.reachable.remove(&id(4));
+    assert!(begin(&cluster, &away).unwrap().is_empty());
+    assert!(!begun(&cluster).is_empty());
+    cluster.frozen_since = 2;
+    assert!(begun(&cluster).is_empty());
+}
+
+#[test]
+fn a_move_between_two_absent_disks_is_not_turned_round_for_ever() {
+    let mut cluster = cluster(1, 6);
+    moving(&mut cluster, 0, 0, 4, 9);
+    let abandoned = |cluster: &ClusterAnswer| {
+        let seats = seats(cluster);
+        abandon(&under_way(cluster, &seats), &seats).len()
+    };
+    cluster.absent.push(bytes(4));
+    assert_eq!(abandoned(&cluster), 1);
+    cluster.absent.push(bytes(1));
+    assert_eq!(abandoned(&cluster), 0);
 }

@@ -17,6 +17,10 @@ fn seats() -> Seats {
     slots[0].next = Some(disk(5));
     let row = PartitionRow { epoch: 7, slots };
     Seats {
+        absent: BTreeSet::new(),
+        released: BTreeMap::new(),
+        group: 1,
+        is_indexed: false,
         table: PartitionTable::new(0, 1, vec![row.clone(), row]).unwrap(),
         lost: BTreeSet::from([disk(4)]),
         staying: [1, 2, 3, 5, 6].into_iter().map(disk).collect(),
