@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use async_trait::async_trait;
 use cairn_model::Incarnation;
 use cairn_rpc::{
-    DiskRoute, Rebuilt, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader,
+    DiskRoute, Rebuild, Rebuilt, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader,
     ShardInventory, ShardRead, ShardRebuild, ShardService, ShardUpload,
 };
 use cairn_state::keyspace::KeyKind as _;
@@ -16,11 +16,16 @@ use cairn_state::testing::moves::{
     chunk, commit, disk, leave, partition_of, row, upload, view, wide,
 };
 use cairn_state::testing::{State, audit, delete, end};
-use cairn_wire::metadata::{Answer, ExtentWrite, MarkSuspect, Reply};
+use cairn_wire::metadata::{Answer, ExtentWrite, MarkSuspect, RepairAnswer, Reply};
 use cairn_world::sim::SimClock;
 
+use super::listed::PAGES;
 use super::*;
+use crate::planner::rebuilder::{AVOID_HANGING, REBUILD_TIMEOUT};
+use crate::planner::repair_state::RepairFacts;
 
+mod growth;
+mod releases;
 mod unrecoverable;
 
 type Records = BTreeMap<DiskId, BTreeSet<(ChunkId, Incarnation, u8)>>;
@@ -39,6 +44,9 @@ struct Fake {
     slow: Mutex<Option<SimClock>>,
     /// A disk that never answers.
     hangs: Mutex<Option<(DiskId, SimClock)>>,
+    /// What the heartbeats say. Disks that are left out have not been heard.
+    health: Mutex<HealthMap>,
+    notes: Arc<Mutex<RepairNotes>>,
 }
 
 impl std::fmt::Debug for Fake {
@@ -67,16 +75,32 @@ impl Fake {
             repair_page: AtomicU32::new(u32::MAX),
             slow: Mutex::default(),
             hangs: Mutex::default(),
+            health: Mutex::default(),
+            notes: Arc::default(),
         })
     }
 
     fn repair(self: &Arc<Self>, clock: &SimClock) -> Repair {
-        let metadata: Arc<dyn MetadataService> = Arc::clone(self) as _;
+        let metadata: Arc<dyn RepairReplica> = Arc::clone(self) as _;
         Repair::new(
             metadata,
             Arc::new(Nodes(Arc::clone(self))),
             Arc::new(clock.clone()),
         )
+    }
+
+    /// The answer to `GetRepair`.
+    fn answer(&self, clock: &SimClock) -> RepairAnswer {
+        let state = self.state.lock().unwrap();
+        let facts = RepairFacts {
+            cluster: &view(&state),
+            totals: &query::chunk_totals(&*state).unwrap(),
+            least_spare_listed: query::least_spare_listed(&*state).unwrap(),
+            health: &self.health(&[]),
+            now: clock.monotonic(),
+            now_ms: state.now_ms,
+        };
+        facts.answer(lock(&self.notes).clone())
     }
 
     fn with<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
@@ -194,6 +218,21 @@ impl MetadataService for Fake {
     }
 }
 
+#[async_trait]
+impl RepairReplica for Fake {
+    async fn totals(&self) -> Result<Vec<ChunkTotal>, MetadataError> {
+        Ok(self.with(|state| query::chunk_totals(state).unwrap()))
+    }
+
+    fn health(&self, _: &[Disk]) -> HealthMap {
+        self.health.lock().unwrap().clone()
+    }
+
+    fn repair_notes(&self) -> Arc<Mutex<RepairNotes>> {
+        Arc::clone(&self.notes)
+    }
+}
+
 impl ShardRoutes for Nodes {
     fn shards(&self, disk: DiskId) -> Option<Arc<dyn ShardService>> {
         self.route(disk).map(|route| route.shards)
@@ -205,8 +244,8 @@ impl ShardRoutes for Nodes {
         Some(DiskRoute {
             shards: node.clone(),
             inventory: node.clone(),
-            rebuild: Some(node),
-            release: None,
+            rebuild: Some(node.clone()),
+            release: Some(node),
         })
     }
 
@@ -249,6 +288,10 @@ impl ShardRebuild for Nodes {
             .map(|(shard, _)| *shard)
             .collect();
         if good.len() < 2 && !good.contains(&order.shard) {
+            let down = fake.down.lock().unwrap();
+            if order.sources.iter().any(|(_, disk)| down.contains(disk)) {
+                return Err(ShardError::Unavailable("a source is away".to_owned()));
+            }
             return Err(ShardError::Missing);
         }
         let mut disks = fake.disks.lock().unwrap();

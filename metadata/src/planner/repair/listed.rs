@@ -1,0 +1,143 @@
+//! Rebuilds the shards that chunk rows list as missing, and verifies suspect chunks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_GROWTH;
+use cairn_model::limits;
+use cairn_rpc::MetadataError;
+use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::query::Query as Asked;
+use cairn_wire::metadata::{ClusterAnswer, GetMissingShards, RecordRepairBatch, RecordRepairs};
+use futures_util::future::try_join_all;
+
+use super::{REST, Repair, page_size};
+use crate::planner::orders::{Seats, Subject};
+use crate::planner::rebuilder::{RebuildOutcome, good_bytes};
+
+/// Pages that one step reads to find a chunk that can be repaired now.
+pub(super) const PAGES: usize = 8;
+/// The number of chunks with a remembered pause. Others are tried again sooner.
+const RESTING_MAX: usize = 1 << 16;
+
+impl Repair {
+    /// Rebuilds missing shards of one page of chunks, of about `budget` bytes at most. Returns whether any chunk was repaired.
+    ///
+    /// Rows come in the order of danger: chunks that can lose the fewest further shards first. Every other
+    /// page continues a walk through all rows, so that chunks at the front that cannot be repaired do not
+    /// hide those behind them. The pages in between begin at the front, so that a chunk that is in danger
+    /// now does not wait for the walk.
+    pub(super) async fn repair_page(
+        &mut self,
+        cluster: &ClusterAnswer,
+        seats: &Seats,
+        budget: u64,
+    ) -> Result<bool, MetadataError> {
+        let now = self.clock.monotonic();
+        self.resting.retain(|_, until| *until > now);
+        self.walking = !self.walking;
+        let mut after = if self.walking {
+            self.walked.clone()
+        } else {
+            Bytes::new()
+        };
+        for _ in 0..PAGES {
+            let limit = page_size();
+            let asked = GetMissingShards { limit, after };
+            let page = self.page(Asked::GetMissingShards(asked)).await?;
+            after = page.next;
+            if self.walking {
+                self.walked = after.clone();
+            }
+            let mut bytes = 0;
+            let subjects: Vec<Subject<'_>> = (page.chunks.iter())
+                .filter_map(|chunk| Subject::read(chunk, seats))
+                .filter(|subject| !self.resting.contains_key(&subject.chunk()))
+                .filter(Subject::can_be_helped)
+                .take_while(|subject| {
+                    let has_budget = bytes < budget;
+                    bytes += subject.shard_len() * subject.wanted().len() as u64;
+                    has_budget
+                })
+                .collect();
+            if !subjects.is_empty() {
+                return self.repair(cluster, &subjects).await;
+            }
+            if after.is_empty() {
+                break;
+            }
+        }
+        Ok(false)
+    }
+
+    async fn repair(
+        &mut self,
+        cluster: &ClusterAnswer,
+        subjects: &[Subject<'_>],
+    ) -> Result<bool, MetadataError> {
+        let orders = subjects.iter().enumerate().flat_map(|(place, subject)| {
+            let wanted = subject.wanted().into_iter();
+            wanted.filter_map(move |shard| Some((place, subject.order(shard)?)))
+        });
+        let results = self.sender.send(orders.collect()).await;
+        self.pacer.spend(good_bytes(&results));
+        let mut good: BTreeMap<usize, BTreeSet<u8>> = BTreeMap::new();
+        let mut lost = BTreeMap::new();
+        for result in results {
+            match result.outcome {
+                RebuildOutcome::Good => {
+                    good.entry(result.place).or_default().insert(result.shard);
+                }
+                RebuildOutcome::Lost => {
+                    lost.insert(result.place, result.shard);
+                }
+                RebuildOutcome::Failed => {}
+            }
+        }
+        let mut records = Vec::new();
+        let mut clears = Vec::new();
+        for (place, subject) in subjects.iter().enumerate() {
+            let good = good.remove(&place).unwrap_or_default();
+            for command in subject.settle(&good) {
+                match command {
+                    Command::RecordRepairs(record) => records.push(record),
+                    other => clears.push(other),
+                }
+            }
+            if let Some(shard) = lost.get(&place) {
+                self.note_lost(subject, *shard).await?;
+            }
+            let is_whole = good.len() == subject.wanted().len();
+            if !is_whole && self.resting.len() < RESTING_MAX {
+                // The pause begins now, because the rebuilds may have taken longer than it lasts.
+                let until = self.clock.monotonic() + REST;
+                self.resting.insert(subject.chunk(), until);
+            }
+        }
+        // A chunk whose entry is refused has changed since, and the next step finds it as it is then.
+        let recorded = self.record(cluster, records).await?;
+        let cleared = self.propose_all(clears).await?;
+        Ok(recorded || cleared.contains(&true))
+    }
+
+    /// Records that shards are no longer missing. Returns whether any row has changed.
+    async fn record(
+        &self,
+        cluster: &ClusterAnswer,
+        records: Vec<RecordRepairs>,
+    ) -> Result<bool, MetadataError> {
+        if cluster.feature_level < LEVEL_OF_GROWTH {
+            let commands = records.into_iter().map(Command::RecordRepairs);
+            return Ok(self.propose_all(commands.collect()).await?.contains(&true));
+        }
+        let batches = records
+            .chunks(limits::MISSING_CHUNKS_PER_ENTRY)
+            .map(|batch| {
+                let chunks = batch.to_vec();
+                let command = Command::RecordRepairBatch(RecordRepairBatch { chunks });
+                self.metadata.propose(0, 0, command)
+            });
+        let replies = try_join_all(batches).await?;
+        Ok(replies.iter().any(|reply| reply.number > 0))
+    }
+}
