@@ -8,7 +8,9 @@
 //! | task | what it does |
 //! |---|---|
 //! | [`maintenance`] | ends leases and silent sessions, deletes garbage, places the first table, raises the level |
-//! | [`repair`] | rebuilds missing shards, moves shards between disks |
+//! | [`repair`] | rebuilds missing shards, moves shards between disks, empties disks that have failed or are silent |
+//! | [`release_slots`] | deletes the shards of moved slots from their old disks |
+//! | [`index_chunks`] | adds the chunks of an older store to the index by incarnation |
 //! | [`weigh_disks`] | stores the usable room of the disks |
 //! | [`find_orphans`] | finds shards on disks that no chunk row names |
 //! | [`recheck_disks`] | finds shards that a disk lost in a crash |
@@ -25,25 +27,28 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_rpc::{MetadataError, MetadataService, ShardRoutes};
+use cairn_rpc::{MetadataError, ShardRoutes};
 use tokio::sync::watch;
 
 use crate::service::Metadata;
 use count_objects::CountObjects;
 use delete_keys::DeleteKeys;
 use find_orphans::FindOrphans;
+use index_chunks::IndexChunks;
 use leader_task::{LeaderTask, Runner};
 use maintenance::Maintenance;
 use metadata_audit::MetadataAudit;
 use pace::AvoidedDisks;
 use recheck_disks::RecheckDisks;
-use repair::Repair;
+use release_slots::ReleaseSlots;
+use repair::{Repair, RepairReplica};
 use secret_keys::SecretKeys;
 use site_upkeep::SiteUpkeep;
 use trim_changes::TrimChanges;
 use unfreeze_deletion::UnfreezeDeletion;
 use weigh_disks::WeighDisks;
 
+mod absence;
 mod batches;
 mod clear_text;
 mod count_objects;
@@ -51,6 +56,7 @@ mod delete_keys;
 mod disk_inventory;
 mod find_orphans;
 pub mod garbage;
+mod index_chunks;
 pub mod inventory;
 mod key_copies;
 mod leader_task;
@@ -62,11 +68,19 @@ pub mod moves;
 pub mod orders;
 pub mod orphans;
 mod pace;
+pub(crate) mod passes;
 pub mod placement;
+mod protection;
+mod rebuilder;
 mod recheck_disks;
-mod repair;
+mod release_slots;
+pub(crate) mod repair;
+mod repair_rate;
+pub(crate) mod repair_state;
 mod secret_keys;
 mod site_upkeep;
+mod slot_sizes;
+mod strays;
 mod trim_changes;
 mod unfreeze_deletion;
 pub mod voters;
@@ -111,8 +125,10 @@ impl Planner {
         let Self {
             metadata, disks, ..
         } = self;
-        let service: Arc<dyn MetadataService> = Arc::clone(&metadata) as _;
+        let service: Arc<dyn RepairReplica> = Arc::clone(&metadata) as _;
         let clock = Arc::clone(metadata.clock());
+        let release =
+            ReleaseSlots::new(Arc::clone(&service), Arc::clone(&disks), Arc::clone(&clock));
         let repair = Repair::new(service, Arc::clone(&disks), clock);
         let audit = MetadataAudit::new(Arc::clone(&metadata));
         let unfreeze = UnfreezeDeletion::new(Arc::clone(&metadata), Arc::clone(&disks));
@@ -130,6 +146,8 @@ impl Planner {
                 run(&metadata, &stop, unfreeze),
                 run(&metadata, &stop, orphans),
                 run(&metadata, &stop, repair),
+                run(&metadata, &stop, release),
+                run(&metadata, &stop, IndexChunks(Arc::clone(&metadata))),
                 run(&metadata, &stop, secret_keys),
                 run(&metadata, &stop, count),
                 run(&metadata, &stop, trim),

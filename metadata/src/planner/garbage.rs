@@ -9,7 +9,7 @@ use cairn_state::keyspace::condemned::CondemnedKey;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
     AbortUpload, BeginDelete, ClusterAnswer, Condemned, EndSession, ForgetBucket, GarbageAnswer,
-    ReleasePage,
+    ReleasePage, SlotRelease,
 };
 
 use super::placement;
@@ -102,7 +102,7 @@ pub fn by_disk(cluster: &ClusterAnswer, deleting: &[Condemned]) -> BTreeMap<Disk
     by_disk
 }
 
-/// The current and next disks of an incarnation's partition.
+/// The current and next disks of an incarnation's partition, and those that its slots are released from.
 #[must_use]
 pub fn disks_of(cluster: &ClusterAnswer, incarnation: Incarnation) -> BTreeSet<DiskId> {
     let number = incarnation.partition(cluster.partition_bits.max(1));
@@ -112,7 +112,19 @@ pub fn disks_of(cluster: &ClusterAnswer, incarnation: Incarnation) -> BTreeSet<D
     let named = row
         .into_iter()
         .flat_map(|row| row.current.iter().chain(&row.next));
-    named.filter_map(placement::disk_id).collect()
+    let released = releases_of(cluster, number).iter().map(|one| &one.disk);
+    named
+        .chain(released)
+        .filter_map(placement::disk_id)
+        .collect()
+}
+
+/// The releases of a partition. The answer has them in the order of the partitions.
+pub(super) fn releases_of(cluster: &ClusterAnswer, partition: u32) -> &[SlotRelease] {
+    let all = &cluster.releases;
+    let from = all.partition_point(|one| one.partition < partition);
+    let to = all.partition_point(|one| one.partition <= partition);
+    all.get(from..to).unwrap_or_default()
 }
 
 /// The delete for a condemned row; `None` if this build cannot read the row.

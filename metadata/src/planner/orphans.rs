@@ -54,7 +54,7 @@ pub fn suspects(
 }
 
 /// Whether the session that wrote an incarnation has ended. An open session may still commit it.
-fn has_ended(incarnation: Incarnation, sessions: &SessionsAnswer) -> bool {
+pub(super) fn has_ended(incarnation: Incarnation, sessions: &SessionsAnswer) -> bool {
     let session = incarnation.session.0;
     let generation = u32::from(incarnation.generation);
     let ended = generation == sessions.generation

@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_model::{ChunkId, DiskId, DomainId, Incarnation, SessionId, Sha256, limits};
 use cairn_rpc::{
-    DiskRoute, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader, ShardInventory,
-    ShardRead, ShardService, ShardUpload,
+    DiskRoute, MetadataService as _, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader,
+    ShardInventory, ShardRead, ShardService, ShardUpload,
 };
 use cairn_state::testing::{begin, end};
 use cairn_wire::metadata::answer::Answer as Kind;
