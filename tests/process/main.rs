@@ -38,6 +38,7 @@ mod ownership;
 mod packaged_settings;
 mod quota;
 mod receipts;
+mod repair_state;
 mod replication;
 mod restore_bucket;
 mod rotten_metadata;
