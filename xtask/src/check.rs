@@ -108,11 +108,13 @@ fn clippy(repository: &Repository) -> Finding {
     )
 }
 
-/// The simulated cluster, which `--all-targets` leaves out because its manifest says `test = false`.
+/// The simulated cluster and the benchmark of repair, which `--all-targets` leaves out because their manifest says
+/// `test = false`.
 fn clippy_of_the_simulation(repository: &Repository) -> Finding {
     let mut command = cargo();
     command.args(["clippy", "--quiet", "--workspace", "--locked"]);
     command.arg("--all-features");
+    command.args(["--test", "bench_repair"]);
     command.args(["--test", "sim_cluster", "--", "-D", "warnings"]);
     by_exit_code(
         repository,

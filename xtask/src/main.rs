@@ -9,6 +9,7 @@
 //! cargo xtask guard --accept             measures the cost of some requests and stores it as the new limit
 //! cargo xtask bench-peers ...            compares the speed of Cairn and of other servers, see `test::peers`
 //! cargo xtask bench-floor                compares the speed of Cairn and of hyper without a store behind it
+//! cargo xtask bench-repair [CASE ...]    measures repair and the latency of clients on modelled hard disks
 //! cargo xtask package [--binary FILE]    builds a tarball and a Debian package
 //! cargo xtask sim ...                    runs seeds of the simulated cluster, see `sim`
 //! cargo xtask test [--long]              checks, then all tests; last line `N passed, N failed, N skipped`
@@ -34,7 +35,7 @@ use std::process::ExitCode;
 
 use repository::Repository;
 
-const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | clients [--accept] [--long] | fields --accept | guard --accept | bench-peers ... | bench-floor | package [--binary FILE] | sim ... | test [--long | --changed [COMMIT]]";
+const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | clients [--accept] [--long] | fields --accept | guard --accept | bench-peers ... | bench-floor | bench-repair [CASE ...] | package [--binary FILE] | sim ... | test [--long | --changed [COMMIT]]";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -50,6 +51,7 @@ fn main() -> ExitCode {
         ["clients", "--accept", "--long"] => test::accept_clients(&repository, test::Length::Long),
         ["bench-peers", words @ ..] => bench_peers(&repository, words),
         ["bench-floor"] => test::bench_peers(&repository, &test::PeerOptions::floor()),
+        ["bench-repair", cases @ ..] => bench_repair(&repository, cases),
         ["fields", "--accept"] => check::fields::accept(&repository)
             .inspect_err(|why| console::say(why))
             .is_ok(),
@@ -81,4 +83,12 @@ fn bench_peers(repository: &Repository, words: &[&str]) -> bool {
             false
         }
     }
+}
+
+/// Builds the benchmark with the same libraries as the tests, and runs it.
+fn bench_repair(repository: &Repository, cases: &[&str]) -> bool {
+    let mut command = subprocess::linting_cargo();
+    command.arg("test").args(test::Length::Short.workspace());
+    command.args(["--test", "bench_repair", "--"]).args(cases);
+    subprocess::run_shown(&mut command, repository.root()).success
 }

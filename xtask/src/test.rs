@@ -366,8 +366,13 @@ fn simulated(bench: &Bench<'_>) -> Tally {
     }
 }
 
-/// Builds the whole workspace with its tests, the simulation included.
+/// Builds the whole workspace with its tests, the simulation and the benchmark of repair included.
 fn built(bench: &Bench<'_>) -> Tally {
-    let targets = ["--bins", "--tests", "--test", "sim_cluster"];
+    let targets = [
+        "--bins",
+        "--tests",
+        "--test=sim_cluster",
+        "--test=bench_repair",
+    ];
     Tally::of_exit(bench.cargo(&["build"], &targets).success)
 }

@@ -114,6 +114,8 @@ impl TestSelection {
                 self.simulation = true;
                 return;
             }
+            // The benchmark has no tests.
+            [_, "bench_repair", ..] => return,
             [_, "src", ..] | [_, _] => {
                 self.simulation = true;
                 format!("package(={SCENARIOS})")

@@ -1,0 +1,179 @@
+//! The cases of the benchmark. Each starts its own clusters, prints its figures, and returns whether it met its target.
+
+use std::time::Duration;
+
+use cairn_wire::metadata::PutRepairSettings;
+use cairn_wire::metadata::entry::Command;
+use cairn_world::Clock as _;
+
+use crate::clients::{Clients, GetTimes, Load, Objects};
+use crate::cluster::{Cluster, DATA_SHARDS, PARITY_SHARDS};
+use crate::disk::{SEEK, Speed};
+use crate::routes::RepairTally;
+use crate::say;
+
+/// The disks of the cases that do not name their number.
+const DISKS: u64 = 12;
+/// The shards on each disk, unless a case needs a longer repair.
+const SHARDS: u64 = 1_000;
+/// The time after which a disk no longer expects the clients that have filled it.
+const AFTER_FILLING: Duration = Duration::from_secs(15);
+/// The time in which a repair must end.
+const PATIENCE: Duration = Duration::from_secs(120);
+/// The time in which the gateway learns the latencies of the disks.
+const WARM_UP: Duration = Duration::from_secs(4);
+/// For how long GETs are measured without a repair.
+const MEASURED: Duration = Duration::from_secs(15);
+/// The slowdown of the cases with up to 20 disks.
+const SLOWDOWN: u32 = 4;
+
+/// The names of the cases, in the order in which they run.
+pub(crate) const NAMES: [&str; 8] = [
+    "writes",
+    "scaling",
+    "get-10",
+    "get-30",
+    "get-60",
+    "get-large",
+    "busy",
+    "limit",
+];
+
+/// Runs the case with one of the [`NAMES`].
+pub(crate) async fn run(name: &str) -> bool {
+    let longer = small_objects(DISKS, 2 * SHARDS);
+    let with_large = Objects {
+        small: 300,
+        large: 300,
+    };
+    match name {
+        "writes" => slow_writes().await,
+        "scaling" => scaling().await,
+        "get-10" => latency(10, longer).await,
+        "get-30" => latency(30, longer).await,
+        "get-60" => latency(60, small_objects(DISKS, SHARDS)).await,
+        "get-large" => latency(30, with_large).await,
+        "busy" => busy_disks().await,
+        "limit" => rate_limit().await,
+        _ => unreachable!("the name was checked"),
+    }
+}
+
+/// The small objects that put this many shards on each disk.
+fn small_objects(disks: u64, shards: u64) -> Objects {
+    Objects {
+        small: disks * shards / u64::from(DATA_SHARDS + PARITY_SHARDS),
+        large: 0,
+    }
+}
+
+async fn filled(disks: u64, objects: Objects, speed: Speed, slowdown: u32) -> (Cluster, Clients) {
+    let cluster = Cluster::start(disks, slowdown).await;
+    let clients = Clients::fill(&cluster, objects).await;
+    cluster.clock.skip(AFTER_FILLING);
+    cluster.set_speed(speed);
+    (cluster, clients)
+}
+
+fn show_repair(title: &str, tally: RepairTally) {
+    say(format!(
+        "  {title}: {:.0} shards/s, {:.2} MB/s ({} shards, {} failed orders)",
+        tally.shards_per_second(),
+        tally.bytes_per_second() / 1e6,
+        tally.shards,
+        tally.failed,
+    ));
+}
+
+fn show_gets(title: &str, times: GetTimes) {
+    say(format!(
+        "  {title}: 99th percentile {:.1?}, {:.0} GETs/s ({} GETs)",
+        times.p99, times.per_second, times.count,
+    ));
+}
+
+async fn slow_writes() -> bool {
+    say("One of 20 disks is lost, and each does 10 writes a second. Target: 120 shards/s.");
+    let (cluster, _) = filled(20, small_objects(20, 1_800), Speed::TenWrites, SLOWDOWN).await;
+    let tally = cluster.repair(PATIENCE).await.unwrap();
+    show_repair("repair", tally);
+    tally.shards_per_second() >= 120.0
+}
+
+async fn scaling() -> bool {
+    say("One of 12 or of 48 hard disks is lost. Target: repair is 3 times as fast with 48.");
+    let rate = async |disks: u64| {
+        // The work of the processor grows with the disks, and the slowdown makes up for that.
+        let slowdown = u32::try_from(disks / 2).unwrap();
+        let objects = small_objects(disks, 2 * SHARDS);
+        let (cluster, _) = filled(disks, objects, Speed::Seeking, slowdown).await;
+        let tally = cluster.repair(PATIENCE).await.unwrap();
+        show_repair(&format!("{disks} disks"), tally);
+        tally.shards_per_second()
+    };
+    let with_few = rate(12).await;
+    let ratio = rate(48).await / with_few;
+    say(format!("  ratio: {ratio:.2}"));
+    ratio >= 3.0
+}
+
+/// Measures GETs while all disks work.
+async fn undisturbed(cluster: &Cluster, clients: &Clients, load: Load) -> GetTimes {
+    let clock = &cluster.clock;
+    clients.read_during(load, clock.sleep(WARM_UP)).await;
+    let ((), times) = clients.read_during(load, clock.sleep(MEASURED)).await;
+    show_gets("all disks", times);
+    times
+}
+
+async fn latency(percent: u32, objects: Objects) -> bool {
+    say(format!(
+        "GETs keep {DISKS} hard disks {percent} % busy, which hold {} small and {} large objects. \
+         Target: repair at most doubles the 99th percentile.",
+        objects.small, objects.large,
+    ));
+    let reads = DISKS as f64 / SEEK.as_secs_f64() * f64::from(percent) / 100.0;
+    let load = Load::PerSecond(reads / f64::from(DATA_SHARDS));
+    let (cluster, clients) = filled(DISKS, objects, Speed::Seeking, SLOWDOWN).await;
+    let before = undisturbed(&cluster, &clients, load).await;
+    cluster.unplug();
+    let waiting = cluster.clock.sleep(MEASURED);
+    let ((), degraded) = clients.read_during(load, waiting).await;
+    show_gets("one disk away, no repair", degraded);
+    let (tally, during) = clients.read_during(load, cluster.repair(PATIENCE)).await;
+    show_gets("during repair", during);
+    show_repair("repair", tally.unwrap());
+    let ratio = during.p99.div_duration_f64(before.p99);
+    say(format!("  ratio: {ratio:.2}"));
+    ratio <= 2.0
+}
+
+async fn busy_disks() -> bool {
+    say(format!(
+        "48 clients keep {DISKS} hard disks busy. Target: 20 shards/s, and two thirds of the GETs."
+    ));
+    let load = Load::AtOnce(48);
+    let objects = small_objects(DISKS, SHARDS);
+    let (cluster, clients) = filled(DISKS, objects, Speed::Seeking, SLOWDOWN).await;
+    let before = undisturbed(&cluster, &clients, load).await;
+    let (tally, during) = clients.read_during(load, cluster.repair(MEASURED)).await;
+    let tally = tally.unwrap_or_else(|so_far| so_far);
+    show_gets("during repair", during);
+    show_repair("repair", tally);
+    tally.shards_per_second() >= 20.0 && during.per_second >= before.per_second * 2.0 / 3.0
+}
+
+async fn rate_limit() -> bool {
+    say("Repair is limited to 2 MB/s. Target: its rate is within 10 % of that.");
+    let rate = 2_000_000;
+    let objects = small_objects(DISKS, 2 * SHARDS);
+    let (cluster, _) = filled(DISKS, objects, Speed::Seeking, SLOWDOWN).await;
+    let settings = PutRepairSettings {
+        rate: Some(rate),
+        ..PutRepairSettings::default()
+    };
+    cluster.commit(Command::PutRepairSettings(settings)).await;
+    let tally = cluster.repair(PATIENCE).await.unwrap();
+    show_repair("repair", tally);
+    (0.9..=1.1).contains(&(tally.bytes_per_second() / rate as f64))
+}

@@ -1,0 +1,59 @@
+//! Measures how fast a lost disk is rebuilt, and what that costs the clients. `cargo xtask bench-repair [CASE ...]`
+//! runs it.
+//!
+//! ```text
+//!   cases ─┬─ clients ─> gateway ─┐
+//!          └─ cluster    planner ─┴─ routes ─> storage nodes and their threads ─> disk
+//! ```
+//!
+//! Only the disks are modelled. The threads of a storage node block in them, which virtual time does not allow. So the
+//! time is real, but all parts use a `clock` that is slowed down.
+
+#![expect(
+    clippy::unwrap_used,
+    reason = "this is a benchmark, and an unexpected error must end it"
+)]
+
+mod cases;
+mod clients;
+mod clock;
+mod cluster;
+mod disk;
+mod routes;
+
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    let mut names: Vec<String> = std::env::args().skip(1).collect();
+    if let Some(unknown) = names
+        .iter()
+        .find(|name| !cases::NAMES.contains(&name.as_str()))
+    {
+        let known = cases::NAMES.join(", ");
+        say(format!(
+            "There is no case {unknown}. The cases are {known}."
+        ));
+        return ExitCode::from(2);
+    }
+    if names.is_empty() {
+        names = cases::NAMES.map(str::to_owned).into();
+    }
+    let mut result = ExitCode::SUCCESS;
+    for name in names {
+        // The tasks of a case end with its runtime.
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        if runtime.block_on(cases::run(&name)) {
+            say(format!("{name}: target met\n"));
+        } else {
+            say(format!("{name}: target MISSED\n"));
+            result = ExitCode::FAILURE;
+        }
+    }
+    result
+}
+
+/// Prints one line.
+#[expect(clippy::print_stdout, reason = "the program prints its results")]
+fn say(line: impl std::fmt::Display) {
+    println!("{line}");
+}
