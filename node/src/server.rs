@@ -54,19 +54,8 @@ pub async fn run(settings: ServerSettings) -> Result<(), Fatal> {
     let certificate = certificate::asked(&settings.serve, port.address, dir, world.clock.as_ref())?;
     let master_key = master_key::given(settings.master_key_file.as_deref())?;
     let parts = parts::open(&directories, &settings, master_key, &world).await?;
-    let disks = parts.disks();
     let notify = settings.notify;
-    let metadata = parts.metadata.as_ref();
-    let weights = parts.weights();
-    cluster::ensure(
-        metadata,
-        &directories,
-        &disks,
-        &weights,
-        settings.coding,
-        notify,
-    )
-    .await?;
+    ensure_cluster(&parts, &directories, &settings).await?;
     parts.tell_survival(notify).await?;
     directories.note_founded()?;
     let checked = parts.metadata.check_key(true);
@@ -114,6 +103,23 @@ pub async fn run(settings: ServerSettings) -> Result<(), Fatal> {
     let closed = parts.close().await;
     Traces::finish(traces).await;
     served.and(closed)
+}
+
+/// Creates the cluster of a new store, or adds new disks to it.
+async fn ensure_cluster(
+    parts: &parts::Parts,
+    directories: &Directories,
+    settings: &ServerSettings,
+) -> Result<(), Fatal> {
+    cluster::ensure(
+        parts.metadata.as_ref(),
+        directories,
+        &parts.disks(),
+        &parts.weights(),
+        settings.coding,
+        settings.notify,
+    )
+    .await
 }
 
 /// Introduces the master key. If that fails, a store with users still works with their secret keys in clear text, and the

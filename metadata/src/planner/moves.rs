@@ -177,14 +177,18 @@ pub(super) fn plan(
         let is_urgent = seats.is_urgent(one.partition, one.slot);
         traffic.add(is_urgent, one.next, size_of(one.partition, one.slot));
     }
+    let may_balance = may_balance(cluster);
     let mut rows = BTreeSet::new();
     let mut plan = MovePlan::default();
     for step in planned {
         let is_urgent = seats.is_urgent(step.partition, step.slot);
         let size = size_of(step.partition, step.slot);
+        let is_timely = !cluster.movement_paused
+            && seats.reachable.contains(&step.to)
+            && (may_balance || step.reason != MoveReason::Balance);
         if rows.contains(&step.partition)
             || !traffic.admits(is_urgent, step.to, size)
-            || !(is_urgent || is_timely(cluster, seats, &step))
+            || !(is_urgent || is_timely)
         {
             continue;
         }
@@ -204,13 +208,10 @@ pub(super) fn plan(
     Ok(plan)
 }
 
-/// Whether a move may begin that restores no protection.
-fn is_timely(cluster: &ClusterAnswer, seats: &Seats, step: &Move) -> bool {
-    // After a restore the shards may be anywhere, and nothing that moves gives its room back.
-    let is_settled = cluster.frozen_since == 0;
-    !cluster.movement_paused
-        && seats.reachable.contains(&step.to)
-        && (is_settled || step.reason != MoveReason::Balance)
+/// After a restore the shards may be anywhere, and nothing that moves gives its room back. A disk without a size might get
+/// slots that it would have to give back.
+fn may_balance(cluster: &ClusterAnswer) -> bool {
+    cluster.frozen_since == 0 && placement::is_weighed(cluster)
 }
 
 /// Begins a move, or ends the releases that keep the partition off its next disk.

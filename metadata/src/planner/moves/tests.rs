@@ -368,3 +368,17 @@ fn a_move_between_two_absent_disks_is_not_turned_round_for_ever() {
     cluster.absent.push(bytes(1));
     assert_eq!(abandoned(&cluster), 0);
 }
+
+#[test]
+fn balancing_waits_for_the_sizes_of_all_disks() {
+    let mut cluster = cluster(4, 4);
+    cluster.feature_level = cairn_model::format_version::LEVEL_OF_GROWTH;
+    for name in 1..=4 {
+        assert_eq!(begun(&cluster), []);
+        cluster.rooms.push(cairn_wire::metadata::DiskRoom {
+            disk: bytes(name),
+            usable: limits::GIB,
+        });
+    }
+    assert_eq!(begun(&cluster).len(), 12);
+}
