@@ -107,7 +107,7 @@ pub async fn run(settings: ServerSettings) -> Result<(), Fatal> {
 
 /// Creates the cluster of a new store, or adds new disks to it.
 async fn ensure_cluster(
-    parts: &parts::Parts,
+    parts: &Parts,
     directories: &Directories,
     settings: &ServerSettings,
 ) -> Result<(), Fatal> {
