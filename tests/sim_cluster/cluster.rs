@@ -17,8 +17,8 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
     ChangeLogLimits, ClusterAnswer, Coding, GetCluster, Header, InitCluster, LeavingDisk, MarkDisk,
-    MembersAnswer, Node as NodeRow, PutJoinToken, PutSettings, PutUser, Query, Refusal,
-    RegisterNode, RemoveDisk, RemoveNode, Reply, Role, StorageClass, User,
+    MembersAnswer, Node as NodeRow, PutJoinToken, PutRepairSettings, PutSettings, PutUser, Query,
+    Refusal, RegisterNode, RemoveDisk, RemoveNode, Reply, Role, StorageClass, User,
 };
 use cairn_world::sim::SeededRng;
 
@@ -31,6 +31,7 @@ use crate::peers::{keep_members, peers};
 use crate::process::Process;
 use crate::sites::wan::Place;
 use crate::trace::Trace;
+use crate::truth::DiskTruth;
 
 pub(crate) const CLUSTER: [u8; 16] = *b"simulated-cairn!";
 pub(crate) const ACCESS_KEY: &str = "simulated";
@@ -78,7 +79,7 @@ impl Cluster {
     /// Creates a network without machines.
     pub(crate) fn new(seed: u64, time: TrueTime, trace: Trace) -> Self {
         let mut random = SeededRng::new(seed);
-        let network = Network::new(random.next_u64(), trace.clone());
+        let network = Network::new(random.next_u64(), trace.clone(), DiskTruth::new(time));
         let process = Process::new(OPERATOR);
         let machine = MachineTime::new(time, 0, 0);
         let known: Arc<Mutex<MembersAnswer>> = Arc::default();
@@ -91,6 +92,7 @@ impl Cluster {
             snapshot_entries: 50 + random.below(800),
             log_kept: 10 + random.below(100),
             journal_segment: (512 << 10) << random.below(2),
+            level: FEATURE_LEVEL,
         };
         Self {
             network,
@@ -302,6 +304,36 @@ impl Cluster {
         let _ = self.operator.propose(0, 0, mark_leaving(disk)).await;
     }
 
+    /// Marks a disk as leaving.
+    pub(crate) async fn empty_disk(&self, disk: DiskId) -> Result<(), String> {
+        self.command(mark_leaving(disk)).await.map(drop)
+    }
+
+    /// Asks once to keep a leaving disk. The result is ignored.
+    pub(crate) async fn request_keeping(&self, disk: DiskId) {
+        let _ = self.operator.propose(0, 0, mark_staying(disk)).await;
+    }
+
+    /// Takes back the mark of a leaving disk.
+    pub(crate) async fn keep_disk(&self, disk: DiskId) -> Result<(), String> {
+        if self.has_disk(disk).await? {
+            self.command(mark_staying(disk)).await?;
+        }
+        Ok(())
+    }
+
+    /// Sets the rate of repair and the wait for a silent disk. 0 stands for the default of each.
+    pub(crate) async fn set_repair(&self, rate: u64, begin_after_ms: u64) -> Result<(), String> {
+        let settings = PutRepairSettings {
+            rate: Some(rate),
+            begin_after_ms: Some(begin_after_ms),
+            ..PutRepairSettings::default()
+        };
+        self.command(Command::PutRepairSettings(settings))
+            .await
+            .map(drop)
+    }
+
     /// Adds a new machine if the metadata group answers immediately.
     pub(crate) async fn try_join(&mut self) -> Result<u64, String> {
         let id = self.add_machine(false);
@@ -480,21 +512,28 @@ impl Cluster {
 }
 
 fn mark_lost(disk: DiskId) -> Command {
-    mark(disk, true)
+    Command::MarkDisk(mark(disk, true))
 }
 
 fn mark_leaving(disk: DiskId) -> Command {
-    mark(disk, false)
+    Command::MarkDisk(mark(disk, false))
 }
 
-fn mark(disk: DiskId, lost: bool) -> Command {
+fn mark_staying(disk: DiskId) -> Command {
     Command::MarkDisk(MarkDisk {
+        stay: true,
+        ..mark(disk, false)
+    })
+}
+
+fn mark(disk: DiskId, lost: bool) -> MarkDisk {
+    MarkDisk {
         disk: Some(LeavingDisk {
             disk: disk.0.to_vec().into(),
             lost,
         }),
         stay: false,
-    })
+    }
 }
 
 /// Returns the address of a node. Gateways have none, because no process calls them.

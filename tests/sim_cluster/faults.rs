@@ -10,6 +10,7 @@
 
 mod acts;
 mod disks;
+mod slots;
 mod voters;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,10 +83,16 @@ pub(crate) enum Kind {
     GatewayCutOff,
     /// A node is killed and loses the index of its disk.
     IndexLost,
+    /// A disk is marked as leaving, and the mark is taken back.
+    DiskReturns,
+    /// A node is down for so long that its disk may be emptied.
+    NodeAbsent,
+    /// Releases are held back, and earlier ones arrive again.
+    LateReleases,
 }
 
 impl Kind {
-    const ALL: [Self; 27] = [
+    const ALL: [Self; 30] = [
         Self::NodeEnds,
         Self::Outage,
         Self::NodeRestarts,
@@ -113,6 +120,9 @@ impl Kind {
         Self::DiesAfterVoting,
         Self::GatewayCutOff,
         Self::IndexLost,
+        Self::DiskReturns,
+        Self::NodeAbsent,
+        Self::LateReleases,
     ];
 
     pub(crate) const fn name(self) -> &'static str {
@@ -144,6 +154,9 @@ impl Kind {
             Self::DiesAfterVoting => "dies after voting",
             Self::GatewayCutOff => "gateway cut off",
             Self::IndexLost => "index lost",
+            Self::DiskReturns => "disk returns",
+            Self::NodeAbsent => "node absent",
+            Self::LateReleases => "late releases",
         }
     }
 
@@ -173,6 +186,8 @@ enum Undo {
     ResumeGateway(usize),
     Room(u64),
     Restart(u64),
+    Stay(DiskId),
+    Releases,
 }
 
 /// The faults of a run.
@@ -193,6 +208,8 @@ pub(crate) struct Faults {
     leaving: Vec<(u64, DiskId)>,
     /// Machines that will be removed after their disks are empty.
     emptying: Vec<(u64, DiskId)>,
+    /// Disks that were marked as leaving, and must stay.
+    returning: BTreeSet<DiskId>,
     down: BTreeSet<u64>,
     /// Machines with damaged disks. Their inventory is unreliable.
     rotten: BTreeSet<u64>,
@@ -235,6 +252,7 @@ impl Faults {
             journal_lost: None,
             leaving: Vec::new(),
             emptying: Vec::new(),
+            returning: BTreeSet::new(),
             down: BTreeSet::new(),
             rotten: BTreeSet::new(),
             counts: BTreeMap::new(),
@@ -352,6 +370,11 @@ impl Faults {
                 }
             }
             Undo::Room(id) => disks::give_room(cluster, id),
+            Undo::Stay(disk) => cluster.request_keeping(disk).await,
+            Undo::Releases => {
+                cluster.network.hold_releases(false);
+                Self::repeat_releases(cluster);
+            }
             Undo::Restart(id) => {
                 let how = self.how();
                 cluster.crash(id, how);
@@ -431,6 +454,7 @@ impl Faults {
             let accept = Command::AcceptClock(AcceptClock::default());
             cluster.command(accept).await?;
         }
+        self.keep_returning_disks(cluster).await?;
         self.replace(cluster).await?;
         Ok(leapt)
     }

@@ -38,6 +38,8 @@ pub(crate) struct Focus {
     pub(crate) jobs: bool,
     /// The test of replication, and nothing else.
     pub(crate) replication: bool,
+    /// Slots that leave their disks and return, tested at the start, and an early automatic repair in the storms.
+    pub(crate) moves: bool,
 }
 
 impl Focus {
@@ -57,6 +59,22 @@ impl Focus {
         versions: false,
         jobs: false,
         replication: false,
+        moves: false,
+    };
+
+    /// Moves, releases and automatic repair, under changing leaders.
+    pub(crate) const MOVES: Self = Self {
+        moves: true,
+        ..Self::on(
+            &[
+                Kind::Growth,
+                Kind::DiskReturns,
+                Kind::NodeAbsent,
+                Kind::LateReleases,
+                Kind::LeaderCutOff,
+            ],
+            &["repair-page-of-one"],
+        )
     };
 
     const fn on(kinds: &'static [Kind], points: &'static [&'static str]) -> Self {
@@ -256,6 +274,9 @@ impl Focus {
                 ],
                 &["disk-falls-out", "prepare-left-out", "grace-left-out"],
             ),
+            Bug::ReleaseIgnoresEpoch | Bug::ReleaseBeforeCutOver | Bug::ProtectionClaimedEarly => {
+                Self::MOVES
+            }
             Bug::CellsUnchecked | Bug::RebuildUnverified => {
                 Self::on(&[Kind::Rot, Kind::Misdirected], &[])
             }

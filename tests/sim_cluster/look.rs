@@ -16,6 +16,8 @@ use crate::observe;
 /// Time limit for the collection of garbage. Sessions must end, two searches for orphans are ten minutes
 /// apart, and a new leader starts to count from zero.
 const QUIET: Duration = Duration::from_secs(75 * 60);
+/// Time limit for the release of moved slots. The leader looks at shards that it had to spare every five minutes.
+const RELEASE: Duration = Duration::from_secs(12 * 60);
 const LOOK_EVERY: Duration = Duration::from_secs(60);
 /// Maximum number of segments in a journal after purging: two in use, one prepared, and the rest for a slow
 /// voter.
@@ -92,6 +94,7 @@ pub(crate) async fn quiet(cluster: &Cluster) -> Result<Vec<String>, String> {
             ("deletable", work.deletable.len()),
             ("deleting", work.deleting.len()),
             ("releases", work.releases.len()),
+            ("releases of slots", cluster.cluster().await?.releases.len()),
             ("aborts", work.aborts.len()),
             ("condemned", usize::try_from(work.condemned).unwrap()),
         ];
@@ -105,7 +108,20 @@ pub(crate) async fn quiet(cluster: &Cluster) -> Result<Vec<String>, String> {
     }
 }
 
-/// Returns damaged shards that are still needed. Old copies of moved shards may be damaged.
+/// Waits until no disk has a shard of a live chunk whose slot is elsewhere. Returns those that are left after the time
+/// limit.
+pub(crate) async fn released(cluster: &Cluster) -> Result<Vec<String>, String> {
+    let begun = cluster.time.elapsed();
+    loop {
+        let left = shards::strays(&rows(cluster).await?, &shards_on_disks(cluster)?);
+        if left.is_empty() || cluster.time.elapsed() - begun > RELEASE {
+            return Ok(left);
+        }
+        tokio::time::sleep(LOOK_EVERY / 6).await;
+    }
+}
+
+/// Returns damaged shards that are still needed. Others are garbage.
 fn damaged(cluster: &Cluster, rows: &[Row]) -> Vec<String> {
     let wanted = |disk: &DiskId, chunk: &ChunkId, incarnation: &Incarnation, shard: u8| {
         let mut of = rows.iter();
@@ -134,7 +150,6 @@ fn row(view: &ClusterAnswer, chunk: &Chunk) -> Option<Row> {
     let shards = usize::try_from(coding.data + coding.parity).ok()?;
     let mut disks = observe::places(view, &chunk.incarnation);
     disks.truncate(shards);
-    let members = view.disks.iter();
     Some(Row {
         chunk: ChunkId {
             domain: DomainId(chunk.domain),
@@ -147,10 +162,6 @@ fn row(view: &ClusterAnswer, chunk: &Chunk) -> Option<Row> {
             State::Condemned
         },
         disks,
-        // Old copies of moved shards stay until their chunk is deleted.
-        former: members
-            .filter_map(|row| row.disk.as_ref().try_into().ok().map(DiskId))
-            .collect(),
         missing: chunk
             .missing
             .iter()

@@ -18,6 +18,9 @@ use cairn_world::sim::{SeededRng, SimDisk};
 
 use crate::clock::MachineTime;
 
+/// The sizes of data disks in bytes. They differ, so that the disks get different numbers of slots.
+const CAPACITIES: [u64; 4] = [3 << 38, 1 << 40, 1 << 40, 3 << 39];
+
 /// The generations of a store, kept in memory.
 #[derive(Clone, Default)]
 pub(crate) struct Generations(Arc<Mutex<BTreeMap<String, MemoryStore>>>);
@@ -107,6 +110,8 @@ pub(crate) struct Machine {
     pub(crate) id: u64,
     /// The disk with the shard segments.
     pub(crate) shards: SimDisk,
+    /// The size of this disk while no fault fills it.
+    pub(crate) capacity: u64,
     /// The index of the segments, which is a cache.
     pub(crate) index: MemoryStore,
     /// The metadata, if the machine votes.
@@ -129,9 +134,13 @@ impl Machine {
             stores: Generations::default(),
             key: KeyFile::default(),
         });
+        let shards = SimDisk::new(random.next_u64());
+        let capacity = *random.pick(&CAPACITIES).unwrap();
+        shards.set_capacity(capacity);
         Self {
             id,
-            shards: SimDisk::new(random.next_u64()),
+            shards,
+            capacity,
             index: MemoryStore::new(),
             voter,
             time,

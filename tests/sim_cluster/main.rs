@@ -10,6 +10,8 @@
 //!        │           ├─ peers     calls between processes, for the clients of `cairn-node`
 //!        │           └─ network   delays, loses, repeats and blocks calls
 //!        ├─ faults    selects and injects faults
+//!        ├─ round_trip  slots that leave their disks and return, at the start of some runs
+//!        ├─ truth     what the disks really hold, against which releases and the state of protection are checked
 //!        ├─ clients   HTTP without sockets
 //!        ├─ beside    what runs beside the S3 clients
 //!        │   ├─ versions  requests about versions, and a reader of the change log
@@ -51,11 +53,13 @@ mod process;
 mod receipts;
 mod replication;
 mod restore;
+mod round_trip;
 mod ruin;
 mod run;
 mod seeded;
 mod sites;
 mod trace;
+mod truth;
 mod versions;
 
 use std::process::ExitCode;

@@ -8,6 +8,7 @@
 
 pub(crate) mod metadata;
 pub(crate) mod raft;
+pub(crate) mod releases;
 pub(crate) mod shards;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,8 @@ use tokio::task::AbortHandle;
 
 use crate::process::Process;
 use crate::trace::Trace;
+use crate::truth::DiskTruth;
+use releases::ReleaseCall;
 
 /// Frequency of network faults. All frequencies are per thousand calls.
 #[derive(Clone, Copy, Debug, Default)]
@@ -82,6 +85,10 @@ struct Lines {
     /// Nodes that receive all messages late, and the delay.
     lag: BTreeMap<u64, Duration>,
     weather: Weather,
+    /// Copies of releases that were sent.
+    releases: Vec<ReleaseCall>,
+    holds_releases: bool,
+    truth: DiskTruth,
     random: SeededRng,
     trace: Trace,
     counts: Counts,
@@ -93,6 +100,7 @@ pub(crate) struct Counts {
     pub(crate) calls: u64,
     pub(crate) lost: u64,
     pub(crate) repeated: u64,
+    pub(crate) repeated_releases: u64,
     pub(crate) cut: u64,
 }
 
@@ -119,13 +127,16 @@ impl std::fmt::Debug for Network {
 }
 
 impl Network {
-    pub(crate) fn new(seed: u64, trace: Trace) -> Self {
+    pub(crate) fn new(seed: u64, trace: Trace, truth: DiskTruth) -> Self {
         Self(Arc::new(Mutex::new(Lines {
             there: BTreeMap::new(),
             cut: BTreeSet::new(),
             slow: BTreeMap::new(),
             lag: BTreeMap::new(),
             weather: Weather::fair(),
+            releases: Vec::new(),
+            holds_releases: false,
+            truth,
             random: SeededRng::new(seed),
             trace,
             counts: Counts::default(),
@@ -146,6 +157,16 @@ impl Network {
         self.lines().there.remove(&id);
     }
 
+    /// The services of all processes that run or stand still.
+    pub(crate) fn running(&self) -> Vec<Services> {
+        self.lines().there.values().cloned().collect()
+    }
+
+    /// What the disks of the processes really hold.
+    pub(crate) fn truth(&self) -> DiskTruth {
+        self.lines().truth.clone()
+    }
+
     pub(crate) fn set_weather(&self, weather: Weather) {
         self.lines().weather = weather;
     }
@@ -161,6 +182,7 @@ impl Network {
         lines.cut.clear();
         lines.slow.clear();
         lines.lag.clear();
+        lines.holds_releases = false;
         lines.weather = Weather::fair();
     }
 

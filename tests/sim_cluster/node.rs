@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use cairn_metadata::keys::Keys;
 use cairn_metadata::planner::voters;
-use cairn_metadata::raft::{RaftHost, RaftSettings};
-use cairn_metadata::{Machine as StateMachine, Metadata, Planner};
+use cairn_metadata::raft::{Applied, ApplyError, Committed, RaftHost, RaftSettings, StateMachine};
+use cairn_metadata::{Metadata, Planner};
 use cairn_model::{DiskId, NodeId};
 use cairn_node::member::{Peers, REFRESH_EVERY, register};
 use cairn_rpc::MetadataService;
 use cairn_storage_node::{
     DiskSource, Progress, Rebuilder, Settings as StorageSettings, StorageNode, upkeep,
 };
+use cairn_store::View;
 use cairn_world::sim::SimEntropy;
 use cairn_world::{Clock, Disk, Entropy};
 use tokio::sync::watch;
@@ -21,6 +22,8 @@ use tokio::sync::watch;
 use crate::cluster::{CLUSTER, address};
 use crate::machine::{End, Machine};
 use crate::network::raft::RaftLines;
+use crate::network::releases::LeaderRoutes;
+use crate::network::shards::RemoteShards;
 use crate::network::{Network, Services};
 use crate::peers::peers;
 use crate::process::Process;
@@ -40,6 +43,31 @@ pub(crate) struct VoterTuning {
     pub(crate) snapshot_entries: u64,
     pub(crate) log_kept: u64,
     pub(crate) journal_segment: u64,
+    /// The highest feature level that they admit to know.
+    pub(crate) level: u32,
+}
+
+/// The state machine of the product, which keeps the cluster at or below a feature level.
+struct LimitedMachine {
+    level: u32,
+}
+
+impl StateMachine for LimitedMachine {
+    fn apply(
+        &mut self,
+        view: &dyn View,
+        entries: &[Committed],
+    ) -> Result<Vec<Applied>, ApplyError> {
+        cairn_metadata::Machine.apply(view, entries)
+    }
+
+    fn level(&self) -> u32 {
+        self.level
+    }
+
+    fn reset(&mut self, view: &dyn View) -> Result<(), ApplyError> {
+        cairn_metadata::Machine.reset(view)
+    }
 }
 
 /// A running node.
@@ -79,7 +107,9 @@ impl Node {
                     Arc::clone(&clock),
                     Arc::clone(&entropy),
                     Arc::new(voter.stores.clone()),
-                    Box::new(StateMachine),
+                    Box::new(LimitedMachine {
+                        level: tuning.level,
+                    }),
                     lines,
                 );
                 let host = host.await.map_err(|error| error.to_string())?;
@@ -97,6 +127,7 @@ impl Node {
             disk,
             stop,
         };
+        network.truth().note_start(machine.id);
         node.work(machine, network, &clock, stopping);
         Ok(node)
     }
@@ -128,7 +159,17 @@ impl Node {
             upkeep::keep(&storage, group.as_ref(), keeping.as_ref()).await;
         });
         if let Some(metadata) = &self.metadata {
-            let planner = Planner::new(Arc::clone(metadata), disks);
+            let own_line = RemoteShards {
+                network: network.clone(),
+                process: self.process.clone(),
+                to: machine.id,
+            };
+            let routes = LeaderRoutes {
+                routes: disks,
+                own_disk: self.disk,
+                own_line: Arc::new(own_line),
+            };
+            let planner = Planner::new(Arc::clone(metadata), Arc::new(routes));
             self.process.spawn(planner.run(stopping.clone()));
             self.process
                 .spawn(voters::keep(Arc::clone(metadata), stopping));
@@ -162,6 +203,7 @@ impl Node {
     /// Ends the node abruptly. `how` determines which data survives on the machine.
     pub(crate) fn end(self, machine: &mut Machine, network: &Network, how: End) {
         let id = self.process.id;
+        self.note_end(network);
         network.disconnect(id);
         self.process.kill();
         machine.has_joined |= self.is_initialized();
@@ -175,14 +217,26 @@ impl Node {
     /// Stops the node in an orderly way. All its data survives.
     pub(crate) async fn stop(self, machine: &mut Machine, network: &Network) {
         self.stop.send_replace(true);
+        self.note_end(network);
         network.disconnect(self.process.id);
         machine.has_joined |= self.is_initialized();
         if let Some(metadata) = &self.metadata {
             let _ = metadata.host().shutdown().await;
         }
+        // Calls that had arrived before may have stored shards in the meantime.
+        network
+            .truth()
+            .note_end(self.process.id, &self.storage, None);
         let _ = self.storage.close();
         self.process.kill();
         machine.end(End::Kill);
+    }
+
+    fn note_end(&self, network: &Network) {
+        let metadata = self.metadata.as_deref();
+        network
+            .truth()
+            .note_end(self.process.id, &self.storage, metadata);
     }
 
     fn is_initialized(&self) -> bool {

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use cairn_explorer::versions::commands;
 use cairn_explorer::versions::mirror::{Copied, Versions};
+use cairn_metadata::planner::placement;
+use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::{ChunkId, DiskId, Incarnation};
 use cairn_rpc::ShardFound;
 use cairn_storage_node::Damage;
@@ -39,9 +41,13 @@ pub(crate) async fn until_mended(cluster: &Cluster) -> Result<(), String> {
     let begun = cluster.time.elapsed();
     let mut whole = 0;
     while whole < LOOKS {
+        cluster.network.truth().verdict()?;
         match unmended(cluster).await? {
             None => {
                 whole += 1;
+                if whole == 1 {
+                    cluster.network.repeat_releases().await;
+                }
                 verify(cluster);
             }
             Some(why) if cluster.time.elapsed() - begun > MENDING => {
@@ -58,10 +64,16 @@ pub(crate) async fn until_mended(cluster: &Cluster) -> Result<(), String> {
 
 async fn unmended(cluster: &Cluster) -> Result<Option<String>, String> {
     let view = cluster.cluster().await?;
-    if !view.moves.is_empty() || !view.leaving.is_empty() {
-        let (moves, leaving) = (view.moves.len(), view.leaving.len());
+    if !view.moves.is_empty() || !view.leaving.is_empty() || !view.absent.is_empty() {
+        let (moves, leaving) = (view.moves.len(), view.leaving.len() + view.absent.len());
         return Ok(Some(format!(
-            "{moves} moves and {leaving} leaving disks are not finished"
+            "{moves} moves and {leaving} leaving or absent disks are not finished"
+        )));
+    }
+    if view.feature_level != FEATURE_LEVEL || !view.is_indexed || !placement::is_weighed(&view) {
+        let level = view.feature_level;
+        return Ok(Some(format!(
+            "at feature level {level}, the chunks are not indexed or the disks are not weighed"
         )));
     }
     let needing_repair = needing_repair(cluster).await?;

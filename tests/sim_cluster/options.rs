@@ -5,16 +5,19 @@ use std::time::Duration;
 
 use cairn_model::planted::{Area, Bug};
 
+use crate::focus::Focus;
+
 pub(crate) const USAGE: &str =
     "usage: sim_cluster --seed N [--rounds N] [--minutes N] [--plant BUG] \
-[--sites N] [--receipts] [--calm] [--restore] [--trace FILE] [--log FILTER]
+[--sites N] [--receipts] [--moves] [--calm] [--restore] [--trace FILE] [--log FILTER]
        sim_cluster --list-bugs";
 
 /// Options of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Options {
     pub(crate) seed: u64,
-    /// Number of storms. The cluster recovers and is checked after each. Without any, only replication is tested.
+    /// Number of storms. The cluster recovers and is checked after each. Without any, only replication is tested,
+    /// or only the round trip of slots.
     pub(crate) rounds: u64,
     /// Duration of a storm.
     pub(crate) storm: Duration,
@@ -23,6 +26,8 @@ pub(crate) struct Options {
     pub(crate) sites: u64,
     /// Runs four clusters with logs of receipts, which are witnesses of each other.
     pub(crate) receipts: bool,
+    /// Concentrates on moves, releases and automatic repair, as a run with one of their bugs does.
+    pub(crate) moves: bool,
     /// Runs without faults. Errors are then in the simulation itself or in the normal operation of the
     /// product.
     pub(crate) calm: bool,
@@ -49,6 +54,7 @@ impl Options {
             plant: None,
             sites: 0,
             receipts: false,
+            moves: false,
             calm: false,
             restore: false,
             trace: None,
@@ -58,12 +64,13 @@ impl Options {
         let mut seed = None;
         while let Some(word) = words.next() {
             match word.as_str() {
+                "--moves" => options.moves = true,
                 "--calm" => options.calm = true,
                 "--restore" => options.restore = true,
                 "--receipts" => options.receipts = true,
                 _ => {}
             }
-            if ["--calm", "--restore", "--receipts"].contains(&word.as_str()) {
+            if ["--moves", "--calm", "--restore", "--receipts"].contains(&word.as_str()) {
                 continue;
             }
             let value = words
@@ -96,7 +103,17 @@ impl Options {
         if options.receipts && options.sites != 0 {
             return Err("--receipts always runs four clusters, so it excludes --sites".to_owned());
         }
+        if options.moves && (options.receipts || options.sites != 0 || options.plant.is_some()) {
+            return Err("--moves excludes --sites, --receipts and --plant".to_owned());
+        }
         Ok(options)
+    }
+
+    /// What the run concentrates on, if anything.
+    pub(crate) fn focus(&self) -> Option<Focus> {
+        self.plant
+            .map(Focus::of)
+            .or(self.moves.then_some(Focus::MOVES))
     }
 
     /// The command that repeats this run.
@@ -114,6 +131,9 @@ impl Options {
         }
         if self.receipts {
             command += " --receipts";
+        }
+        if self.moves {
+            command += " --moves";
         }
         if self.calm {
             command += " --calm";

@@ -150,8 +150,10 @@ impl PeerNetwork for SimulatedNetwork {
 
     async fn report(&self, voter: NodeId, _: u64, disks: Vec<DiskStatus>) {
         let me = NodeId(self.process.id);
+        let truth = self.network.truth();
         let note = async move |there: Services| {
             if let Some(metadata) = there.metadata {
+                truth.note_report(voter.0, me.0, &disks);
                 metadata.note_status(me, disks);
             }
         };

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use cairn_model::limits::{REPAIR_BEGIN_AFTER_MS_MIN, REPAIR_RATE_MIN};
 use cairn_tests::simulated::history::History;
 use cairn_tests::simulated::transport::Transport;
 use cairn_tests::simulated::workload::{Options as WorkloadOptions, Run, Workload};
@@ -16,13 +17,16 @@ use tokio::task::JoinHandle;
 use crate::beside::Beside;
 use crate::clients::Clients;
 use crate::clock::TrueTime;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, NODES};
 use crate::faults::Faults;
 use crate::focus::Focus;
 use crate::jobs::Rare;
 use crate::options::Options;
 use crate::trace::Trace;
-use crate::{late, look, observe, outlived, receipts, replication, restore, ruin, seeded, sites};
+use crate::{
+    late, look, observe, outlived, receipts, replication, restore, round_trip, ruin, seeded, sites,
+    truth,
+};
 
 /// Duration of a period without faults. Two slow reads fit into it.
 const CALM: Duration = Duration::from_secs(240);
@@ -85,7 +89,7 @@ pub(crate) async fn run(options: &Options) -> Report {
         return of_sites(options, time, &trace).await;
     }
     let mut cluster = Cluster::new(options.seed, time, trace.clone());
-    let focus = options.plant.map(Focus::of).unwrap_or_default();
+    let focus = options.focus().unwrap_or_default();
     let mut faults = Faults::draw(options.seed ^ 0xFA, &focus);
     let stage = Stage {
         options,
@@ -93,7 +97,10 @@ pub(crate) async fn run(options: &Options) -> Report {
         history: Arc::new(History::new()),
         violations: Mutex::default(),
     };
-    if let Err(error) = drive(&mut cluster, &mut faults, &stage).await {
+    tokio::spawn(truth::protection::watch(cluster.network.clone()));
+    let truth = cluster.network.truth();
+    let outcome = drive(&mut cluster, &mut faults, &stage).await;
+    if let Err(error) = truth.verdict().and(outcome) {
         // The errors that clients observed explain more than the step that failed.
         stage.note(stage.history.violations());
         stage.note(vec![error]);
@@ -112,9 +119,11 @@ pub(crate) async fn run(options: &Options) -> Report {
     let counts = [
         ("message lost", messages.lost),
         ("message repeated", messages.repeated),
+        ("release repeated", messages.repeated_releases),
         ("message at a cut line", messages.cut),
     ];
     faults.counts.extend(counts);
+    faults.counts.extend(truth.counts());
     Report {
         seed: options.seed,
         violations: violations.into_inner().unwrap(),
@@ -152,20 +161,53 @@ async fn drive(
     stage: &Stage<'_>,
 ) -> Result<(), String> {
     let options = stage.options;
+    let is_general = options.focus().is_none();
+    let has_round_trip = stage.focus.moves
+        || (is_general
+            && options.rounds != 0
+            && !options.calm
+            && round_trip::is_drawn(options.seed));
+    if has_round_trip {
+        cluster.tuning.level = round_trip::first_level(options.seed);
+    }
     cluster.create().await?;
     let transport: Arc<dyn Transport> = Arc::new(Clients {
         gateways: Arc::clone(&cluster.gateways),
         time: cluster.time,
     });
+    if has_round_trip {
+        *faults.counts.entry("round trip").or_default() += 1;
+        stage.note(round_trip::phase(cluster, &transport, options.seed).await?);
+        if options.rounds == 0 || stage.has_violations() {
+            return Ok(());
+        }
+    }
     let only_replicates = stage.focus.replication || options.rounds == 0;
     if !only_replicates {
         serve(cluster, faults, stage, &transport).await?;
     }
-    let is_drawn = options.plant.is_none() && replication::is_drawn(options.seed);
+    let is_drawn = is_general && replication::is_drawn(options.seed);
     if (only_replicates || is_drawn) && !stage.has_violations() {
         stage.note(replication::phase(cluster, &transport, faults, options).await?);
     }
     Ok(())
+}
+
+/// Makes automatic repair begin early in some runs, and gives it a disk to repair on.
+async fn prepare_repair(cluster: &mut Cluster, stage: &Stage<'_>) -> Result<(), String> {
+    let mut rng = SeededRng::new(stage.options.seed ^ 0xAB);
+    let is_drawn = stage.options.focus().is_none() && rng.chance(1, 3);
+    if !is_drawn && !stage.focus.moves {
+        return Ok(());
+    }
+    cluster.until_level().await?;
+    if cluster.machines.len() as u64 == NODES {
+        cluster.join(false).await?;
+    }
+    // A limit on the rate lets faults hit the middle of a pass.
+    let rate = rng.below(2) * (REPAIR_RATE_MIN << (2 + rng.below(4)));
+    let begin_after_ms = REPAIR_BEGIN_AFTER_MS_MIN + rng.below(15_000);
+    cluster.set_repair(rate, begin_after_ms).await
 }
 
 /// Runs the storms and the quiet period, with their checks.
@@ -189,10 +231,11 @@ async fn serve(
     };
     let workload = Workload::draw(&mut rng, &asked);
     tracing::info!(%workload, faults = ?faults.kinds(), "drawn");
+    prepare_repair(cluster, stage).await?;
     let work = Run::new(workload, Arc::clone(transport), Arc::clone(&stage.history));
     work.prepare().await;
-    let focus = options.plant.is_some().then_some(&stage.focus);
-    let mut beside = Beside::begin(cluster, transport, options.seed, focus).await?;
+    let focus = options.focus();
+    let mut beside = Beside::begin(cluster, transport, options.seed, focus.as_ref()).await?;
     rare_jobs(cluster, faults, stage, &mut rng, &mut beside).await?;
     if stage.has_violations() {
         return Ok(());

@@ -38,6 +38,9 @@ impl Faults {
             Kind::DiesAfterVoting => self.dies_after_voting(cluster).await,
             Kind::GatewayCutOff => self.gateway_cut_off(cluster).await,
             Kind::IndexLost => self.index_lost(cluster).await,
+            Kind::DiskReturns => self.disk_returns(cluster).await,
+            Kind::NodeAbsent => self.node_absent(cluster),
+            Kind::LateReleases => self.late_releases(cluster),
             Kind::ShardDiskFails
             | Kind::JournalFails
             | Kind::DiskFull
@@ -381,6 +384,7 @@ impl Faults {
         };
         if matches!(kind, Kind::Rot | Kind::Misdirected) {
             self.rotten.insert(id);
+            cluster.network.truth().note_damage(id);
         }
         let random = &mut self.random;
         match kind {

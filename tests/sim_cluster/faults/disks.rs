@@ -7,7 +7,6 @@ use cairn_world::sim::{Fault, FaultOn, SeededRng, SimDisk};
 
 use crate::cluster::Cluster;
 
-const CAPACITY: u64 = 1 << 40;
 const SEGMENTS: &str = "segments";
 const JOURNAL: &str = "journal";
 /// Number of bytes in a journal file that are searched for data to damage.
@@ -118,7 +117,7 @@ pub(super) fn fill(cluster: &Cluster, id: u64, random: &mut SeededRng) -> bool {
 /// Restores the original capacity.
 pub(super) fn give_room(cluster: &Cluster, id: u64) {
     if let Some(machine) = cluster.machines.get(&id) {
-        machine.shards.set_capacity(CAPACITY);
+        machine.shards.set_capacity(machine.capacity);
     }
 }
 

@@ -16,6 +16,7 @@ use cairn_rpc::{
 use cairn_storage_node::StorageNode;
 use tokio::sync::Mutex;
 
+use super::releases::ReleaseCall;
 use super::{Network, Services};
 use crate::process::Process;
 
@@ -36,7 +37,7 @@ fn unavailable(why: &str) -> ShardError {
 
 impl RemoteShards {
     /// Runs `work` on the remote storage node after the delay of its disks.
-    async fn there<T, F>(
+    pub(super) async fn there<T, F>(
         &self,
         work: impl FnOnce(Arc<StorageNode>) -> F + Send + 'static,
     ) -> Result<T, ShardError>
@@ -151,9 +152,13 @@ impl ShardRelease for RemoteShards {
         generation: u16,
         shards: Vec<ReleasedShard>,
     ) -> Result<(), ShardError> {
-        let work =
-            async move |storage: Arc<StorageNode>| storage.release(disk, generation, shards).await;
-        self.there(work).await
+        let call = ReleaseCall {
+            to: self.to,
+            disk,
+            generation,
+            shards,
+        };
+        call.send(self).await
     }
 }
 

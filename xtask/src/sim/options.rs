@@ -4,8 +4,8 @@ use crate::test::Length;
 
 /// Help text of the command.
 pub(crate) const USAGE: &str = "usage: cargo xtask sim [--seeds N] [--hours H] [--first S] [--rounds N] [--minutes N] \
-[--plant BUG] [--sites N] [--receipts] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
-cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG] [--sites N] [--receipts] [--calm] [--restore] [--trace FILE] [--log FILTER]";
+[--plant BUG] [--sites N] [--receipts] [--moves] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
+cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG] [--sites N] [--receipts] [--moves] [--calm] [--restore] [--trace FILE] [--log FILTER]";
 
 /// Options of a sweep, of a hunt or of one run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +32,8 @@ pub(crate) struct Options {
     pub(crate) sites: Option<u64>,
     /// Runs four clusters with logs of receipts, which are witnesses of each other.
     pub(crate) receipts: bool,
+    /// Concentrates on moves, releases and automatic repair.
+    pub(crate) moves: bool,
     /// Runs without faults.
     pub(crate) calm: bool,
     /// Restores the cluster from a backup after every storm.
@@ -54,6 +56,7 @@ impl Options {
             plant: None,
             sites: None,
             receipts: false,
+            moves: false,
             calm: false,
             restore: false,
             shown: Vec::new(),
@@ -95,6 +98,7 @@ impl Options {
             match *word {
                 "--hunt" => options.hunt = true,
                 "--receipts" => options.receipts = true,
+                "--moves" => options.moves = true,
                 "--calm" => options.calm = true,
                 "--restore" => options.restore = true,
                 _ => {
@@ -152,6 +156,7 @@ impl Options {
                 .flat_map(|sites| ["--sites".to_owned(), sites.to_string()]),
         );
         words.extend(self.receipts.then(|| "--receipts".to_owned()));
+        words.extend(self.moves.then(|| "--moves".to_owned()));
         words.extend(self.calm.then(|| "--calm".to_owned()));
         words.extend(self.restore.then(|| "--restore".to_owned()));
         words

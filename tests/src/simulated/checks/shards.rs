@@ -26,8 +26,6 @@ pub struct Row {
     pub state: State,
     /// The disk of each shard, by shard number.
     pub disks: Vec<DiskId>,
-    /// Further disks that may have a shard, because of finished or running moves.
-    pub former: BTreeSet<DiskId>,
     /// Shards that are recorded as missing.
     pub missing: BTreeSet<u8>,
     /// Whether a read or a scrub of the chunk has failed.
@@ -133,10 +131,23 @@ pub fn garbage(rows: &[Row], inventory: &Inventory) -> Vec<String> {
     wrong
 }
 
+/// Checks that no disk has a shard of a live chunk that belongs on another disk. Other garbage takes longer to delete.
+#[must_use]
+pub fn strays(rows: &[Row], inventory: &Inventory) -> Vec<String> {
+    let live = rows.iter().filter(|row| row.state == State::Live);
+    let live: Vec<Row> = live.cloned().collect();
+    let incarnations: BTreeSet<Incarnation> = live.iter().map(|row| row.incarnation).collect();
+    let mut inventory = inventory.clone();
+    for found in inventory.values_mut() {
+        found.retain(|one| incarnations.contains(&one.incarnation));
+    }
+    garbage(&live, &inventory)
+}
+
 fn place(row: &Row, shard: u8, disk: &DiskId) -> Result<(), String> {
     match row.disks.get(usize::from(shard)) {
         None => Err(format!("the chunk has only {} shards", row.disks.len())),
-        Some(home) if home == disk || row.former.contains(disk) => Ok(()),
+        Some(home) if home == disk => Ok(()),
         Some(home) => Err(format!("it belongs on {home:?}")),
     }
 }
@@ -173,7 +184,6 @@ mod tests {
             incarnation: incarnation(1),
             state: State::Live,
             disks: vec![disk(0), disk(1), disk(2)],
-            former: BTreeSet::from([disk(9)]),
             missing: BTreeSet::new(),
             suspect: false,
         }
@@ -198,10 +208,16 @@ mod tests {
     fn a_chunk_with_all_shards_has_no_errors() {
         assert_eq!(not_healed(&[row()], &whole()), Vec::<String>::new());
         assert_eq!(garbage(&[row()], &whole()), Vec::<String>::new());
+        assert!(not_healed(&[], &Inventory::new()).is_empty());
+    }
+
+    #[test]
+    fn a_copy_on_a_disk_that_the_slot_has_left_is_reported() {
         let mut moved = whole();
         moved.insert(disk(9), vec![found(2)]);
-        assert_eq!(garbage(&[row()], &moved), Vec::<String>::new());
-        assert!(not_healed(&[], &Inventory::new()).is_empty());
+        assert_eq!(garbage(&[row()], &moved).len(), 1);
+        assert_eq!(strays(&[row()], &moved).len(), 1);
+        assert!(strays(&[], &moved).is_empty());
     }
 
     #[test]

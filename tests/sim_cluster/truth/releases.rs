@@ -1,0 +1,79 @@
+//! Checks every shard that a release deletes, at the moment of its deletion. Repair would hide the loss soon after.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cairn_metadata::Metadata;
+use cairn_model::DiskId;
+use cairn_rpc::ShardFound;
+use cairn_state::query;
+use cairn_store::View;
+use cairn_wire::metadata::answer::Answer as Kind;
+use cairn_wire::metadata::query::Query as Asked;
+use cairn_wire::metadata::{ChunkKey, ClusterAnswer, GetChunks, Query};
+
+use super::{DiskTruth, Holding, ReplicaProgress, is_lost, node_of, row_of, slot_disks};
+use crate::network::Services;
+
+impl DiskTruth {
+    /// Checks that none of the shards was needed that a release has just deleted from a disk.
+    pub(crate) fn check_release(&self, running: &[Services], disk: DiskId, deleted: &[ShardFound]) {
+        let Some(metadata) = self.newest_replica(running) else {
+            return;
+        };
+        let view = metadata.host().stale_view();
+        let Ok(cluster) = query::cluster(view.as_ref()) else {
+            return;
+        };
+        self.count("released shard checked", deleted.len());
+        let holdings = self.holdings(running);
+        for shard in deleted.iter().filter(|shard| is_live(view.as_ref(), shard)) {
+            if let Some(why) = why_needed(&cluster, &holdings, disk, shard) {
+                let ShardFound { chunk, shard, .. } = shard;
+                self.note_violation(format!(
+                    "a release has deleted {why}: shard {shard} of {chunk:?} on {disk:?}"
+                ));
+            }
+        }
+    }
+
+    /// The replica that has applied the most, unless one that is down had applied more.
+    fn newest_replica<'a>(&self, running: &'a [Services]) -> Option<&'a Arc<Metadata>> {
+        let replicas = running.iter().filter_map(|one| one.metadata.as_ref());
+        let newest = replicas.max_by_key(|metadata| ReplicaProgress::of(metadata))?;
+        (ReplicaProgress::of(newest) >= self.state().ended_replicas).then_some(newest)
+    }
+}
+
+fn is_live(view: &dyn View, shard: &ShardFound) -> bool {
+    let chunks = vec![ChunkKey::from(shard.chunk)];
+    let query = Some(Asked::GetChunks(GetChunks { chunks }));
+    let answer = query::answer(view, Query { query }).ok();
+    let Some(Kind::Chunks(rows)) = answer.and_then(|answer| answer.answer) else {
+        return false;
+    };
+    let incarnation = shard.incarnation.to_bytes();
+    (rows.chunks.iter()).any(|row| row.live && row.incarnation == incarnation.as_slice())
+}
+
+/// Why a deleted shard of a live chunk was needed, if it was.
+///
+/// A slot that is only on its way back to the disk does not need it, because the move provides every shard. A copy on a
+/// machine that was destroyed counts, because the release may have been sent before.
+fn why_needed(
+    cluster: &ClusterAnswer,
+    holdings: &BTreeMap<u64, Holding>,
+    disk: DiskId,
+    shard: &ShardFound,
+) -> Option<&'static str> {
+    let homes = slot_disks(row_of(cluster, shard.incarnation)?, shard.shard);
+    let is_home = homes.iter().all(|home| **home == disk.0.as_slice());
+    if is_home && !is_lost(cluster, &disk.0) {
+        return Some("a shard from the present disk of its slot");
+    }
+    let nodes = homes.iter().filter_map(|home| node_of(cluster, home));
+    let mut at_homes = nodes.filter_map(|node| holdings.get(&node));
+    let has_copy = at_homes.any(|holding| holding.may_have(shard.incarnation, shard.shard))
+        || (holdings.values()).any(|holding| holding.has(shard.incarnation, shard.shard));
+    (!has_copy).then_some("the only copy of a shard")
+}
