@@ -238,6 +238,9 @@ impl RepairFacts<'_> {
         if !moving.is_empty() && moving.iter().all(is_copied) {
             all.push("The moving slots are copied, and wait for the end of uploads that began before they moved.".to_owned());
         }
+        if !notes.remaining.is_empty() && !placement::is_weighed(self.cluster) {
+            all.push("Nothing is balanced until every disk has reported its size.".to_owned());
+        }
         if self.cluster.frozen_since != 0 {
             all.push(
                 "Nothing is balanced or released until the check after the restore has ended."

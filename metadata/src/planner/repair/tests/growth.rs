@@ -1,8 +1,7 @@
 //! Moves with the index by incarnation, their rate and their state, and disks that are emptied without an operator.
 
 use cairn_model::format_version::LEVEL_OF_RECEIPTS;
-use cairn_state::testing::raise;
-use cairn_wire::metadata::{IndexChunks, Remedy};
+use cairn_wire::metadata::{DiskRoom, IndexChunks, Remedy, WeighDisks};
 
 use super::*;
 
@@ -20,6 +19,20 @@ pub(super) fn stored_at(state: State, chunks: u8) -> Arc<Fake> {
     }
     fake.with(|state| state.done(end(session)));
     fake
+}
+
+pub(super) fn raise_level(fake: &Fake) {
+    fake.with(|state| *state = std::mem::take(state).raised());
+}
+
+/// Gives all disks the same size.
+fn weigh(fake: &Fake) {
+    let room = |name| DiskRoom {
+        disk: disk(name),
+        usable: limits::GIB,
+    };
+    let rooms = (1..=6).map(room).collect();
+    fake.with(|state| state.done(Command::WeighDisks(WeighDisks { rooms })));
 }
 
 fn orders(fake: &Fake) -> usize {
@@ -136,7 +149,7 @@ async fn an_older_store_is_indexed_and_then_counted() {
     let state = fake.answer(&clock);
     assert!(state.counting);
     assert_eq!((state.least_spare, state.waiting_bytes), (Some(1), 0));
-    fake.with(|state| state.done(raise(cairn_model::format_version::FEATURE_LEVEL)));
+    raise_level(&fake);
     assert!(fake.answer(&clock).counting);
     let index = Command::IndexChunks(IndexChunks {});
     fake.propose(0, 0, index).await.unwrap();
@@ -159,6 +172,9 @@ async fn a_silent_disk_is_emptied_and_stays_a_member() {
     assert_eq!(state.away[0].remedy(), Remedy::Emptied);
     assert_eq!(state.least_spare, None);
     set_away(&fake, 2, false);
+    settle(&mut repair, &clock).await;
+    assert!(fake.answer(&clock).obstacles[0].contains("size"));
+    weigh(&fake);
     settle(&mut repair, &clock).await;
     let cluster = fake.with(|state| view(state));
     let mut rows = cluster.partitions.iter();

@@ -1,8 +1,7 @@
 //! The release of moved slots, together with the moves.
 
-use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_RECEIPTS};
+use cairn_model::format_version::LEVEL_OF_RECEIPTS;
 use cairn_rpc::{DiskSlots, ReleasedShard, ShardRelease, StrayPage};
-use cairn_state::testing::raise;
 
 use super::growth::{stored, stored_at};
 use super::*;
@@ -115,7 +114,7 @@ async fn what_moves_of_an_older_level_left_behind_is_released() {
     drain(&fake, &clock).await;
     release(&fake, &clock).await;
     assert_eq!(held_by(&fake, 2).len(), 16);
-    fake.with(|state| state.done(raise(FEATURE_LEVEL)));
+    super::growth::raise_level(&fake);
     release(&fake, &clock).await;
     assert_eq!((held_by(&fake, 2).len(), releases(&fake)), (0, 0));
     assert_eq!(fake.whole(1..=16), 16);
