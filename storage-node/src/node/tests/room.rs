@@ -76,8 +76,11 @@ fn a_full_disk_gives_back_what_little_is_dead() {
         };
         list.push(name);
     }
-    gone.iter().for_each(|name| rig.delete(*name).unwrap());
-    rig.maintenance();
+    // Each of these deletions takes a unit, and the headroom of this small disk has too few for all of them.
+    for part in gone.chunks(gone.len().div_ceil(2)) {
+        part.iter().for_each(|name| rig.delete(*name).unwrap());
+        rig.maintenance();
+    }
     assert!(free(&rig, rig.disk) >= SEGMENT);
     rig.put(Name::new(50_000, LARGE)).unwrap();
     assert!(kept.iter().all(|name| rig.get(*name) == Found::Exact));
