@@ -3,7 +3,7 @@
 use cairn_model::format_version::LEVEL_OF_RECEIPTS;
 use cairn_rpc::{DiskSlots, ReleasedShard, ShardRelease, StrayPage};
 
-use super::growth::{stored, stored_at};
+use super::growth::{raise_level, stored, stored_at};
 use super::*;
 use crate::planner::release_slots::ReleaseSlots;
 
@@ -114,7 +114,7 @@ async fn what_moves_of_an_older_level_left_behind_is_released() {
     drain(&fake, &clock).await;
     release(&fake, &clock).await;
     assert_eq!(held_by(&fake, 2).len(), 16);
-    super::growth::raise_level(&fake);
+    raise_level(&fake);
     release(&fake, &clock).await;
     assert_eq!((held_by(&fake, 2).len(), releases(&fake)), (0, 0));
     assert_eq!(fake.whole(1..=16), 16);
