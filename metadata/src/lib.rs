@@ -13,7 +13,6 @@
 mod backup;
 mod builds;
 mod disk_health;
-pub mod journal;
 pub mod keys;
 pub mod mirror;
 mod older_gateways;
@@ -28,6 +27,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
+pub use cairn_journal as journal;
 pub use planner::Planner;
 pub use secrets::{KeyError, recorded_check};
 pub use service::{Machine, Metadata};

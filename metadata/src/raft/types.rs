@@ -144,26 +144,6 @@ fn invalid(error: impl fmt::Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error.to_string())
 }
 
-impl From<LogPosition> for Position {
-    fn from(position: LogPosition) -> Self {
-        Self {
-            term: position.term,
-            leader: position.leader,
-            index: position.index,
-        }
-    }
-}
-
-impl From<&Position> for LogPosition {
-    fn from(message: &Position) -> Self {
-        Self {
-            term: message.term,
-            leader: message.leader,
-            index: message.index,
-        }
-    }
-}
-
 /// The sets of voters (two during a change) and all nodes.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct MembershipMessage {

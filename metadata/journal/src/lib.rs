@@ -39,13 +39,14 @@ mod renewal;
 mod segments;
 mod settings;
 mod sweep;
-pub(crate) mod two_slot;
+pub mod two_slot;
 mod writer;
 
 pub use log::{Done, Journal, JournalState, JournalUsage};
 pub use settings::{Driver, JournalSettings};
 
 use bytes::Bytes;
+use cairn_wire::raft::Position;
 
 /// The position of an entry in the log, in the order of Raft's log ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -56,6 +57,26 @@ pub struct LogPosition {
     pub leader: u64,
     /// The index of the entry.
     pub index: u64,
+}
+
+impl From<LogPosition> for Position {
+    fn from(position: LogPosition) -> Self {
+        Self {
+            term: position.term,
+            leader: position.leader,
+            index: position.index,
+        }
+    }
+}
+
+impl From<&Position> for LogPosition {
+    fn from(message: &Position) -> Self {
+        Self {
+            term: message.term,
+            leader: message.leader,
+            index: message.index,
+        }
+    }
 }
 
 /// The vote of a member.

@@ -1,7 +1,7 @@
 //! A model of the journal, which tests compare with the real one.
 
 use bytes::Bytes;
-use cairn_metadata::journal::{
+use cairn_journal::{
     Driver, Journal, JournalError, JournalSettings, JournalState, LogEntry, LogPosition, Vote,
 };
 use cairn_world::Disk;

@@ -1,7 +1,7 @@
 //! The journal with its own thread, on simulated and real files.
 
 use super::model::{Change, Content, entry, open_with, run, settings, submit};
-use cairn_metadata::journal::{Driver, Journal, JournalSettings, Vote};
+use cairn_journal::{Driver, Journal, JournalSettings, Vote};
 use cairn_world::Disk;
 use cairn_world::real::{OsEntropy, RealDisk};
 use cairn_world::sim::SimDisk;

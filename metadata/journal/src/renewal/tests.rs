@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::journal::{Driver, JournalSettings, LogEntry, LogPosition};
+use crate::{Driver, JournalSettings, LogEntry, LogPosition};
 use cairn_world::sim::{SimDisk, SimEntropy};
 use cairn_world::{Access, Disk, OpenMode};
 

@@ -16,11 +16,11 @@ const SLOT_LEN: usize = 4_096;
 const MAGIC: u64 = u64::from_le_bytes(*b"CAIRNTS1");
 const HEAD_LEN: usize = 20;
 /// The longest value.
-pub(crate) const VALUE_LEN_MAX: usize = SLOT_LEN - HEAD_LEN - 8;
+pub const VALUE_LEN_MAX: usize = SLOT_LEN - HEAD_LEN - 8;
 
 /// An open two-slot file.
 #[derive(Debug)]
-pub(crate) struct TwoSlot {
+pub struct TwoSlot {
     file: Arc<dyn DiskFile>,
     /// The checksum covers this name, so that one kind of file is never read as another.
     kind: &'static [u8],
@@ -30,7 +30,10 @@ pub(crate) struct TwoSlot {
 impl TwoSlot {
     /// Creates the file with a first value, which is durable when the function returns. An existing file is
     /// overwritten, so the caller must know that it has no valid value.
-    pub(crate) fn create(
+    ///
+    /// # Errors
+    /// The disk fails, or the value is too long.
+    pub fn create(
         disk: &dyn Disk,
         name: &str,
         kind: &'static [u8],
@@ -61,7 +64,10 @@ impl TwoSlot {
 
     /// Opens the file and reads its value. The file is `None` if it does not exist, and the value is `None` if neither
     /// slot is valid.
-    pub(crate) fn open(
+    ///
+    /// # Errors
+    /// The disk fails.
+    pub fn open(
         disk: &dyn Disk,
         name: &str,
         kind: &'static [u8],
@@ -96,7 +102,10 @@ impl TwoSlot {
     }
 
     /// Replaces the value. The new value is durable when the function returns.
-    pub(crate) fn write(&mut self, value: &[u8]) -> io::Result<()> {
+    ///
+    /// # Errors
+    /// The disk fails, or the value is too long.
+    pub fn write(&mut self, value: &[u8]) -> io::Result<()> {
         let sequence = self.sequence + 1;
         let mut block = AlignedBuf::zeroed(SLOT_LEN);
         encode(self.kind, sequence, value, block.as_mut_slice())?;

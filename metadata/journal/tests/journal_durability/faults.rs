@@ -1,7 +1,7 @@
 //! Disk errors. After the first one the journal acknowledges nothing any more.
 
 use super::model::{Change, Content, Workload, entry, open, open_with, run, settings};
-use cairn_metadata::journal::{JournalError, JournalSettings, Vote};
+use cairn_journal::{JournalError, JournalSettings, Vote};
 use cairn_world::sim::{Fault, FaultOn, SimDisk};
 use cairn_world::{Access, Disk as _, OpenMode};
 

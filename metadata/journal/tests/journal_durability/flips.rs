@@ -1,7 +1,7 @@
 //! Damage on the disk while the journal is closed. The journal either reports it, or still has all entries.
 
 use super::model::{Change, Content, Seen, Workload, entry, open, open_with, run, settings};
-use cairn_metadata::journal::{JournalError, Vote};
+use cairn_journal::{JournalError, Vote};
 use cairn_world::Disk;
 use cairn_world::sim::SimDisk;
 

@@ -1,7 +1,7 @@
 //! Power failures at every disk operation of a workload.
 
 use super::model::{Change, Content, Seen, Workload, check_committed, entry, open, outcomes, run};
-use cairn_metadata::journal::{Journal, LogPosition};
+use cairn_journal::{Journal, LogPosition};
 use cairn_world::sim::SimDisk;
 
 const CHANGES: usize = 40;
@@ -181,7 +181,7 @@ fn the_committed_pointer_reaches_the_disk_only_after_its_entry() {
     let disk = SimDisk::new(1);
     let journal = open(&disk).unwrap();
     let vote = |term| {
-        Change::Vote(cairn_metadata::journal::Vote {
+        Change::Vote(cairn_journal::Vote {
             term,
             leader: 3,
             committed: true,
