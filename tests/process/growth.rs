@@ -34,8 +34,9 @@ fn site_on(mebibytes: &[u32], used: usize) -> Option<(Site, SmallDisks)> {
 
 fn members(server: &Server<'_>) -> Vec<Value> {
     let told = must_run(&mut server.admin(&["cluster", "--json"]));
-    let mut cluster: Value = serde_json::from_str(&told).expect("the answer is JSON");
-    serde_json::from_value(cluster["disks"].take()).expect("the answer lists the disks")
+    let cluster: Value = serde_json::from_str(&told).expect("the answer is JSON");
+    let disks = cluster.get("disks").and_then(Value::as_array);
+    disks.expect("the answer lists the disks").clone()
 }
 
 fn is_moving(server: &Server<'_>) -> bool {
