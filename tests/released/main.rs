@@ -13,6 +13,7 @@ mod cluster_snapshot;
 mod cluster_upgrade;
 mod cluster_versions;
 mod contents;
+mod growth;
 mod offered;
 mod receipts;
 mod release;

@@ -33,6 +33,8 @@ pub struct Site {
     pub credentials_given: bool,
     /// A command that starts the server, such as strace.
     pub wrapper: Vec<String>,
+    /// The binary of the server, if it is not the one under test.
+    pub program: Option<PathBuf>,
     /// File for the output of the server.
     log: PathBuf,
     /// The temporary folder. It is deleted with the site.
@@ -79,6 +81,7 @@ impl Site {
             arguments: Vec::new(),
             credentials_given: true,
             wrapper: Vec::new(),
+            program: None,
             log,
             _home: home,
         }
@@ -140,7 +143,8 @@ impl Site {
         let errors = log.try_clone().expect("the log file is writable");
         let mut line: Vec<std::ffi::OsString> =
             self.wrapper.iter().map(std::ffi::OsString::from).collect();
-        line.push(binary::cairn().into());
+        let server = self.program.as_ref().unwrap_or_else(|| binary::cairn());
+        line.push(server.into());
         let (program, leading) = line.split_first().expect("the command line has a program");
         let mut command = Command::new(program);
         command.args(leading).arg("server").args(&self.directories);
