@@ -13,8 +13,8 @@
 //!   `-- background  reclaim (punch holes), compact, scrub; one step at a time
 //! ```
 //!
-//! Each disk has reader threads, writer threads, a committer thread and a background thread. They
-//! only call the steps of `Volume`. With [`Drive::Inline`] the same steps run on
+//! Each disk has reader threads, writer threads, a committer thread, a background thread and a thread
+//! for the reads of repair. They only call the steps of `Volume`. With [`Drive::Inline`] the same steps run on
 //! the caller's thread, which makes simulations deterministic.
 //!
 //! [`Rebuilder`] reconstructs a shard on one of the node's disks from shards on other disks.
@@ -35,8 +35,8 @@ mod volume;
 
 pub use background::{BackgroundStep, Progress, ScrubReport};
 pub use node::{
-    DirectoryNotes, DiskReport, DiskSource, DiskState, DiskStatus, PartitionUpdate, RowUpdate,
-    StorageNode,
+    DirectoryNotes, DiskReport, DiskSource, DiskState, DiskStatus, DiskTiming, PartitionUpdate,
+    RowUpdate, StorageNode,
 };
 pub use rebuild::Rebuilder;
 pub use settings::{Drive, Settings, SettingsError};

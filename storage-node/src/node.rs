@@ -7,12 +7,14 @@ mod partitions;
 mod release;
 mod repair;
 mod report;
+mod share;
 mod threads;
+mod timing;
 mod upload;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, AtomicU64};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -31,9 +33,10 @@ use tokio::sync::{Semaphore, oneshot};
 use crate::background::Progress;
 use crate::format::Shape;
 use crate::settings::{Drive, Settings};
+use crate::thread_pool::ThreadPool;
 use crate::tuning::{OPEN_UPLOADS, UPLOADS_FEW};
 use crate::volume::{
-    Damage, IndexEngine, Job, OpenError, Purpose, Reservation, ScrubCounts, Volume,
+    Damage, IndexEngine, Job, OpenError, Purpose, Reservation, ScrubCounts, Source, Volume,
 };
 use maintenance::Maintenance;
 use partitions::{Access, Partitions};
@@ -41,7 +44,10 @@ pub use partitions::{PartitionUpdate, RowUpdate};
 use repair::Rebuilds;
 pub(crate) use repair::{Existing, Repair};
 pub use report::{DiskReport, DiskState, DiskStatus};
+use share::DiskShare;
 use threads::DiskThreads;
+pub use timing::DiskTiming;
+use timing::InlineTiming;
 use upload::Upload;
 
 /// A data directory and the index engine that belongs to it.
@@ -66,11 +72,13 @@ struct OpenDisk {
     volume: Arc<Volume>,
     uploads: Arc<Semaphore>,
     rebuilds: Rebuilds,
+    share: Arc<DiskShare>,
     /// Locked from the check of a release until it is durable.
     releasing: Arc<tokio::sync::Mutex<()>>,
     maintenance: Arc<Maintenance>,
     /// `None` with [`Drive::Inline`].
     threads: Option<DiskThreads>,
+    timing: OnceLock<InlineTiming>,
 }
 
 /// What a process knows about its directories, besides the state of the open disks.
@@ -120,7 +128,7 @@ impl StorageNode {
         Self::open_with_clock(cluster, node, disks, settings, entropy, &clock)
     }
 
-    /// Like [`StorageNode::open`], with the clock by which the disks are scrubbed.
+    /// Like [`StorageNode::open`], with the clock that paces scrubbing and repair.
     ///
     /// # Errors
     /// Those of [`StorageNode::open`].
@@ -198,9 +206,11 @@ impl StorageNode {
             volume,
             uploads: Arc::new(Semaphore::new(OPEN_UPLOADS)),
             rebuilds: Rebuilds::default(),
+            share: Arc::new(DiskShare::new(clock)),
             releasing: Arc::default(),
             maintenance,
             threads,
+            timing: OnceLock::new(),
         };
         self.disks.insert(disk.volume.id(), Arc::new(disk));
         Ok(())
@@ -339,6 +349,14 @@ impl StorageNode {
         Ok(open)
     }
 
+    fn disk_to_read(&self, read: &ShardRead) -> Result<&Arc<OpenDisk>, ShardError> {
+        let disk = self.disk_at(read.disk, read.incarnation, read.epoch, Access::Read)?;
+        if buggify("node-takes-no-read") {
+            return Err(ShardError::Unavailable("the disk is busy".to_owned()));
+        }
+        Ok(disk)
+    }
+
     /// Validates the header of a client's shard before any space is reserved for it.
     fn shape(&self, header: &ShardHeader) -> Result<Shape, ShardError> {
         fence::check(&self.generation, header.incarnation.generation)?;
@@ -370,11 +388,33 @@ impl OpenDisk {
         &self,
         work: impl FnOnce(&Volume) -> Result<T, ShardError> + Send + 'static,
     ) -> Result<T, ShardError> {
-        let Some(threads) = &self.threads else {
-            return work(&self.volume);
+        let _reader = self.modelled_reader().await;
+        let readers = self.threads.as_ref().map(|threads| &threads.readers);
+        self.read_on(readers, work).await
+    }
+
+    /// Runs `work` as a step of repair, when it is its turn.
+    async fn on_repair_reader<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Volume) -> Result<T, ShardError> + Send + 'static,
+    ) -> Result<T, ShardError> {
+        let _turn = self.share.turn().await;
+        let reader = self.threads.as_ref().map(|threads| &threads.repair_reader);
+        self.read_on(reader, work).await
+    }
+
+    async fn read_on<T: Send + 'static>(
+        &self,
+        threads: Option<&ThreadPool>,
+        work: impl FnOnce(&Volume) -> Result<T, ShardError> + Send + 'static,
+    ) -> Result<T, ShardError> {
+        let Some(threads) = threads else {
+            let outcome = work(&self.volume);
+            self.elapse().await;
+            return outcome;
         };
         let volume = Arc::clone(&self.volume);
-        let outcome = threads.readers.send(move || work(&volume))?;
+        let outcome = threads.send(move || work(&volume))?;
         let outcome = trace::span(Kind::Internal, "read disk".into(), outcome);
         outcome.await.map_err(|_| lost())?
     }
@@ -400,7 +440,9 @@ impl OpenDisk {
         }
         let volume = Arc::clone(&self.volume);
         let Some(threads) = &self.threads else {
-            return Reservation::new(&volume, purpose);
+            let reservation = Reservation::new(&volume, purpose);
+            self.elapse().await;
+            return reservation;
         };
         let outcome = threads
             .writers
@@ -414,6 +456,7 @@ impl OpenDisk {
     ) -> Result<(), ShardError> {
         let (ack, outcome) = oneshot::channel();
         self.volume.submit(job(ack))?;
+        self.elapse().await;
         let outcome = trace::span(Kind::Internal, "flush disk".into(), outcome);
         outcome.await.map_err(|_| lost())?
     }
@@ -458,17 +501,18 @@ impl ShardService for StorageNode {
     }
 
     async fn read(&self, read: ShardRead) -> Result<ShardCells, ShardError> {
-        let disk = self.disk_at(read.disk, read.incarnation, read.epoch, Access::Read)?;
-        if buggify("node-takes-no-read") {
-            return Err(ShardError::Unavailable("the disk is busy".to_owned()));
-        }
+        let disk = self.disk_to_read(&read)?;
         // This saves popular objects the way to a reader thread and back.
         let (found, rest) = match disk.volume.read_now(&read) {
             Some((found, None)) => return Ok(found),
             Some((found, Some(rest))) => (Some(found), rest),
             None => (None, read),
         };
-        let others = disk.on_reader(move |volume| volume.read(&rest)).await?;
+        // The job holds the request, because it runs even if the client no longer waits.
+        let request = disk.share.begin_request();
+        let job = move |volume: &Volume| Ok((volume.read(&rest, Source::Cache), request));
+        let (others, _request) = disk.on_reader(job).await?;
+        let others = others?;
         Ok(match found {
             Some(found) => found.followed_by(others),
             None => others,
@@ -476,8 +520,10 @@ impl ShardService for StorageNode {
     }
 
     async fn read_for_repair(&self, read: ShardRead) -> Result<ShardCells, ShardError> {
-        let _turn = self.disk(read.disk)?.rebuilds.reading.lock().await;
-        self.read(read).await
+        let disk = self.disk_to_read(&read)?;
+        // No other reader needs these bytes, and one long read takes fewer seeks than those through the page cache.
+        let job = move |volume: &Volume| volume.read(&read, Source::Disk);
+        disk.on_repair_reader(job).await
     }
 
     async fn delete(

@@ -64,7 +64,6 @@ impl Rebuilder {
     ) -> Result<(), ShardError> {
         let mut upload = None;
         for window in windows(sources.order()) {
-            repair.yield_to_clients(self.clock.as_ref()).await;
             let cells = sources.cells(window).await?;
             // Space is reserved only after the first cells are available.
             let mut open = match upload.take() {
@@ -78,7 +77,7 @@ impl Rebuilder {
             return Err(ShardError::Refused("a chunk cannot be empty"));
         };
         let held = repair.hold(upload, table).await?;
-        repair.swap(held, former, self.clock.as_ref()).await
+        repair.swap(held, former).await
     }
 
     /// Whether the existing record equals what the data cells of the sources give.
@@ -89,7 +88,6 @@ impl Rebuilder {
         entry: &Entry,
     ) -> Result<bool, ShardError> {
         for window in windows(sources.order()) {
-            repair.yield_to_clients(self.clock.as_ref()).await;
             let expected = sources.cells(window.clone()).await?;
             let found = repair.read(entry, window, false).await?;
             // The record was good before, so it has moved or was deleted since.
@@ -103,7 +101,7 @@ impl Rebuilder {
 
     async fn carry_out(&self, order: Rebuild) -> Result<Rebuilt, ShardError> {
         let repair = self.node.repair(&order).await?;
-        let existing = repair.look(self.clock.as_ref()).await?;
+        let existing = repair.look().await?;
         let thorough = order.thorough && repair.is_parity();
         let (former, why) = match &existing {
             Existing::Good(_) if !thorough => return Ok(Rebuilt::Found),

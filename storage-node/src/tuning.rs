@@ -103,8 +103,15 @@ pub(crate) const REBUILD_ORDERS: usize = 64;
 pub(crate) const REBUILD_WINDOW: u64 = 4 << 20;
 /// How long a rebuild waits for one source.
 pub(crate) const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often each step of a rebuild lets foreground work go first.
-pub(crate) const REBUILD_YIELDS: u32 = 5;
+/// For how long after the last request of a client a disk expects more of them.
+pub(crate) const CLIENTS_EXPECTED_FOR: Duration = Duration::from_secs(10);
+/// While clients keep a disk busy, the pause after a step of repair is this many times as long as the step.
+pub(crate) const REPAIR_PAUSE_FACTOR: u32 = 4;
+/// The longest such pause. Other steps wait during it, and must not run into [`SOURCE_TIMEOUT`].
+pub(crate) const REPAIR_PAUSE_MAX: Duration = Duration::from_millis(100);
+/// Bytes per read with which a rebuild verifies a record on a disk that has clients. A hard disk transfers them in less
+/// time than a seek takes.
+pub(crate) const SHARED_READ_LEN: u64 = 1 << 20;
 /// The default time within which every record is verified.
 pub(crate) const SCRUB_PERIOD: Duration = Duration::from_secs(14 * 86_400);
 /// The shortest period that can be configured.

@@ -12,21 +12,20 @@
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_erasure::CellTable;
 use cairn_model::ChunkId;
 use cairn_model::planted::{Bug, planted};
 use cairn_rpc::{Rebuild, ShardCells, ShardError, ShardRead, ShardTrailer};
-use cairn_world::{Clock, buggify};
-use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
+use cairn_world::buggify;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::partitions::Access;
 use super::upload::Upload;
 use super::{OpenDisk, StorageNode};
 use crate::format::Shape;
-use crate::tuning::{READ_LEN, REBUILD_ORDERS, REBUILD_YIELDS, REBUILDS};
+use crate::tuning::{READ_LEN, REBUILD_ORDERS, REBUILDS, SHARED_READ_LEN};
 use crate::volume::{Entry, Purpose, Reservation, Source, Unreadable};
 
 /// How often the check of a record is tried if the record moves each time.
@@ -48,9 +47,6 @@ pub(crate) enum Existing {
 pub(super) struct Rebuilds {
     accepted: Arc<Semaphore>,
     running: Arc<Semaphore>,
-    /// Locked while the disk is read as a source of a rebuild. All disks rebuild at once, and their reads would
-    /// otherwise occupy every reader thread.
-    pub(super) reading: Mutex<()>,
 }
 
 impl Default for Rebuilds {
@@ -58,7 +54,6 @@ impl Default for Rebuilds {
         Self {
             accepted: Arc::new(Semaphore::new(REBUILD_ORDERS)),
             running: Arc::new(Semaphore::new(REBUILDS)),
-            reading: Mutex::default(),
         }
     }
 }
@@ -121,8 +116,8 @@ impl StorageNode {
 }
 
 impl Repair {
-    /// Checks the existing record. Foreground work has priority.
-    pub(crate) async fn look(&self, clock: &dyn Clock) -> Result<Existing, ShardError> {
+    /// Checks the existing record.
+    pub(crate) async fn look(&self) -> Result<Existing, ShardError> {
         for _ in 0..TRIES {
             let Some(entry) = self.locate().await? else {
                 return Ok(Existing::Absent);
@@ -132,7 +127,7 @@ impl Repair {
             } else if entry.shape != self.shape {
                 "the record has another coding or length".to_owned()
             } else {
-                match self.prove(&entry, clock).await? {
+                match self.prove(&entry).await? {
                     Ok(()) => return Ok(Existing::Good(Box::new(entry))),
                     Err(wrong) => wrong,
                 }
@@ -158,28 +153,24 @@ impl Repair {
 
     /// Reads and verifies all cells of a record, live or not: their stored checksums, the digest of
     /// the cell table, and data cells against that table. Returns the reason if a check fails.
-    pub(crate) async fn prove(
-        &self,
-        entry: &Entry,
-        clock: &dyn Clock,
-    ) -> Result<Result<(), String>, ShardError> {
+    pub(crate) async fn prove(&self, entry: &Entry) -> Result<Result<(), String>, ShardError> {
         if planted(Bug::RebuildUnverified) {
             return Ok(Ok(()));
         }
-        self.verify_cells(entry, clock).await
+        self.verify_cells(entry).await
     }
 
-    async fn verify_cells(
-        &self,
-        entry: &Entry,
-        clock: &dyn Clock,
-    ) -> Result<Result<(), String>, ShardError> {
+    async fn verify_cells(&self, entry: &Entry) -> Result<Result<(), String>, ShardError> {
         let shape = self.shape;
-        let step = (READ_LEN / u64::from(shape.coding.cell())).max(1);
+        let read_len = if self.disk.share.has_clients() {
+            SHARED_READ_LEN
+        } else {
+            READ_LEN
+        };
+        let step = (read_len / u64::from(shape.coding.cell())).max(1);
         let mut table = None;
         let mut first = 0;
         while first < shape.cells() {
-            self.yield_to_clients(clock).await;
             let end = (first + step).min(shape.cells());
             let found = match self.read(entry, first..end, table.is_none()).await? {
                 Ok(found) => found,
@@ -226,7 +217,7 @@ impl Repair {
         let entry = *entry;
         let found = self
             .disk
-            .on_reader(
+            .on_repair_reader(
                 move |volume| match volume.read_entry(&entry, &read, Source::Disk) {
                     Ok(cells) => Ok(Ok(cells)),
                     Err(Unreadable::Damaged(problem)) => Ok(Err(problem)),
@@ -274,12 +265,11 @@ impl Repair {
         &self,
         held: Arc<Reservation>,
         former: Option<Entry>,
-        clock: &dyn Clock,
     ) -> Result<(), ShardError> {
         let entry = held.held().ok_or(ShardError::Refused(
             "the reservation has no complete record",
         ))?;
-        if let Err(wrong) = self.prove(&entry, clock).await? {
+        if let Err(wrong) = self.prove(&entry).await? {
             return Err(ShardError::Corrupt(format!(
                 "the new record failed its check: {wrong}"
             )));
@@ -287,18 +277,6 @@ impl Repair {
         self.disk
             .on_reader(move |volume| volume.land(&held, former.as_ref()))
             .await
-    }
-
-    /// Waits while the disk has foreground work, for a bounded time.
-    pub(crate) async fn yield_to_clients(&self, clock: &dyn Clock) {
-        let volume = &self.disk.volume;
-        let pause: Duration = volume.settings.maintenance_pause;
-        for _ in 0..REBUILD_YIELDS {
-            if !volume.busy() {
-                return;
-            }
-            clock.sleep(pause).await;
-        }
     }
 }
 

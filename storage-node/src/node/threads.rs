@@ -18,6 +18,8 @@ use crate::volume::Volume;
 pub(super) struct DiskThreads {
     pub(super) readers: ThreadPool,
     pub(super) writers: ThreadPool,
+    /// Reads for repair have their own thread, so that they do not wait in the queue of the clients.
+    pub(super) repair_reader: ThreadPool,
     volume: Arc<Volume>,
     committing: Arc<AtomicBool>,
     maintaining: Arc<Signal>,
@@ -60,6 +62,7 @@ impl DiskThreads {
         let threads = Self {
             readers: ThreadPool::start("cairn-read", settings.readers, READ_QUEUE)?,
             writers: ThreadPool::start("cairn-write", settings.writers, WRITE_QUEUE)?,
+            repair_reader: ThreadPool::start("cairn-repair", 1, READ_QUEUE)?,
             volume: Arc::clone(volume),
             committing: Arc::new(AtomicBool::new(true)),
             maintaining: Arc::default(),
@@ -85,6 +88,7 @@ impl DiskThreads {
         self.maintaining.stop();
         join(&self.maintainer);
         self.readers.stop();
+        self.repair_reader.stop();
         self.writers.stop();
     }
 

@@ -60,17 +60,38 @@ impl Upload {
         Ok(())
     }
 
+    /// Starts to write a run. That of a rebuild may have to wait for its turn, which lasts until it is written.
+    async fn send(&mut self, run: Run) -> Result<(), ShardError> {
+        if self.client.is_some() {
+            return self.begin_run(run).await;
+        }
+        let share = Arc::clone(&self.disk.share);
+        let turn = share.turn_to_write().await;
+        self.begin_run(run).await?;
+        if turn.is_some() {
+            self.settle(0).await?;
+        }
+        Ok(())
+    }
+
     /// Starts to write a run as soon as few enough others are being written. This provides
     /// backpressure.
-    async fn send(&mut self, run: Run) -> Result<(), ShardError> {
+    async fn begin_run(&mut self, run: Run) -> Result<(), ShardError> {
         let is_one_of_few = self.disk.has_few_uploads();
         let most = if is_one_of_few { RUNS_OF_FEW } else { 1 };
         self.settle(most - 1).await?;
+        let request = self
+            .client
+            .is_some()
+            .then(|| self.disk.share.begin_request());
         let Some(threads) = &self.disk.threads else {
-            return self.reservation.write(&run);
+            let written = self.reservation.write(&run);
+            self.disk.elapse().await;
+            return written;
         };
         let reservation = Arc::clone(&self.reservation);
         let written = threads.writers.send(move || {
+            let _request = request;
             reservation.write(&run)?;
             // The syncs of many uploads come often enough.
             if is_one_of_few {
@@ -159,6 +180,12 @@ impl Upload {
             .map_err(ShardError::Refused)?;
         let finished = Box::new(finished);
         let sealed = Arc::clone(&reservation);
+        let _request = client.is_some().then(|| disk.share.begin_request());
+        let _turn = if client.is_some() {
+            None
+        } else {
+            disk.share.turn_to_write().await
+        };
         let permit = client.map(|(permit, _)| permit);
         disk.commit(|ack| Job::Finish {
             reservation,

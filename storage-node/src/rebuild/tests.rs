@@ -7,4 +7,5 @@ mod quic;
 mod real;
 mod release;
 mod rig;
+mod share;
 mod swap;

@@ -6,8 +6,8 @@
 //! trailer. Small records are read completely in one piece.
 //!
 //! Clients read through the page cache. It serves popular objects from memory, and for others the
-//! kernel reads ahead, so that the disk works while cells are checked and sent. Writes, scrubbing and
-//! compaction bypass it.
+//! kernel reads ahead, so that the disk works while cells are checked and sent. Writes, scrubbing,
+//! repair and compaction bypass it.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -62,14 +62,14 @@ impl Volume {
     }
 
     /// Reads cells of a live shard.
-    pub(crate) fn read(&self, read: &ShardRead) -> Result<ShardCells, ShardError> {
+    pub(crate) fn read(&self, read: &ShardRead, source: Source) -> Result<ShardCells, ShardError> {
         self.reading.fetch_add(1, Ordering::Relaxed);
-        let outcome = self.follow(read);
+        let outcome = self.follow(read, source);
         self.reading.fetch_sub(1, Ordering::Relaxed);
         outcome
     }
 
-    fn follow(&self, read: &ShardRead) -> Result<ShardCells, ShardError> {
+    fn follow(&self, read: &ShardRead, source: Source) -> Result<ShardCells, ShardError> {
         let mut problem = String::new();
         for _ in 0..TRIES {
             let entry = self
@@ -80,7 +80,8 @@ impl Volume {
                     "the record belongs to another chunk".to_owned(),
                 ));
             }
-            match self.read_for_client(&entry, read) {
+            match self.read_or_reread(&entry, read, source) {
+                Ok(cells) if source == Source::Disk => return Ok(cells),
                 Ok(cells) => {
                     self.remember(&entry)?;
                     return Ok(cells);
@@ -112,11 +113,18 @@ impl Volume {
         Ok(())
     }
 
-    /// Reads cells through the page cache. If they fail their check, a page in memory may be damaged
+    /// Reads cells. If those from the page cache fail their check, a page in memory may be damaged
     /// while the disk is intact, so the disk decides.
-    fn read_for_client(&self, entry: &Entry, read: &ShardRead) -> Result<ShardCells, Unreadable> {
-        match self.read_entry(entry, read, Source::Cache) {
-            Err(Unreadable::Damaged(_)) => self.read_entry(entry, read, Source::Disk),
+    fn read_or_reread(
+        &self,
+        entry: &Entry,
+        read: &ShardRead,
+        source: Source,
+    ) -> Result<ShardCells, Unreadable> {
+        match self.read_entry(entry, read, source) {
+            Err(Unreadable::Damaged(_)) if source != Source::Disk => {
+                self.read_entry(entry, read, Source::Disk)
+            }
             outcome => outcome,
         }
     }

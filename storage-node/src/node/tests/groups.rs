@@ -73,7 +73,9 @@ fn delete(volume: &Arc<Volume>, name: Name) -> Outcome {
 }
 
 fn is_there(volume: &Volume, name: Name) -> bool {
-    volume.read(&name.read(volume.id())).is_ok()
+    volume
+        .read(&name.read(volume.id()), crate::volume::Source::Cache)
+        .is_ok()
 }
 
 #[test]

@@ -79,6 +79,6 @@ fn a_release_spares_the_rebuild_of_another_shard_that_is_being_read_back() {
     let held = now(repair.hold(upload, &fleet.chunk.table)).unwrap();
     fleet.target.put(&fleet.chunk, 1);
     release(&fleet, 1, 1).unwrap();
-    now(repair.swap(held, None, &fleet.clock)).unwrap();
+    now(repair.swap(held, None)).unwrap();
     assert!(fleet.target.crash(1, 0).has(&fleet.chunk, 0));
 }

@@ -127,13 +127,21 @@ impl Machine {
         Self::open(sim, MemoryStore::new(), seed)
     }
 
+    pub(super) fn with_segments(len: u64) -> Self {
+        Self::open_with(SimDisk::new(5), MemoryStore::new(), 5, len)
+    }
+
     pub(super) fn open(sim: SimDisk, store: MemoryStore, seed: u64) -> Self {
+        Self::open_with(sim, store, seed, SEGMENT)
+    }
+
+    fn open_with(sim: SimDisk, store: MemoryStore, seed: u64, segment_len: u64) -> Self {
         let entropy: Arc<dyn Entropy> = Arc::new(SimEntropy::new(seed * 1_000 + sim.operations()));
         let source = DiskSource {
             disk: Arc::new(sim.clone()),
             index: Box::new(store.clone()),
         };
-        let settings = Settings::inline(SEGMENT);
+        let settings = Settings::inline(segment_len);
         let node = StorageNode::open([9; 16], NodeId(5), vec![source], &settings, &entropy);
         let node = Arc::new(node.unwrap());
         let disk = node.disks()[0].disk.unwrap();

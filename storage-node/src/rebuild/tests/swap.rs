@@ -67,17 +67,16 @@ fn a_shard_that_cannot_be_accessed_is_not_replaced() {
 }
 
 /// Runs the steps of a rebuild one by one, so that tests can act between them.
-struct ByHand<'a> {
-    fleet: &'a Fleet,
+struct ByHand {
     repair: crate::node::Repair,
     held: std::sync::Arc<crate::volume::Reservation>,
     former: Option<crate::volume::Entry>,
 }
 
-impl<'a> ByHand<'a> {
-    fn held(fleet: &'a Fleet) -> Self {
+impl ByHand {
+    fn held(fleet: &Fleet) -> Self {
         let repair = now(fleet.target.node.repair(&fleet.order(0))).unwrap();
-        let former = match now(repair.look(&fleet.clock)).unwrap() {
+        let former = match now(repair.look()).unwrap() {
             Existing::Bad(entry, _) => Some(*entry),
             Existing::Absent => None,
             Existing::Good(_) => panic!("good"),
@@ -86,7 +85,6 @@ impl<'a> ByHand<'a> {
         now(upload.write(&fleet.chunk.shards[0])).unwrap();
         let held = now(repair.hold(upload, &fleet.chunk.table)).unwrap();
         Self {
-            fleet,
             repair,
             held,
             former,
@@ -94,7 +92,7 @@ impl<'a> ByHand<'a> {
     }
 
     fn swap(self) -> Result<(), ShardError> {
-        now(self.repair.swap(self.held, self.former, &self.fleet.clock))
+        now(self.repair.swap(self.held, self.former))
     }
 }
 
@@ -217,13 +215,13 @@ fn a_segment_with_a_record_held_is_not_emptied_under_it() {
             ..other.order(0)
         };
         let repair = now(fleet.target.node.repair(&order)).unwrap();
-        let Existing::Bad(entry, _) = now(repair.look(&fleet.clock)).unwrap() else {
+        let Existing::Bad(entry, _) = now(repair.look()).unwrap() else {
             panic!("not bad");
         };
         let mut upload = now(repair.begin()).unwrap();
         now(upload.write(&other.chunk.shards[0])).unwrap();
         let held = now(repair.hold(upload, &other.chunk.table)).unwrap();
-        now(repair.swap(held, Some(*entry), &fleet.clock)).unwrap();
+        now(repair.swap(held, Some(*entry))).unwrap();
         let order = ShardDelete {
             chunk: other.chunk.id,
             incarnation: other.chunk.incarnation,
