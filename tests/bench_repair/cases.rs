@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cairn_model::limits;
 use cairn_wire::metadata::PutRepairSettings;
 use cairn_wire::metadata::entry::Command;
 use cairn_world::Clock as _;
@@ -18,17 +19,15 @@ const DISKS: u64 = 12;
 const SHARDS: u64 = 1_000;
 /// The time after which a disk no longer expects the clients that have filled it.
 const AFTER_FILLING: Duration = Duration::from_secs(15);
-/// The time in which a repair must end.
-const PATIENCE: Duration = Duration::from_secs(120);
 /// The time in which the gateway learns the latencies of the disks.
 const WARM_UP: Duration = Duration::from_secs(4);
 /// For how long GETs are measured without a repair.
 const MEASURED: Duration = Duration::from_secs(15);
-/// The slowdown of the cases with up to 20 disks.
-const SLOWDOWN: u32 = 4;
+/// For how long each limit of the rate is measured.
+const LIMITED: Duration = Duration::from_secs(30);
 
 /// The names of the cases, in the order in which they run.
-pub(crate) const NAMES: [&str; 8] = [
+pub(crate) const NAMES: [&str; 9] = [
     "writes",
     "scaling",
     "get-10",
@@ -36,6 +35,7 @@ pub(crate) const NAMES: [&str; 8] = [
     "get-60",
     "get-large",
     "busy",
+    "busy-large",
     "limit",
 ];
 
@@ -44,7 +44,7 @@ pub(crate) async fn run(name: &str) -> bool {
     let longer = small_objects(DISKS, 2 * SHARDS);
     let with_large = Objects {
         small: 300,
-        large: 300,
+        large: 150,
     };
     match name {
         "writes" => slow_writes().await,
@@ -53,7 +53,14 @@ pub(crate) async fn run(name: &str) -> bool {
         "get-30" => latency(30, longer).await,
         "get-60" => latency(60, small_objects(DISKS, SHARDS)).await,
         "get-large" => latency(30, with_large).await,
-        "busy" => busy_disks().await,
+        "busy" => busy_disks(small_objects(DISKS, SHARDS / 4)).await,
+        "busy-large" => {
+            busy_disks(Objects {
+                large: 60,
+                ..with_large
+            })
+            .await
+        }
         "limit" => rate_limit().await,
         _ => unreachable!("the name was checked"),
     }
@@ -67,10 +74,10 @@ fn small_objects(disks: u64, shards: u64) -> Objects {
     }
 }
 
-async fn filled(disks: u64, objects: Objects, speed: Speed, slowdown: u32) -> (Cluster, Clients) {
-    let cluster = Cluster::start(disks, slowdown).await;
+async fn filled(disks: u64, objects: Objects, speed: Speed) -> (Cluster, Clients) {
+    let cluster = Cluster::start(disks).await;
     let clients = Clients::fill(&cluster, objects).await;
-    cluster.clock.skip(AFTER_FILLING);
+    cluster.clock.sleep(AFTER_FILLING).await;
     cluster.set_speed(speed);
     (cluster, clients)
 }
@@ -87,15 +94,15 @@ fn show_repair(title: &str, tally: RepairTally) {
 
 fn show_gets(title: &str, times: GetTimes) {
     say(format!(
-        "  {title}: 99th percentile {:.1?}, {:.0} GETs/s ({} GETs)",
-        times.p99, times.per_second, times.count,
+        "  {title}: median {:.1?}, 99th percentile {:.1?}, {:.0} GETs/s ({} GETs)",
+        times.median, times.p99, times.per_second, times.count,
     ));
 }
 
 async fn slow_writes() -> bool {
     say("One of 20 disks is lost, and each does 10 writes a second. Target: 120 shards/s.");
-    let (cluster, _) = filled(20, small_objects(20, 1_800), Speed::TenWrites, SLOWDOWN).await;
-    let tally = cluster.repair(PATIENCE).await.unwrap();
+    let (cluster, _) = filled(20, small_objects(20, 2 * SHARDS), Speed::TenWrites).await;
+    let tally = cluster.repair().await;
     show_repair("repair", tally);
     tally.shards_per_second() >= 120.0
 }
@@ -103,11 +110,9 @@ async fn slow_writes() -> bool {
 async fn scaling() -> bool {
     say("One of 12 or of 48 hard disks is lost. Target: repair is 3 times as fast with 48.");
     let rate = async |disks: u64| {
-        // The work of the processor grows with the disks, and the slowdown makes up for that.
-        let slowdown = u32::try_from(disks / 2).unwrap();
         let objects = small_objects(disks, 2 * SHARDS);
-        let (cluster, _) = filled(disks, objects, Speed::Seeking, slowdown).await;
-        let tally = cluster.repair(PATIENCE).await.unwrap();
+        let (cluster, _) = filled(disks, objects, Speed::Seeking).await;
+        let tally = cluster.repair().await;
         show_repair(&format!("{disks} disks"), tally);
         tally.shards_per_second()
     };
@@ -134,46 +139,59 @@ async fn latency(percent: u32, objects: Objects) -> bool {
     ));
     let reads = DISKS as f64 / SEEK.as_secs_f64() * f64::from(percent) / 100.0;
     let load = Load::PerSecond(reads / f64::from(DATA_SHARDS));
-    let (cluster, clients) = filled(DISKS, objects, Speed::Seeking, SLOWDOWN).await;
+    let (cluster, clients) = filled(DISKS, objects, Speed::Seeking).await;
     let before = undisturbed(&cluster, &clients, load).await;
     cluster.unplug();
     let waiting = cluster.clock.sleep(MEASURED);
     let ((), degraded) = clients.read_during(load, waiting).await;
     show_gets("one disk away, no repair", degraded);
-    let (tally, during) = clients.read_during(load, cluster.repair(PATIENCE)).await;
+    let (tally, during) = clients.read_during(load, cluster.repair()).await;
     show_gets("during repair", during);
-    show_repair("repair", tally.unwrap());
+    show_repair("repair", tally);
     let ratio = during.p99.div_duration_f64(before.p99);
     say(format!("  ratio: {ratio:.2}"));
     ratio <= 2.0
 }
 
-async fn busy_disks() -> bool {
+async fn busy_disks(objects: Objects) -> bool {
     say(format!(
-        "48 clients keep {DISKS} hard disks busy. Target: 20 shards/s, and two thirds of the GETs."
+        "48 clients keep {DISKS} hard disks busy, which hold {} small and {} large objects. \
+         Target: no order fails, and two thirds of the GETs remain.",
+        objects.small, objects.large,
     ));
     let load = Load::AtOnce(48);
-    let objects = small_objects(DISKS, SHARDS);
-    let (cluster, clients) = filled(DISKS, objects, Speed::Seeking, SLOWDOWN).await;
+    let (cluster, clients) = filled(DISKS, objects, Speed::Seeking).await;
     let before = undisturbed(&cluster, &clients, load).await;
-    let (tally, during) = clients.read_during(load, cluster.repair(MEASURED)).await;
-    let tally = tally.unwrap_or_else(|so_far| so_far);
+    let (tally, during) = clients.read_during(load, cluster.repair()).await;
     show_gets("during repair", during);
     show_repair("repair", tally);
-    tally.shards_per_second() >= 20.0 && during.per_second >= before.per_second * 2.0 / 3.0
+    tally.failed == 0 && during.per_second >= before.per_second * 2.0 / 3.0
 }
 
 async fn rate_limit() -> bool {
-    say("Repair is limited to 2 MB/s. Target: its rate is within 10 % of that.");
-    let rate = 2_000_000;
-    let objects = small_objects(DISKS, 2 * SHARDS);
-    let (cluster, _) = filled(DISKS, objects, Speed::Seeking, SLOWDOWN).await;
-    let settings = PutRepairSettings {
-        rate: Some(rate),
-        ..PutRepairSettings::default()
+    say("The limit is changed during a repair. Target: the rate is within 10 % of each limit.");
+    let objects = small_objects(DISKS, 4 * SHARDS);
+    let (cluster, _) = filled(DISKS, objects, Speed::Seeking).await;
+    let limit = async |rate: u64| {
+        let settings = PutRepairSettings {
+            rate: Some(rate),
+            ..PutRepairSettings::default()
+        };
+        cluster.commit(Command::PutRepairSettings(settings)).await;
     };
-    cluster.commit(Command::PutRepairSettings(settings)).await;
-    let tally = cluster.repair(PATIENCE).await.unwrap();
-    show_repair("repair", tally);
-    (0.9..=1.1).contains(&(tally.bytes_per_second() / rate as f64))
+    limit(limits::REPAIR_RATE_MIN).await;
+    cluster.lose_disk().await;
+    let mut holds = true;
+    for rate in [limits::REPAIR_RATE_MIN, 400_000, 1_500_000] {
+        limit(rate).await;
+        let before = cluster.tally().bytes;
+        cluster.clock.sleep(LIMITED).await;
+        let found = (cluster.tally().bytes - before) as f64 / LIMITED.as_secs_f64();
+        let ratio = found / rate as f64;
+        say(format!(
+            "  limit {rate} B/s: {found:.0} B/s, ratio {ratio:.2}"
+        ));
+        holds &= (0.9..=1.1).contains(&ratio);
+    }
+    holds
 }

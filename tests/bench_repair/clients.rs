@@ -14,11 +14,11 @@ use http::Request;
 use http_body_util::{BodyExt as _, Full};
 use tokio::task::JoinSet;
 
-use crate::clock::SlowClock;
+use crate::clock::FineClock;
 use crate::cluster::{ACCESS_KEY, Cluster, SECRET_KEY};
 
 /// The length of a small object. A GET reads once from the disk of each data shard.
-const SMALL_LEN: usize = 128 << 10;
+const SMALL_LEN: usize = 64 << 10;
 /// The length of a large object, which is one whole chunk.
 const LARGE_LEN: usize = 16 << 20;
 const UPLOADS_AT_ONCE: usize = 8;
@@ -44,13 +44,14 @@ pub(crate) enum Load {
 pub(crate) struct GetTimes {
     pub(crate) count: usize,
     pub(crate) per_second: f64,
+    pub(crate) median: Duration,
     pub(crate) p99: Duration,
 }
 
 #[derive(Clone)]
 pub(crate) struct Clients {
     gateway: Gateway,
-    clock: Arc<SlowClock>,
+    clock: Arc<FineClock>,
     objects: Objects,
 }
 
@@ -93,6 +94,7 @@ impl Clients {
             let has_room = !matches!(load, Load::AtOnce(most) if gets.len() >= most);
             let pause = due.saturating_sub(self.clock.monotonic());
             tokio::select! {
+                biased;
                 outcome = &mut work => break outcome,
                 Some(took) = gets.join_next() => times.push(took.unwrap()),
                 () = self.clock.sleep(pause), if has_room => {
@@ -110,6 +112,7 @@ impl Clients {
             count: times.len(),
             per_second,
             p99: *times.get(times.len() * 99 / 100).unwrap(),
+            median: *times.get(times.len() / 2).unwrap(),
         };
         (outcome, times)
     }

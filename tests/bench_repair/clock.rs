@@ -1,48 +1,33 @@
-//! The time of the benchmark, which passes more slowly than that of the machine. The processor is then nearly idle, and
-//! its speed hardly affects the results.
+//! The simulated time of the benchmark. It jumps to the next timer when all tasks are waiting.
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Mutex;
 use std::time::Duration;
 
-use cairn_world::real::RealClock;
-use cairn_world::{Clock, WallMillis, lock};
+use cairn_world::{Clock, WallMillis};
 
 /// The wall time at the start: 2026-01-01T00:00:00Z.
 const START: WallMillis = 1_767_225_600_000;
+/// Tokio rounds timers up to a millisecond, which is an eighth of a seek. So its time runs this many times as fast.
+const STRETCH: u32 = 10;
 
-/// A clock on which a second takes `slowdown` seconds of the machine.
+/// A clock that follows tokio's paused clock, with timers that are exact to 0.1 ms.
 #[derive(Debug)]
-pub(crate) struct SlowClock {
-    real: RealClock,
-    slowdown: u32,
-    skipped: Mutex<Duration>,
-}
+pub(crate) struct FineClock(tokio::time::Instant);
 
-impl SlowClock {
-    pub(crate) fn new(slowdown: u32) -> Self {
-        Self {
-            real: RealClock::new(),
-            slowdown,
-            skipped: Mutex::default(),
-        }
-    }
-
-    /// Moves the time forward at once. Sleeps that have begun do not end sooner.
-    pub(crate) fn skip(&self, duration: Duration) {
-        *lock(&self.skipped) += duration;
-    }
-
-    /// Blocks the thread until this monotonic time.
-    pub(crate) fn block_until(&self, time: Duration) {
-        std::thread::sleep(time.saturating_sub(self.monotonic()) * self.slowdown);
+impl FineClock {
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "tokio's paused clock is the simulated one"
+    )]
+    pub(crate) fn new() -> Self {
+        Self(tokio::time::Instant::now())
     }
 }
 
-impl Clock for SlowClock {
+impl Clock for FineClock {
     fn monotonic(&self) -> Duration {
-        self.real.monotonic() / self.slowdown + *lock(&self.skipped)
+        self.0.elapsed() / STRETCH
     }
 
     fn wall(&self) -> WallMillis {
@@ -50,6 +35,6 @@ impl Clock for SlowClock {
     }
 
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        self.real.sleep(duration.saturating_mul(self.slowdown))
+        Box::pin(tokio::time::sleep(duration.saturating_mul(STRETCH)))
     }
 }

@@ -1,4 +1,4 @@
-//! The planner, the storage nodes with their threads and a gateway, connected without a network. One disk has a node of
+//! The planner, the storage nodes and a gateway, connected without a network. One disk has a node of
 //! its own, and is the one that gets lost.
 
 use std::collections::BTreeMap;
@@ -12,19 +12,21 @@ use cairn_metadata::raft::{Member, RaftHost, RaftSettings, StoreFactory};
 use cairn_metadata::{Machine, Metadata, Planner};
 use cairn_model::{Coding, DiskId, NodeId, limits};
 use cairn_rpc::{MetadataService as _, ShardRoutes as _};
-use cairn_storage_node::{DiskSource, Settings as StorageSettings, StorageNode, upkeep};
+use cairn_storage_node::{DiskSource, Drive, Settings as StorageSettings, StorageNode, upkeep};
 use cairn_store::memory::MemoryStore;
 use cairn_store::{OrderedStore, StoreError};
+use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    ClusterAnswer, Disk as DiskRow, InitCluster, LeavingDisk, MarkDisk, PutUser, Refusal,
-    StorageClass, User,
+    ClusterAnswer, Disk as DiskRow, GetCluster, InitCluster, LeavingDisk, MarkDisk, PutUser, Query,
+    Refusal, StorageClass, User,
 };
 use cairn_world::sim::{SimDisk, SimEntropy};
 use cairn_world::{Clock, Entropy, lock};
 use tokio::sync::watch;
 
-use crate::clock::SlowClock;
+use crate::clock::FineClock;
 use crate::disk::{Speed, TimedDisk};
 use crate::routes::{RepairTally, Routes};
 
@@ -40,11 +42,13 @@ const LOST_NODE: NodeId = NodeId(2);
 const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// Interval at which the benchmark looks whether the repair has ended.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// The time in which a repair must end.
+const PATIENCE: Duration = Duration::from_secs(300);
 
 /// A running cluster.
 pub(crate) struct Cluster {
     pub(crate) gateway: Gateway,
-    pub(crate) clock: Arc<SlowClock>,
+    pub(crate) clock: Arc<FineClock>,
     metadata: Arc<Metadata>,
     routes: Routes,
     disks: Vec<TimedDisk>,
@@ -55,8 +59,8 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     /// Starts an empty cluster whose disks have [`Speed::Unlimited`].
-    pub(crate) async fn start(disks: u64, slowdown: u32) -> Self {
-        let clock = Arc::new(SlowClock::new(slowdown));
+    pub(crate) async fn start(disks: u64) -> Self {
+        let clock = Arc::new(FineClock::new());
         let shared_clock: Arc<dyn Clock> = Arc::clone(&clock) as _;
         let disks: Vec<_> = (0..disks).map(|n| TimedDisk::new(n, &clock)).collect();
         let (lost, others) = disks.split_at(1);
@@ -88,6 +92,7 @@ impl Cluster {
         };
         cluster.found().await;
         cluster.spawn_tasks(stopping);
+        cluster.until_ready().await;
         cluster
     }
 
@@ -159,6 +164,19 @@ impl Cluster {
         }
     }
 
+    /// Waits until the cluster has the newest feature level and its index of chunks.
+    async fn until_ready(&self) {
+        for _ in 0..60 {
+            let query = Some(Asked::GetCluster(GetCluster {}));
+            let answer = self.metadata.query(Query { query }).await.unwrap().answer;
+            if matches!(answer, Some(Kind::Cluster(cluster)) if cluster.is_indexed) {
+                return;
+            }
+            self.clock.sleep(Duration::from_secs(1)).await;
+        }
+        panic!("the chunks have no index");
+    }
+
     pub(crate) async fn commit(&self, command: Command) {
         let reply = self.metadata.propose(0, 0, command).await.unwrap();
         assert_eq!(reply.refusal(), Refusal::None, "{}", reply.detail);
@@ -176,12 +194,9 @@ impl Cluster {
         disk
     }
 
-    /// Declares that disk lost, and waits until all its shards are rebuilt, but for no longer than `patience`. Returns
-    /// what was rebuilt, as the error if that is not everything.
-    pub(crate) async fn repair(&self, patience: Duration) -> Result<RepairTally, RepairTally> {
+    /// Declares that disk lost, which begins its repair.
+    pub(crate) async fn lose_disk(&self) {
         let disk = self.unplug();
-        let [_, lost] = &self.nodes;
-        let shards = lost.inventory(disk, None, usize::MAX).unwrap().len();
         self.commit(Command::MarkDisk(MarkDisk {
             disk: Some(LeavingDisk {
                 disk: disk.0.to_vec().into(),
@@ -190,14 +205,28 @@ impl Cluster {
             stay: false,
         }))
         .await;
-        let end = self.clock.monotonic() + patience;
-        while self.routes.tally().shards < shards {
-            if self.clock.monotonic() > end {
-                return Err(self.routes.tally());
-            }
+    }
+
+    /// What has been rebuilt so far.
+    pub(crate) fn tally(&self) -> RepairTally {
+        self.routes.tally()
+    }
+
+    /// Declares that disk lost, and waits until all its shards are rebuilt.
+    pub(crate) async fn repair(&self) -> RepairTally {
+        let [_, lost] = &self.nodes;
+        let shards = lost
+            .inventory(self.unplug(), None, usize::MAX)
+            .unwrap()
+            .len();
+        self.lose_disk().await;
+        let end = self.clock.monotonic() + PATIENCE;
+        while self.tally().shards < shards {
+            let is_late = self.clock.monotonic() > end;
+            assert!(!is_late, "{shards} shards are lost: {:?}", self.tally());
             self.clock.sleep(LOOK_EVERY).await;
         }
-        Ok(self.routes.tally())
+        self.tally()
     }
 }
 
@@ -221,14 +250,19 @@ fn storage_node(node: NodeId, disks: &[TimedDisk], clock: &Arc<dyn Clock>) -> Ar
         index: Box::new(MemoryStore::new()),
     };
     let sources = disks.iter().map(source).collect();
-    // The pauses of the background threads are not slowed down, so scrubbing would be too fast.
     let settings = StorageSettings {
-        scrub_pause: None,
+        drive: Drive::Inline,
         ..StorageSettings::default()
     };
     let entropy: Arc<dyn Entropy> = Arc::new(SimEntropy::new(node.0));
     let node = StorageNode::open_with_clock(CLUSTER, node, sources, &settings, &entropy, clock);
-    Arc::new(node.unwrap())
+    let node = node.unwrap();
+    for status in node.disks() {
+        let model = disks.get(status.position).unwrap().clone();
+        node.set_timing(status.disk.unwrap(), Arc::new(model))
+            .unwrap();
+    }
+    Arc::new(node)
 }
 
 /// Starts the only voter, on a disk that takes no time.

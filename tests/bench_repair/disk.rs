@@ -6,12 +6,14 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use cairn_storage_node::DiskTiming;
 use cairn_world::sim::SimDisk;
 use cairn_world::{
     Access, AlignedBuf, Capabilities, Clock as _, Disk, DiskFile, DiskLock, OpenMode, Space, lock,
 };
+use futures_util::future::BoxFuture;
 
-use crate::clock::SlowClock;
+use crate::clock::FineClock;
 
 /// The time of a seek, and of a sync.
 pub(crate) const SEEK: Duration = Duration::from_millis(8);
@@ -39,9 +41,17 @@ enum Operation {
     Sync,
 }
 
+#[derive(Debug)]
+struct FileOperation {
+    file: String,
+    operation: Operation,
+}
+
 #[derive(Debug, Default)]
 struct Head {
     speed: Speed,
+    /// The operations that have not been given their time yet.
+    untimed: Vec<FileOperation>,
     /// When the operations that have arrived will be done.
     free_at: Duration,
     /// The file and the offset at which the last of them ends.
@@ -74,16 +84,16 @@ impl Head {
     }
 }
 
-/// A disk in memory whose calls block for as long as its [`Speed`] says. Clones share the same disk.
+/// A disk in memory whose operations take as long as its [`Speed`] says. Clones share the same disk.
 #[derive(Clone, Debug)]
 pub(crate) struct TimedDisk {
     content: SimDisk,
     head: Arc<Mutex<Head>>,
-    clock: Arc<SlowClock>,
+    clock: Arc<FineClock>,
 }
 
 impl TimedDisk {
-    pub(crate) fn new(seed: u64, clock: &Arc<SlowClock>) -> Self {
+    pub(crate) fn new(seed: u64, clock: &Arc<FineClock>) -> Self {
         Self {
             content: SimDisk::new(seed),
             head: Arc::default(),
@@ -95,17 +105,41 @@ impl TimedDisk {
         lock(&self.head).speed = speed;
     }
 
-    /// Blocks until the disk has done the operation. A thread that wakes late does not delay the operations behind it.
-    fn wait_for(&self, file: &str, operation: Operation) {
+    /// Notes an operation. Its caller waits for it afterwards, in [`DiskTiming::elapse`].
+    fn note(&self, file: &str, operation: Operation) {
         let mut head = lock(&self.head);
-        let takes = head.carry_out(file, operation);
-        if takes.is_zero() {
-            return;
+        if head.speed != Speed::Unlimited {
+            let file = file.to_owned();
+            head.untimed.push(FileOperation { file, operation });
         }
-        let done_at = head.free_at.max(self.clock.monotonic()) + takes;
-        head.free_at = done_at;
-        drop(head);
-        self.clock.block_until(done_at);
+    }
+
+    /// Puts an operation into the queue of the disk, and waits until it is done.
+    async fn wait_for(&self, FileOperation { file, operation }: FileOperation) {
+        let now = self.clock.monotonic();
+        let done_at = {
+            let mut head = lock(&self.head);
+            let takes = head.carry_out(&file, operation);
+            if takes.is_zero() {
+                return;
+            }
+            head.free_at = head.free_at.max(now) + takes;
+            head.free_at
+        };
+        self.clock.sleep(done_at - now).await;
+    }
+}
+
+impl DiskTiming for TimedDisk {
+    /// The operations of one caller follow each other, so those of other callers can come between them.
+    fn elapse(&self) -> BoxFuture<'static, ()> {
+        let operations = std::mem::take(&mut lock(&self.head).untimed);
+        let disk = self.clone();
+        Box::pin(async move {
+            for operation in operations {
+                disk.wait_for(operation).await;
+            }
+        })
     }
 }
 
@@ -174,7 +208,7 @@ impl DiskFile for Segment {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let len = buf.len();
         let read = Operation::Read { offset, len };
-        self.disk.wait_for(&self.name, read);
+        self.disk.note(&self.name, read);
         self.content.read_at(buf, offset)
     }
 
@@ -182,7 +216,7 @@ impl DiskFile for Segment {
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let len = bytes.len();
         let write = Operation::Write { offset, len };
-        self.disk.wait_for(&self.name, write);
+        self.disk.note(&self.name, write);
         let mut former = AlignedBuf::zeroed(len);
         if self.content.read_at(former.as_mut_slice(), offset)? < len {
             return self.content.write_at(bytes, offset);
@@ -197,7 +231,7 @@ impl DiskFile for Segment {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.disk.wait_for(&self.name, Operation::Sync);
+        self.disk.note(&self.name, Operation::Sync);
         self.content.sync()
     }
 

@@ -3,11 +3,11 @@
 //!
 //! ```text
 //!   cases ─┬─ clients ─> gateway ─┐
-//!          └─ cluster    planner ─┴─ routes ─> storage nodes and their threads ─> disk
+//!          └─ cluster    planner ─┴─ routes ─> storage nodes ─> disk
 //! ```
 //!
-//! Only the disks are modelled. The threads of a storage node block in them, which virtual time does not allow. So the
-//! time is real, but all parts use a `clock` that is slowed down.
+//! The time is simulated, and only the disks need any. So the results do not depend on the machine or its load.
+//! `docs/performance.md` says what the model leaves out.
 
 #![expect(
     clippy::unwrap_used,
@@ -41,7 +41,11 @@ fn main() -> ExitCode {
     let mut result = ExitCode::SUCCESS;
     for name in names {
         // The tasks of a case end with its runtime.
-        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .start_paused(true)
+            .build()
+            .unwrap();
         if runtime.block_on(cases::run(&name)) {
             say(format!("{name}: target met\n"));
         } else {
