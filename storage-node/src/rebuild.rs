@@ -17,10 +17,11 @@
 //! the chunk's length.
 
 mod attempt;
+mod read_times;
 mod sources;
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use cairn_model::limits;
@@ -30,6 +31,7 @@ use cairn_world::Clock;
 use crate::node::{Existing, Repair, StorageNode};
 use crate::tuning::REBUILD_WINDOW;
 use crate::volume::Entry;
+use read_times::ReadTimes;
 use sources::Sources;
 
 /// Rebuilds shards on the disks of one node.
@@ -38,6 +40,7 @@ pub struct Rebuilder {
     node: Arc<StorageNode>,
     routes: Arc<dyn ShardRoutes>,
     clock: Arc<dyn Clock>,
+    read_times: Arc<Mutex<ReadTimes>>,
 }
 
 impl Rebuilder {
@@ -52,6 +55,7 @@ impl Rebuilder {
             node,
             routes,
             clock,
+            read_times: Arc::default(),
         }
     }
 
@@ -110,8 +114,7 @@ impl Rebuilder {
             Existing::Absent => (None, "missing"),
         };
         let is_bad = matches!(existing, Existing::Bad(..));
-        let clock = Arc::clone(&self.clock);
-        let mut sources = Sources::new(order, is_bad, &self.node, &self.routes, clock);
+        let mut sources = Sources::new(order, is_bad, self);
         if let Existing::Good(entry) = &existing
             && self.agrees(&repair, &mut sources, entry).await?
         {

@@ -103,6 +103,8 @@ pub(crate) const REBUILD_ORDERS: usize = 64;
 pub(crate) const REBUILD_WINDOW: u64 = 4 << 20;
 /// How long a rebuild waits for one source.
 pub(crate) const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
+/// For how long the duration of a read from a source affects the choice of sources.
+pub(crate) const READ_TIME_KEPT: Duration = Duration::from_secs(2);
 /// For how long after the last request of a client a disk expects more of them.
 pub(crate) const CLIENTS_EXPECTED_FOR: Duration = Duration::from_secs(10);
 /// While clients keep a disk busy, the pause after a step of repair is this many times as long as the step.

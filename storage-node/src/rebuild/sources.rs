@@ -1,19 +1,20 @@
 //! The disks from which a rebuild reads, their order and their state.
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use cairn_erasure::{CellTable, StripeDecoder};
 use cairn_model::DiskId;
-use cairn_rpc::{Rebuild, ShardCells, ShardError, ShardRead, ShardRoutes, ShardService};
-use cairn_world::Clock;
+use cairn_rpc::{Rebuild, ShardCells, ShardError, ShardRead, ShardService};
+use cairn_world::{Clock, lock};
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 
+use super::Rebuilder;
 use super::attempt::Attempt;
-use crate::node::StorageNode;
+use super::read_times::ReadTimes;
 use crate::tuning::SOURCE_TIMEOUT;
 
 /// What earlier reads have shown about a source.
@@ -36,6 +37,8 @@ struct Source {
     disk: DiskId,
     service: Option<Arc<dyn ShardService>>,
     state: SourceState,
+    /// Whether the disk was known to answer when the rebuild began.
+    is_reachable: bool,
 }
 
 /// The number of a source and the result of reading from it.
@@ -46,6 +49,7 @@ type Answer = (usize, Result<ShardCells, ShardError>);
 pub(super) struct Sources {
     order: Rebuild,
     clock: Arc<dyn Clock>,
+    read_times: Arc<Mutex<ReadTimes>>,
     known: Vec<Source>,
     decoder: Option<StripeDecoder>,
     /// The epoch of a source that knows a newer row of the partition than the order.
@@ -55,13 +59,8 @@ pub(super) struct Sources {
 impl Sources {
     /// Collects the sources of `order`. If the target disk has a damaged record, it is the last
     /// source. Disks of this node are read directly.
-    pub(super) fn new(
-        order: Rebuild,
-        is_replaced: bool,
-        node: &Arc<StorageNode>,
-        routes: &Arc<dyn ShardRoutes>,
-        clock: Arc<dyn Clock>,
-    ) -> Self {
+    pub(super) fn new(order: Rebuild, is_replaced: bool, rebuilder: &Rebuilder) -> Self {
+        let Rebuilder { node, routes, .. } = rebuilder;
         let source = |(shard, disk): &(u8, DiskId)| {
             let is_own = (*shard, *disk) == (order.shard, order.disk);
             let service = if node.has(*disk) {
@@ -79,12 +78,14 @@ impl Sources {
                     (Some(_), _) => SourceState::Fine,
                 },
                 service,
+                is_reachable: node.has(*disk) || routes.is_reachable(*disk),
             }
         };
         let known = order.sources.iter().map(source).collect();
         Self {
             order,
-            clock,
+            clock: Arc::clone(&rebuilder.clock),
+            read_times: Arc::clone(&rebuilder.read_times),
             known,
             decoder: None,
             stale: None,
@@ -123,7 +124,11 @@ impl Sources {
     }
 
     async fn attempt(&mut self, stripes: Range<u64>) -> Result<Vec<Bytes>, ShardError> {
-        let mut attempt = Attempt::new(&self.order, stripes.clone(), self.ranked());
+        let mut ranked = self.ranked();
+        if let Some(slowest) = self.slowest(&ranked) {
+            ranked.swap(slowest, self.order.coding.data());
+        }
+        let mut attempt = Attempt::new(&self.order, stripes.clone(), ranked);
         let mut reads: FuturesUnordered<BoxFuture<'static, Answer>> = FuturesUnordered::new();
         loop {
             while let Some(number) = attempt.next() {
@@ -177,6 +182,20 @@ impl Sources {
         ranked.into_iter().map(|(_, source)| source).collect()
     }
 
+    /// The position of a slow source among those that would be read, if the next one in `ranked` can take its place.
+    /// A source of the wanted shard keeps its place, because one read from it may be enough.
+    fn slowest(&self, ranked: &[(usize, u8)]) -> Option<usize> {
+        let candidates = ranked.get(..=self.order.coding.data())?.iter();
+        let disks = candidates.map(|(number, shard)| {
+            let source = self.known.get(*number)?;
+            let is_good = source.state == SourceState::Fine && source.is_reachable;
+            (is_good && *shard != self.order.shard).then_some(source.disk)
+        });
+        let disks: Vec<DiskId> = disks.collect::<Option<_>>()?;
+        let (spare, chosen) = disks.split_last()?;
+        lock(&self.read_times).slowest(chosen, *spare, self.clock.monotonic())
+    }
+
     fn read(&self, number: usize, stripes: &Range<u64>) -> Option<BoxFuture<'static, Answer>> {
         let source = self.known.get(number)?;
         let service = Arc::clone(source.service.as_ref()?);
@@ -191,12 +210,17 @@ impl Sources {
             with_table: self.decoder.is_none(),
         };
         let timeout = self.clock.sleep(SOURCE_TIMEOUT);
+        let clock = Arc::clone(&self.clock);
+        let read_times = Arc::clone(&self.read_times);
         Some(Box::pin(async move {
+            let began = clock.monotonic();
             let outcome = tokio::select! {
                 biased;
                 outcome = service.read_for_repair(read) => outcome,
                 () = timeout => Err(ShardError::Unavailable("the source did not respond in time".to_owned())),
             };
+            let now = clock.monotonic();
+            lock(&read_times).note(read.disk, now.saturating_sub(began), now);
             (number, outcome)
         }))
     }

@@ -288,6 +288,21 @@ fn a_silent_source_costs_its_patience_once() {
 }
 
 #[test]
+fn the_next_rebuild_reads_a_spare_source_in_place_of_a_slow_one() {
+    let fleet = Fleet::new(coding(2, 2), 600_000);
+    fleet.set(1, Behaviour::Silent);
+    let rebuilder = fleet.rebuilder();
+    let mut first = std::pin::pin!(rebuilder.rebuild(fleet.order(0)));
+    assert_eq!(poll(&mut first), None);
+    fleet.clock.advance(SOURCE_TIMEOUT);
+    assert_eq!(poll(&mut first), Some(Ok(Rebuilt::Written)));
+    assert_eq!(fleet.reads(1).len(), 1);
+    assert_eq!(now(rebuilder.rebuild(fleet.order(3))), Ok(Rebuilt::Written));
+    assert_eq!(fleet.reads(1), []);
+    assert!(fleet.target.has(&fleet.chunk, 3));
+}
+
+#[test]
 fn only_so_many_run_at_once_and_the_next_takes_a_place_given_up() {
     let fleet = Fleet::new(coding(2, 1), LEN);
     fleet.set(1, Behaviour::Silent);
