@@ -10,7 +10,7 @@ use cairn_rpc::Distance;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Condition {
     Good,
-    /// Its disk is too slow to wait for.
+    /// Its disk is too slow to wait for, or it is being rebuilt on another disk.
     Slow,
     /// Its disk has failed or cannot be reached.
     Down,

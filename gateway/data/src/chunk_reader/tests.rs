@@ -325,4 +325,24 @@ async fn a_moving_shard_is_found_on_either_disk() {
     assert!(suspects(&rig).await.is_empty());
 }
 
+#[tokio::test]
+async fn a_shard_that_is_being_rebuilt_is_replaced_by_one_other() {
+    let rig = Rig::new(4, 2, 7).await;
+    rig.put("key", Script::new(pattern(LENGTH))).await.unwrap();
+    strike(&rig, 1, DiskFault::Away);
+    assert_read(&rig, 0..262_144).await;
+    let cluster = rig.metadata.cluster();
+    let disks: Vec<Bytes> = cluster.disks.into_iter().map(|disk| disk.disk).collect();
+    rig.metadata.change_rows::<PartitionKey>(|row| {
+        let unused = disks.iter().find(|disk| !row.current.contains(disk));
+        row.next = vec![Bytes::new(); row.current.len()];
+        row.next[1] = unused.unwrap().clone();
+    });
+    let stale = rig.path.views.get().await.unwrap();
+    rig.path.views.newer_than(Some(&stale)).await.unwrap();
+    let before = rig.disks.reads().0;
+    assert_read(&rig, 0..262_144).await;
+    assert_eq!(rig.disks.reads().0 - before, 4);
+}
+
 mod missing_shards;
