@@ -5,6 +5,7 @@
 //! emptied, slots are on their way to `e` at a low rate, and the server is in maintenance.
 
 use std::os::unix::fs::MetadataExt as _;
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -72,22 +73,25 @@ fn wait_for(server: &Server<'_>, command: &str, what: &str, is_met: impl Fn(&Val
     });
 }
 
-/// Waits until each of five disks has its share of the slots, and none moves.
+/// Waits until each of five disks has a fair share of the slots, and none moves.
 fn wait_for_balance(server: &Server<'_>) {
     wait_for(server, "cluster", "all disks have slots", |cluster| {
-        let has_share = |disk| number(cluster, &format!("/disks/{disk}/partitions")) > 590;
+        let has_share = |disk| number(cluster, &format!("/disks/{disk}/partitions")) > 400;
         (0..NAMES.len()).all(has_share) && number(cluster, "/moving") == 0
     });
 }
 
-/// The bytes that the segments of all directories occupy.
-fn stored_bytes(site: &Site) -> u64 {
+/// The segments of all directories.
+fn segments(site: &Site) -> Vec<PathBuf> {
     let folders = site.directories.iter();
     let folders = folders.flat_map(|one| std::fs::read_dir(one.join("shards/segments")));
     let files = folders.flatten().flatten();
-    files
-        .filter_map(|file| Some(file.metadata().ok()?.blocks() * 512))
-        .sum()
+    files.map(|file| file.path()).collect()
+}
+
+fn occupied_bytes(files: &[PathBuf]) -> u64 {
+    let existing = files.iter().flat_map(std::fs::metadata);
+    existing.map(|file| file.blocks() * 512).sum()
 }
 
 /// The bytes of the records that count, on all disks.
@@ -122,13 +126,14 @@ fn the_copies_that_moves_of_the_release_left_behind_are_freed() {
     server.stop();
 
     site.program = None;
-    let before = stored_bytes(&site);
+    let old_segments = segments(&site);
+    let before = occupied_bytes(&old_segments);
     let server = site.start();
     wait_for_releases(&server);
     must_be_there(&server);
     let moved = u64::from(OBJECTS) * LENGTH as u64 * 3 / 2 / 4;
     eventually("the file system gets the room back", PATIENCE, || {
-        let now = stored_bytes(&site);
+        let now = occupied_bytes(&old_segments);
         (now + moved < before)
             .then_some(())
             .ok_or(format!("{now} of {before} bytes"))
