@@ -7,7 +7,7 @@ const HOUR: u64 = 3_600;
 
 #[derive(Debug, Parser)]
 pub(crate) struct RepairArgs {
-    /// Limit repair and balancing to this many bytes per second, for example 200MB, or `unlimited`. It replaces a deadline
+    /// Limit repair and balancing to this many bytes per second, for example 200MB, or `unlimited`. A limit replaces a deadline
     #[arg(long, value_name = "SIZE", value_parser = rate)]
     pub(crate) rate: Option<String>,
     /// Pace the work so that it ends within this time, for example 12h, or `none`. It replaces a rate. Data without
