@@ -174,8 +174,10 @@ async fn check(inner: &AppState) -> Judged {
         .nodes
         .all()
         .filter(|(disk, _)| path.nodes.is_reachable(*disk));
+    let coding = view.coding(limits::CHUNK_LEN_DEFAULT);
+    let shard = coding.shard_len(limits::CHUNK_LEN_DEFAULT);
     let asked =
-        here.map(|(disk, node)| async move { Some((disk, room(inner, disk, node).await?)) });
+        here.map(|(disk, node)| async move { Some((disk, room(inner, disk, node, shard).await?)) });
     let steady = path.nodes.writable(false);
     let (mut readable, mut writable, mut with_full) =
         (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
@@ -196,7 +198,6 @@ async fn check(inner: &AppState) -> Judged {
         .all()
         .filter_map(|(disk, _)| view.domain(disk))
         .collect();
-    let coding = view.coding(limits::CHUNK_LEN_DEFAULT);
     // The unavailable failure domains may all hold shards of the same chunk, so their number
     // counts, whatever the size of the cluster.
     let spare = coding.shards() - coding.ack_shards();
@@ -223,12 +224,17 @@ enum Room {
     Fails,
 }
 
-/// Checks a disk. Returns `None` if it does not answer.
-async fn room(inner: &AppState, disk: DiskId, node: Arc<dyn ShardService>) -> Option<Room> {
+/// Checks whether a disk takes a shard of `shard_len` bytes. Returns `None` if it does not answer.
+async fn room(
+    inner: &AppState,
+    disk: DiskId,
+    node: Arc<dyn ShardService>,
+    shard_len: u64,
+) -> Option<Room> {
     tokio::select! {
         biased;
         space = node.space(disk) => match space {
-            Ok((0, _)) => Some(Room::Full),
+            Ok((free, _)) if free < shard_len => Some(Room::Full),
             Ok(_) if inner.service.path.nodes.was_full(disk) => Some(Room::Full),
             Ok(_) => Some(Room::Free),
             Err(ShardError::Failed(_)) => Some(Room::Fails),

@@ -23,6 +23,8 @@ use super::HandClock;
 pub enum DiskFault {
     /// The disk is full.
     Full,
+    /// The disk reports the few free bytes that are left at the end of its last segment.
+    AlmostFull,
     /// An upload can begin, but its first write fails.
     FailsWrite,
     /// All cells are written, but the upload cannot be finished.
@@ -348,6 +350,7 @@ impl ShardService for FakeDisks {
     async fn space(&self, disk: DiskId) -> Result<(u64, u64), ShardError> {
         match self.strike(disk) {
             Some(DiskFault::Full) => Ok((0, 1 << 40)),
+            Some(DiskFault::AlmostFull) => Ok((50_000, 1 << 40)),
             Some(DiskFault::Hangs) => std::future::pending().await,
             Some(DiskFault::Away) => Err(away()),
             Some(DiskFault::FailsWrite) => Err(ShardError::Failed("EIO".to_owned())),

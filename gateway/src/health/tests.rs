@@ -153,6 +153,14 @@ async fn the_health_checks_of_minio_answer() {
 }
 
 #[tokio::test]
+async fn disks_without_room_for_a_whole_shard_count_as_full() {
+    let site = Site::new(2, 1);
+    site.disks.fault(0, DiskFault::AlmostFull);
+    let (_, said) = ask(&site, "writes").await;
+    assert!(said.contains("the disks are full"), "{said}");
+}
+
+#[tokio::test]
 async fn full_disks_are_named_as_the_reason_why_nothing_can_be_written() {
     let site = Site::new(2, 1);
     for disk in 0..3 {
