@@ -368,11 +368,9 @@ fn simulated(bench: &Bench<'_>) -> Tally {
 
 /// Builds the whole workspace with its tests, the simulation and the benchmark of repair included.
 fn built(bench: &Bench<'_>) -> Tally {
-    let targets = [
-        "--bins",
-        "--tests",
-        "--test=sim_cluster",
-        "--test=bench_repair",
-    ];
-    Tally::of_exit(bench.cargo(&["build"], &targets).success)
+    // Cargo ignores the tests that are named beside `--tests`.
+    let usual = ["--bins", "--tests"];
+    let named = ["--test=sim_cluster", "--test=bench_repair"];
+    let build = |targets: &[&str]| bench.cargo(&["build"], targets).success;
+    Tally::of_exit(build(&usual) && build(&named))
 }
