@@ -9,6 +9,9 @@
 //! The chunk row has the incarnation, the coding, the length, the list of missing shards and the digest of the cell
 //! table. The table itself comes with the first shard whose copy matches the digest.
 //!
+//! A shard that the row lists as missing is also read from the disk that has it instead. After a restore that may be
+//! true of all shards.
+//!
 //! If a shard is absent or fails a check, the chunk is marked suspect, once. The absence of a shard that the row lists
 //! as missing is expected, and its repair is already ordered.
 

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use cairn_erasure::{RangePlan, ShardSet};
+use cairn_model::DiskId;
 use cairn_placement::{PartitionRow, Slot};
 use cairn_rpc::{ShardCells, ShardError, ShardRead};
 use cairn_world::buggify;
@@ -192,12 +193,19 @@ impl<'a> Waves<'a> {
         }
     }
 
+    /// Returns the disk outside of its slot on which the chunk row has a shard.
+    fn found_elsewhere(&self, shard: u8) -> Option<DiskId> {
+        let listed = self.row.missing.iter().find(|one| one.shard == shard)?;
+        listed.found.filter(|_| self.known_missing.contains(shard))
+    }
+
     fn ask(&mut self, shard: u8, stripes: Range<u64>) {
         let Some(slot) = self.slots.get(usize::from(shard)).copied() else {
             return;
         };
         let (path, row, wave) = (self.path, self.row, self.wave);
         let bytes = self.bytes(&stripes);
+        let found = self.found_elsewhere(shard);
         let read = ShardRead {
             disk: slot.current,
             epoch: self.epoch,
@@ -219,7 +227,7 @@ impl<'a> Waves<'a> {
             Read {
                 shard,
                 first: read.first_cell,
-                outcome: read_shard(path, slot, read, bytes).await,
+                outcome: read_shard(path, slot, found, read, bytes).await,
                 wave,
             }
         }));
@@ -237,16 +245,20 @@ fn known_missing(row: &ChunkRow, slots: &[Slot]) -> ShardSet {
     missing.map(|missing| missing.shard).collect()
 }
 
-/// Reads about `bytes` bytes of a shard from the current disk of its slot, or from the next one if that fails. The
-/// error is `Missing` only if no disk of the slot has the shard.
+/// Reads about `bytes` bytes of a shard from the disk where it was `found`, the current disk of its slot or the next one,
+/// until one has it. The error is `Missing` only if none of them has the shard.
 async fn read_shard(
     path: &DataPath,
     slot: Slot,
+    found: Option<DiskId>,
     read: ShardRead,
     bytes: u64,
 ) -> Result<ShardCells, ShardError> {
     let mut error = ShardError::Missing;
-    for disk in slot.read_disks() {
+    // The shard may have been repaired since the row was read, so a disk that is down must not delay those of the slot.
+    let first = found.filter(|disk| path.nodes.is_up(*disk));
+    let last = found.filter(|_| first.is_none());
+    for disk in first.into_iter().chain(slot.read_disks()).chain(last) {
         let Some(service) = path.nodes.service(disk) else {
             error = ShardError::Unavailable("no node serves the disk".to_owned());
             continue;

@@ -122,6 +122,28 @@ async fn a_shard_found_where_readers_look_is_read_there() {
 }
 
 #[tokio::test]
+async fn shards_that_were_found_outside_of_their_slots_are_read_there() {
+    for (data, parity) in [(1, 0), (1, 2), (2, 1), (4, 2)] {
+        let rig = Rig::new(data, parity, data + parity + 1).await;
+        rig.put("key", Script::new(pattern(LENGTH))).await.unwrap();
+        let all: Vec<u8> = (0..data + parity).collect();
+        let is_used = |disk: &DiskId| all.iter().any(|shard| disk_of(&rig, *shard) == *disk);
+        let mut disks = (0..=data + parity).map(FakeDisks::id);
+        let other = disks.find(|disk| !is_used(disk)).unwrap();
+        list_as_missing(&rig, &all, Some(other));
+        // The row may be older than the repair of the shards.
+        assert_reads(&rig, &ranges()).await;
+        rig.disks.edit(|sealed| {
+            for ((_, incarnation, shard), record) in std::mem::take(sealed) {
+                sealed.insert((other, incarnation, shard), record);
+            }
+        });
+        assert_reads(&rig, &ranges()).await;
+        assert_eq!(suspects(&rig).await, [], "{data}+{parity}");
+    }
+}
+
+#[tokio::test]
 async fn unreachable_nodes_and_known_missing_shards_are_no_evidence_of_damage() {
     for at in 0..4 {
         let rig = with_missing_shard(2, 2, LENGTH, at).await;
