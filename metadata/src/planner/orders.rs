@@ -240,7 +240,8 @@ impl<'a> Subject<'a> {
                 sources.push(*place);
             }
         }
-        sources.retain(|(_, disk)| *disk != target && self.seats.staying.contains(disk));
+        // After a restore the target may hold another shard of the chunk.
+        sources.retain(|place| *place != (wanted, target) && self.seats.staying.contains(&place.1));
         sources.sort_by_key(|(_, disk)| !self.seats.reachable.contains(disk));
         sources.truncate(limits::REBUILD_SOURCES_MAX);
         sources

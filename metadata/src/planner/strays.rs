@@ -5,6 +5,7 @@
 //! | is whole | has the shard | is deleted |
 //! | has missing or suspect shards | has the shard | is spared |
 //! | is alive | lacks the shard | is named in the chunk row, so that repair fetches it |
+//! | lists the shard as missing | moves or is away | is named in the chunk row too |
 //! | is alive, and its slot moves | | is spared |
 //! | may still be committed | | is spared |
 //! | is not needed | | is left to the deletion of garbage |
@@ -130,7 +131,12 @@ impl StrayShards<'_> {
                 let is_asked = self
                     .home(id)
                     .is_some_and(|home| answers.contains_key(&home));
-                if is_asked && !is_at_home {
+                // A disk that is admitted late after a restore may have the only shards, and readers need them now.
+                let is_listed = row
+                    .missing
+                    .iter()
+                    .any(|one| one.shard == u32::from(id.slot));
+                if (is_asked || is_listed) && !is_at_home {
                     verdict.needed.extend(self.need(row, id.slot, epoch));
                 }
             }
@@ -169,3 +175,6 @@ impl StrayShards<'_> {
         })
     }
 }
+
+#[cfg(test)]
+mod tests;

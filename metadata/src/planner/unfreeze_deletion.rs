@@ -5,13 +5,16 @@
 //! shards, and then lifts the freeze. A failed step is tried again, and a new leadership starts over. The
 //! freeze costs disk space but does no harm for as long as it lasts.
 //!
+//! A disk that joins meanwhile may hold shards that moved to it after the backup, so the search begins again. One that
+//! joins after the freeze is searched for [stray shards](super::strays) instead.
+//!
 //! ```text
 //!  frozen ──> every disk has fenced the older generations ──> a metadata audit without discrepancy
 //!         ──> an inventory of every disk, one window of chunks at a time ──> RecordMissing
 //!         ──> no disk holds a shard that this cluster cannot have written ──> LiftFreeze
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -68,6 +71,8 @@ pub(super) struct UnfreezeDeletion {
     audited: bool,
     /// The last chunk that was searched for.
     reached: Option<ChunkIncarnation>,
+    /// The disks that the search has covered from its first window on.
+    covered: BTreeSet<DiskId>,
 }
 
 impl LeaderTask for UnfreezeDeletion {
@@ -98,7 +103,8 @@ impl LeaderTask for UnfreezeDeletion {
             self.start_over();
             self.generation = Some(cluster.generation);
         }
-        let stage = self.stage.take().unwrap_or_else(|| self.first_stage());
+        self.cover_new_disks(&cluster);
+        let stage = self.stage.take().unwrap_or(Stage::AwaitFences);
         self.stage = match stage {
             Stage::AwaitFences => self.check_fences(&cluster).await?,
             Stage::Audit(running) => Some(self.audit(*running).await?),
@@ -133,6 +139,7 @@ impl UnfreezeDeletion {
             stage: None,
             audited: false,
             reached: None,
+            covered: BTreeSet::new(),
         }
     }
 
@@ -142,11 +149,13 @@ impl UnfreezeDeletion {
         Ok(cluster.is_some_and(|cluster| cluster.is_frozen()))
     }
 
-    fn first_stage(&self) -> Stage {
-        if self.audited {
-            self.next_window()
-        } else {
-            Stage::AwaitFences
+    /// Begins the search again if a disk has joined. It may hold shards that were recorded as missing.
+    fn cover_new_disks(&mut self, cluster: &ClusterAnswer) {
+        let disks: BTreeSet<DiskId> = placement::staying(cluster).into_iter().collect();
+        if !disks.is_subset(&self.covered) {
+            self.covered = disks;
+            self.stage = None;
+            self.reached = None;
         }
     }
 
@@ -159,8 +168,8 @@ impl UnfreezeDeletion {
         Stage::ReadRows(Window::behind(self.reached, most), Bytes::new())
     }
 
-    /// Begins the audit once every disk knows of the generation. Until then a disk may still accept
-    /// writes of an older one.
+    /// Continues once every disk knows of the generation. Until then a disk may still accept writes, deletions and
+    /// releases of an older one.
     async fn check_fences(&self, cluster: &ClusterAnswer) -> Result<Option<Stage>, StepError> {
         let fences = self.metadata.fences();
         if let Some((disk, fence)) = fences.iter().find(|(_, at)| **at > cluster.generation) {
@@ -172,6 +181,9 @@ impl UnfreezeDeletion {
         let received = |disk: &DiskId| fences.get(disk) == Some(&cluster.generation);
         if !placement::staying(cluster).iter().all(received) {
             return Ok(None);
+        }
+        if self.audited {
+            return Ok(Some(self.next_window()));
         }
         let now = self.metadata.clock().monotonic();
         let running = RunningAudit::begin(self.metadata.host(), now).await?;
@@ -287,7 +299,7 @@ impl UnfreezeDeletion {
         Ok(rows.iter().filter_map(missing).collect())
     }
 
-    async fn unfreeze(&mut self, cluster: &ClusterAnswer) -> Result<Option<Stage>, StepError> {
+    async fn unfreeze(&self, cluster: &ClusterAnswer) -> Result<Option<Stage>, StepError> {
         let disks = placement::staying(cluster);
         for disk in &disks {
             self.check_for_foreign_shards(cluster, *disk).await?;
@@ -304,11 +316,9 @@ impl UnfreezeDeletion {
                 generation,
                 "the metadata and every disk were checked: deletion is allowed again"
             );
-            return Ok(None);
         }
-        // A disk has joined in the meantime. It may hold shards that were recorded as missing.
-        self.reached = None;
-        Ok(Some(self.next_window()))
+        // After a refusal the next step sees the disk that has joined in the meantime.
+        Ok(None)
     }
 
     /// Fails if a disk holds a shard that this cluster cannot have written. Then another restore of the

@@ -107,6 +107,14 @@ fn sources_leave_out_lost_and_missing_shards_and_begin_with_the_shard_itself() {
 }
 
 #[test]
+fn another_shard_that_was_found_on_the_target_disk_is_a_source() {
+    let seats = seats();
+    let row = chunk(vec![missing(0, 5, Some(2)), missing(1, 2, None)]);
+    let subject = Subject::read(&row, &seats).unwrap();
+    assert_eq!(sources(&subject.order(1).unwrap()), [(0, 2), (2, 3)]);
+}
+
+#[test]
 fn missing_shards_are_wanted_and_all_shards_of_a_suspect_chunk() {
     let seats = seats();
     let mut row = chunk(vec![missing(1, 2, None)]);

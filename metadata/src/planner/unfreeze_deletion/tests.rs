@@ -10,7 +10,7 @@ use cairn_rpc::{
     ShardRead, ShardService, ShardUpload,
 };
 use cairn_state::testing::{State, begin};
-use cairn_wire::metadata::{BumpGeneration, ChunkKey, DiskStatus, Reply};
+use cairn_wire::metadata::{AddDisks, BumpGeneration, ChunkKey, Disk, DiskStatus, Reply};
 use cairn_world::Clock as _;
 use tokio::sync::watch;
 
@@ -186,6 +186,24 @@ impl Rig {
         }
     }
 
+    /// Adds disk 4 to the node of disk 1. It reports that it refuses the generations before `fenced`.
+    async fn admit_later_disk(&self, fenced: u32) {
+        let metadata = &self.world.metadata;
+        let disk = Disk {
+            disk: vec![4; 16].into(),
+            ..metadata.cluster().await.unwrap().disks.remove(0)
+        };
+        let status = DiskStatus {
+            disk: disk.disk.clone(),
+            fenced,
+            ..DiskStatus::default()
+        };
+        let command = Command::AddDisks(AddDisks { disks: vec![disk] });
+        let reply = metadata.propose(0, 0, command).await.unwrap();
+        assert_eq!(reply.refusal(), Refusal::None, "{}", reply.detail);
+        metadata.note_status(cairn_model::NodeId(4), vec![status]);
+    }
+
     /// Runs the task for a while. Returns whether deletion is still frozen.
     async fn is_frozen_still(&self) -> bool {
         let (stop, stopping) = watch::channel(false);
@@ -242,6 +260,32 @@ async fn missing_shards_are_recorded_before_deletion_is_allowed() {
         (missing, row.suspect),
         (vec![(1, Some(3)), (2, None)], true)
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_disk_that_joins_during_the_check_must_fence_and_is_searched_for_all_chunks() {
+    let rig = Rig::new(&[(0, 1), (1, 4), (2, 4)], &[]).await;
+    rig.fence(2, &[]);
+    let metadata = &rig.world.metadata;
+    let disks = Arc::new(Disks(Arc::clone(&rig.lists)));
+    let mut task = UnfreezeDeletion::new(Arc::clone(metadata), disks);
+    while !matches!(task.stage, Some(Stage::Unfreeze)) {
+        task.step().await.unwrap();
+    }
+    let found = async || -> Vec<Option<u8>> {
+        let missing = chunk(metadata).await.missing;
+        let disks = missing.iter().map(|one| one.found.first().copied());
+        disks.collect()
+    };
+    assert_eq!(found().await, [None, None]);
+    for (fenced, is_frozen) in [(1, true), (2, false)] {
+        rig.admit_later_disk(fenced).await;
+        for _ in 0..20 {
+            task.step().await.unwrap();
+        }
+        assert_eq!(task.is_frozen().unwrap(), is_frozen, "fenced at {fenced}");
+    }
+    assert_eq!(found().await, [Some(4), Some(4)]);
 }
 
 /// One of two disks in doubt does not answer. The shard that the other one lost is found all the same.
