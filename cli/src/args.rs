@@ -624,6 +624,10 @@ pub(crate) struct RestoreArgs {
     /// Turn another voter of the old cluster into a storage node. Its shards are kept, and its metadata is put aside
     #[arg(long, conflicts_with = "generation")]
     pub(crate) disks_only: bool,
+    /// Prepare a storage node or gateway that joined after the backup. At its next start it joins with a new token, and
+    /// keeps its identity and its shards
+    #[arg(long, conflicts_with_all = ["generation", "backup", "clock_is_behind", "look", "disks_only"])]
+    pub(crate) join_again: bool,
 }
 
 #[derive(Debug, Parser)]

@@ -18,6 +18,14 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
         ));
         return Ok(());
     }
+    if args.join_again {
+        restore::join_again(dir)?;
+        console::line(format_args!(
+            "{} joins again at its next start, with the data that it has. Give it a new token: `cairn token` on the restored voter makes one.",
+            dir.display()
+        ));
+        return Ok(());
+    }
     if args.look {
         let last = restore::look(dir)?;
         let (term, index) = (last.term, last.index);
@@ -47,6 +55,9 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
     }
     console::line(
         "Never start another voter of the old cluster again with its metadata: `cairn restore --disks-only DIR` makes a storage node of it.",
+    );
+    console::line(
+        "Disks that joined after the backup may hold the only copies of shards, so do not empty them. Start a server with all its directories, and run `cairn restore --join-again DIR` on later storage nodes.",
     );
     Ok(())
 }

@@ -4,6 +4,7 @@
 //!   restore_cluster   one voter's directory, or a copy ──> a cluster with this voter only, in the next generation
 //!   from_backup       the same, with the metadata of a backup instead of its own
 //!   keep_disks_only   the directories of the other voters ──> storage nodes, their metadata put aside
+//!   join_again        a member that the backup does not know ──> asks to be admitted under its old identity
 //!   look              the end of a voter's log, to choose the voter that has the most
 //! ```
 
@@ -25,7 +26,7 @@ use cairn_world::{Clock as _, Disk, WallMillis};
 use crate::backup_file::BackupFile;
 use crate::data_dirs::METADATA;
 use crate::identity::Directories;
-use crate::member::node_dir::NodeDir;
+use crate::member::node_dir::{NodeDir, State};
 use crate::{Fatal, file_permissions, files, master_key};
 
 /// The name that the metadata directory of a former voter gets.
@@ -146,6 +147,25 @@ pub fn keep_disks_only(dir: &Path) -> Result<(), Fatal> {
         Ok(metadata)
     });
     node?.keep_disks_only()
+}
+
+/// Makes a stopped storage node or gateway ask for admission at its next start, with the identity and the disks that it
+/// has. It needs a join token for that: the restored rows cannot tell a later member from one that was removed.
+///
+/// # Errors
+/// A directory that is not a member's, or is a voter's.
+pub fn join_again(dir: &Path) -> Result<(), Fatal> {
+    let refused = |why: &str| Fatal::new(dir.display(), why);
+    file_permissions::check(&[dir.to_path_buf()])?;
+    let mut node_dir = NodeDir::open(dir)?.ok_or_else(|| {
+        refused("it is not the first directory of a storage node or gateway. A server admits its directories at every start")
+    })?;
+    if node_dir.profile.roles.has(Role::MetadataVoter) {
+        return Err(refused(
+            "its metadata belongs to the history before the restore: run `cairn restore --disks-only` first",
+        ));
+    }
+    node_dir.advance(State::Asking)
 }
 
 /// The directory of a stopped process with metadata.
@@ -329,11 +349,52 @@ fn behind(last: WallMillis, now: WallMillis) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use cairn_model::NodeId;
+    use cairn_rpc::quic::{ClusterId, NodeKey, Roles};
+
     use super::*;
+    use crate::member::node_dir::Profile;
 
     fn refused(dir: &Path) -> String {
         let restored = restore_cluster(dir, 0, None, Clock::MustBeRight);
         restored.unwrap_err().to_string()
+    }
+
+    fn create_member(dir: &Path, role: Role) -> Result<NodeDir, Fatal> {
+        let profile = Profile {
+            cluster: ClusterId([1; 16]),
+            node: NodeId(7),
+            roles: Roles::of(&[Role::StorageNode, role]),
+            zone: "east".to_owned(),
+        };
+        let key = NodeKey::draw(&OsEntropy).unwrap();
+        NodeDir::create(dir, profile, State::Member, &key, None)
+    }
+
+    #[test]
+    fn a_node_that_joins_again_keeps_the_identity_of_its_disks() {
+        let dir = tempfile::tempdir().unwrap();
+        let before = create_member(dir.path(), Role::StorageNode).unwrap();
+        let key = before.key().unwrap().public();
+        Directories::of_member(&[dir.path().to_path_buf()], [1; 16], NodeId(7)).unwrap();
+        join_again(dir.path()).unwrap();
+        // A start with another zone or with the token of another cluster would draw a new identity.
+        let error = create_member(dir.path(), Role::StorageNode).unwrap_err();
+        assert!(error.to_string().contains("--zone \"east\""), "{error}");
+        let after = NodeDir::open(dir.path()).unwrap().unwrap();
+        assert_eq!(after.state(), State::Asking);
+        assert_eq!(after.key().unwrap().public(), key);
+        assert_eq!(after.profile, before.profile);
+    }
+
+    #[test]
+    fn a_voter_of_the_old_history_cannot_join_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let error = join_again(dir.path()).unwrap_err().to_string();
+        assert!(error.contains("not the first directory"), "{error}");
+        create_member(dir.path(), Role::MetadataVoter).unwrap();
+        let error = join_again(dir.path()).unwrap_err().to_string();
+        assert!(error.contains("--disks-only"), "{error}");
     }
 
     #[test]

@@ -9,8 +9,9 @@
 //!               members.toml   the last known members
 //! ```
 //!
-//! A process in state `founding` or `asking` may start over. The metadata replica of a voter may be empty in the states
-//! `founding` and `joining`. A `member` without a journal has lost it and cannot vote under its id any more.
+//! A process in state `founding` or `asking` may start over, unless it has disks: then it asks again after a restore. The
+//! metadata replica of a voter may be empty in the states `founding` and `joining`. A `member` without a journal has lost
+//! it and cannot vote under its id any more.
 
 use std::path::{Path, PathBuf};
 
@@ -38,7 +39,7 @@ const MEMBERS: &str = "members.toml";
 pub(crate) enum State {
     /// The process founds a cluster.
     Founding,
-    /// The process has a key, but no certificate yet.
+    /// The process has a key, and needs a join token to be admitted.
     Asking,
     /// The process has a certificate. It is a voter whose metadata replica is still empty.
     Joining,
@@ -148,8 +149,15 @@ impl NodeDir {
         key: &NodeKey,
         authority: Option<&ClusterCa>,
     ) -> Result<Self, Fatal> {
-        if !is_node_dir(first) && identity::is_taken(first)? {
-            let why = "a store lies here already: `cairn server` goes on with it, or name another directory";
+        if identity::is_taken(first)? {
+            let why = match Self::open(first)? {
+                // The disks belong to the old identity, so it must not be replaced.
+                Some(Self { profile, .. }) => format!(
+                    "it has shards of cluster {}: start it without --init and --metadata, with a token of that cluster and with --zone {:?}",
+                    profile.cluster, profile.zone
+                ),
+                None => "a store lies here already: `cairn server` goes on with it, or name another directory".to_owned(),
+            };
             return Err(Fatal::new(first.display(), why));
         }
         let dir = first.join(DIR);
