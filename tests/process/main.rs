@@ -40,6 +40,7 @@ mod quota;
 mod receipts;
 mod repair_state;
 mod replication;
+mod restore_after_moves;
 mod restore_bucket;
 mod rotten_metadata;
 mod sites;
