@@ -72,7 +72,8 @@ fn disk_ids(client: &Client) -> Vec<String> {
     ids.map(str::to_owned).collect()
 }
 
-/// Waits until this many disks have slots, no shard is missing, and all moves and releases have ended.
+/// Waits until this many disks have slots, no shard is missing, and all moves and releases have ended. Moves wait up to a
+/// minute for an open session, so the tests first restart the process that has one.
 fn await_rest(client: &Client, disks: usize) {
     admin_until(client, &["cluster", "--json"], |shown| {
         let held = of_disks(shown, "partitions");
@@ -93,12 +94,4 @@ fn await_rest(client: &Client, disks: usize) {
 
 fn await_thaw(client: &Client) {
     admin_until(client, &["cluster"], |shown| !shown.contains("frozen"));
-}
-
-/// Compares the objects at once, and again when the store is at rest on this many disks.
-fn must_recover(client: &Client, objects: &Objects, disks: usize) {
-    objects.must_be_there(client, PATIENCE, "after the restore");
-    await_thaw(client);
-    await_rest(client, disks);
-    objects.must_be_there(client, PATIENCE, "after the repair");
 }

@@ -9,7 +9,7 @@ use cairn_tests::cluster::{Cluster, Gateway, Member, Node, home, with_credential
 use cairn_tests::patience::eventually;
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, free_port};
 
-use super::{PATIENCE, admin, await_rest, await_thaw, disk_ids, fill, must_recover, restore};
+use super::{PATIENCE, admin, await_rest, await_thaw, disk_ids, fill, restore};
 
 const OLD: usize = 2;
 const ALL: usize = 6;
@@ -87,7 +87,6 @@ fn later_nodes_join_again_with_their_shards_and_only_with_a_new_token() {
     cluster.restart_gateway(0);
     let objects = fill(&client);
     admin(&client, &["backup", &backup]);
-    // The moves need not wait for the session of a gateway that has stopped.
     cluster.gateway(0).process.stop();
     for index in OLD..ALL {
         join(cluster.node(index), &voter);
@@ -116,7 +115,11 @@ fn later_nodes_join_again_with_their_shards_and_only_with_a_new_token() {
         assert!(node.process.printed().contains("the token is not known"));
         join(node, &voter);
     }
-    must_recover(&client, &objects, ALL);
+    objects.must_be_there(&client, PATIENCE, "after the admission");
+    cluster.gateway(0).process.stop();
+    cluster.restart_gateway(0);
+    await_rest(&client, ALL);
+    objects.must_be_there(&client, PATIENCE, "after the repair");
     let mut admitted = disk_ids(&client);
     admitted.sort();
     disks.sort();

@@ -10,7 +10,7 @@ use cairn_tests::server::{Server, Site};
 use cairn_tests::small_disk::SmallDisk;
 use cairn_tests::{s3, skip};
 
-use super::{PATIENCE, admin, await_rest, await_thaw, disk_ids, fill, must_recover, restore};
+use super::{PATIENCE, admin, await_rest, await_thaw, disk_ids, fill, restore};
 
 const OLD: usize = 3;
 const ALL: usize = 7;
@@ -37,6 +37,17 @@ fn restore_backup(site: &Site) {
     restore(&["--backup", &backup_of(site)], first);
 }
 
+/// Compares the objects at once, and again when the store is at rest.
+fn must_recover(site: &Site, server: Server<'_>, objects: &Objects) {
+    objects.must_be_there(&server.client, PATIENCE, "after the restore");
+    await_thaw(&server.client);
+    server.stop();
+    let server = site.launch();
+    await_rest(&server.client, site.directories.len());
+    objects.must_be_there(&server.client, PATIENCE, "after the repair");
+    server.stop();
+}
+
 #[test]
 fn a_server_finds_the_shards_in_later_directories_although_an_old_one_was_removed() {
     let mut site = Site::new(ALL);
@@ -44,16 +55,17 @@ fn a_server_finds_the_shards_in_later_directories_although_an_old_one_was_remove
     let ids = disk_ids(&server.client);
     let removed = ids.get(1).expect("there is a second disk");
     admin(&server.client, &["disk", "leave", removed]);
-    admin(&server.client, &["disk", "remove", removed]);
+    server.stop();
+    let server = site.launch();
     await_rest(&server.client, ALL - 1);
+    admin(&server.client, &["disk", "remove", removed]);
     server.stop();
     site.directories.remove(1);
 
     restore_backup(&site);
     let server = site.launch();
     admin(&server.client, &["disk", "lost", removed]);
-    must_recover(&server.client, &objects, ALL - 1);
-    server.stop();
+    must_recover(&site, server, &objects);
 }
 
 #[test]
@@ -71,9 +83,7 @@ fn directories_that_are_named_after_the_end_of_the_freeze_bring_their_shards_bac
     server.stop();
 
     site.directories.extend(later);
-    let server = site.launch();
-    must_recover(&server.client, &objects, ALL);
-    server.stop();
+    must_recover(&site, site.launch(), &objects);
 }
 
 /// Writes other objects until one is refused for lack of room.
