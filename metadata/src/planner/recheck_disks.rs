@@ -10,8 +10,8 @@
 //!                   ──> the disk's inventory ──> rows as they are now ──> MarkSuspect
 //! ```
 //!
-//! The rows expect the shards of a moving slot on its old disk. So a disk is checked once more when the slots have arrived
-//! that were moving to it.
+//! The rows expect the shards of a moving slot on its old disk, unless they were written after the move began. So a disk is
+//! checked once more when the slots have arrived that were moving to it.
 //!
 //! Only the leader remembers which disks are done, so a new leader checks them again. Every window of
 //! 65,536 chunks costs one pass over all chunk rows.
@@ -237,10 +237,15 @@ impl RecheckDisks {
         let seats = Seats::read(&cluster, BTreeSet::new()).ok_or(UNEXPECTED_ANSWER)?;
         let doubted: BTreeSet<DiskId> = self.doubted.keys().copied().collect();
         let found: BTreeMap<&ChunkIncarnation, &Places> = batch.iter().copied().collect();
+        let moving = moves::under_way(&cluster, &seats).into_iter();
+        let gates = moving
+            .map(|one| ((one.partition, one.slot), one.gate))
+            .collect();
         let suspect = |row: &Chunk| {
             let named = inventory::incarnation_of(row).filter(|_| row.live && !row.suspect)?;
             let places = found.get(&named)?;
-            suspicion(row, &Subject::read(row, &seats)?.on(&doubted), places)
+            let expected = expected(&Subject::read(row, &seats)?, &doubted, &gates);
+            suspicion(row, &expected, places)
         };
         Ok(rows.iter().filter_map(suspect).collect())
     }
@@ -249,6 +254,22 @@ impl RecheckDisks {
 fn window_behind(last: Option<ChunkIncarnation>) -> Stage {
     let window = Window::behind(last, limits::INVENTORY_WINDOW);
     Stage::ReadRows(window, Bytes::new())
+}
+
+/// The shards of a chunk that must be on the disks in doubt. `gates` has the [gate](Moving::gate) of each moving slot, by
+/// partition and number. A later session writes on the next disk, so the old one has never had its shards.
+fn expected(
+    subject: &Subject<'_>,
+    doubted: &BTreeSet<DiskId>,
+    gates: &BTreeMap<(u32, u8), u64>,
+) -> Places {
+    let session = subject.incarnation().session.0;
+    let mut places = subject.on(doubted);
+    places.retain(|(shard, _)| {
+        let gate = gates.get(&(subject.partition(), *shard));
+        gate.is_none_or(|gate| session <= *gate)
+    });
+    places
 }
 
 /// The command that marks a chunk suspect, if a shard was not found where its row expects it.
@@ -264,7 +285,36 @@ fn suspicion(row: &Chunk, expected: &Places, found: &Places) -> Option<MarkSuspe
 
 #[cfg(test)]
 mod tests {
+    use cairn_model::{Incarnation, SessionId};
+
     use super::*;
+    use crate::planner::moves::tests::{cluster, id, seats};
+
+    #[test]
+    fn a_shard_that_was_written_after_its_move_began_is_not_expected_on_the_old_disk() {
+        let cluster = cluster(1, 4);
+        let seats = seats(&cluster);
+        let gates = BTreeMap::from([((0, 0), 7), ((1, 0), 7)]);
+        let of_session = |session| {
+            let incarnation = Incarnation {
+                group: 1,
+                generation: 1,
+                session: SessionId(session),
+                counter: 1,
+            };
+            let row = Chunk {
+                sha256: vec![8; 32].into(),
+                incarnation: incarnation.to_bytes().to_vec().into(),
+                coding: cluster.classes[0].coding,
+                table_digest: vec![2; 16].into(),
+                ..Chunk::default()
+            };
+            let doubted = BTreeSet::from([id(1), id(2)]);
+            expected(&Subject::read(&row, &seats).unwrap(), &doubted, &gates)
+        };
+        assert_eq!(of_session(7), Places::from([(0, id(1)), (1, id(2))]));
+        assert_eq!(of_session(8), Places::from([(1, id(2))]));
+    }
 
     #[test]
     fn a_chunk_is_suspect_if_a_shard_is_not_where_its_row_expects_it() {
