@@ -115,7 +115,7 @@ impl FindOrphans {
     ) -> Result<usize, MetadataError> {
         let clock = self.metadata.clock().as_ref();
         let route = self.disks.route(disk);
-        let Some(route) = route.filter(|_| !self.failed.contains(disk, clock.monotonic())) else {
+        let Some(route) = route.filter(|_| !self.has_failed(disk)) else {
             return Ok(0);
         };
         let cluster = self.metadata.cluster().await?;
@@ -144,6 +144,17 @@ impl FindOrphans {
             }
         }
         Ok(count)
+    }
+
+    /// Whether a disk has failed and has not been reported as ready since. One that works again still has everything that
+    /// was deleted in the meantime.
+    fn has_failed(&self, disk: DiskId) -> bool {
+        self.failed
+            .contains(disk, self.metadata.clock().monotonic())
+            && !self
+                .metadata
+                .reported_rooms()
+                .contains_key(disk.0.as_slice())
     }
 
     /// The suspects in one page of an inventory, by sessions and chunk rows that are read after it.

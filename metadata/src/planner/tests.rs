@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cairn_model::{ChunkId, DiskId, DomainId, Incarnation, SessionId, Sha256, limits};
+use cairn_model::{ChunkId, DiskId, DomainId, Incarnation, NodeId, SessionId, Sha256, limits};
 use cairn_rpc::{
     DiskRoute, MetadataService as _, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader,
     ShardInventory, ShardRead, ShardService, ShardUpload,
@@ -14,7 +14,7 @@ use cairn_state::testing::{begin, end};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
-use cairn_wire::metadata::{GetGarbage, JudgeOrphans, Orphan, Refusal};
+use cairn_wire::metadata::{DiskStatus, GetGarbage, JudgeOrphans, Orphan, Refusal};
 use cairn_world::Clock as _;
 
 use super::*;
@@ -320,6 +320,26 @@ async fn a_disk_that_failed_is_not_searched_for_orphans() {
     assert_eq!(condemned(&world).await, 0, "no delete waits for it");
     planner.find_orphans().search().await.unwrap();
     assert_eq!((node.reads_of(8).len(), node.reads_of(9).len()), (1, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_disk_that_failed_is_searched_for_orphans_as_soon_as_it_works_again() {
+    let world = world(true).await;
+    let node = Node::new(&world, Answers::Failed);
+    let mut planner = node.planner(&world, &[9]);
+    condemn(&world, 1, &[9]).await;
+    rounds(&mut planner).await;
+    for ready in [false, true] {
+        let status = DiskStatus {
+            disk: id(9).0.to_vec().into(),
+            ready,
+            usable: 1 << 30,
+            ..DiskStatus::default()
+        };
+        world.metadata.note_status(NodeId(9), vec![status]);
+        planner.find_orphans().search().await.unwrap();
+        assert_eq!(node.reads_of(9).len(), usize::from(ready));
+    }
 }
 
 #[tokio::test(start_paused = true)]
