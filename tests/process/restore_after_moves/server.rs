@@ -110,7 +110,7 @@ fn fill_up(client: &Client) {
 #[ignore = "long: writes and moves 2 GiB"]
 fn objects_are_read_from_later_disks_if_the_old_ones_have_no_room_for_their_shards() {
     let mut site = Site::new(ALL);
-    let mount = |directory: &PathBuf| SmallDisk::mount(&directory.join("small"), 360);
+    let mount = |directory: &PathBuf| SmallDisk::mount(&directory.join("small"), 410);
     let disks: Result<Vec<SmallDisk>, String> = site.directories.iter().map(mount).collect();
     let Ok(disks) = disks.inspect_err(|why| skip::machine(why)) else {
         return;
