@@ -284,11 +284,20 @@ impl Cluster {
     /// Adds a new machine, which also votes if `is_voter` is set.
     pub(crate) async fn join(&mut self, is_voter: bool) -> Result<u64, String> {
         let id = self.add_machine(is_voter);
+        self.admit(id).await?;
+        Ok(id)
+    }
+
+    /// Registers a machine with a new token, and starts its node.
+    pub(crate) async fn admit(&mut self, id: u64) -> Result<(), String> {
+        let is_voter = self
+            .machines
+            .get(&id)
+            .is_some_and(|one| one.voter.is_some());
         for command in registration(id, is_voter) {
             self.command(command).await?;
         }
-        self.start(id).await?;
-        Ok(id)
+        self.start(id).await
     }
 
     /// Destroys a machine with all its data. Returns its disk.

@@ -7,7 +7,7 @@ use cairn_model::{ChunkId, DiskId, DomainId, Incarnation, Sha256};
 use cairn_rpc::ShardFound;
 use cairn_tests::simulated::checks::bounds::{self, Mark};
 use cairn_tests::simulated::checks::references::{self, Marked, Voter};
-use cairn_tests::simulated::checks::shards::{self, Found, Row, State};
+use cairn_tests::simulated::checks::shards::{self, Found, Inventory, Row, State};
 use cairn_wire::metadata::{Chunk, ClusterAnswer};
 
 use crate::cluster::Cluster;
@@ -88,7 +88,7 @@ pub(crate) async fn quiet(cluster: &Cluster) -> Result<Vec<String>, String> {
     let begun = cluster.time.elapsed();
     loop {
         let rows = rows(cluster).await?;
-        let mut left = shards::garbage(&rows, &shards_on_disks(cluster)?);
+        let mut left = shards::garbage(&rows, &deletable_shards(cluster)?);
         let work = observe::garbage(cluster).await?;
         let waiting = [
             ("deletable", work.deletable.len()),
@@ -113,7 +113,7 @@ pub(crate) async fn quiet(cluster: &Cluster) -> Result<Vec<String>, String> {
 pub(crate) async fn released(cluster: &Cluster) -> Result<Vec<String>, String> {
     let begun = cluster.time.elapsed();
     loop {
-        let left = shards::strays(&rows(cluster).await?, &shards_on_disks(cluster)?);
+        let left = shards::strays(&rows(cluster).await?, &deletable_shards(cluster)?);
         if left.is_empty() || cluster.time.elapsed() - begun > RELEASE {
             return Ok(left);
         }
@@ -171,15 +171,27 @@ fn row(view: &ClusterAnswer, chunk: &Chunk) -> Option<Row> {
     })
 }
 
-fn shards_on_disks(cluster: &Cluster) -> Result<BTreeMap<DiskId, Vec<Found>>, String> {
+fn shards_on_disks(cluster: &Cluster) -> Result<Inventory, String> {
+    observe::inventory(cluster).map(for_checks)
+}
+
+/// The shards on the disks, without the strays that no release can delete.
+fn deletable_shards(cluster: &Cluster) -> Result<Inventory, String> {
+    let mut inventory = observe::inventory(cluster)?;
+    for (disk, shards) in &mut inventory {
+        cluster.network.truth().drop_unreleasable(*disk, shards);
+    }
+    Ok(for_checks(inventory))
+}
+
+fn for_checks(inventory: BTreeMap<DiskId, Vec<ShardFound>>) -> Inventory {
     let found = |shard: ShardFound| Found {
         chunk: shard.chunk,
         incarnation: shard.incarnation,
         shard: shard.shard,
     };
-    let inventory = observe::inventory(cluster)?;
     let disks = inventory.into_iter();
-    Ok(disks
+    disks
         .map(|(disk, shards)| (disk, shards.into_iter().map(found).collect()))
-        .collect())
+        .collect()
 }

@@ -2,11 +2,13 @@
 //! old, becomes the complete metadata of the next generation. The clients are stopped during this time.
 //!
 //! ```text
-//!   copy of the leader's directory ── garbage collection, moves and repairs continue ── voters stop
+//!   copy of the leader's directory ── garbage collection and repairs continue, slots move and are released ── voters stop
 //!        ── the copy starts alone with a new generation ── the other nodes continue with their disks only
-//!        ── new voters join ── no shard may disappear while deletion is frozen ── deletion continues
-//!        ── all disks refuse commands of the old generation
+//!        ── no shard may disappear while deletion is frozen ── deletion continues
+//!        ── all disks refuse commands of the old generation ── new voters join
 //! ```
+//!
+//! A machine that has joined after the copy is admitted again, before or after deletion continues.
 //!
 //! The clients write nothing between the copy and the stop, so that no acknowledged data may be lost.
 
@@ -24,7 +26,7 @@ use cairn_wire::metadata::ClusterAnswer;
 use cairn_world::Disk;
 use cairn_world::sim::{SeededRng, SimEntropy};
 
-use crate::cluster::{Cluster, VOTERS, address};
+use crate::cluster::{Cluster, NODES, VOTERS, address};
 use crate::machine::{End, VoterDisk};
 use crate::node::voter_settings;
 use crate::observe;
@@ -54,7 +56,8 @@ pub(crate) async fn phase(
     tokio::time::sleep(Duration::from_secs(5 + random.below(30))).await;
     ended.store(true, Ordering::SeqCst);
     clients.await.map_err(|error| error.to_string())?;
-    act(cluster, random).await
+    let has_moves = random.chance(2, 3);
+    restore_after(cluster, random, has_moves).await
 }
 
 /// Copies the directory of the leader, waits for up to ten minutes, and restores the cluster from the copy.
@@ -62,14 +65,34 @@ pub(crate) async fn act(
     cluster: &mut Cluster,
     random: &mut SeededRng,
 ) -> Result<Vec<String>, String> {
+    restore_after(cluster, random, false).await
+}
+
+/// With `has_moves`, slots move between the copy and the restore.
+async fn restore_after(
+    cluster: &mut Cluster,
+    random: &mut SeededRng,
+    has_moves: bool,
+) -> Result<Vec<String>, String> {
     let chosen = leader(cluster).await?;
     let generation = cluster.cluster().await?.generation;
     // The leader stops in an orderly way. Its directory then contains everything that was acknowledged.
     cluster.stop(chosen).await;
     let image = image(cluster, chosen)?;
     cluster.start(chosen).await?;
-    let gap = Duration::from_secs(random.below(2) * random.below(600));
-    tracing::info!(chosen, ?gap, "the directory of the leader is copied");
+    let mut gap = Duration::from_secs(random.below(2) * random.below(600));
+    let mut later = None;
+    if has_moves {
+        later = begin_moves(cluster, random).await?;
+        gap = Duration::from_secs(10 + random.below(240));
+    }
+    tracing::info!(
+        chosen,
+        ?gap,
+        has_moves,
+        later,
+        "the directory of the leader is copied"
+    );
     tokio::time::sleep(gap).await;
     let voters = voters(cluster);
     for id in &voters {
@@ -78,7 +101,14 @@ pub(crate) async fn act(
     }
     // Commands that the old leader has sent to disks can still arrive during this time.
     tokio::time::sleep(SENT).await;
+    let admitted_early = later.take_if(|_| random.chance(1, 2));
+    if let Some(id) = later {
+        cluster.stop(id).await;
+    }
     let before = shards_on_disks(cluster)?;
+    if let Some(id) = admitted_early {
+        cluster.stop(id).await;
+    }
     restore_copy(cluster, chosen, image, random)?;
     for id in voters {
         if id != chosen
@@ -89,7 +119,15 @@ pub(crate) async fn act(
         }
         cluster.start(id).await?;
     }
+    if let Some(id) = admitted_early {
+        cluster.admit(id).await?;
+    }
     let mut wrong = until_thawed(cluster, generation, &before).await?;
+    if let Some(id) = later {
+        tokio::time::sleep(Duration::from_secs(random.below(60))).await;
+        cluster.admit(id).await?;
+        tokio::time::sleep(SENT).await;
+    }
     for id in cluster.nodes.keys().copied().collect::<Vec<u64>>() {
         if random.chance(1, 3) {
             cluster.crash(id, End::PowerCut);
@@ -101,6 +139,19 @@ pub(crate) async fn act(
         cluster.join(true).await?;
     }
     Ok(wrong)
+}
+
+/// Adds a machine, empties a disk, or does both. Returns the new machine.
+async fn begin_moves(cluster: &mut Cluster, random: &mut SeededRng) -> Result<Option<u64>, String> {
+    let disks: Vec<DiskId> = cluster.nodes.values().map(|node| node.disk).collect();
+    let mut joined = None;
+    if disks.len() as u64 <= NODES || random.chance(2, 3) {
+        joined = Some(cluster.join(false).await?);
+    }
+    if joined.is_none() || random.chance(1, 2) {
+        cluster.empty_disk(*random.pick(&disks).unwrap()).await?;
+    }
+    Ok(joined)
 }
 
 async fn leader(cluster: &Cluster) -> Result<u64, String> {

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_metadata::Metadata;
-use cairn_model::Incarnation;
+use cairn_model::{DiskId, Incarnation};
 use cairn_state::query;
 use cairn_storage_node::StorageNode;
 use cairn_wire::metadata::{ClusterAnswer, DiskStatus, PartitionRow};
@@ -86,6 +86,8 @@ struct State {
     ended_replicas: ReplicaProgress,
     damaged: BTreeSet<u64>,
     hearings: BTreeMap<u64, Hearing>,
+    /// The shards that are left on a disk although it has carried out their release.
+    passed_over: BTreeSet<(DiskId, Incarnation, u8)>,
     violations: Vec<String>,
     counts: BTreeMap<&'static str, u64>,
 }

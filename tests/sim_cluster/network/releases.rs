@@ -53,6 +53,9 @@ impl ReleaseCall {
         let before = storage.find(self.disk, named.clone()).await;
         let outcome = (storage.release(self.disk, self.generation, self.shards)).await;
         if let (Ok(mut deleted), Ok(left)) = (before, storage.find(self.disk, named).await) {
+            if outcome.is_ok() {
+                network.truth().note_passed_over(self.disk, &left);
+            }
             deleted.retain(|shard| !left.contains(shard));
             if !deleted.is_empty() {
                 (network.truth()).check_release(&network.running(), self.disk, &deleted);

@@ -1,10 +1,10 @@
 //! Checks every shard that a release deletes, at the moment of its deletion. Repair would hide the loss soon after.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cairn_metadata::Metadata;
-use cairn_model::DiskId;
+use cairn_model::{DiskId, Incarnation};
 use cairn_rpc::ShardFound;
 use cairn_state::query;
 use cairn_store::View;
@@ -35,6 +35,26 @@ impl DiskTruth {
                 ));
             }
         }
+    }
+
+    /// Notes that a disk has carried out a release, and still has these of its shards.
+    pub(crate) fn note_passed_over(&self, disk: DiskId, left: &[ShardFound]) {
+        let left = left.iter().map(|one| (disk, one.incarnation, one.shard));
+        self.state().passed_over.extend(left);
+    }
+
+    /// Removes the strays from an inventory that the disk cannot release: a tombstone would also delete an earlier shard of
+    /// the same chunk there.
+    pub(crate) fn drop_unreleasable(&self, disk: DiskId, shards: &mut Vec<ShardFound>) {
+        let state = self.state();
+        let is_passed_over = |one: &ShardFound| {
+            state
+                .passed_over
+                .contains(&(disk, one.incarnation, one.shard))
+        };
+        let kept = shards.iter().filter(|one| !is_passed_over(one));
+        let kept: BTreeSet<Incarnation> = kept.map(|one| one.incarnation).collect();
+        shards.retain(|one| !is_passed_over(one) || !kept.contains(&one.incarnation));
     }
 
     /// The replica that has applied the most, unless one that is down had applied more.
