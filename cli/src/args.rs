@@ -638,7 +638,7 @@ pub(crate) struct HealthArgs {
     /// Check only whether the process answers, not its metadata and disks
     #[arg(long)]
     pub(crate) live: bool,
-    /// Check also whether the process accepts writes. Without this option, it is enough that everything can be read.
+    /// Check also whether the process accepts writes. Without this option, it is enough that it serves reads.
     /// It also succeeds while a node is missing; `cairn admin cluster` tells whether another one may stop
     #[arg(long, conflicts_with = "live")]
     pub(crate) writes: bool,

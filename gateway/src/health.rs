@@ -1,13 +1,14 @@
 //! The endpoints `/health`, `/health/live`, `/health/ready`, `/health/writes` and `/metrics`.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
-use cairn_model::{DiskId, limits};
+use cairn_model::{Coding, DiskId, limits};
+use cairn_placement::{PartitionRow, PartitionTable};
 use cairn_requests::json;
 use cairn_rpc::{ShardError, ShardService};
 use cairn_telemetry::prometheus;
@@ -21,6 +22,8 @@ use crate::metrics::names;
 use crate::state::AppState;
 use crate::{members, tuning};
 
+const SOME_UNREADABLE: &str = "so many disks are away that some objects may be unreadable";
+
 /// Whether requests can be served, or the reason why not.
 type Verdict = Result<(), Cow<'static, str>>;
 
@@ -28,6 +31,8 @@ type Verdict = Result<(), Cow<'static, str>>;
 #[derive(Clone, Debug)]
 pub(crate) struct Judged {
     reads: Verdict,
+    /// Whether every partition has enough disks for reads.
+    reads_everything: bool,
     writes: Verdict,
 }
 
@@ -37,6 +42,7 @@ impl Judged {
         let why = why.into();
         Self {
             reads: Err(why.clone()),
+            reads_everything: false,
             writes: Err(why),
         }
     }
@@ -68,8 +74,8 @@ pub(crate) async fn live() -> Response<Body> {
 /// Reports whether a load balancer should send requests to this gateway. The metadata must answer
 /// linearizably, the gateway must be able to check signatures, and enough disks must be available for reads.
 ///
-/// A lack of disks for writes does not count. It would affect all gateways, and if a load balancer
-/// removed all of them, reads would fail too.
+/// A lack of disks for writes, or for some of the objects, does not count. It would affect all gateways, and if a load
+/// balancer removed all of them, every read would fail.
 pub(crate) async fn ready(State(inner): State<Arc<AppState>>) -> Response<Body> {
     respond(check_in_time(&inner).await.reads)
 }
@@ -77,7 +83,11 @@ pub(crate) async fn ready(State(inner): State<Arc<AppState>>) -> Response<Body> 
 /// Reports whether writes can be acknowledged. If they can, all data stays readable after the loss
 /// of one more node.
 pub(crate) async fn writes(State(inner): State<Arc<AppState>>) -> Response<Body> {
-    respond(check_in_time(&inner).await.writes)
+    let judged = check_in_time(&inner).await;
+    if judged.writes.is_ok() && !judged.reads_everything {
+        return respond(Err(SOME_UNREADABLE.into()));
+    }
+    respond(judged.writes)
 }
 
 /// Reports whether writes can be acknowledged, as MinIO's check of the cluster does. MinIO can also tell whether a
@@ -101,6 +111,10 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
         Judged {
             reads: Err(why), ..
         } => (StatusCode::SERVICE_UNAVAILABLE, "unavailable", Some(why)),
+        Judged {
+            reads_everything: false,
+            ..
+        } => (StatusCode::OK, "degraded", Some(SOME_UNREADABLE.into())),
         Judged {
             writes: Err(why), ..
         } => (StatusCode::OK, "read-only", Some(why)),
@@ -179,38 +193,51 @@ async fn check(inner: &AppState) -> Judged {
     let asked =
         here.map(|(disk, node)| async move { Some((disk, room(inner, disk, node, shard).await?)) });
     let steady = path.nodes.writable(false);
-    let (mut readable, mut writable, mut with_full) =
-        (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-    for (disk, room) in join_all(asked).await.into_iter().flatten() {
-        let Some(domain) = view.domain(disk) else {
-            continue;
-        };
-        match room {
-            Room::Full => drop(with_full.insert(domain)),
-            Room::Free if steady.contains(&disk) => drop(writable.insert(domain)),
-            Room::Free | Room::Fails => {}
-        }
-        readable.insert(domain);
-    }
-    with_full.extend(&writable);
-    let all: BTreeSet<_> = path
-        .nodes
-        .all()
-        .filter_map(|(disk, _)| view.domain(disk))
-        .collect();
+    let answers = join_all(asked).await.into_iter().flatten();
+    let rooms = answers.map(|(disk, room)| match room {
+        Room::Free if !steady.contains(&disk) => (disk, Room::Fails),
+        room => (disk, room),
+    });
+    judge(view.table(), coding, &rooms.collect(), |disk| {
+        view.domain(disk)
+    })
+}
+
+/// Judges by the `rooms` of the disks that answer. Only disks with slots count: one that has been emptied may stay away.
+fn judge<D: Ord>(
+    table: &PartitionTable,
+    coding: Coding,
+    rooms: &BTreeMap<DiskId, Room>,
+    domain: impl Fn(DiskId) -> Option<D>,
+) -> Judged {
+    let disks: BTreeSet<DiskId> = table.rows().iter().flat_map(PartitionRow::disks).collect();
+    let domains = |counts: fn(Option<&Room>) -> bool| {
+        let chosen = disks.iter().filter(|disk| counts(rooms.get(disk)));
+        let domains: BTreeSet<D> = chosen.filter_map(|disk| domain(*disk)).collect();
+        domains.len()
+    };
     // The unavailable failure domains may all hold shards of the same chunk, so their number
     // counts, whatever the size of the cluster.
     let spare = coding.shards() - coding.ack_shards();
-    let needed = all.len().max(coding.shards());
-    let writes = enough(writable.len() + spare, needed);
-    let is_full = writes.is_err() && enough(with_full.len() + spare, needed).is_ok();
+    let needed = domains(|_| true).max(coding.shards());
+    let writable = domains(|room| room == Some(&Room::Free));
+    let with_full = domains(|room| matches!(room, Some(Room::Free | Room::Full)));
+    let writes = if writable + spare < needed && with_full + spare >= needed {
+        Err("the disks are full: delete objects, or add disks".into())
+    } else {
+        enough(writable + spare, needed)
+    };
+    let is_readable = |row: &PartitionRow| {
+        let slots = row.slots.iter();
+        slots
+            .filter(|slot| rooms.contains_key(&slot.current))
+            .count()
+            >= coding.data()
+    };
     Judged {
-        reads: enough(readable.len(), coding.data()),
-        writes: if is_full {
-            Err("the disks are full: delete objects, or add disks".into())
-        } else {
-            writes
-        },
+        reads: enough(domains(|room| room.is_some()), coding.data()),
+        reads_everything: table.rows().iter().all(is_readable),
+        writes,
     }
 }
 

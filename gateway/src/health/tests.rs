@@ -34,6 +34,37 @@ async fn a_gateway_is_ready_for_as_long_as_everything_can_be_read() {
     assert_eq!(said().await, (503, 503));
 }
 
+/// Judges a store coded 2+1 with two partitions, of whose disks only those that are `working` answer.
+fn judged(partitions: [[u8; 3]; 2], working: &[u8]) -> Judged {
+    let id = |name: u8| DiskId([name; 16]);
+    let row = |disks: [u8; 3]| PartitionRow {
+        epoch: 1,
+        slots: disks.map(|name| cairn_placement::Slot::at(id(name))).into(),
+    };
+    let table = PartitionTable::new(1, 1, partitions.map(row).into()).unwrap();
+    let rooms = working.iter().map(|name| (id(*name), Room::Free));
+    judge(&table, Coding::new(2, 1).unwrap(), &rooms.collect(), Some)
+}
+
+#[test]
+fn a_wide_store_notices_that_one_partition_cannot_be_read() {
+    let partitions = [[1, 2, 3], [3, 4, 5]];
+    assert!(judged(partitions, &[2, 3, 4]).reads_everything);
+    let partly = judged(partitions, &[3, 4, 5]);
+    assert!(!partly.reads_everything);
+    assert!(partly.reads.is_ok(), "the other objects are still served");
+}
+
+#[test]
+fn only_disks_with_slots_are_needed_for_writes() {
+    assert!(
+        judged([[1, 2, 3], [1, 2, 4]], &[1, 2, 3, 5])
+            .writes
+            .is_err()
+    );
+    assert!(judged([[1, 2, 3], [1, 2, 3]], &[1, 2, 3]).writes.is_ok());
+}
+
 #[tokio::test]
 async fn a_disk_that_hangs_does_not_make_the_others_late() {
     let site = Site::new(2, 1);

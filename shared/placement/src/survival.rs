@@ -204,7 +204,7 @@ impl Survival {
             most if most >= limits::STATUS_COUNT_MAX as u64 => format!("at least {most}"),
             number => number.to_string(),
         };
-        let further = self.until_then("Some of them cannot be read now");
+        let further = self.until_then("Some data cannot be read now");
         Some(format!(
             "chunks with missing or suspect shards, which wait for their repair: {number}. {further}"
         ))
