@@ -140,7 +140,14 @@ impl Survival {
     /// What the metadata of a cluster survives.
     #[must_use]
     pub fn metadata(&self) -> Option<String> {
-        let all = self.voters.as_ref()?.all;
+        let Voters { all, missing } = self.voters.as_ref()?;
+        let all = *all;
+        let now = match majority_losses(all).checked_sub(missing.len()) {
+            _ if missing.is_empty() => String::new(),
+            None => " when it is whole. Now too many are missing".to_owned(),
+            Some(0) => " when it is whole. Now it survives no loss".to_owned(),
+            Some(left) => format!(" when it is whole. Now it survives the loss of {left}"),
+        };
         Some(match (all, majority_losses(all)) {
             (0, _) => return None,
             (1, _) => {
@@ -149,7 +156,9 @@ impl Survival {
             (_, 0) => format!(
                 "metadata: there are {all} voters, and the cluster stops while one of them is away"
             ),
-            (_, losses) => format!("metadata: survives the loss of any {losses} of {all} voters"),
+            (_, losses) => {
+                format!("metadata: survives the loss of any {losses} of {all} voters{now}")
+            }
         })
     }
 
@@ -383,6 +392,11 @@ mod tests {
         assert!(said(2).contains("2 voters, and the cluster stops"));
         assert_eq!(said(3), "metadata: survives the loss of any 1 of 3 voters");
         assert_eq!(said(5), "metadata: survives the loss of any 2 of 5 voters");
+        let weakened = cluster(5, &["n2"]).metadata().unwrap();
+        assert!(
+            weakened.ends_with("Now it survives the loss of 1"),
+            "{weakened}"
+        );
         assert_eq!(server(2, 2, 4).metadata(), None);
         let warned = |voters, missing: &[&str]| cluster(voters, missing).warnings().join("\n");
         assert!(warned(2, &[]).contains("cairn token DIR --roles storage+metadata"));
