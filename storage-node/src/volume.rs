@@ -89,7 +89,7 @@ pub(crate) struct Volume {
     fenced: AtomicU16,
     /// Some region could not be read when the disk was opened, so no tombstone may be removed.
     pub(crate) has_unreadable: bool,
-    /// Not 0 if the index was rebuilt by a scan, which may have missed lost records.
+    /// Not 0 if the disk may have lost records without knowing which. Each such opening has another number.
     pub(crate) doubt: u64,
     _lock: Box<dyn DiskLock>,
 }

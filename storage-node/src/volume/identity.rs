@@ -105,7 +105,7 @@ pub(super) fn named(disk: &dyn Disk, name: &str, error: &io::Error) -> io::Error
 
 /// Reads the identity. Returns `None` if there is none, or if its writing was interrupted before
 /// any use.
-fn read(disk: &dyn Disk) -> io::Result<Option<VolumeIdentity>> {
+pub(super) fn read(disk: &dyn Disk) -> io::Result<Option<VolumeIdentity>> {
     let file = match disk.open(FILE, OpenMode::Existing, Access::Buffered) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         opened => opened.map_err(|error| named(disk, FILE, &error))?,

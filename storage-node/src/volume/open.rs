@@ -62,6 +62,7 @@ impl Volume {
             std::io::ErrorKind::WouldBlock => OpenError::InUse,
             _ => OpenError::Io(identity::named(disk.as_ref(), LOCK, &error)),
         })?;
+        let is_new = identity::read(disk.as_ref())?.is_none();
         let identity = identity::open_or_create(disk.as_ref(), cluster, node, &entropy)?;
         let fenced = identity::read_fence(disk.as_ref())?;
         disk.create_dir(files::DIR)?;
@@ -81,6 +82,13 @@ impl Volume {
                 (recover(&index)?, index)
             }
             opened => opened?,
+        };
+        // The leader checks a disk once for each number. None that follows from the contents would do, because two
+        // losses can leave the same contents.
+        let doubt = if found.may_lack_shards && !is_new {
+            entropy.next_u64().max(1)
+        } else {
+            0
         };
         Ok(Arc::new(Self {
             identity,
@@ -104,7 +112,7 @@ impl Volume {
             closed: AtomicBool::new(false),
             fenced: AtomicU16::new(fenced),
             has_unreadable: found.has_unreadable,
-            doubt: found.doubt,
+            doubt,
             _lock: lock,
         }))
     }

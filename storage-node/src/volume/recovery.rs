@@ -39,9 +39,9 @@ pub(super) struct Recovered {
     pub(super) next_sequence: u64,
     pub(super) punches: Vec<Entry>,
     pub(super) has_unreadable: bool,
-    /// Not 0 if the index did not cover all segments. A scan misses records with a damaged header
-    /// or trailer, so shards may be missing. Each such opening uses another number.
-    pub(super) doubt: u64,
+    /// Whether the index was not that of a clean stop with all segments. A scan misses records with a
+    /// damaged header or trailer, and cannot know of segments that are gone.
+    pub(super) may_lack_shards: bool,
     /// Segments that were written to while records were compared. Their files stay open until they
     /// are synced.
     rewritten: BTreeMap<u64, Arc<dyn DiskFile>>,
@@ -157,10 +157,8 @@ impl Recovery<'_> {
             file.sync()?;
         }
         found.rewritten.clear();
-        if !unknown.is_empty() || !found.ledger.unreadable.is_empty() {
-            found.doubt = found.next_sequence;
-        }
         let clean = state.is_some_and(|state| state.clean) && unknown.is_empty();
+        found.may_lack_shards = !clean || !found.ledger.unreadable.is_empty();
         let can_punch = self.disk.capabilities().punch;
         count(self.index, &mut found, clean, can_punch)?;
         self.vouch(&found, clean)?;

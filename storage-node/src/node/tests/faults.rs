@@ -200,6 +200,27 @@ fn only_a_rebuilt_index_is_in_doubt() {
 }
 
 #[test]
+fn a_disk_whose_segments_are_gone_is_in_doubt_each_time() {
+    let mut rig = Rig::new(1);
+    let mut doubts = vec![0];
+    for loses_index in [false, false, true] {
+        let name = Name::new(1, SMALL);
+        rig.put(name).unwrap();
+        let (file, _at, _len) = rig.place(name);
+        rig = rig.restart();
+        cairn_world::Disk::remove(&rig.sim, &file).unwrap();
+        rig = if loses_index {
+            rig.lose_index()
+        } else {
+            rig.restart()
+        };
+        let doubt = rig.node.report().first().unwrap().doubt;
+        assert!(!doubts.contains(&doubt), "{doubt} is among {doubts:?}");
+        doubts.push(doubt);
+    }
+}
+
+#[test]
 fn one_failed_disk_leaves_the_others_at_work() {
     use super::super::{DiskSource, StorageNode};
     use crate::settings::Settings;
