@@ -40,11 +40,12 @@ const SENT: Duration = Duration::from_secs(60);
 const LEADER: Duration = Duration::from_secs(120);
 
 /// Runs clients for a while, so that there is garbage with open sessions, and then restores the cluster.
-/// Returns the errors that it finds.
+/// With `has_moves`, slots move between the copy and the restore. Returns the errors that it finds.
 pub(crate) async fn phase(
     cluster: &mut Cluster,
     work: &Run,
     random: &mut SeededRng,
+    has_moves: bool,
 ) -> Result<Vec<String>, String> {
     let ended = Arc::new(AtomicBool::new(false));
     let (until, working) = (Arc::clone(&ended), work.clone());
@@ -56,7 +57,6 @@ pub(crate) async fn phase(
     tokio::time::sleep(Duration::from_secs(5 + random.below(30))).await;
     ended.store(true, Ordering::SeqCst);
     clients.await.map_err(|error| error.to_string())?;
-    let has_moves = random.chance(2, 3);
     restore_after(cluster, random, has_moves).await
 }
 
@@ -68,7 +68,6 @@ pub(crate) async fn act(
     restore_after(cluster, random, false).await
 }
 
-/// With `has_moves`, slots move between the copy and the restore.
 async fn restore_after(
     cluster: &mut Cluster,
     random: &mut SeededRng,

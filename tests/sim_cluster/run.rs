@@ -246,7 +246,9 @@ async fn serve(
             return Ok(());
         }
         if stage.focus.restore || options.restore || restoring.chance(1, 5) {
-            stage.note(restore::phase(cluster, &work, &mut restoring).await?);
+            // The bugs of a restore need garbage, which is deleted while slots move.
+            let has_moves = !stage.focus.restore && restoring.chance(2, 3);
+            stage.note(restore::phase(cluster, &work, &mut restoring, has_moves).await?);
             *faults.counts.entry("restore").or_default() += 1;
         }
         observe::until_mended(cluster).await?;

@@ -142,7 +142,18 @@ impl ShardRelease for RemoteShards {
         disk: DiskId,
         shards: Vec<ShardFound>,
     ) -> Result<Vec<ShardFound>, ShardError> {
-        let work = async move |storage: Arc<StorageNode>| storage.find(disk, shards).await;
+        let network = self.network.clone();
+        let work = async move |storage: Arc<StorageNode>| {
+            let found = storage.find(disk, shards.clone()).await?;
+            let mut lacking = shards;
+            lacking.retain(|shard| !found.contains(shard));
+            if !lacking.is_empty() {
+                network
+                    .truth()
+                    .check_lacking(&network.running(), disk, &lacking);
+            }
+            Ok(found)
+        };
         self.there(work).await
     }
 

@@ -1,4 +1,5 @@
-//! Checks every shard that a release deletes, at the moment of its deletion. Repair would hide the loss soon after.
+//! Checks every shard that a release deletes, at the moment of its deletion, and every shard that a move has left out. Repair
+//! would hide both soon after.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use cairn_state::query;
 use cairn_store::View;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
-use cairn_wire::metadata::{ChunkKey, ClusterAnswer, GetChunks, Query};
+use cairn_wire::metadata::{Chunk, ChunkKey, ClusterAnswer, GetChunks, Query};
 
 use super::{DiskTruth, Holding, ReplicaProgress, is_lost, node_of, row_of, slot_disks};
 use crate::network::Services;
@@ -27,11 +28,42 @@ impl DiskTruth {
         };
         self.count("released shard checked", deleted.len());
         let holdings = self.holdings(running);
-        for shard in deleted.iter().filter(|shard| is_live(view.as_ref(), shard)) {
+        for shard in deleted
+            .iter()
+            .filter(|shard| live_row(view.as_ref(), shard).is_some())
+        {
             if let Some(why) = why_needed(&cluster, &holdings, disk, shard) {
                 let ShardFound { chunk, shard, .. } = shard;
                 self.note_violation(format!(
                     "a release has deleted {why}: shard {shard} of {chunk:?} on {disk:?}"
+                ));
+            }
+        }
+    }
+
+    /// Checks shards that the leader has found on other disks and misses on this one. If their slots rest here, their rows
+    /// must have said so before, unless a fault has destroyed them.
+    pub(crate) fn check_lacking(&self, running: &[Services], disk: DiskId, lacking: &[ShardFound]) {
+        let Some(metadata) = self.newest_replica(running) else {
+            return;
+        };
+        let view = metadata.host().stale_view();
+        let cluster = query::cluster(view.as_ref()).ok();
+        let Some(cluster) = cluster.filter(|cluster| cluster.frozen_since == 0) else {
+            return;
+        };
+        let node = node_of(&cluster, &disk.0);
+        if node.is_none_or(|node| self.state().damaged.contains(&node)) {
+            return;
+        }
+        for shard in lacking {
+            let is_unrecorded = live_row(view.as_ref(), shard).is_some_and(|row| {
+                !row.suspect && (row.missing.iter()).all(|one| one.shard != u32::from(shard.shard))
+            });
+            if is_unrecorded && rests_on(&cluster, disk, shard) {
+                let ShardFound { chunk, shard, .. } = shard;
+                self.note_violation(format!(
+                    "a move has left a shard behind, and its row does not say so: shard {shard} of {chunk:?} is not on {disk:?}"
                 ));
             }
         }
@@ -65,15 +97,24 @@ impl DiskTruth {
     }
 }
 
-fn is_live(view: &dyn View, shard: &ShardFound) -> bool {
+fn live_row(view: &dyn View, shard: &ShardFound) -> Option<Chunk> {
     let chunks = vec![ChunkKey::from(shard.chunk)];
     let query = Some(Asked::GetChunks(GetChunks { chunks }));
     let answer = query::answer(view, Query { query }).ok();
     let Some(Kind::Chunks(rows)) = answer.and_then(|answer| answer.answer) else {
-        return false;
+        return None;
     };
     let incarnation = shard.incarnation.to_bytes();
-    (rows.chunks.iter()).any(|row| row.live && row.incarnation == incarnation.as_slice())
+    (rows.chunks.into_iter()).find(|row| row.live && row.incarnation == incarnation.as_slice())
+}
+
+/// Whether the slot of a shard is on a disk that is not lost, and does not move.
+fn rests_on(cluster: &ClusterAnswer, disk: DiskId, shard: &ShardFound) -> bool {
+    let row = row_of(cluster, shard.incarnation).filter(|_| !is_lost(cluster, &disk.0));
+    row.is_some_and(|row| {
+        let homes = slot_disks(row, shard.shard);
+        homes.iter().all(|home| **home == disk.0.as_slice())
+    })
 }
 
 /// Why a deleted shard of a live chunk was needed, if it was.
@@ -87,8 +128,7 @@ fn why_needed(
     shard: &ShardFound,
 ) -> Option<&'static str> {
     let homes = slot_disks(row_of(cluster, shard.incarnation)?, shard.shard);
-    let is_home = homes.iter().all(|home| **home == disk.0.as_slice());
-    if is_home && !is_lost(cluster, &disk.0) {
+    if rests_on(cluster, disk, shard) {
         return Some("a shard from the present disk of its slot");
     }
     let nodes = homes.iter().filter_map(|home| node_of(cluster, home));
