@@ -29,6 +29,14 @@ pub(super) enum RebuildOutcome {
     Lost,
 }
 
+/// The shards that count for the rate. Those that are checked again and again must not make a repair that is stuck look busy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CountedShards {
+    Written,
+    /// Also those that were on the disk already.
+    WrittenOrFound,
+}
+
 /// The result of an order.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OrderResult {
@@ -87,34 +95,51 @@ impl OrderSender {
     }
 
     /// Carries out all orders. Each disk gets one batch at a time, and all disks work at once.
-    pub(super) async fn send(&self, mut orders: Vec<(usize, Rebuild)>) -> Vec<OrderResult> {
+    pub(super) async fn send(
+        &self,
+        mut orders: Vec<(usize, Rebuild)>,
+        counted: CountedShards,
+    ) -> Vec<OrderResult> {
         let given_up = orders.extract_if(.., |_| buggify("rebuild-given-up"));
         let mut results: Vec<OrderResult> = given_up
             .map(|(place, order)| OrderResult::new(place, &order, RebuildOutcome::Failed))
             .collect();
         let disks = batches::by_disk(orders).into_iter();
-        let calls = disks.map(|(disk, batches)| self.send_to(disk, batches));
+        let calls = disks.map(|(disk, batches)| self.send_to(disk, batches, counted));
         results.extend(join_all(calls).await.into_iter().flatten());
         results
     }
 
-    async fn send_to(&self, disk: DiskId, batches: Vec<OrderBatch>) -> Vec<OrderResult> {
+    async fn send_to(
+        &self,
+        disk: DiskId,
+        batches: Vec<OrderBatch>,
+        counted: CountedShards,
+    ) -> Vec<OrderResult> {
         let mut all = Vec::new();
         for OrderBatch { places, orders, .. } in batches {
             let began = self.clock.monotonic();
             let mut answers = self.send_batch(disk, orders.clone()).await.into_iter();
-            let mut results = Vec::new();
+            let mut bytes = 0;
             for (place, order) in places.into_iter().zip(&orders) {
-                let outcome = answers.next().map(|answer| self.outcome_of(order, answer));
-                let outcome = outcome.unwrap_or(RebuildOutcome::Failed);
-                results.push(OrderResult::new(place, order, outcome));
+                let answer = answers.next();
+                let counts = match answer {
+                    Some(Ok(Rebuilt::Written)) => true,
+                    Some(Ok(Rebuilt::Found)) => counted == CountedShards::WrittenOrFound,
+                    Some(Err(_)) | None => false,
+                };
+                let outcome = answer.map(|answer| self.outcome_of(order, answer));
+                let result =
+                    OrderResult::new(place, order, outcome.unwrap_or(RebuildOutcome::Failed));
+                if counts {
+                    bytes += result.bytes;
+                }
+                all.push(result);
             }
-            let bytes = good_bytes(&results);
             if bytes > 0 {
                 let now = self.clock.monotonic();
                 lock(&self.notes).meter.note(bytes, began, now);
             }
-            all.extend(results);
         }
         all
     }

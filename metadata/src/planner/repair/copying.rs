@@ -14,7 +14,7 @@ use cairn_wire::metadata::{Chunk, ChunkKey, GetChunkRows, GetChunks, GetSessions
 use super::{REST, Repair, page_size};
 use crate::planner::moves::{Moving, Pass};
 use crate::planner::orders::{Seats, Subject};
-use crate::planner::rebuilder::{RebuildOutcome, good_bytes};
+use crate::planner::rebuilder::{CountedShards, RebuildOutcome, good_bytes};
 use crate::service::UNEXPECTED_ANSWER;
 
 /// Chunks that one step collects for each disk that slots move to. The step lasts until the slowest disk is done, and with
@@ -166,7 +166,13 @@ impl Repair {
                 orders.extend(subject.order(slot).map(|order| (place, order)));
             }
         }
-        let results = self.sender.send(orders).await;
+        // After a failure a pass meets the shards again that the last one has copied.
+        let counted = if moving.iter().any(|one| self.progress.has_failed(one)) {
+            CountedShards::Written
+        } else {
+            CountedShards::WrittenOrFound
+        };
+        let results = self.sender.send(orders, counted).await;
         self.pacer.spend(good_bytes(&results));
         outcomes.extend(
             results

@@ -13,7 +13,7 @@ use futures_util::future::try_join_all;
 
 use super::{REST, Repair, page_size};
 use crate::planner::orders::{Seats, Subject};
-use crate::planner::rebuilder::{RebuildOutcome, good_bytes};
+use crate::planner::rebuilder::{CountedShards, RebuildOutcome, good_bytes};
 
 /// Pages that one step reads to find a chunk that can be repaired now.
 pub(super) const PAGES: usize = 8;
@@ -79,7 +79,10 @@ impl Repair {
             let wanted = subject.wanted().into_iter();
             wanted.filter_map(move |shard| Some((place, subject.order(shard)?)))
         });
-        let results = self.sender.send(orders.collect()).await;
+        let results = self
+            .sender
+            .send(orders.collect(), CountedShards::Written)
+            .await;
         self.pacer.spend(good_bytes(&results));
         let mut good: BTreeMap<usize, BTreeSet<u8>> = BTreeMap::new();
         let mut lost = BTreeMap::new();

@@ -228,3 +228,19 @@ async fn a_shard_that_only_an_absent_disk_has_is_not_given_up() {
     assert_eq!(state.least_spare, Some(1));
     assert!(state.obstacles[0].contains("a source is away"), "{state:?}");
 }
+
+#[tokio::test]
+async fn a_repair_that_only_checks_the_same_shards_again_has_no_rate() {
+    let clock = SimClock::new();
+    let fake = stored(0);
+    let session = fake.with(State::begin);
+    fake.put(session, 1, &[3]);
+    fake.suspect(1);
+    // The disk answers, and takes no shard.
+    fake.disks.lock().unwrap().remove(&id(4));
+    let mut repair = fake.repair(&clock);
+    run_until(&mut repair, &fake, &clock, 8).await;
+    let state = fake.answer(&clock);
+    assert_ne!(state.repair_bytes, 0);
+    assert_eq!((state.rate, state.repair_ends_in_ms), (0, None));
+}
