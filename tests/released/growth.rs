@@ -146,6 +146,39 @@ fn the_copies_that_moves_of_the_release_left_behind_are_freed() {
 }
 
 #[test]
+#[ignore = "long: waits for the feature level, and for moves"]
+fn a_backup_of_the_release_is_restored_after_its_slots_have_moved() {
+    let Some(released) = binary::released() else {
+        return;
+    };
+    let mut site = Site::new(0);
+    site.program = Some(released);
+    use_directories(&mut site, &NAMES[..3]);
+    let backup = site.home().join("backup");
+    let server = site.start();
+    write(&server);
+    must_run(server.admin(&["backup"]).arg(&backup));
+    server.stop();
+
+    site.program = None;
+    use_directories(&mut site, &NAMES);
+    let server = site.start();
+    wait_for_balance(&server);
+    wait_for_releases(&server);
+    server.stop();
+    let mut restore = Command::new(binary::cairn());
+    restore.args(["restore", "--backup"]).arg(&backup);
+    must_run(restore.arg(site.home().join("a")));
+    let server = site.start();
+    wait_for(&server, "cluster", "the check ends", |cluster| {
+        let since = cluster.get("frozen_since").and_then(Value::as_u64);
+        since.unwrap_or(0) == 0
+    });
+    must_be_there(&server);
+    server.stop();
+}
+
+#[test]
 #[ignore = "long: waits until a silent disk is emptied"]
 fn a_new_store_is_stopped_in_the_middle_of_moves() {
     let mut site = Site::new(0);
