@@ -6,10 +6,12 @@ mod users;
 
 use std::net::TcpListener;
 use std::path::Path;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cairn_compat_suite::{Call, Client};
+use cairn_tests::patience::eventually;
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Server, Site, free_port};
 use cairn_tests::tools::must_run;
@@ -224,16 +226,16 @@ fn check_words(browser: &Browser) {
 
 #[test]
 fn a_server_starts_without_the_console_only_if_nobody_has_chosen_its_address() {
-    // If this fails, another process has the port, which is as good.
-    let _taken = TcpListener::bind("127.0.0.1:9001");
-    let site = Site::new(1);
-    let server = site.start();
-    let printed = site.printed();
-    assert!(
-        printed.contains("there is no console, because 127.0.0.1:9001"),
-        "{printed}"
-    );
-    server.stop();
+    // The server of another test may have the port, and end before ours tries it.
+    let patience = Duration::from_secs(60);
+    eventually("a server finds the port taken", patience, || {
+        let _taken = TcpListener::bind("127.0.0.1:9001");
+        let site = Site::new(1);
+        site.start().stop();
+        let printed = site.printed();
+        let is_said = printed.contains("there is no console, because 127.0.0.1:9001");
+        is_said.then_some(()).ok_or(printed)
+    });
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let mut site = Site::new(1);
     let address = taken.local_addr().unwrap().to_string();

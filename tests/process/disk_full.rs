@@ -10,6 +10,7 @@ use cairn_tests::s3::{self, make_bucket};
 use cairn_tests::server::Site;
 use cairn_tests::skip;
 use cairn_tests::small_disk::SmallDisk;
+use cairn_tests::steady_load::{BEFORE_RETRY, SDK_ATTEMPTS};
 
 const BUCKET: &str = "full";
 const DISK_MIB: u32 = 1_400;
@@ -117,9 +118,16 @@ fn fill(client: &Client, oracle: &mut Oracle) -> u64 {
 /// Writes an object. Returns false if it was refused for lack of space.
 fn put(client: &Client, oracle: &mut Oracle, name: u64, length: usize) -> bool {
     let piece = Piece { seed: name, length };
-    let response = client
-        .send(&s3::put(&path(name), piece.bytes()))
-        .expect("the server answers");
+    let call = s3::put(&path(name), piece.bytes());
+    let send = || client.send(&call).expect("the server answers");
+    let mut response = send();
+    // On a busy machine a tmpfs takes longer to allocate a segment than an upload waits. SDKs repeat the request then.
+    for _ in 1..SDK_ATTEMPTS {
+        if response.status == 503 {
+            std::thread::sleep(BEFORE_RETRY);
+            response = send();
+        }
+    }
     let state = Some(Content::Whole(piece));
     match response.status {
         200 => oracle.record(&key(name), state, Answer::Acknowledged),
