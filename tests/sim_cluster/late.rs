@@ -50,6 +50,11 @@ pub(crate) async fn phase(
         must(transport, Call::new("DELETE", BUCKET)).await?;
         return Ok(Vec::new());
     }
+    // Jobs may have opened sessions meanwhile. The move would wait for these, and then find their uploads.
+    for gateway in 0..transport.gateways() {
+        points::begin(&["session-rotated"])?;
+        transport.send(gateway, Call::new("GET", &key(0))).await;
+    }
     let uploads = (0..UPLOADS).map(|number| {
         let call = Call::new("PUT", &key(number)).body(new_bytes(random, LENGTH));
         transport.send_slowly(number % 2, call, PIECE, PAUSE)
