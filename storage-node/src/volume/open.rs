@@ -83,10 +83,10 @@ impl Volume {
             }
             opened => opened?,
         };
-        // The leader checks a disk once for each number. None that follows from the contents would do, because two
-        // losses can leave the same contents.
+        // The leader checks a disk once for each number. The sequence alone would not do, because two losses
+        // can leave the same contents.
         let doubt = if found.may_lack_shards && !is_new {
-            entropy.next_u64().max(1)
+            (found.next_sequence ^ entropy.next_u64()).max(1)
         } else {
             0
         };
