@@ -148,12 +148,8 @@ async fn latency(percent: u32, objects: Objects) -> bool {
     let (tally, during) = clients.read_during(load, cluster.repair()).await;
     show_gets("during repair", during);
     show_repair("repair", tally);
-    // The loss of the disk costs something too, and no pace of repair can change that.
-    let ratio = during.p99.div_duration_f64(degraded.p99);
-    let with_loss = during.p99.div_duration_f64(before.p99);
-    say(format!(
-        "  ratio: {ratio:.2}, and {with_loss:.2} to all disks"
-    ));
+    let ratio = during.p99.div_duration_f64(before.p99);
+    say(format!("  ratio: {ratio:.2}"));
     ratio <= 2.0
 }
 
