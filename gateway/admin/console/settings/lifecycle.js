@@ -30,7 +30,7 @@ const source = (found) => {
     Status: rule.isEnabled ? 'Enabled' : 'Disabled',
     Transition: rule.moveClass && rule.moveDays !== undefined ? { Days: rule.moveDays, StorageClass: rule.moveClass } : undefined,
     Expiration: rule.days ? { Days: rule.days } : rule.markers ? { ExpiredObjectDeleteMarker: 'true' } : undefined,
-    NoncurrentVersionExpiration: rule.oldDays ? { NewerNoncurrentVersions: rule.kept, NoncurrentDays: rule.oldDays } : undefined,
+    NoncurrentVersionExpiration: rule.oldDays || rule.kept ? { NewerNoncurrentVersions: rule.kept, NoncurrentDays: rule.oldDays } : undefined,
     AbortIncompleteMultipartUpload: rule.uploads ? { DaysAfterInitiation: rule.uploads } : undefined,
   }))
   return Rule.length ? write('LifecycleConfiguration', { Rule }) : ''
@@ -50,7 +50,7 @@ const row = (rule) => {
     h('div', { class: 'pair' }, field('Name of the rule', id), field('Prefix of the objects', prefix)),
     h('div', { class: 'pair' }, field('Delete objects after days', expire), field('Abort incomplete uploads after days', uploads)),
     h('div', { class: 'pair' }, field('Change the storage class after days', moveDays), field('to', moveClass)),
-    h('div', { class: 'pair' }, field('Delete noncurrent versions after days', old), field('But keep this many of them', kept)),
+    h('div', { class: 'pair' }, field('Delete noncurrent versions after days', old), field('But keep this many of them (without days: only this many)', kept)),
     markers, enabled)
   const isChecked = (box) => box.querySelector('input').checked
   const read = () => ({

@@ -100,6 +100,9 @@ impl Check for Lifecycle {
         for rule in &mut self.rules {
             rule.status = rule.status.trim().to_owned();
             rule.id.take_if(|id| id.trim().is_empty());
+            if let Some(expiration) = &mut rule.noncurrent_expiration {
+                expiration.complete_days()?;
+            }
         }
         self.complete_ids()?;
         self.check_forms()?;
@@ -139,10 +142,14 @@ impl Lifecycle {
     /// Returns the configuration without what is no element of its document.
     #[must_use]
     pub fn document(&self) -> Self {
-        Self {
-            minimum: None,
-            ..self.clone()
+        let mut document = self.clone();
+        document.minimum = None;
+        for rule in &mut document.rules {
+            if let Some(expiration) = &mut rule.noncurrent_expiration {
+                expiration.hide_completed_days();
+            }
         }
+        document
     }
 
     /// Returns what the enabled rules do.

@@ -12,6 +12,9 @@ use crate::storage_class::{self, STANDARD};
 /// The classes to which AWS moves objects only after [`INFREQUENT_DAYS`].
 const INFREQUENT: [&str; 2] = ["STANDARD_IA", "ONEZONE_IA"];
 const INFREQUENT_DAYS: u32 = 30;
+/// The stored days of a rule that only counts versions. An older gateway shows such a configuration and applies none of
+/// its rules. Without the field it would show no configuration, and a client that adds a rule would replace all others.
+const ANY_AGE: &str = "0";
 
 /// What an action applies to, when it is due, and what it does.
 pub(super) type Due = (Subject, When, Deed);
@@ -104,18 +107,46 @@ pub(super) struct NoncurrentExpiration {
         skip_serializing_if = "Option::is_none"
     )]
     newer: Option<String>,
-    #[serde(rename = "NoncurrentDays")]
-    days: String,
+    /// As in MinIO, clients can leave it out if the rule keeps a number of versions.
+    #[serde(
+        rename = "NoncurrentDays",
+        default,
+        skip_serializing_if = "Option::is_none"
+    )]
+    days: Option<String>,
 }
 
 impl NoncurrentExpiration {
+    /// Turns the action of a client into the stored one, which always has days.
+    pub(super) fn complete_days(&mut self) -> Result<(), S3Error> {
+        if let Some(days) = &self.days {
+            positive("NoncurrentDays", "NoncurrentVersionExpiration", days)?;
+        } else if self.keeps_newer() {
+            self.days = Some(ANY_AGE.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Turns the stored action into the one that the client has sent.
+    pub(super) fn hide_completed_days(&mut self) {
+        self.days.take_if(|days| days == ANY_AGE);
+    }
+
     pub(super) fn keeps_newer(&self) -> bool {
         self.newer.is_some()
     }
 
     pub(super) fn read(&self) -> Result<Due, S3Error> {
         let name = "NoncurrentVersionExpiration";
-        let days = positive("NoncurrentDays", name, &self.days)?;
+        let days = match self.days.as_deref() {
+            Some(ANY_AGE) if self.keeps_newer() => 0,
+            Some(days) => positive("NoncurrentDays", name, days)?,
+            None => {
+                return Err(malformed(
+                    "<NoncurrentVersionExpiration> needs <NoncurrentDays>, <NewerNoncurrentVersions> or both",
+                ));
+            }
+        };
         let newer = newer_versions(name, self.newer.as_ref())?;
         Ok((Subject::Noncurrent(newer), When::Days(days), Deed::Delete))
     }

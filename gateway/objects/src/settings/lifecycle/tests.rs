@@ -307,3 +307,29 @@ fn transitions_follow_the_rules_of_aws_for_its_own_classes() {
     let late = rule(&json!({"Transition": [one("5", "GLACIER")], "Expiration": {"Days": "5"}}));
     assert_eq!(refusal(&json!([late])).0, Code::InvalidArgument);
 }
+
+#[test]
+fn a_rule_can_keep_the_last_versions_whatever_their_age() {
+    const NAME: &str = "NoncurrentVersionExpiration";
+    let with = |action: &Value| read(&json!([rule(&json!({ NAME: action }))]));
+    let sent = json!({"NewerNoncurrentVersions": "3"});
+    let stored = json!(with(&sent).unwrap());
+    assert_eq!(
+        stored["Rule"][0][NAME]["NoncurrentDays"], "0",
+        "older gateways need the field"
+    );
+    let lifecycle: Lifecycle = serde_json::from_value(stored).unwrap();
+    let action = &lifecycle.rules().unwrap().actions[0];
+    assert_eq!(
+        (action.on, action.when),
+        (Subject::Noncurrent(3), When::Days(0))
+    );
+    assert_eq!(json!(lifecycle.document())["Rule"][0][NAME], sent);
+    for wrong in [
+        json!({}),
+        json!({"NewerNoncurrentVersions": "0"}),
+        json!({"NewerNoncurrentVersions": "3", "NoncurrentDays": "0"}),
+    ] {
+        assert!(with(&wrong).is_err(), "{wrong}");
+    }
+}
