@@ -73,6 +73,7 @@ macro_rules! operations {
 
 operations! {
     GET "info" info::show;
+    GET "datausageinfo" info::usage;
     PUT "add-user" users::add;
     GET "list-users" users::list;
     GET "user-info" users::info;
@@ -86,6 +87,7 @@ operations! {
     GET "info-canned-policy" policies::info;
     GET "list-canned-policies" policies::list;
     DELETE "remove-canned-policy" policies::remove;
+    PUT "set-user-or-group-policy" policies::set;
     POST "idp/builtin/policy/attach" policies::attach;
     POST "idp/builtin/policy/detach" policies::detach;
     GET "idp/builtin/policy-entities" entities::list;

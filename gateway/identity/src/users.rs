@@ -16,7 +16,7 @@ use crate::Identities;
 use crate::caller::Identity;
 use crate::rates::RateLimits;
 
-pub(crate) use change::ROOT;
+pub use change::ROOT;
 pub use change::{NewUser, UserError, UserInfo};
 pub(crate) use key_use::KeyUses;
 pub(crate) use secrets::KnownKey;

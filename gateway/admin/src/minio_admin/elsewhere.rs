@@ -3,7 +3,7 @@
 use super::error::{AdminError, short};
 
 /// The beginnings of operations, with what does the same. The first one that fits counts.
-const INSTEAD: [(&[&str], &str); 25] = [
+const INSTEAD: [(&[&str], &str); 24] = [
     (
         &["heal", "background-heal"],
         "damaged and missing data is repaired by itself. cairn admin cluster shows the disks, and cairn admin job submit \
@@ -39,7 +39,7 @@ const INSTEAD: [(&[&str], &str); 25] = [
         "the metrics at /metrics count the requests in progress, and there are no locks",
     ),
     (
-        &["scanner", "metrics", "datausageinfo"],
+        &["scanner", "metrics"],
         "the metrics are at /metrics, and cairn admin bucket usage shows what buckets contain",
     ),
     (
@@ -112,10 +112,6 @@ const INSTEAD: [(&[&str], &str); 25] = [
     (
         &["revoke-tokens", "temporary-account-info"],
         "temporary credentials end when their user is disabled or removed",
-    ),
-    (
-        &["set-user-or-group-policy"],
-        "mc admin policy attach and detach change the policies of users and groups",
     ),
     (
         &["accountinfo"],

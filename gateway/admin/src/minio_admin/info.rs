@@ -1,12 +1,18 @@
-//! `mc admin info`: the servers, their disks, and what the buckets contain. Only the operator of the cluster sees them.
+//! `mc admin info`: the servers, their disks, and what the buckets contain.
 
 use cairn_identity::check_operator;
+use cairn_identity::users::ROOT;
+use cairn_policy::Resource;
+use cairn_s3::{S3Error, Timestamp};
 use cairn_service::cluster::{BuildInfo, ClusterInfo, DiskInfo, NodeInfo};
-use cairn_service::usage::Holders;
+use cairn_service::usage::{Holders, Usage};
 use serde_json::{Value, json};
 
 use super::ask::{Ask, Reply};
 use super::error::AdminError;
+
+/// The action with which the operator of the cluster lets users of its own account see the overview.
+pub(super) const READ_SERVER_INFO: &str = "cairn:ReadServerInfo";
 
 /// What all buckets contain.
 #[derive(Debug, Default)]
@@ -18,11 +24,15 @@ struct Totals {
     bytes: u64,
 }
 
-async fn totals(ask: &Ask<'_>) -> Result<Totals, AdminError> {
+/// Adds up the buckets for which `counts` returns true.
+async fn totals(
+    ask: &Ask<'_>,
+    mut counts: impl FnMut(&Usage) -> bool,
+) -> Result<Totals, AdminError> {
     let (mut totals, mut after) = (Totals::default(), String::new());
     loop {
         let page = ask.service.list_usage(Holders::Buckets, &after).await?;
-        for usage in &page.usages {
+        for usage in page.usages.iter().filter(|usage| counts(usage)) {
             totals.buckets += 1;
             totals.objects += usage.objects;
             totals.versions += usage.versions;
@@ -137,11 +147,57 @@ fn render(cluster: &ClusterInfo, totals: &Totals, host: &str, uptime: u64) -> Va
     })
 }
 
+/// Other accounts write their own policies, so the action counts only in the account of the operator.
+fn check_reader(ask: &Ask<'_>) -> Result<(), S3Error> {
+    let user = &ask.origin.user;
+    if user.id == ROOT && !user.is_operator() && !user.is_temporary() {
+        let identities = &ask.service.identities;
+        identities.check_own(ask.origin, READ_SERVER_INFO, Resource::Buckets)
+    } else {
+        check_operator(user)
+    }
+}
+
+/// Only the operator sees the buckets of other accounts.
+fn is_visible(ask: &Ask<'_>, usage: &Usage) -> bool {
+    let user = &ask.origin.user;
+    user.is_operator() || usage.account == user.id
+}
+
+/// `GET datausageinfo`
+pub(super) async fn usage(ask: &Ask<'_>) -> Result<Reply, AdminError> {
+    check_reader(ask)?;
+    let mut buckets = serde_json::Map::new();
+    let totals = totals(ask, |usage| {
+        if !is_visible(ask, usage) {
+            return false;
+        }
+        let shown = json!({
+            "size": usage.bytes,
+            "objectsCount": usage.objects,
+            "versionsCount": usage.versions,
+            "deleteMarkersCount": usage.delete_markers,
+        });
+        buckets.insert(usage.name.clone(), shown);
+        true
+    });
+    let totals = totals.await?;
+    Ok(Reply::Plain(json!({
+        "lastUpdate": Timestamp::from_millis(ask.service.clock.wall()).to_iso8601(),
+        "objectsCount": totals.objects,
+        "versionsCount": totals.versions,
+        "deleteMarkersCount": totals.delete_markers,
+        "objectsTotalSize": totals.bytes,
+        "bucketsCount": totals.buckets,
+        "bucketsUsageInfo": buckets,
+    })))
+}
+
 /// `GET info`
 pub(super) async fn show(ask: &Ask<'_>) -> Result<Reply, AdminError> {
-    check_operator(&ask.origin.user)?;
+    check_reader(ask)?;
     let cluster = ask.service.cluster_info().await?;
-    let totals = totals(ask).await?;
+    let totals = totals(ask, |usage| is_visible(ask, usage)).await?;
     Ok(Reply::Plain(render(
         &cluster,
         &totals,

@@ -1,6 +1,7 @@
 //! `mc admin policy`: the managed policies of the account. Policies of MinIO are converted as `cairn admin import-iam`
 //! does.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cairn_identity::iam::documents::{
@@ -17,19 +18,17 @@ use super::access_keys::check_inherited;
 use super::ask::{Ask, Need, Reply};
 use super::error::AdminError;
 use super::groups;
+use super::info::READ_SERVER_INFO;
 use super::users::{self, PER_CHANGE};
 
 /// The policies that every MinIO has. An account gets one when it is attached for the first time.
-const CANNED: [(&str, &str); 3] = [
-    (
-        "readonly",
-        r#"{"Action":["s3:GetBucketLocation","s3:GetObject"]}"#,
-    ),
-    ("readwrite", r#"{"Action":["s3:*"]}"#),
-    ("writeonly", r#"{"Action":["s3:PutObject"]}"#),
+const CANNED: [(&str, &[&str]); 5] = [
+    ("consoleAdmin", &["*"]),
+    ("diagnostics", &[READ_SERVER_INFO]),
+    ("readonly", &["s3:GetBucketLocation", "s3:GetObject"]),
+    ("readwrite", &["s3:*"]),
+    ("writeonly", &["s3:PutObject"]),
 ];
-/// Policies of MinIO about its administration.
-const ADMINISTRATIVE: [&str; 2] = ["consoleAdmin", "diagnostics"];
 /// The maximum number of versions of a policy.
 const VERSIONS_MAX: usize = 5;
 
@@ -64,12 +63,17 @@ pub(super) fn converted(policy: &Value) -> Result<Value, AdminError> {
 
 /// Returns the document of a policy that every MinIO has.
 fn canned(name: &str) -> Option<Value> {
-    let (_, statement) = CANNED.iter().find(|(known, _)| *known == name)?;
-    let mut statement: Value = serde_json::from_str(statement).ok()?;
-    let members = statement.as_object_mut()?;
-    members.insert("Effect".to_owned(), json!("Allow"));
-    members.insert("Resource".to_owned(), json!(["arn:aws:s3:::*"]));
-    converted(&json!({ "Version": "2012-10-17", "Statement": [statement] })).ok()
+    let (_, actions) = CANNED.iter().find(|(known, _)| *known == name)?;
+    let allowing = |resource: &str| {
+        let statement = json!({ "Effect": "Allow", "Action": actions, "Resource": [resource] });
+        json!({ "Version": "2012-10-17", "Statement": [statement] })
+    };
+    if actions.iter().all(|action| action.starts_with("s3:")) {
+        converted(&allowing("arn:aws:s3:::*")).ok()
+    } else {
+        // The administrative actions are those of Cairn already.
+        Some(allowing("*"))
+    }
 }
 
 /// Finds a policy of the account or a built-in one.
@@ -81,16 +85,7 @@ fn find(all: &Directory, name: &str) -> Result<Managed, AdminError> {
     own.cloned()
         .map(Managed::Own)
         .or_else(|| built_in().map(Managed::BuiltIn))
-        .ok_or_else(|| {
-            if ADMINISTRATIVE.contains(&name) {
-                AdminError::not_implemented(format!(
-                    "The policy {name} is about the administration of MinIO. AdministratorAccess allows everything in \
-                     the account."
-                ))
-            } else {
-                AdminError::no_policy(name)
-            }
-        })
+        .ok_or_else(|| AdminError::no_policy(name))
 }
 
 fn document(policy: &Managed) -> Value {
@@ -213,16 +208,126 @@ pub(super) async fn remove(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     Ok(Reply::Done(StatusCode::OK))
 }
 
-/// `POST idp/builtin/policy/attach`
-pub(super) async fn attach(ask: &Ask<'_>) -> Result<Reply, AdminError> {
-    let mut all = ask.directory().await?;
-    let asked: Association = ask.open("an association of policies").await?;
-    for name in &asked.policies {
+/// Creates those of the policies that every MinIO has and the account lacks. Returns the account afterwards.
+async fn with_canned(
+    ask: &Ask<'_>,
+    mut all: Directory,
+    names: &[String],
+) -> Result<Directory, AdminError> {
+    for name in names {
         if let (Err(_), Some(document)) = (find(&all, name), canned(name)) {
             create(ask, name, &document).await?;
             all = ask.directory().await?;
         }
     }
+    Ok(all)
+}
+
+/// `PUT set-user-or-group-policy?policyName=NAME,NAME&userOrGroup=NAME&isGroup=false`. The policies replace the attached
+/// ones.
+pub(super) async fn set(ask: &Ask<'_>) -> Result<Reply, AdminError> {
+    let holder = ask.need("userOrGroup")?;
+    let is_group = ask.need("isGroup")?.parse::<bool>();
+    let is_group =
+        is_group.map_err(|_| AdminError::invalid("The parameter isGroup is true or false."))?;
+    // An empty list detaches all policies.
+    let list = ask.head.query().get("policyName");
+    let list = list.ok_or_else(|| AdminError::invalid("The parameter policyName is missing."))?;
+    let names = list
+        .split(',')
+        .map(str::trim)
+        .filter(|name| !name.is_empty());
+    let names: Vec<String> = names.map(str::to_owned).collect();
+    let all = with_canned(ask, ask.directory().await?, &names).await?;
+    let mut wanted = BTreeSet::new();
+    for name in &names {
+        wanted.insert(all.arn_of_managed(&find(&all, name)?));
+    }
+    if is_group {
+        let group = groups::find(&all, holder)?;
+        let replacement = Replacement::new(&all, &group.policies, wanted);
+        let needs = replacement.needs(
+            || Need::group("iam:DetachGroupPolicy", holder),
+            || Need::group("iam:AttachGroupPolicy", holder),
+        );
+        replacement
+            .run::<GroupDocument>(ask, &[holder.to_owned()], &needs)
+            .await?;
+    } else {
+        let user = users::find(&all, holder)?;
+        let replacement = Replacement::new(&all, &user.policies, wanted);
+        let needs = replacement.needs(
+            || Need::user("iam:DetachUserPolicy", &user.name),
+            || Need::user("iam:AttachUserPolicy", &user.name),
+        );
+        let holders = users::with_keys(&all, &user.name);
+        replacement
+            .run::<UserDocument>(ask, &holders, &needs)
+            .await?;
+    }
+    Ok(Reply::Done(StatusCode::OK))
+}
+
+/// The ARNs of the policies that a user or a group loses and gains.
+struct Replacement {
+    detached: BTreeSet<String>,
+    attached: BTreeSet<String>,
+}
+
+impl Replacement {
+    fn new(all: &Directory, present: &PolicySet, wanted: BTreeSet<String>) -> Self {
+        let present = attached_arns(all, present);
+        Self {
+            detached: &present - &wanted,
+            attached: &wanted - &present,
+        }
+    }
+
+    fn needs(&self, detach: impl Fn() -> Need, attach: impl Fn() -> Need) -> Vec<Need> {
+        let detached = self.detached.iter().map(|arn| detach().with_policy(arn));
+        let attached = self.attached.iter().map(|arn| attach().with_policy(arn));
+        detached.chain(attached).collect()
+    }
+
+    /// Changes each holder in one step, so that it has either the old policies or the new ones.
+    async fn run<T: Kept + Holder>(
+        &self,
+        ask: &Ask<'_>,
+        holders: &[String],
+        needs: &[Need],
+    ) -> Result<(), AdminError> {
+        if needs.is_empty() {
+            return Ok(());
+        }
+        for names in holders.chunks(PER_CHANGE) {
+            let changed = ask.change(needs, |all| {
+                for name in names {
+                    let present = attached_arns(all, all.find::<T>(name)?.policies());
+                    for arn in self.detached.intersection(&present) {
+                        all.detach::<T>(name, arn)?;
+                    }
+                    for arn in self.attached.difference(&present) {
+                        all.attach::<T>(name, arn)?;
+                    }
+                }
+                check_inherited(all, &concerned::<T>(all, names))
+            });
+            changed.await?;
+        }
+        Ok(())
+    }
+}
+
+fn attached_arns(all: &Directory, policies: &PolicySet) -> BTreeSet<String> {
+    let attached = all.attached(policies).into_iter();
+    attached.map(|policy| all.arn_of_managed(&policy)).collect()
+}
+
+/// `POST idp/builtin/policy/attach`
+pub(super) async fn attach(ask: &Ask<'_>) -> Result<Reply, AdminError> {
+    let all = ask.directory().await?;
+    let asked: Association = ask.open("an association of policies").await?;
+    let all = with_canned(ask, all, &asked.policies).await?;
     associate(ask, &all, &asked, true).await
 }
 

@@ -11,7 +11,7 @@ use cairn_wire::metadata::entry::Command;
 use crate::Identities;
 
 /// The id of the root user of the cluster.
-pub(crate) const ROOT: &str = "root";
+pub const ROOT: &str = "root";
 /// The maximum length of an id.
 const ID_LEN_MAX: usize = 128;
 /// The maximum length of a display name and of an email address.

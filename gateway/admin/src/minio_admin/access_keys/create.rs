@@ -5,13 +5,14 @@ use cairn_identity::iam::{Directory, IamCode, IamError, Stamp, Target, Who};
 use cairn_policy::minio;
 use cairn_requests::trail;
 use cairn_s3::Timestamp;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
-use super::{DESCRIPTION, NAME, NEVER, check_inherited, parent, tag};
+use super::{DESCRIPTION, DISABLED_TAG, NAME, NEVER, check_inherited, parent, tag};
 use crate::minio_admin::ask::{Ask, Need, Reply};
 use crate::minio_admin::error::AdminError;
 use crate::minio_admin::policies::converted;
+use crate::minio_admin::users::is_disabled;
 
 /// The time that Go has by default. It also stands for no end.
 const ZERO: &str = "0001-01-01T00:00:00Z";
@@ -22,11 +23,19 @@ const ZERO: &str = "0001-01-01T00:00:00Z";
 struct NewKey {
     policy: Option<Value>,
     target_user: String,
+    #[serde(deserialize_with = "text_or_null")]
     access_key: String,
+    #[serde(deserialize_with = "text_or_null")]
     secret_key: String,
+    status: String,
     name: String,
     description: String,
     expiration: Option<String>,
+}
+
+/// MinIO's Python library sends `null` for keys that the server is to generate.
+fn text_or_null<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    Option::deserialize(from).map(Option::unwrap_or_default)
 }
 
 impl NewKey {
@@ -80,6 +89,7 @@ struct Plan {
     parent: String,
     inline: Vec<(&'static str, Value)>,
     secret_key: String,
+    is_inactive: bool,
 }
 
 impl Plan {
@@ -92,6 +102,8 @@ impl Plan {
         let texts = [(NAME, &asked.name), (DESCRIPTION, &asked.description)];
         let texts = texts.into_iter().filter(|(_, text)| !text.is_empty());
         let tags = texts.map(|(key, text)| tag(key, text));
+        let is_inactive = is_disabled(&asked.status)?;
+        let tags = tags.chain(is_inactive.then(|| tag(DISABLED_TAG, "true")));
         let end = end(asked.expiration.as_deref(), stamp.now_ms)?;
         let end = end.map(|end| (minio::END_POLICY, minio::ending(&end.to_iso8601())));
         let own = own_policy(asked.policy.as_ref(), &parent)?;
@@ -108,6 +120,7 @@ impl Plan {
             parent,
             inline: end.into_iter().chain(own).collect(),
             secret_key: text(&asked.secret_key, generated.1),
+            is_inactive,
         })
     }
 
@@ -126,7 +139,13 @@ impl Plan {
         let groups = groups.map(|group| Need::group("iam:AddUserToGroup", &group.name));
         let tags = self.tags.first().map(|_| need("iam:TagUser"));
         let own = ["iam:CreateUser", "iam:PutUserPolicy", "iam:CreateAccessKey"].map(need);
-        attached.chain(groups).chain(tags).chain(own).collect()
+        let status = self.is_inactive.then(|| need("iam:UpdateAccessKey"));
+        attached
+            .chain(groups)
+            .chain(tags)
+            .chain(status)
+            .chain(own)
+            .collect()
     }
 
     fn run(&self, all: &mut Directory, stamp: &Stamp) -> Result<(), IamError> {
@@ -177,6 +196,14 @@ pub(in crate::minio_admin) async fn create(ask: &Ask<'_>) -> Result<Reply, Admin
     let created = ask.change(plan.needs(&all), |all| plan.run(all, &stamp));
     created.await?;
     trail::issued(&plan.user.name);
+    if plan.is_inactive {
+        // Only a stored key has a status.
+        let name = &plan.user.name;
+        let who = Who::Named(name.clone());
+        let need = Need::user("iam:UpdateAccessKey", name);
+        ask.change([need], |all| all.set_key_status(&who, name, true))
+            .await?;
+    }
     let expiration = asked.expiration.as_deref().unwrap_or(NEVER);
     Ok(Reply::Sealed(json!({ "credentials": {
         "accessKey": plan.user.name,
