@@ -9,13 +9,13 @@
 #
 #   build ────┐
 #             ├─ BINARY ─> binary ──┐
-#   prebuilt ─┘                     ├─> the image, on BASE
+#   prebuilt ─┘                     ├─> the image, on BASE (tools)
 #                         layout ───┘
 
 # The compiler, in the version of rust-toolchain.toml.
 ARG RUST=rust:1.95-slim-bookworm
 # The base image. Its glibc must not be older than that of the compiler. It does not need a shell.
-ARG BASE=debian:bookworm-slim
+ARG BASE=tools
 # The stage that has the binary: `build` or `prebuilt`.
 ARG BINARY=build
 
@@ -38,6 +38,14 @@ FROM ${BINARY} AS binary
 FROM scratch AS layout
 WORKDIR /empty
 
+# What scripts and health checks call in the image of MinIO. Cairn knows under which name it runs.
+FROM debian:bookworm-slim AS tools
+RUN apt-get update \
+    && apt-get install --yes --no-install-recommends ca-certificates curl \
+    && rm -rf /var/lib/apt/lists/* \
+    && ln -s /usr/local/bin/cairn /usr/bin/minio \
+    && ln -s /usr/local/bin/cairn /usr/bin/mc
+
 FROM ${BASE}
 ARG VERSION=0.2.0
 LABEL org.opencontainers.image.title="Cairn" \
@@ -50,8 +58,10 @@ COPY --from=layout --chown=10001:10001 /empty /data
 COPY --from=layout --chown=10001:10001 /empty /join
 
 # Other containers and the host cannot reach the loopback address of a container.
-ENV CAIRN_LISTEN=0.0.0.0:9000 \
-    CAIRN_NODE_LISTEN=0.0.0.0:9100
+ENV CAIRN_LISTEN=:9000 \
+    CAIRN_NODE_LISTEN=:9100
+# MINIO_ADDRESS and some other variables of MinIO stand for options.
+ENV CAIRN_MINIO_VARIABLES=on
 # Kubernetes cannot check `runAsNonRoot` with a user name.
 USER 10001:10001
 WORKDIR /data
@@ -64,4 +74,4 @@ STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=6s --start-period=60s --retries=3 \
     CMD ["/usr/local/bin/cairn", "health"]
 ENTRYPOINT ["/usr/local/bin/cairn"]
-CMD ["server", "/data", "--listen", "0.0.0.0:9000"]
+CMD ["server", "/data"]

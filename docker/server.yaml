@@ -15,7 +15,8 @@ services:
     restart: unless-stopped
     stop_grace_period: 40s
     # The credentials of root, if the environment of compose has them. Otherwise the first start generates some.
-    environment: [CAIRN_ROOT_ACCESS_KEY, CAIRN_ROOT_SECRET_KEY, "CAIRN_CONSOLE=0.0.0.0:9001"]
+    # Set CAIRN_NO_NEW_STORE=true after the first start, so that a missing volume does not become an empty store.
+    environment: [CAIRN_ROOT_ACCESS_KEY, CAIRN_ROOT_SECRET_KEY, CAIRN_BUCKETS, CAIRN_NO_NEW_STORE, "CAIRN_CONSOLE=:9001"]
     ports: ["${CAIRN_S3_1:-127.0.0.1:9000}:9000", "${CAIRN_CONSOLE_PORT:-127.0.0.1:9001}:9001"]
     volumes: ["data:/data"]
     read_only: true

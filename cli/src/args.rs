@@ -8,6 +8,7 @@ mod cp;
 mod import;
 mod import_all;
 mod jobs;
+mod new_store;
 mod parse;
 mod receipts;
 mod repair;
@@ -47,6 +48,7 @@ pub(crate) use console::ConsoleArgs;
 pub(crate) use cp::{CpArgs, Place};
 pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};
 pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
+use new_store::NewStoreArgs;
 pub(crate) use receipts::{
     GetReceiptArgs, LogArgs, ReceiptCommand, ReceiptsCommand, VerifyArgs, WitnessArgs,
     WitnessCommand,
@@ -126,7 +128,7 @@ pub(crate) struct ManualArgs {
 #[derive(Debug, Parser)]
 pub(crate) struct ServeArgs {
     /// Address of the S3 port.
-    #[arg(long, default_value = "127.0.0.1:9000", env = "CAIRN_LISTEN", value_parser = Setting(typed::listen_address))]
+    #[arg(long, visible_alias = "address", default_value = "127.0.0.1:9000", env = "CAIRN_LISTEN", value_parser = Setting(typed::listen_address))]
     pub(crate) listen: SocketAddr,
     /// Serve HTTPS with this certificate (PEM, followed by its chain). It is read again at SIGHUP
     #[arg(
@@ -150,7 +152,7 @@ pub(crate) struct ServeArgs {
     #[arg(long, conflicts_with_all = ["tls_cert", "tls_key"])]
     pub(crate) tls_self_signed: bool,
     /// Domain for virtual-hosted buckets: requests to BUCKET.NAME address the bucket. Can be given more than once
-    #[arg(long = "domain", value_name = "NAME", value_parser = parse::domain)]
+    #[arg(long = "domain", value_name = "NAME", value_parser = Setting(parse::domain))]
     pub(crate) domains: Vec<String>,
     /// Domain for websites: requests to BUCKET.NAME get the website of the bucket, and requests to NAME that of the
     /// bucket NAME. Can be given more than once; the variable separates names with commas
@@ -405,7 +407,15 @@ pub(crate) struct ServerArgs {
     pub(crate) serve: ServeArgs,
     #[command(flatten)]
     pub(crate) master_key: MasterKeyArgs,
-    /// File with users and settings (TOML), applied at every start
+    #[command(flatten)]
+    pub(crate) new_store: NewStoreArgs,
+    /// Serve HTTPS with the files public.crt and private.key of this directory, as MinIO does
+    #[arg(long, short = 'S', value_name = "DIR", conflicts_with_all = ["tls_cert", "tls_key", "tls_self_signed"])]
+    pub(crate) certs_dir: Option<PathBuf>,
+    /// Do not print the addresses of the server when it is ready
+    #[arg(long)]
+    pub(crate) quiet: bool,
+    /// File with users, buckets and settings (TOML), applied at every start
     #[arg(long)]
     pub(crate) bootstrap: Option<PathBuf>,
     /// Number of data and parity shards, for example 4+2. Fixed at the first start
@@ -415,17 +425,27 @@ pub(crate) struct ServerArgs {
 
 impl ServerArgs {
     /// The settings of the server.
-    pub(crate) fn settings(self) -> ServerSettings {
+    pub(crate) fn settings(mut self) -> ServerSettings {
+        if let Some(dir) = &self.certs_dir {
+            self.serve.tls_cert = Some(dir.join("public.crt"));
+            self.serve.tls_key = Some(dir.join("private.key"));
+        }
         ServerSettings {
             dirs: self.dirs,
             keep_free: self.store.keep_free,
             scrub_period: self.scrub.scrub_period,
             serve: self.serve.settings(ConsoleAddress::Default),
             bootstrap: self.bootstrap,
+            buckets: self.new_store.buckets(),
+            forbids_new_store: self.new_store.is_forbidden,
             coding: self.coding,
             master_key_file: self.master_key.file,
             build: version::build_name(),
-            notify: notices::show,
+            notify: if self.quiet {
+                notices::show_quietly
+            } else {
+                notices::show
+            },
         }
     }
 }
@@ -488,6 +508,8 @@ pub(crate) struct StorageNodeArgs {
     pub(crate) join: JoinArgs,
     #[command(flatten)]
     pub(crate) traces: TraceArgs,
+    #[command(flatten)]
+    pub(crate) new_store: NewStoreArgs,
     /// Found a new cluster if the directory belongs to none yet. Implies --metadata
     #[arg(long)]
     pub(crate) init: bool,
@@ -519,10 +541,12 @@ impl StorageNodeArgs {
             zone: self.zone,
             is_voter: self.metadata,
             is_founder: self.init,
+            forbids_new_store: self.new_store.is_forbidden,
             founding: FoundingSettings {
                 coding: self.coding,
                 domain: self.domain,
                 bootstrap: self.bootstrap,
+                buckets: self.new_store.buckets(),
                 issue: self.issue,
             },
             master_key_file: self.master_key.file,
@@ -649,7 +673,7 @@ pub(crate) struct HealthArgs {
     #[arg(long)]
     pub(crate) insecure: bool,
     /// Data directory of a server or gateway on this machine, which has its address and its self-signed certificate. By
-    /// default the one in `CAIRN_DIR`
+    /// default the one in `CAIRN_DIR`, or the current directory
     #[arg(long)]
     pub(crate) dir: Option<PathBuf>,
     /// Check the storage node with this first data directory, over QUIC

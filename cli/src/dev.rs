@@ -34,7 +34,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// If `cairn dev` started this process, asks the kernel to end it with its parent.
 pub(crate) fn follow_parent() -> Result<(), Fatal> {
-    let Ok(parent) = std::env::var(PARENT) else {
+    let Some(parent) = cairn_node::text::variable(PARENT)? else {
         return Ok(());
     };
     let fail = |why: &dyn std::fmt::Display| Fatal::new(PARENT, why);

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cairn_model::NodeId;
-use cairn_node::endpoint::Endpoint;
+use cairn_node::endpoint::{self, Endpoint};
 use cairn_node::{borrowed_identity, text};
 use cairn_objects::Timestamp;
 use ureq::tls::{RootCerts, TlsConfig, TlsProvider};
@@ -35,7 +35,10 @@ pub(crate) fn run(args: &HealthArgs) -> Result<(), Fatal> {
 fn ask(args: &HealthArgs) -> Result<String, Fatal> {
     // The variable is no option, because it would conflict with --node.
     let named = text::setting("CAIRN_DIR")?.map(PathBuf::from);
-    let dir = args.dir.clone().or(named);
+    // The check of a container runs in its data directory, and does not know the options of the server.
+    let is_here = args.endpoint.is_none() && endpoint::is_noted(Path::new("."));
+    let here = is_here.then(|| PathBuf::from("."));
+    let dir = args.dir.clone().or(named).or(here);
     let endpoint = Endpoint::find(args.endpoint.as_deref(), dir.as_deref())?;
     let fail = |error: &dyn std::fmt::Display| endpoint.unreached(error);
     let path = match (args.live, args.writes) {

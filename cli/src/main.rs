@@ -6,6 +6,7 @@ mod admin;
 mod args;
 mod bench;
 mod client;
+mod command_line;
 mod console;
 mod cp;
 mod dev;
@@ -16,6 +17,7 @@ mod log_files;
 mod log_filter;
 mod log_lines;
 mod manual;
+mod minio;
 mod notices;
 mod open_files;
 mod profile;
@@ -35,17 +37,19 @@ use std::time::Duration;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-use args::{Args, Command, DevCommand};
+use args::{Command, DevCommand};
 use cairn_node::{Fatal, gateway, server, storage_node, witness};
-use clap::Parser as _;
 
 fn main() -> ExitCode {
-    let args = Args::parse();
+    let args = command_line::read();
     if let Err(error) = console::init_logs().and_then(|()| dev::follow_parent()) {
         console::error(&error);
         return ExitCode::FAILURE;
     }
     variables::warn_of_unknown();
+    if matches!(args.command, Command::Server(_)) {
+        minio::warn_of_unread();
+    }
     open_files::raise();
     let outcome = match args.command {
         Command::Server(arguments) => directories::check(&arguments.dirs)

@@ -22,6 +22,14 @@ pub(crate) fn show(notice: &Notice<'_>) {
     }
 }
 
+/// Like [`show`], without the addresses of a server. Generated credentials are printed, because no later start does it.
+pub(crate) fn show_quietly(notice: &Notice<'_>) {
+    match notice {
+        Notice::ServerReady { origin, .. } if *origin != Origin::Generated => systemd::ready(),
+        _ => show(notice),
+    }
+}
+
 /// Prints the public key of a witness that accepts requests.
 pub(crate) fn witness(address: SocketAddr, key: &cairn_tlog::Verifier) {
     console::notice(format_args!(
@@ -64,6 +72,13 @@ fn print(notice: &Notice<'_>) {
             "cairn storage node {:016x} is ready on {address} (UDP), known as {advertised}",
             node.0
         )),
+        Notice::StoreCreated(dirs) => {
+            let names: Vec<_> = dirs.iter().map(|dir| dir.to_string_lossy()).collect();
+            console::line(format_args!(
+                "created a new store in {}. If you expected data there, stop now and mount the disks; --no-new-store refuses such a start",
+                names.join(", ")
+            ));
+        }
         Notice::ClusterFounded { coding, domain } => {
             advice(coding, domain).iter().for_each(console::line);
         }
@@ -139,6 +154,7 @@ fn root_credentials(
 ) {
     match origin {
         Origin::Environment => console::line("root credentials: from the environment"),
+        Origin::MinioVariables => console::line("root credentials: from the variables of MinIO"),
         Origin::Kept => {
             console::line("root credentials: as before (root-credentials in the first directory)");
         }

@@ -24,7 +24,7 @@ pub(crate) async fn run(args: TokenArgs) -> Result<(), Fatal> {
 
 /// Gives the root user the credentials of the environment, or new ones, which are printed only here.
 pub(crate) async fn root_keys(args: RootKeysArgs) -> Result<(), Fatal> {
-    let given = Credentials::from_environment()?;
+    let given = Credentials::new_from_environment()?;
     let is_given = given.is_some();
     let root = borrowed_identity::replace_root_keys(&args.dir, given).await?;
     if is_given {

@@ -2,17 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use cairn_node::text;
 use clap::CommandFactory as _;
 
 use crate::args::Args;
 
 /// The variables that no option has: those of the log, and secrets, which other users would see on a command line.
-const WITHOUT_OPTION: [&str; 16] = [
+const WITHOUT_OPTION: [&str; 17] = [
     "CAIRN_CONSOLE_OIDC_SECRET",
     "CAIRN_LOG",
     "CAIRN_LOG_FORMAT",
     "CAIRN_MASTER_KEY",
     "CAIRN_METRICS_TOKEN",
+    "CAIRN_MINIO_VARIABLES",
     "CAIRN_NOTIFY_CREDENTIALS",
     "CAIRN_PARENT_PID",
     "CAIRN_ROOT_ACCESS_KEY",
@@ -43,10 +45,8 @@ const OF_OTHERS: [&str; 13] = [
     "CAIRN_STORE_KILL_DIR",
 ];
 
-/// Settings of MinIO, and names made after them, with their counterparts.
-const OF_MINIO: [(&str, &str); 4] = [
-    ("MINIO_ROOT_USER", "CAIRN_ROOT_ACCESS_KEY"),
-    ("MINIO_ROOT_PASSWORD", "CAIRN_ROOT_SECRET_KEY"),
+/// Names made after the settings of MinIO, with their counterparts.
+const OF_MINIO: [(&str, &str); 2] = [
     ("CAIRN_ROOT_USER", "CAIRN_ROOT_ACCESS_KEY"),
     ("CAIRN_ROOT_PASSWORD", "CAIRN_ROOT_SECRET_KEY"),
 ];
@@ -55,14 +55,20 @@ const OF_MINIO: [(&str, &str); 4] = [
 pub(crate) fn warn_of_unknown() {
     let set: Vec<String> = std::env::vars_os()
         .filter_map(|(name, _)| name.into_string().ok())
-        .filter(|name| name.starts_with("CAIRN_") || name.starts_with("MINIO_ROOT_"))
+        .filter(|name| name.starts_with("CAIRN_"))
         .collect();
     if set.is_empty() {
         return;
     }
     let known = known();
     for name in &set {
-        match mistake(name, &known, &set) {
+        let value = std::env::var(name).unwrap_or_default();
+        if text::before_comment(&value).is_some() {
+            tracing::warn!(
+                "{name} seems to end with a comment. In a path, a name or a secret it is a part of the value: put comments on lines of their own"
+            );
+        }
+        match mistake(name, &known) {
             Some(Some(meant)) => tracing::warn!("{name} has no effect: the variable is {meant}"),
             Some(None) => tracing::warn!("{name} has no effect: there is no such variable"),
             None => {}
@@ -84,17 +90,12 @@ fn known() -> BTreeSet<String> {
 
 /// Returns `None` for a variable that is no mistake. Otherwise returns the name that was probably meant, if there is
 /// one.
-fn mistake<'n>(name: &str, known: &'n BTreeSet<String>, set: &[String]) -> Option<Option<&'n str>> {
+fn mistake<'n>(name: &str, known: &'n BTreeSet<String>) -> Option<Option<&'n str>> {
     if known.contains(name) || OF_OTHERS.contains(&name) || is_service_link(name) {
         return None;
     }
     if let Some((_, own)) = OF_MINIO.iter().find(|(other, _)| *other == name) {
-        // If both are set, the other one is for MinIO.
-        let is_set = set.iter().any(|name| name == own);
-        return (!is_set).then_some(Some(own));
-    }
-    if !name.starts_with("CAIRN_") {
-        return None;
+        return Some(Some(own));
     }
     let distances = known
         .iter()
@@ -105,7 +106,7 @@ fn mistake<'n>(name: &str, known: &'n BTreeSet<String>, set: &[String]) -> Optio
 
 /// Returns whether Kubernetes or Docker sets this variable for a service whose name begins with `cairn`, for example
 /// `CAIRN_SERVICE_HOST`, `CAIRN_SERVICE_PORT_S3` or `CAIRN_PORT_9000_TCP_ADDR`.
-fn is_service_link(name: &str) -> bool {
+pub(crate) fn is_service_link(name: &str) -> bool {
     let of_port = name.split_once("_PORT").is_some_and(|(_, rest)| {
         let digits = rest.trim_start_matches('_');
         rest.is_empty() || digits.starts_with(|c: char| c.is_ascii_digit())
@@ -120,7 +121,7 @@ mod tests {
     #[test]
     fn mistyped_variables_are_named_with_the_right_one() {
         let known = known();
-        let meant = |name: &str| mistake(name, &known, &[name.to_owned()]);
+        let meant = |name: &str| mistake(name, &known);
         assert_eq!(meant("CAIRN_LISTN"), Some(Some("CAIRN_LISTEN")));
         assert_eq!(meant("CAIRN_ENDPOIN"), Some(Some("CAIRN_ENDPOINT")));
         assert_eq!(
@@ -138,14 +139,5 @@ mod tests {
         ] {
             assert_eq!(meant(right), None, "{right}");
         }
-    }
-
-    #[test]
-    fn settings_of_minio_are_ignored_next_to_those_of_cairn() {
-        let known = known();
-        let set = ["MINIO_ROOT_USER", "CAIRN_ROOT_ACCESS_KEY"].map(str::to_owned);
-        assert_eq!(mistake("MINIO_ROOT_USER", &known, &set), None);
-        let alone = mistake("MINIO_ROOT_USER", &known, &set[..1]);
-        assert_eq!(alone, Some(Some("CAIRN_ROOT_ACCESS_KEY")));
     }
 }

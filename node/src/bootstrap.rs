@@ -1,5 +1,5 @@
-//! The bootstrap file: users and settings in TOML. It can be applied at every start, because applying it twice changes
-//! nothing.
+//! The bootstrap file: users, buckets and settings in TOML. It can be applied at every start, because applying it twice
+//! changes nothing.
 //!
 //! Unknown keys are refused with their line number. [`Bootstrap::without_effect`] lists what is known and ignored.
 
@@ -9,13 +9,17 @@ use std::path::Path;
 use cairn_gateway::typed;
 use cairn_model::kms_key::is_key_id;
 use cairn_model::limits;
+use cairn_objects::BucketName;
 use cairn_wire::metadata::{Header, PutSettings, User};
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 
-use crate::{Fatal, text};
+use crate::{Fatal, ROOT, buckets, text};
 
 /// The setting by which users need the permission of their own account to assume roles of other accounts, as on AWS.
 const ROLES_NEED_CONSENT: &str = "defaults.roles_need_consent";
+
+/// The setting by which new buckets begin with a public access block.
+pub(crate) const BLOCK_PUBLIC_ACCESS: &str = "defaults.block_public_access";
 
 /// The settings that a new cluster begins with. Clusters without this setting may have users that rely on that.
 pub(crate) fn first_settings() -> PutSettings {
@@ -36,6 +40,28 @@ pub(crate) struct Bootstrap {
     kms_key: Vec<KmsKey>,
     #[serde(default)]
     user: Vec<BootstrapUser>,
+    #[serde(default, rename = "bucket")]
+    pub(crate) buckets: Vec<BootstrapBucket>,
+}
+
+/// A bucket that is created unless it exists.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct BootstrapBucket {
+    #[serde(deserialize_with = "bucket_name")]
+    pub(crate) name: BucketName,
+    owner: Option<String>,
+}
+
+impl BootstrapBucket {
+    /// The id of the user who gets the bucket.
+    pub(crate) fn owner(&self) -> &str {
+        self.owner.as_deref().unwrap_or(ROOT)
+    }
+}
+
+fn bucket_name<'de, D: Deserializer<'de>>(from: D) -> Result<BucketName, D::Error> {
+    buckets::parse_name(&String::deserialize(from)?).map_err(serde::de::Error::custom)
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -93,6 +119,7 @@ impl Bootstrap {
     fn parse(text: &str) -> Result<Self, String> {
         let read: Self = toml::from_str(text).map_err(|error| error.to_string())?;
         read.check()?;
+        read.check_buckets()?;
         Ok(read)
     }
 
@@ -146,6 +173,23 @@ impl Bootstrap {
             return Err(format!(
                 "kms_key {id:?}: an id has 1 to {most} letters, digits and -_./"
             ));
+        }
+        Ok(())
+    }
+
+    fn check_buckets(&self) -> Result<(), String> {
+        let mut names = BTreeSet::new();
+        for bucket in &self.buckets {
+            let name = bucket.name.as_str();
+            let owner = bucket.owner();
+            if !names.insert(name) {
+                return Err(format!("bucket {name}: it is there twice"));
+            }
+            if owner != ROOT && self.user.iter().all(|user| user.id != owner) {
+                return Err(format!(
+                    "bucket {name}: the owner {owner:?} is neither root nor the id of a user in this file"
+                ));
+            }
         }
         Ok(())
     }
@@ -217,7 +261,7 @@ impl Bootstrap {
                 object_ownership.map(|value| format!("{value:?}")),
             ),
             (
-                "defaults.block_public_access",
+                BLOCK_PUBLIC_ACCESS,
                 block_public_access.map(|value| value.to_string()),
             ),
             (
@@ -380,6 +424,9 @@ mod tests {
             "[defaults]\nlocation_constraints = [\"\"]\n".to_owned(),
             "[defaults]\nextra_storage_classes = [\"IA,FAST\"]\n".to_owned(),
             "[[kms_key]]\nid = \"a key\"\n".to_owned(),
+            "[[bucket]]\nname = \"My_Photos\"\n".to_owned(),
+            "[[bucket]]\nname = \"photos\"\n".repeat(2),
+            format!("{USER}[[bucket]]\nname = \"photos\"\nowner = \"b\"\n"),
             USER.replace("abc", "ab"),
             USER.replace("12345678", "1234567"),
             USER.replace("id = \"a\"", "id = \"\""),

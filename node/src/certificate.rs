@@ -15,7 +15,7 @@ use crate::settings::{CertificateSource, ServeSettings};
 use crate::{Fatal, files, text};
 
 /// Directory of a self-signed certificate in the first data directory.
-const FOLDER: &str = "tls";
+pub(crate) const FOLDER: &str = "tls";
 const CERTIFICATE: &str = "certificate.pem";
 pub(crate) const KEY: &str = "key.pem";
 /// The comment line before a self-signed certificate starts with this text, and the names follow.

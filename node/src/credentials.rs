@@ -4,15 +4,20 @@
 //! there are none, it generates new ones. The data directory keeps the current ones for `cairn admin --dir` and for a
 //! start without the environment variables.
 
-use std::path::Path;
+mod variables;
+
+use std::path::{Path, PathBuf};
 
 use cairn_model::{limits, typed};
 use cairn_world::Entropy;
 
+use self::variables::OF_CAIRN;
 use crate::{Fatal, files, text};
 
 /// Name of the file in the first data directory.
 const FILE: &str = "root-credentials";
+/// This file records that the credentials follow the variables of MinIO, with which the store was created.
+const FOLLOWS_MINIO: &str = "root-credentials-from-minio";
 const UPPER: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 /// Letters and digits only: a key that begins with a hyphen would be an option on a command line.
 const MIXED: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789";
@@ -37,6 +42,8 @@ impl std::fmt::Debug for Credentials {
 pub enum Origin {
     /// Environment variables.
     Environment,
+    /// The environment variables of MinIO.
+    MinioVariables,
     /// The data directory or the metadata, where an earlier start stored them.
     Kept,
     /// This start generated them and shows them to the operator.
@@ -44,6 +51,25 @@ pub enum Origin {
 }
 
 impl Origin {
+    /// Records in all directories whether later starts read the variables of MinIO. That ends when the credentials are
+    /// changed in another way. `source` is the directory that this start has read.
+    pub(crate) fn keep(self, is_unchanged: bool, source: &Path, dirs: &[PathBuf]) {
+        let follows =
+            self == Self::MinioVariables || (is_unchanged && source.join(FOLLOWS_MINIO).exists());
+        let paths = dirs.iter().map(|dir| dir.join(FOLLOWS_MINIO));
+        for path in paths.filter(|path| path.exists() != follows) {
+            let recorded = if follows {
+                let text = b"MINIO_ROOT_USER and MINIO_ROOT_PASSWORD set the keys of root.\n";
+                files::replace(&path, text, files::OPEN)
+            } else {
+                std::fs::remove_file(&path)
+            };
+            if let Err(error) = recorded {
+                tracing::warn!(path = %path.display(), %error, "the source of the root credentials could not be recorded");
+            }
+        }
+    }
+
     /// Adds to the error of a start where the credentials are that it has generated and not shown.
     pub(crate) fn explain(self, error: Fatal, dir: &Path) -> Fatal {
         match self {
@@ -54,7 +80,7 @@ impl Origin {
                     "{error}. The generated root credentials are in {path}"
                 ))
             }
-            Self::Environment | Self::Kept => error,
+            Self::Environment | Self::MinioVariables | Self::Kept => error,
         }
     }
 }
@@ -105,24 +131,15 @@ impl Credentials {
     /// # Errors
     /// Only one of the two keys is set, a key has a wrong length, or a file cannot be read.
     pub fn from_environment() -> Result<Option<Self>, Fatal> {
-        let access_key = variable("CAIRN_ROOT_ACCESS_KEY")?;
-        let secret_key = variable("CAIRN_ROOT_SECRET_KEY")?;
-        match (access_key, secret_key) {
-            (None, None) => Ok(None),
-            (Some(access_key), Some(secret_key)) => {
-                let typed = Self::cleaned(&access_key, &secret_key, typed::unquoted);
-                if (&typed.access_key, &typed.secret_key) != (&access_key, &secret_key) {
-                    tracing::warn!(
-                        "CAIRN_ROOT_ACCESS_KEY or CAIRN_ROOT_SECRET_KEY has white space, a line end or quotes around the key. This is ignored, because clients sign without it"
-                    );
-                }
-                typed.checked().map(Some)
-            }
-            _ => Err(Fatal::new(
-                "root credentials",
-                "CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY are set together or not at all",
-            )),
-        }
+        OF_CAIRN.read()
+    }
+
+    /// Reads credentials that are to replace those of root, like [`Credentials::from_environment`].
+    ///
+    /// # Errors
+    /// Also a key that seems to end with a comment.
+    pub fn new_from_environment() -> Result<Option<Self>, Fatal> {
+        OF_CAIRN.read_for_store(None)
     }
 
     /// Reads the credentials in a data directory. Returns `None` if there are none.
@@ -194,8 +211,15 @@ impl Credentials {
         of_store: Option<Self>,
         entropy: &dyn Entropy,
     ) -> Result<(Self, Origin), Fatal> {
-        if let Some(found) = Self::from_environment()? {
+        if let Some(found) = OF_CAIRN.read_for_store(of_store.as_ref())? {
             return Ok((found, Origin::Environment));
+        }
+        if let Some(names) = variables::of_minio() {
+            if of_store.is_some() && !dir.join(FOLLOWS_MINIO).exists() {
+                names.warn_of_leftover();
+            } else if let Some(found) = names.read_for_store(of_store.as_ref())? {
+                return Ok((found, Origin::MinioVariables));
+            }
         }
         match (Self::read(dir)?, of_store) {
             (Some(found), None) => return Ok((found, Origin::Generated)),
@@ -221,19 +245,6 @@ impl Credentials {
             return Err(Fatal::new("root credentials", why));
         }
         Ok(self)
-    }
-}
-
-/// Reads an environment variable, or the file that the variable with `_FILE` names, without the line end of the file.
-fn variable(name: &str) -> Result<Option<String>, Fatal> {
-    let file_name = format!("{name}_FILE");
-    match (text::variable(name)?, text::variable(&file_name)?) {
-        (Some(_), Some(_)) => Err(Fatal::new(name, format!("set it or {file_name}, not both"))),
-        (None, Some(path)) => {
-            let text = text::read(Path::new(typed::unquoted(&path)))?;
-            Ok(Some(text.trim_end_matches(['\r', '\n']).to_owned()))
-        }
-        (value, None) => Ok(value),
     }
 }
 

@@ -70,6 +70,12 @@ impl Endpoint {
     }
 }
 
+/// Whether a server or a gateway has written its address to `dir`, and this user may read it.
+#[must_use]
+pub fn is_noted(dir: &Path) -> bool {
+    std::fs::File::open(dir.join(FILE)).is_ok()
+}
+
 /// Writes the server's address to `dir`. The file has the same permissions as the root credentials, which are useless
 /// without the address.
 pub(crate) fn note(dir: &Path, url: &str) {

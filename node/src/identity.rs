@@ -12,7 +12,7 @@ use cairn_world::Entropy;
 use serde::{Deserialize, Serialize};
 
 use crate::member::node_dir;
-use crate::{Fatal, files};
+use crate::{Fatal, files, new_store};
 
 /// This file records that the metadata of the store was created. If the file exists and the metadata does not, the
 /// metadata is lost, and a start must not create new, empty metadata.
@@ -26,6 +26,8 @@ const NEW_DISK: &str = "cairn-new-disk";
 pub(crate) const FILE: &str = "cairn-directory.toml";
 /// The name of this file while it is written.
 const FILE_NEW: &str = "cairn-directory.toml.new";
+/// What a directory of Cairn can contain before it has any data.
+pub(crate) const BEFORE_DATA: [&str; 5] = [FILE, FILE_NEW, NEW_DISK, SEEN, node_dir::DIR];
 
 /// The identity of one data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
@@ -61,7 +63,7 @@ impl Directories {
             Some(seen) => seen,
             // The list is missing, so any empty directory may be the mount point of a missing disk.
             None => {
-                let is_empty = |dir: &&PathBuf| !dir.exists() || check_unused(dir, "").is_ok();
+                let is_empty = |dir: &&PathBuf| !dir.exists() || check_unused(dir).is_ok();
                 dirs.iter()
                     .filter(is_empty)
                     .flat_map(|dir| names(dir))
@@ -124,7 +126,7 @@ impl Directories {
                     continue;
                 }
                 None => {
-                    check_unused(dir, "it is not empty and not a directory of cairn")?;
+                    check_unused(dir)?;
                     write(dir, &ours).map_err(|error| Fatal::new(dir.display(), error))?;
                     // The mark holds only for this disk, not for a later one.
                     let _ = std::fs::remove_file(dir.join(NEW_DISK));
@@ -253,7 +255,7 @@ pub(crate) fn is_taken(dir: &Path) -> Result<bool, Fatal> {
 fn owner(dirs: &[PathBuf]) -> Option<(&Path, Identity)> {
     dirs.iter().enumerate().find_map(|(at, dir)| {
         let found = files::create_dir(dir).and_then(|()| read(dir)).ok()??;
-        (at == 0 || check_unused(dir, "").is_err()).then_some((dir.as_path(), found))
+        (at == 0 || check_unused(dir).is_err()).then_some((dir.as_path(), found))
     })
 }
 
@@ -317,7 +319,7 @@ fn create(dirs: &[PathBuf], entropy: &dyn Entropy) -> Result<([u8; 16], NodeId),
     for dir in dirs {
         files::create_dir(dir)?;
         read(dir)?;
-        check_unused(dir, "it is not empty and not a directory of cairn")?;
+        check_unused(dir)?;
     }
     let mut cluster = [0; 16];
     entropy.fill(&mut cluster);
@@ -330,14 +332,12 @@ fn create(dirs: &[PathBuf], entropy: &dyn Entropy) -> Result<([u8; 16], NodeId),
 }
 
 /// Returns an error if a directory contains files of other programs.
-fn check_unused(dir: &Path, why: &str) -> Result<(), Fatal> {
-    const OURS: [&str; 6] = ["lost+found", FILE, FILE_NEW, NEW_DISK, SEEN, node_dir::DIR];
-    let entries = std::fs::read_dir(dir).map_err(|error| Fatal::new(dir.display(), error))?;
-    let is_foreign = |entry: std::fs::DirEntry| OURS.iter().all(|name| entry.file_name() != *name);
-    if entries.filter_map(Result::ok).any(is_foreign) {
-        return Err(Fatal::new(dir.display(), why));
+fn check_unused(dir: &Path) -> Result<(), Fatal> {
+    match new_store::occupied(dir) {
+        Ok(None) => Ok(()),
+        Ok(Some(why)) => Err(Fatal::new(dir.display(), why)),
+        Err(error) => Err(Fatal::new(dir.display(), error)),
     }
-    Ok(())
 }
 
 fn write(dir: &Path, identity: &Identity) -> std::io::Result<()> {

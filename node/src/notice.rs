@@ -1,6 +1,7 @@
 //! What a process reports to its operator while it starts.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use cairn_model::{Coding, DiskId, NodeId};
 use cairn_placement::{DomainLevel, Survival};
@@ -60,6 +61,8 @@ pub enum Notice<'a> {
         /// The address under which the other members call it.
         advertised: &'a str,
     },
+    /// A server or a founder has created an empty store in these directories.
+    StoreCreated(&'a [PathBuf]),
     /// This node has founded a cluster.
     ClusterFounded {
         /// The erasure code of the cluster.

@@ -26,8 +26,8 @@ use crate::settings::ServerSettings;
 use crate::signals::Signals;
 use crate::traces::Traces;
 use crate::{
-    Fatal, Notice, certificate, endpoint, file_permissions, master_key, metrics_token,
-    notifications, startup_calls, users, vault,
+    Fatal, Notice, buckets, certificate, endpoint, file_permissions, master_key, metrics_token,
+    new_store, notifications, startup_calls, users, vault,
 };
 use parts::Parts;
 
@@ -48,8 +48,7 @@ pub async fn run(settings: ServerSettings) -> Result<(), Fatal> {
     vault::complete(&mut s3, &settings.serve)?;
     s3.metrics_token = metrics_token::given(&settings.serve)?;
     let port = S3Port::bind(&settings.serve).await?;
-    file_permissions::check(&settings.dirs)?;
-    let directories = Directories::open(&settings.dirs, world.entropy.as_ref())?;
+    let directories = open_directories(&settings, &world)?;
     let dir = directories.first()?;
     let certificate = certificate::asked(&settings.serve, port.address, dir, world.clock.as_ref())?;
     let master_key = master_key::given(settings.master_key_file.as_deref())?;
@@ -62,14 +61,10 @@ pub async fn run(settings: ServerSettings) -> Result<(), Fatal> {
     checked.map_err(|error| Fatal::new("master key", error))?;
     secure(&parts.metadata).await?;
     startup_calls::end_sessions(parts.metadata.as_ref()).await?;
-    let (root, origin) = root(&parts, &directories, world.entropy.as_ref()).await?;
-    if let Some(bootstrap) = &bootstrap {
-        let entropy = world.entropy.as_ref();
-        let applied = users::apply_bootstrap(parts.metadata.as_ref(), bootstrap, notify, entropy);
-        applied
-            .await
-            .map_err(|refused| origin.explain(refused, dir))?;
-    }
+    let entropy = world.entropy.as_ref();
+    let (root, origin) = root(&parts, &directories, &settings, entropy).await?;
+    let filled = fill(&parts.metadata, bootstrap.as_ref(), &settings, entropy).await;
+    filled.map_err(|refused| origin.explain(refused, dir))?;
 
     let (stop, stopped) = watch::channel(false);
     let planner = tokio::spawn(parts.planner().run(stopped));
@@ -105,6 +100,29 @@ pub async fn run(settings: ServerSettings) -> Result<(), Fatal> {
     served.and(closed)
 }
 
+/// Opens the data directories. If a new store is forbidden, nothing is written to the mount points of missing disks.
+fn open_directories(settings: &ServerSettings, world: &World) -> Result<Directories, Fatal> {
+    let dirs = &settings.dirs;
+    if settings.forbids_new_store && dirs.iter().all(|dir| new_store::lacks_identity(dir)) {
+        return Err(new_store::forbidden(dirs));
+    }
+    file_permissions::check(dirs)?;
+    Directories::open(dirs, world.entropy.as_ref())
+}
+
+/// Creates what the bootstrap file and the options name. The file comes first, because it has the defaults of buckets.
+async fn fill(
+    metadata: &Metadata,
+    bootstrap: Option<&Bootstrap>,
+    settings: &ServerSettings,
+    entropy: &dyn Entropy,
+) -> Result<(), Fatal> {
+    if let Some(bootstrap) = bootstrap {
+        users::apply_bootstrap(metadata, bootstrap, settings.notify, entropy).await?;
+    }
+    buckets::ensure_of_root(metadata, &settings.buckets).await
+}
+
 /// Creates the cluster of a new store, or adds new disks to it.
 async fn ensure_cluster(
     parts: &Parts,
@@ -138,13 +156,24 @@ async fn secure(metadata: &Arc<Metadata>) -> Result<(), Fatal> {
 async fn root(
     parts: &Parts,
     directories: &Directories,
+    settings: &ServerSettings,
     entropy: &dyn Entropy,
 ) -> Result<(Credentials, Origin), Fatal> {
     let known = users::root(parts.metadata.as_ref()).await?;
+    // A store is new until it has a root user, also if a first start that failed has left its files.
+    let is_new = known.is_none();
+    if is_new && settings.forbids_new_store {
+        return Err(new_store::forbidden(&settings.dirs));
+    }
     // The credentials are read from the directory whose metadata is in use, because one that was missing for a while
     // may have older ones.
-    let (root, origin) = Credentials::find(&parts.source, known, entropy)?;
+    let (root, origin) = Credentials::find(&parts.source, known.clone(), entropy)?;
     users::ensure_root(parts.metadata.as_ref(), &root, entropy).await?;
     directories.paths.iter().for_each(|dir| root.keep(dir));
+    let is_unchanged = known.as_ref() == Some(&root);
+    origin.keep(is_unchanged, &parts.source, &directories.paths);
+    if is_new {
+        (settings.notify)(&Notice::StoreCreated(&directories.paths));
+    }
     Ok((root, origin))
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use cairn_gateway::{Collector, ConsoleSettings, Settings as S3Settings};
 use cairn_model::Coding;
+use cairn_objects::BucketName;
 use cairn_placement::DomainLevel;
 use cairn_rpc::quic::{Roles, TcpPort};
 
@@ -119,6 +120,10 @@ pub struct ServerSettings {
     pub serve: ServeSettings,
     /// A file of users and settings that is applied at every start.
     pub bootstrap: Option<PathBuf>,
+    /// Buckets of the root user that every start creates unless they exist.
+    pub buckets: Vec<BucketName>,
+    /// Whether the start fails if the directories have no store.
+    pub forbids_new_store: bool,
     /// The erasure code. It is fixed at the first start; `None` derives it from the number of disks.
     pub coding: Option<Coding>,
     /// A file with the master key. Without it the key comes from the environment, or is generated.
@@ -150,6 +155,8 @@ pub struct StorageNodeSettings {
     pub is_voter: bool,
     /// Whether the node founds a cluster if its directory belongs to none. A founder is a voter.
     pub is_founder: bool,
+    /// Whether the start fails if the first directory belongs to no cluster.
+    pub forbids_new_store: bool,
     /// The properties of the cluster that a founder creates.
     pub founding: FoundingSettings,
     /// A file with the master key. Without it the key comes from the environment or from the other voters, or is
@@ -183,6 +190,8 @@ pub struct FoundingSettings {
     pub domain: DomainLevel,
     /// A file of users and settings.
     pub bootstrap: Option<PathBuf>,
+    /// Buckets of the root user.
+    pub buckets: Vec<BucketName>,
     /// Join tokens that the founder writes for the other members.
     pub issue: Vec<TokenRequest>,
 }

@@ -36,7 +36,7 @@ use crate::member::{
 use crate::settings::StorageNodeSettings;
 use crate::signals::Signals;
 use crate::traces::Traces;
-use crate::{Fatal, Notice, data_dirs, file_permissions};
+use crate::{Fatal, Notice, data_dirs, file_permissions, new_store};
 
 pub(crate) use founding::make_token;
 
@@ -79,6 +79,17 @@ async fn node_dir(settings: &StorageNodeSettings, world: &World) -> Result<NodeD
     }
     let roles = Roles::of(&roles);
     let found = NodeDir::open(first)?;
+    if found.is_none() {
+        if settings.forbids_new_store {
+            return Err(new_store::forbidden(&[first.to_path_buf()]));
+        }
+        // The directories are checked before the node uses up its token and writes its identity.
+        for dir in &settings.dirs {
+            if let Some(why) = new_store::obstacle(dir) {
+                return Err(Fatal::new(dir.display(), why));
+            }
+        }
+    }
     // A node that asked another cluster and was refused may still found its own.
     let is_nobody = found.is_none_or(|node_dir| node_dir.state() == State::Asking);
     if settings.is_founder && is_nobody {

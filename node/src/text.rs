@@ -16,14 +16,60 @@ use crate::Fatal;
 const FILE_LEN_MAX: u64 = 16 * MIB;
 const MARK: &[u8] = b"\xef\xbb\xbf";
 
-/// Reads an environment variable. Returns `None` if it is not set.
+/// Why an empty variable for TLS, a key or a token is refused.
+pub const NEEDS_VALUE: &str = "the variable is set and empty. Give it a value, or remove it";
+
+/// Whether a variable is for TLS, a key or a token. If such a variable is empty, a secret has probably not arrived, and
+/// the store would run with less protection than was meant. Every other empty variable counts as not set.
+#[must_use]
+pub fn needs_value(name: &str) -> bool {
+    const WORDS: [&str; 7] = [
+        "CACERT",
+        "CREDENTIALS",
+        "KEY",
+        "ROOT",
+        "SECRET",
+        "TLS",
+        "TOKEN",
+    ];
+    // Those of AWS are shared with its SDKs, for which an empty one is not set.
+    !name.starts_with("AWS_") && name.split('_').any(|word| WORDS.contains(&word))
+}
+
+/// Whether the value of a variable has nothing but white space and a pair of quotes.
+#[must_use]
+pub fn is_blank(value: &str) -> bool {
+    typed::trim(typed::unquoted(value)).is_empty()
+}
+
+/// Returns the value of a variable without what looks like a comment, or `None` if it has none. Docker and systemd pass on
+/// the whole line of an env file, while a shell ends it at a `#` behind a blank and outside of quotes.
+#[must_use]
+pub fn before_comment(value: &str) -> Option<&str> {
+    let mut quote = None;
+    let mut follows_blank = false;
+    let first = value.len() - value.trim_start().len();
+    for (at, sign) in value.char_indices() {
+        match sign {
+            '"' | '\'' if at == first => quote = Some(sign),
+            '#' if follows_blank && quote.is_none() => return value.get(..at),
+            _ if quote == Some(sign) => quote = None,
+            _ => {}
+        }
+        follows_blank = matches!(sign, ' ' | '\t');
+    }
+    None
+}
+
+/// Reads an environment variable. Returns `None` if it is not set or empty.
 ///
 /// # Errors
-/// A value that is not UTF-8.
+/// A value that is not UTF-8, and an empty one if the variable [needs a value](needs_value).
 pub fn variable(name: &str) -> Result<Option<String>, Fatal> {
     match std::env::var(name) {
-        Ok(value) => Ok(Some(value)),
-        Err(std::env::VarError::NotPresent) => Ok(None),
+        Ok(value) if !is_blank(&value) => Ok(Some(value)),
+        Ok(_) if needs_value(name) => Err(Fatal::new(name, NEEDS_VALUE)),
+        Ok(_) | Err(std::env::VarError::NotPresent) => Ok(None),
         Err(std::env::VarError::NotUnicode(_)) => Err(Fatal::new(name, "its value is not UTF-8")),
     }
 }
@@ -32,7 +78,7 @@ pub fn variable(name: &str) -> Result<Option<String>, Fatal> {
 /// files of containers pass on.
 ///
 /// # Errors
-/// A value that is not UTF-8.
+/// See [`variable`].
 pub fn setting(name: &str) -> Result<Option<String>, Fatal> {
     let value = variable(name)?;
     Ok(value.map(|value| typed::unquoted(&value).to_owned()))
@@ -99,6 +145,19 @@ fn checked(path: &Path, mut bytes: Vec<u8>) -> Result<Vec<u8>, Fatal> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_comment_begins_behind_a_blank_and_outside_of_quotes() {
+        for (value, before) in [
+            ("key # of root\r", Some("key ")),
+            ("it's\t#x", Some("it's\t")),
+            ("\"a # b\" # c", Some("\"a # b\" ")),
+            (" 'a # b'", None),
+            ("#a#b", None),
+        ] {
+            assert_eq!(before_comment(value), before, "{value}");
+        }
+    }
 
     #[test]
     fn a_file_is_read_as_its_editor_shows_it_or_refused_by_its_cause() {

@@ -1,4 +1,4 @@
-//! Writes the root user and the users, settings and KMS keys of the bootstrap file to the metadata, if they have changed.
+//! Writes the root user and the contents of the bootstrap file to the metadata, if they have changed.
 
 use bytes::Bytes;
 use cairn_keys::{DataKey, open_user, seal_encryption_key, seal_user};
@@ -18,7 +18,7 @@ use cairn_world::Entropy;
 use crate::bootstrap::Bootstrap;
 use crate::credentials::Credentials;
 use crate::startup_calls::{self, ask, command};
-use crate::{Fatal, Notice, Notify};
+use crate::{Fatal, Notice, Notify, buckets};
 
 /// The id of the root user.
 pub const ROOT: &str = "root";
@@ -94,6 +94,9 @@ pub(crate) async fn apply_bootstrap(
     for id in bootstrap.kms_keys() {
         ensure_kms_key(metadata, id, entropy).await?;
     }
+    for bucket in &bootstrap.buckets {
+        buckets::ensure(metadata, &bucket.name, bucket.owner()).await?;
+    }
     let idle = bootstrap.without_effect();
     if !idle.is_empty() {
         notify(&Notice::WithoutEffect(&idle));
@@ -159,6 +162,7 @@ async fn ensure(
         return Err(Fatal::new("metadata", "another answer than asked"));
     };
     if let Some(mut stored) = found.users.into_iter().next() {
+        check_holder(&stored, &user)?;
         open(metadata, &mut stored).await?;
         if is_same(stored, &user) {
             return Ok(());
@@ -172,6 +176,29 @@ async fn ensure(
         origin: None,
     });
     command(metadata, put).await.map(drop)
+}
+
+/// Refuses an access key that another user has. Moving it would take the buckets of that user from its clients.
+fn check_holder(stored: &User, user: &User) -> Result<(), Fatal> {
+    let id = &stored.id;
+    let holder = if !stored.user.is_empty() {
+        format!("an IAM user of the account {id}. Choose another access key")
+    } else if *id == user.id {
+        return Ok(());
+    } else if stored.root || user.root {
+        format!("the user {id}. Choose another access key")
+    } else {
+        format!(
+            "the user {id}. A user cannot be renamed, because buckets belong to its id. Write id = {id:?}, or choose another access key. To move the key, start without this entry and run `cairn admin user remove {id}`"
+        )
+    };
+    let source = if user.root {
+        "root credentials".to_owned()
+    } else {
+        format!("user {} of the bootstrap file", user.id)
+    };
+    let why = format!("the access key {} belongs to {holder}", user.access_key);
+    Err(Fatal::new(source, why))
 }
 
 /// Whether the metadata has a user already. The stored secret may have white space around it. Gateways accept it with and

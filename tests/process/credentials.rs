@@ -93,7 +93,7 @@ fn refused_credentials_do_not_replace_the_working_ones() {
     must_run(&mut add);
     server.stop();
     site.credentials_given = true;
-    site.refuses("USER_CONFLICT");
+    site.refuses("belongs to the user alice");
     site.credentials_given = false;
     let server = site.start();
     let mut list = Command::new(binary::cairn());

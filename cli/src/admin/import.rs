@@ -86,6 +86,6 @@ pub(super) fn submit(
 }
 
 pub(super) fn key(variable: &str) -> Result<String, Fatal> {
-    let value = text::setting(variable)?.filter(|value| !value.is_empty());
+    let value = text::setting(variable)?;
     value.ok_or_else(|| Fatal::new(variable, "it is not set: it is a key for the other store"))
 }

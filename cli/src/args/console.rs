@@ -14,7 +14,7 @@ use super::setting::{self, Setting};
 pub(crate) struct ConsoleArgs {
     /// Address of the web console, or `off`. By default a server has it on 127.0.0.1:9001 if this port is free, and a
     /// gateway has none
-    #[arg(long = "console", value_name = "ADDRESS", env = "CAIRN_CONSOLE", value_parser = Setting(address))]
+    #[arg(long = "console", visible_alias = "console-address", value_name = "ADDRESS", env = "CAIRN_CONSOLE", value_parser = Setting(address))]
     pub(super) address: Option<ConsoleAddress>,
     /// URL under which browsers reach the console, if it is neither an IP address nor localhost
     #[arg(long = "console-url", value_name = "URL", env = "CAIRN_CONSOLE_URL", value_parser = Setting(BaseUrl::parse))]

@@ -126,10 +126,31 @@ fn the_image_runs_a_server_that_others_reach() {
     match parsed(&list(command[0])) {
         Command::Server(server) => {
             assert_eq!(server.dirs, [PathBuf::from("/data")]);
-            assert_eq!(server.serve.listen, "0.0.0.0:9000".parse().unwrap());
+            assert!(DOCKERFILE.contains("\nENV CAIRN_LISTEN=:9000 "));
         }
         other => panic!("{other:?}"),
     }
+}
+
+#[test]
+fn the_image_takes_the_command_of_minio() {
+    let line =
+        "cairn minio server --console-address :81 /data --address :80 --certs-dir /certs --quiet";
+    let invocation = crate::minio::Invocation::new(line.split(' ').map(Into::into).collect());
+    let Command::Server(server) = Args::try_parse_from(invocation.unwrap().words)
+        .unwrap()
+        .command
+    else {
+        panic!("another command");
+    };
+    let serve = server.settings().serve;
+    assert_eq!(serve.listen.port(), 80);
+    assert!(
+        matches!(serve.console_address, ConsoleAddress::Chosen(address) if address.port() == 81)
+    );
+    assert!(
+        matches!(serve.certificate, CertificateSource::Files { key, .. } if key.ends_with("certs/private.key"))
+    );
 }
 
 #[test]

@@ -1,14 +1,18 @@
 //! Parsers for options that an environment variable can set.
 
+use std::error::Error as _;
 use std::ffi::OsStr;
 
 use cairn_model::typed;
+use cairn_node::text;
 use clap::builder::{PathBufValueParser, StringValueParser, TypedValueParser};
+use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, Command};
 
 /// Parses an option with `P`. White space and a pair of quotes around the value are removed first if the value comes from
-/// an environment variable. A value on the command line stays as it is, because the shell has removed them.
+/// an environment variable, and an error names the variable. A value on the command line stays as it is,
+/// because the shell has removed them.
 #[derive(Clone, Debug)]
 pub(crate) struct Setting<P>(pub(crate) P);
 
@@ -41,11 +45,31 @@ impl<P: TypedValueParser> TypedValueParser for Setting<P> {
         value: &OsStr,
         source: ValueSource,
     ) -> Result<P::Value, clap::Error> {
-        let value = match value.to_str() {
-            Some(text) if source == ValueSource::EnvVariable => OsStr::new(typed::unquoted(text)),
-            _ => value,
+        let Some(whole) = value
+            .to_str()
+            .filter(|_| source == ValueSource::EnvVariable)
+        else {
+            return self.0.parse_ref_(command, argument, value, source);
         };
-        self.0.parse_ref_(command, argument, value, source)
+        let name = argument.and_then(Arg::get_env).unwrap_or_default();
+        let refusal = |why: &str| {
+            let message = format!("{}: {why}\n", name.display());
+            clap::Error::raw(ErrorKind::ValueValidation, message).with_cmd(command)
+        };
+        if text::is_blank(whole) && text::needs_value(&name.to_string_lossy()) {
+            return Err(refusal(text::NEEDS_VALUE));
+        }
+        let parse = |part: &str| {
+            let value = OsStr::new(typed::unquoted(part));
+            self.0.parse_ref_(command, argument, value, source)
+        };
+        // A comment is left out only where it cannot be a part of the value.
+        let parsed =
+            parse(whole).or_else(|error| text::before_comment(whole).map_or(Err(error), parse));
+        parsed.map_err(|error| match error.source() {
+            Some(why) => refusal(&why.to_string()),
+            None => refusal(&error.kind().to_string()),
+        })
     }
 }
 

@@ -166,7 +166,8 @@ fn directory(clock: &RealClock, path: &Path, key_file: Option<&Path>) -> Directo
     Directory {
         path: path.to_owned(),
         above: (there != path).then_some(there),
-        refused: file_permissions::refused(path),
+        refused: file_permissions::refused(path)
+            .or_else(|| Some((path.to_path_buf(), cairn_node::new_store::obstacle(path)?))),
         owner_before_root: file_permissions::owner_before_root(path),
         master_key: master_key(path, key_file),
         probed,

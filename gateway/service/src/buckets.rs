@@ -11,7 +11,7 @@ mod restore;
 mod tags;
 mod versioning;
 
-pub use create::CreateBucket;
+pub use create::{CreateBucket, plain_bucket};
 pub use list::{BucketPage, ListBuckets, ListedBucket};
 pub use restore::{RestoreBucket, Restored, RestoredPage};
 

@@ -26,7 +26,7 @@ use crate::member::node_dir::{NodeDir, Profile, State};
 use crate::member::{Member, World, digest, members_of};
 use crate::server::cluster::GENERATION;
 use crate::settings::{FoundingSettings, StorageNodeSettings, TokenRequest};
-use crate::{Fatal, Notice, files, startup_calls, users};
+use crate::{Fatal, Notice, buckets, files, startup_calls, users};
 
 /// Lifetime of the join tokens that a founder writes.
 const TOKEN_MS: u64 = 24 * 3_600_000;
@@ -98,6 +98,7 @@ pub(super) async fn found(
         startup_calls::command(metadata.as_ref(), init).await?;
         let settings = Command::PutSettings(first_settings());
         startup_calls::command(metadata.as_ref(), settings).await?;
+        notify(&Notice::StoreCreated(&node.directories.paths));
         notify(&Notice::ClusterFounded {
             coding: founding.coding,
             domain: founding.domain,
@@ -120,6 +121,7 @@ pub(super) async fn found(
         let bootstrap = crate::bootstrap::Bootstrap::read(bootstrap)?;
         users::apply_bootstrap(metadata, &bootstrap, notify, entropy).await?;
     }
+    buckets::ensure_of_root(metadata, &founding.buckets).await?;
     for issue in &founding.issue {
         write_token(node, metadata, issue, entropy).await?;
     }

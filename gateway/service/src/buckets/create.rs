@@ -34,6 +34,29 @@ pub struct CreateBucket<'a> {
     pub object_lock: bool,
 }
 
+/// Returns the command that creates a bucket as a request without options does. It is for a store that is starting, and
+/// has no gateway yet.
+///
+/// # Errors
+/// `InternalError` for a setting that cannot be stored.
+pub fn plain_bucket(
+    name: &BucketName,
+    owner: &str,
+    blocks_public_access: bool,
+) -> Result<Command, S3Error> {
+    let mut settings = Vec::new();
+    if blocks_public_access {
+        let block = PublicAccessBlock::of_everything();
+        settings.push(to_row(&Setting::PublicAccessBlock(block))?);
+    }
+    Ok(Command::CreateBucket(wire::CreateBucket {
+        name: name.as_str().to_owned(),
+        owner: owner.to_owned(),
+        settings,
+        ..Default::default()
+    }))
+}
+
 impl Service {
     /// Creates a bucket that belongs to the account of the caller. The caller must be allowed to create
     /// it.

@@ -1,0 +1,44 @@
+//! The options that say whether a start may create a store, and with which buckets.
+
+use cairn_model::typed;
+use cairn_node::buckets;
+use cairn_objects::BucketName;
+use clap::{ArgAction, Parser};
+
+use super::setting::Setting;
+
+/// Options for the creation of a store.
+#[derive(Debug, Parser)]
+pub(crate) struct NewStoreArgs {
+    /// Refuse to start on empty directories, as when the disks are not mounted. Set it after the first start
+    #[arg(long = "no-new-store", env = "CAIRN_NO_NEW_STORE", action = ArgAction::SetTrue, value_parser = Setting(typed::switch))]
+    pub(super) is_forbidden: bool,
+    /// Buckets of root that are created unless they exist: by a server at every start, by a storage node when it founds
+    /// a cluster
+    #[arg(long, visible_alias = "bucket", value_name = "NAME,...", env = "CAIRN_BUCKETS", value_parser = Setting(bucket_list))]
+    buckets: Vec<BucketList>,
+}
+
+#[derive(Clone, Debug)]
+struct BucketList(Vec<BucketName>);
+
+impl NewStoreArgs {
+    /// The buckets of all lists.
+    pub(super) fn buckets(&self) -> Vec<BucketName> {
+        self.buckets
+            .iter()
+            .flat_map(|list| list.0.clone())
+            .collect()
+    }
+
+    /// Adds buckets to those of the command line.
+    pub(crate) fn add_buckets(&mut self, names: Vec<BucketName>) {
+        self.buckets.push(BucketList(names));
+    }
+}
+
+fn bucket_list(text: &str) -> Result<BucketList, String> {
+    let names = text.split([',', ';']).flat_map(str::split_whitespace);
+    let names: Result<_, _> = names.map(buckets::parse_name).collect();
+    names.map(BucketList)
+}

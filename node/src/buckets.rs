@@ -1,0 +1,113 @@
+//! Creates the buckets that an option or the bootstrap file names, before the store takes requests.
+
+use std::path::Path;
+
+use cairn_model::typed;
+use cairn_objects::BucketName;
+use cairn_rpc::MetadataService;
+use cairn_service::buckets::plain_bucket;
+use cairn_wire::metadata::GetBucket;
+use cairn_wire::metadata::answer::Answer as Kind;
+use cairn_wire::metadata::query::Query as Asked;
+
+use crate::bootstrap::BLOCK_PUBLIC_ACCESS;
+use crate::data_dirs::{INDEX, METADATA, SHARDS};
+use crate::member::node_dir;
+use crate::{Fatal, ROOT, certificate, startup_calls};
+
+/// Reads the name of a bucket that a person has typed.
+///
+/// # Errors
+/// A name that no bucket can have.
+pub fn parse_name(text: &str) -> Result<BucketName, String> {
+    let name = typed::trim(text);
+    BucketName::parse(name).map_err(|_| {
+        let rule = if name.contains(':') {
+            "leave out the policy behind the colon, and set it with `mc anonymous set` or `aws s3api put-bucket-policy`"
+        } else {
+            "a name has 3 to 63 lower-case letters, digits, hyphens and dots, begins and ends with a letter or digit, and is neither an IP address nor reserved, as cas is"
+        };
+        format!("{name:?} is no name for a bucket: {rule}")
+    })
+}
+
+/// Removes the empty folders in a data directory that have the names of buckets, and returns these names. Scripts for
+/// MinIO create buckets with `mkdir` before each start.
+#[must_use]
+pub fn take_folders(dir: &Path) -> Vec<BucketName> {
+    const OWN: [&str; 5] = [INDEX, METADATA, SHARDS, node_dir::DIR, certificate::FOLDER];
+    // These folders are the empty buckets of a real MinIO. The start refuses its directory.
+    if dir.join(crate::new_store::OF_MINIO).exists() {
+        return Vec::new();
+    }
+    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
+    let names = entries.filter_map(|entry| BucketName::parse(entry.file_name().to_str()?).ok());
+    names
+        .filter(|name| !OWN.contains(&name.as_str()))
+        .filter(|name| std::fs::remove_dir(dir.join(name.as_str())).is_ok())
+        .collect()
+}
+
+/// Creates the missing ones among these buckets for the root user.
+pub(crate) async fn ensure_of_root(
+    metadata: &dyn MetadataService,
+    names: &[BucketName],
+) -> Result<(), Fatal> {
+    for name in names {
+        ensure(metadata, name, ROOT).await?;
+    }
+    Ok(())
+}
+
+/// Creates a bucket unless it exists. It asks first, because a store with full disks refuses the command and must start.
+pub(crate) async fn ensure(
+    metadata: &dyn MetadataService,
+    name: &BucketName,
+    owner: &str,
+) -> Result<(), Fatal> {
+    let bucket = name.as_str();
+    let fail = |why: &dyn std::fmt::Display| Fatal::new(format!("bucket {bucket}"), why);
+    let query = Asked::GetBucket(GetBucket {
+        name: bucket.to_owned(),
+        known_settings: None,
+    });
+    let Kind::Buckets(found) = startup_calls::ask(metadata, query).await? else {
+        return Err(Fatal::new("metadata", "another answer than asked"));
+    };
+    if let Some(found) = found.buckets.first() {
+        if found.owner != owner {
+            tracing::warn!(
+                bucket,
+                "the bucket exists and belongs to {}, not to {owner}",
+                found.owner
+            );
+        }
+        return Ok(());
+    }
+    let defaults = startup_calls::cluster(metadata).await?.extra;
+    let is_blocked = defaults
+        .iter()
+        .any(|one| one.name == BLOCK_PUBLIC_ACCESS && one.value == "true");
+    let create = plain_bucket(name, owner, is_blocked).map_err(|error| fail(&error))?;
+    let created = startup_calls::command(metadata, create).await;
+    created.map_err(|error| fail(&error))?;
+    tracing::info!(bucket, owner, "created a bucket");
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_empty_folders_of_nobody_else_become_buckets() {
+        let dir = tempfile::tempdir().unwrap();
+        for folder in ["photos", "full/a", "metadata", "lost+found", ".minio.sys"] {
+            std::fs::create_dir_all(dir.path().join(folder)).unwrap();
+        }
+        assert_eq!(take_folders(dir.path()), []);
+        std::fs::remove_dir(dir.path().join(".minio.sys")).unwrap();
+        assert_eq!(take_folders(dir.path()), [parse_name("photos").unwrap()]);
+        assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 3);
+    }
+}
