@@ -57,6 +57,9 @@ pub(super) fn lay_out(release: &Release, repository: &Path, binary: &Path) -> Do
         let name = Path::new(file).file_name().unwrap_or_default();
         copy(&repository.join(file), &tree.join(folder).join(name), 0o644)?;
     }
+    let generator = tree.join("usr/lib/systemd/system-generators/cairn-mounts");
+    let script = repository.join("packaging/systemd/cairn-mounts");
+    copy(&script, &generator, 0o755)?;
     for page in MANUAL {
         let name = Path::new(page).file_name().unwrap_or_default();
         copy_all(&repository.join(page), &tree.join(DOCUMENTS).join(name))?;
