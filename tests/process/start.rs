@@ -122,6 +122,49 @@ fn bootstrap_users_own_what_they_make_and_nothing_else() {
 }
 
 #[test]
+fn named_buckets_exist_when_the_server_is_ready() {
+    let mut site = Site::new(1);
+    let file = site.home().join("bootstrap.toml");
+    let buckets =
+        "[[bucket]] # hers\n name = \"alices\" \nowner = \"alice\"\n[[bucket]]\nname = \"logs\"\n";
+    let text = format!("\u{feff}[defaults]\nblock_public_access = true\n{buckets}{TWO_USERS}");
+    std::fs::write(&file, text.replace('\n', "\r\n")).unwrap();
+    site.arguments = vec![format!("--bootstrap={}", file.display())];
+    site.set_variables(&["CAIRN_BUCKETS=\"photos, logs,\"\r"]);
+    let server = site.start();
+    let alice = server
+        .client
+        .with_credentials("ALICEACCESSKEY", "alice-secret-key-1");
+    must_put(&alice, "alices/a", b"hers");
+    must_put(&server.client, "logs/a", b"kept");
+    let block = Call::new("GET", "photos").query("publicAccessBlock", "");
+    assert_eq!(server.client.send(&block).unwrap().status, 200);
+    server.stop();
+    let server = site.start();
+    assert_eq!(
+        server
+            .client
+            .send(&Call::new("GET", "logs/a"))
+            .unwrap()
+            .body,
+        b"kept"
+    );
+}
+
+#[test]
+fn a_renamed_bootstrap_user_is_refused_with_both_ids() {
+    let mut site = Site::new(1);
+    let file = site.home().join("bootstrap.toml");
+    site.arguments = vec![format!("--bootstrap={}", file.display())];
+    std::fs::write(&file, TWO_USERS).unwrap();
+    site.start().stop();
+    std::fs::write(&file, TWO_USERS.replace("\"bob\"", "\"robert\"")).unwrap();
+    site.refuses(
+        "user robert of the bootstrap file: the access key BOBACCESSKEY belongs to the user bob",
+    );
+}
+
+#[test]
 fn an_unknown_bootstrap_key_is_refused_with_its_line() {
     let mut site = Site::new(1);
     let file = site.home().join("bootstrap.toml");

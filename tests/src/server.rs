@@ -93,6 +93,12 @@ impl Site {
         self._home.path()
     }
 
+    /// Gives the next servers these variables, each as `NAME=VALUE`, in the place of a wrapper.
+    pub fn set_variables(&mut self, variables: &[&str]) {
+        let words = ["env"].iter().chain(variables);
+        self.wrapper = words.map(|word| (*word).to_owned()).collect();
+    }
+
     /// The output of all servers of this site.
     #[must_use]
     pub fn printed(&self) -> String {
@@ -375,6 +381,10 @@ pub(crate) fn without_settings(command: &mut Command) {
         "CAIRN_ROOT_SECRET_KEY",
         "CAIRN_LISTEN",
         "CAIRN_LOG",
+        "MINIO_ROOT_USER",
+        "MINIO_ROOT_PASSWORD",
+        "MINIO_ACCESS_KEY",
+        "MINIO_SECRET_KEY",
     ] {
         command.env_remove(name);
     }

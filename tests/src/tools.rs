@@ -25,6 +25,8 @@ pub enum Tool {
     Minio,
     /// The command-line client of MinIO.
     Mc,
+    /// Python with the library of MinIO.
+    MinioPython,
 }
 
 impl Tool {
@@ -39,6 +41,7 @@ impl Tool {
             Self::Terraform => clients().join("terraform/bin/terraform"),
             Self::Minio => clients().join("minio/bin/minio"),
             Self::Mc => clients().join("minio/bin/mc"),
+            Self::MinioPython => clients().join("minio-py/bin/python"),
         }
     }
 
