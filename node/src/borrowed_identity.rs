@@ -3,13 +3,13 @@
 //! The command reads the identity from the data directory and calls the running process over the network, as any other
 //! member would.
 
-use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_model::NodeId;
 use cairn_rpc::quic::{Role, Roles};
+use cairn_rpc::sockets::ANY_ADDRESS;
 use zeroize::Zeroizing;
 
 use crate::credentials::Credentials;
@@ -31,8 +31,7 @@ fn open(dir: &Path) -> Result<NodeDir, Fatal> {
 /// Connects to the cluster with the identity in `node_dir`.
 fn connect(node_dir: NodeDir, world: &World) -> Result<Member, Fatal> {
     let members = Arc::new(Members::of_guest(node_dir.members()?));
-    let anywhere: SocketAddr = (Ipv4Addr::UNSPECIFIED, 0).into();
-    Member::connect(node_dir, anywhere, None, None, members, None, world)
+    Member::connect(node_dir, ANY_ADDRESS, None, None, members, None, world)
 }
 
 /// Connects with the identity of the metadata node in `dir`.

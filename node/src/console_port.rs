@@ -5,6 +5,7 @@ use std::path::Path;
 
 use cairn_gateway::{ConsoleSettings, Gateway};
 use cairn_model::typed;
+use cairn_rpc::sockets;
 use tokio::net::TcpListener;
 use zeroize::Zeroizing;
 
@@ -33,13 +34,13 @@ impl ConsolePort {
     ///
     /// # Errors
     /// An address that the operator has chosen and that cannot be used, and a secret that cannot be read.
-    pub(crate) async fn bind(serve: &ServeSettings, s3_port: u16) -> Result<Self, Fatal> {
+    pub(crate) fn bind(serve: &ServeSettings, s3_port: u16) -> Result<Self, Fatal> {
         let (wanted, is_chosen) = match serve.console_address {
             ConsoleAddress::Off => return Ok(Self::Off),
             ConsoleAddress::Default => (SocketAddr::from(DEFAULT), false),
             ConsoleAddress::Chosen(address) => (address, true),
         };
-        let bound = TcpListener::bind(wanted).await;
+        let bound = sockets::listen(wanted);
         let bound = bound.and_then(|listener| Ok((listener.local_addr()?, listener)));
         let (address, listener) = match bound {
             Ok(bound) => bound,

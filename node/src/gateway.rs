@@ -1,11 +1,11 @@
 //! Runs a gateway, which serves S3 and the chunk API on the metadata and disks of a cluster. It stores nothing but its
 //! identity.
 
-use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use cairn_gateway::{Gateway, Settings};
 use cairn_rpc::quic::{Role, Roles};
+use cairn_rpc::sockets::ANY_ADDRESS;
 
 use crate::member::{Member, Members, World, join};
 use crate::s3_port::S3Port;
@@ -41,9 +41,8 @@ pub async fn run(settings: GatewaySettings) -> Result<(), Fatal> {
         world.clock.as_ref(),
     )?;
     let members = Arc::new(Members::new(node_dir.profile.node, node_dir.members()?));
-    let anywhere: SocketAddr = (Ipv4Addr::UNSPECIFIED, 0).into();
     let build = Some(settings.build.clone());
-    let member = Member::connect(node_dir, anywhere, None, None, members, build, &world)?;
+    let member = Member::connect(node_dir, ANY_ADDRESS, None, None, members, build, &world)?;
     let gateway = open(s3, &member, &world);
     gateway.watch_members(Arc::new(member.peers.clone()));
     let process = ("cairn-gateway", member.node);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use cairn_gateway::Gateway;
 use cairn_rpc::quic::SitePort;
+use cairn_rpc::sockets;
 use cairn_world::real::RealClock;
 use tokio::net::TcpListener;
 
@@ -32,12 +33,11 @@ impl S3Port {
     /// because a port that is already in use is the most common mistake.
     pub(crate) async fn bind(settings: &ServeSettings) -> Result<Self, Fatal> {
         let listen = settings.listen;
-        let listener = TcpListener::bind(listen)
-            .await
+        let listener = sockets::listen(listen)
             .map_err(|error| Fatal::new(format!("cannot listen on {listen}"), error))?;
         let address = listener.local_addr();
         let address = address.map_err(|error| Fatal::new("listen", error))?;
-        let console = ConsolePort::bind(settings, address.port()).await?;
+        let console = ConsolePort::bind(settings, address.port())?;
         let audit_log = settings.audit_log.as_deref().map(AuditFile::open);
         let sites = settings.site_listen.map(|address| {
             let port = SitePort::bind(address, Arc::new(RealClock::new()));

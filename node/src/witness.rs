@@ -13,11 +13,11 @@ use std::sync::{Arc, Mutex};
 
 use cairn_gateway::witness_port::{self, Answer};
 use cairn_keys::MasterKey;
+use cairn_rpc::sockets;
 use cairn_tlog::tile::CHECKPOINT;
 use cairn_tlog::witness::{Refusal, SUBMIT, Submission, TEXT, is_origin_hash, origin_hash};
 use cairn_tlog::{Checkpoint, Policy, Purpose, Signer, Verifier};
 use cairn_world::{Clock, lock};
-use tokio::net::TcpListener;
 
 use crate::member::World;
 use crate::signals::Signals;
@@ -52,7 +52,7 @@ pub async fn run(settings: WitnessSettings, ready: fn(SocketAddr, &Verifier)) ->
     let witness = Arc::new(Witness::open(settings, &World::real())?);
     let listen = witness.settings.listen;
     let failed = |error| Fatal::new(listen, error);
-    let listener = TcpListener::bind(listen).await.map_err(failed)?;
+    let listener = sockets::listen(listen).map_err(failed)?;
     let mut signals = Signals::listen()?;
     ready(
         listener.local_addr().map_err(failed)?,

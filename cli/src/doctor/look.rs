@@ -1,11 +1,12 @@
 //! Collects the facts about the machine. A fact that cannot be determined is reported as such.
 
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cairn_node::data_dirs::StoreIn;
 use cairn_node::{data_dirs, file_permissions, file_system, master_key};
+use cairn_rpc::sockets;
 use cairn_world::real::{RealClock, RealDisk};
 use cairn_world::{Access, AlignedBuf, Clock as _, Disk as _, OpenMode};
 
@@ -95,12 +96,12 @@ fn ahead(clock: &RealClock, endpoint: &str) -> Result<i64, String> {
 }
 
 fn tcp(address: SocketAddr) -> Port {
-    let bound = TcpListener::bind(address).map(drop);
+    let bound = sockets::bind_tcp(address).map(drop);
     port("--listen", address, "TCP", bound)
 }
 
 fn udp(address: SocketAddr) -> Port {
-    let bound = UdpSocket::bind(address).map(drop);
+    let bound = sockets::bind_udp(address).map(drop);
     port("--node-listen", address, "UDP", bound)
 }
 
@@ -263,7 +264,7 @@ mod tests {
 
     #[test]
     fn a_taken_port_and_a_free_one() {
-        let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+        let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = taken.local_addr().unwrap();
         assert_eq!(
             tcp(address).bound,

@@ -52,7 +52,7 @@ fn run_node() -> Running {
     let dir = tempfile::tempdir().unwrap();
     let node_dir = create(dir.path(), State::Member);
     let known = Arc::new(Members::new(NODE, MembersAnswer::default()));
-    let loopback: SocketAddr = (Ipv4Addr::LOCALHOST, 0).into();
+    let loopback = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
     let heartbeats = Arc::new(HeartbeatHandler::new(NODE));
     let serves = Some(Dispatcher::default().with(FrameType::Control, heartbeats));
     let member = Member::connect(

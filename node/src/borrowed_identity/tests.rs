@@ -65,7 +65,7 @@ fn run_voter(dir: &Path) -> (Member, Arc<Replica>) {
     let replica = Arc::new(Replica::default());
     let handler = MetadataHandler::new(Arc::clone(&replica) as _, GROUP);
     let serves = Dispatcher::default().with(FrameType::Metadata, Arc::new(handler));
-    let loopback: SocketAddr = (Ipv4Addr::LOCALHOST, 0).into();
+    let loopback = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
     let known = Arc::new(Members::new(node, MembersAnswer::default()));
     let voter = Member::connect(
         node_dir,

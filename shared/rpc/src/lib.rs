@@ -13,6 +13,7 @@ pub mod release;
 pub mod routes;
 pub mod shards;
 pub mod sites;
+pub mod sockets;
 pub mod trace;
 
 pub use group::{MetadataGroup, Replica, Replicas};

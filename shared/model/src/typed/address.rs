@@ -1,18 +1,18 @@
 //! Addresses on which a process listens.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use super::trim;
 
-/// Reads the address and the port on which a process listens. `:9000` stands for all addresses of the machine, and
-/// `localhost` for 127.0.0.1.
+/// Reads the address and the port on which a process listens. `:9000` stands for all addresses of the machine, with
+/// IPv4 and IPv6, and `localhost` for 127.0.0.1.
 ///
 /// # Errors
 /// A text without a port, and host names, which can stand for an address of another machine.
 ///
 /// ```
 /// use cairn_model::typed::listen_address;
-/// assert_eq!(listen_address(":9000"), Ok("0.0.0.0:9000".parse().unwrap()));
+/// assert_eq!(listen_address(":9000"), Ok("[::]:9000".parse().unwrap()));
 /// assert_eq!(listen_address("localhost:9000"), Ok("127.0.0.1:9000".parse().unwrap()));
 /// ```
 pub fn listen_address(text: &str) -> Result<SocketAddr, String> {
@@ -21,8 +21,8 @@ pub fn listen_address(text: &str) -> Result<SocketAddr, String> {
         return Ok(address);
     }
     let host = |host: &str| match host {
-        "" | "*" => Some(Ipv4Addr::UNSPECIFIED),
-        _ if host.eq_ignore_ascii_case("localhost") => Some(Ipv4Addr::LOCALHOST),
+        "" | "*" => Some(IpAddr::V6(Ipv6Addr::UNSPECIFIED)),
+        _ if host.eq_ignore_ascii_case("localhost") => Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
         _ => None,
     };
     let parts = text.rsplit_once(':');
@@ -42,7 +42,8 @@ mod tests {
         for (text, address) in [
             ("10.0.0.1:9000", "10.0.0.1:9000"),
             (" [::1]:80\r\n", "[::1]:80"),
-            ("*:9000", "0.0.0.0:9000"),
+            ("*:9000", "[::]:9000"),
+            ("0.0.0.0:9000", "0.0.0.0:9000"),
             ("LocalHost:0", "127.0.0.1:0"),
         ] {
             assert_eq!(listen_address(text), Ok(address.parse().unwrap()), "{text}");

@@ -21,6 +21,7 @@ use super::tcp::{self, Listener};
 use super::tls::Identity;
 use super::transport::Port;
 use super::{join, transport, tuning};
+use crate::sockets;
 
 /// The identity of a process, the members it accepts, and its clock and entropy.
 #[derive(Clone, Debug)]
@@ -173,6 +174,22 @@ impl Dialer {
             .ok_or_else(failed)?
     }
 
+    /// Connects to the first address of `HOST:PORT` at which the node answers.
+    pub(crate) async fn dial_name(&self, node: NodeId, name: &str) -> Result<Link, String> {
+        let own = self
+            .port
+            .quic
+            .local_addr()
+            .map_err(|error| error.to_string())?;
+        let found = sockets::callable(own, name).await;
+        let found = found.map_err(|why| format!("{name}: {why}"))?;
+        let dial = |address| async move {
+            let made = self.dial(node, address).await;
+            made.map_err(|NotConnected(why)| why)
+        };
+        sockets::connect_any(found, self.local.clock.as_ref(), dial).await
+    }
+
     async fn handshake(&self, node: NodeId, address: SocketAddr) -> Result<Link, NotConnected> {
         let failed = |why: &dyn std::fmt::Display| NotConnected(format!("{address}: {why}"));
         let cluster = self.local.identity.me().cluster;
@@ -298,7 +315,7 @@ async fn welcome(
     incoming: Incoming,
     local: &LocalNode,
 ) -> Result<Client, NotConnected> {
-    let from = incoming.remote_address();
+    let from = sockets::canonical(incoming.remote_address());
     let failed = |why: &dyn std::fmt::Display| NotConnected(format!("{from}: {why}"));
     let connection = port
         .take(incoming)

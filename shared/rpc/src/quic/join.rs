@@ -17,7 +17,7 @@
 mod token;
 
 use std::fmt;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -34,8 +34,11 @@ use super::frames::{FrameReader, FrameWriter};
 use super::identity::{NodeKey, PublicKey, Role, role_name};
 use super::transport::Port;
 use super::{tls, tuning};
+use crate::sockets;
 
 pub use token::{JoinToken, TokenError};
+
+const SILENT: &str = "the peer did not answer in time";
 
 /// Decides whether a process may join the cluster.
 #[async_trait]
@@ -72,48 +75,70 @@ pub async fn join(
     clock: &Arc<dyn Clock>,
 ) -> Result<Joined, JoinError> {
     let later = |why: &dyn fmt::Display| JoinError::Later(format!("{address}: {why}"));
-    let found = tokio::net::lookup_host(address).await;
-    let mut why = later(&"the host name has no address");
-    for to in found.map_err(|error| later(&error))? {
+    let found = sockets::callable(sockets::ANY_ADDRESS, address).await;
+    let mut untried = found.map_err(|error| later(&error))?;
+    let mut failures = Vec::new();
+    // A name can stand for several members, of which only some can admit a node now.
+    while !untried.is_empty() {
         let deadline = Deadline::after(clock, tuning::JOIN_TIMEOUT);
-        match deadline.bound(ask(to, token, join.clone(), key)).await {
+        let connecting =
+            sockets::connect_any(untried.clone(), clock.as_ref(), |to| connect(to, token));
+        let connected = deadline.bound(connecting).await;
+        let member = match connected.unwrap_or_else(|| Err(SILENT.to_owned())) {
+            Ok(member) => member,
+            Err(why) => {
+                failures.push(why);
+                break;
+            }
+        };
+        untried.retain(|other| *other != member.address);
+        failures.push(match deadline.bound(ask(member, join.clone(), key)).await {
             Some(Ok(Body::Joined(joined))) => return Ok(joined),
             Some(Ok(Body::NotAdmitted(NotAdmitted {
                 reason,
                 later: true,
-            }))) => {
-                why = later(&reason);
-            }
+            }))) => reason,
             Some(Ok(Body::NotAdmitted(NotAdmitted { reason, .. }))) => {
                 return Err(JoinError::Refused(reason));
             }
-            Some(Ok(_)) => why = later(&"the peer sent another answer than requested"),
-            Some(Err(error)) => why = later(&error),
-            None => why = later(&"the peer did not answer in time"),
-        }
+            Some(Ok(_)) => "the peer sent another answer than requested".to_owned(),
+            Some(Err(error)) => error.to_string(),
+            None => SILENT.to_owned(),
+        });
     }
-    Err(why)
+    failures.dedup();
+    Err(later(&failures.join("; ")))
 }
 
-async fn ask(
-    to: SocketAddr,
-    token: &JoinToken,
-    join: Join,
-    key: &NodeKey,
-) -> Result<Body, StreamError> {
-    let lost = |error: &dyn fmt::Display| StreamError::Lost(error.to_string());
+/// A connection to a member, from a port of its own.
+struct Reached {
+    address: SocketAddr,
+    port: Port,
+    connection: Connection,
+}
+
+async fn connect(address: SocketAddr, token: &JoinToken) -> Result<Reached, String> {
+    let lost = |error: &dyn fmt::Display| error.to_string();
     let crypto = tls::joining(token.cluster, token.authority).map_err(|error| lost(&error))?;
-    let from: SocketAddr = match to {
-        SocketAddr::V4(_) => (Ipv4Addr::UNSPECIFIED, 0).into(),
-        SocketAddr::V6(_) => (Ipv6Addr::UNSPECIFIED, 0).into(),
-    };
-    let port = Port::open(from, None, None).map_err(|error| lost(&error))?;
+    let port = Port::open(sockets::ANY_ADDRESS, None, None).map_err(|error| lost(&error))?;
     let name = role_name(Role::MetadataVoter, token.cluster);
     let connection = port
-        .connect(crypto, to, &name)
+        .connect(crypto, address, &name)
         .map_err(|error| lost(&error))?
         .await
         .map_err(|error| lost(&error))?;
+    Ok(Reached {
+        address,
+        port,
+        connection,
+    })
+}
+
+async fn ask(member: Reached, join: Join, key: &NodeKey) -> Result<Body, StreamError> {
+    let lost = |error: &dyn fmt::Display| StreamError::Lost(error.to_string());
+    let Reached {
+        port, connection, ..
+    } = member;
     let (send, recv) = connection.open_bi().await.map_err(|error| lost(&error))?;
     let mut writer = FrameWriter::new(send, format_version::WIRE_OLDEST);
     let proof = key.sign(&shared(&connection)?);
@@ -182,7 +207,7 @@ async fn answer(connection: &Connection, admission: &dyn Admission) -> Result<()
             "the first message was not Join".to_owned(),
         ));
     };
-    let from = connection.remote_address();
+    let from = sockets::canonical(connection.remote_address());
     let node = join.node.as_ref().map(|node| node.node);
     let admitted = if is_proven(connection, &join)? {
         admission.admit(join).await

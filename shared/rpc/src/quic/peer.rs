@@ -274,18 +274,9 @@ async fn dial_any(
 ) -> Result<Link, NotConnected> {
     let mut why = "no address is known".to_owned();
     for name in addresses {
-        let found = match tokio::net::lookup_host(name).await {
-            Ok(found) => found,
-            Err(error) => {
-                why = format!("{name}: {error}");
-                continue;
-            }
-        };
-        for address in found {
-            match dialer.dial(node, address).await {
-                Ok(link) => return Ok(link),
-                Err(NotConnected(error)) => why = error,
-            }
+        match dialer.dial_name(node, name).await {
+            Ok(link) => return Ok(link),
+            Err(error) => why = error,
         }
     }
     Err(NotConnected(why))

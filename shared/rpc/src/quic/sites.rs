@@ -30,6 +30,7 @@ use super::identity::{NodeKey, PublicKey};
 use super::reset::ResetSecret;
 use super::socket::Socket;
 use crate::sites::{SiteAddress, SiteNetwork, SiteResponse, SiteServer, Unreachable};
+use crate::sockets;
 
 /// Time limit for a handshake, and for a request to arrive.
 const HANDSHAKE: Duration = Duration::from_secs(10);
@@ -80,6 +81,19 @@ fn transport(calls: u32, receive_window: u32) -> Arc<TransportConfig> {
         .max_idle_timeout(Some(VarInt::from_u32(IDLE_MS).into()))
         .keep_alive_interval(Some(KEEP_ALIVE));
     Arc::new(config)
+}
+
+async fn handshake(
+    endpoint: &Endpoint,
+    config: ClientConfig,
+    to: SocketAddr,
+) -> Result<Connection, String> {
+    let connecting = endpoint.connect_with(config, to, "site");
+    let connecting = connecting.map_err(|error| error.to_string())?;
+    connecting.await.map_err(|error| match error {
+        ConnectionError::TransportError(error) => format!("it is not the expected site ({error})"),
+        other => other.to_string(),
+    })
 }
 
 impl SitePort {
@@ -178,7 +192,8 @@ impl SitePort {
         };
         let outcome = Deadline::after(&self.clock, CALL).bound(calling).await;
         let outcome = outcome.unwrap_or_else(|| Err(failed("the call has timed out")));
-        outcome.map_err(|why| failed(format_args!("{}: {why}", connection.remote_address())))
+        let address = sockets::canonical(connection.remote_address());
+        outcome.map_err(|why| failed(format_args!("{address}: {why}")))
     }
 
     async fn connect(
@@ -189,27 +204,13 @@ impl SitePort {
     ) -> Result<Connection, Unreachable> {
         let endpoint = self.endpoint(own).await?;
         let connecting = async {
-            let is_ipv6 = self.local_addr().map_err(failed)?.is_ipv6();
-            let mut found: Vec<_> = tokio::net::lookup_host(address)
-                .await
-                .map_err(failed)?
-                .collect();
-            found.sort_by_key(|one| one.is_ipv6() != is_ipv6);
-            let first = found
-                .first()
-                .ok_or_else(|| failed("the name has no address"))?;
+            let local = self.local_addr().map_err(failed)?;
+            let found = sockets::callable(local, address).await.map_err(failed)?;
             let mut config = ClientConfig::new(Arc::new(tls::client(own, key).map_err(failed)?));
             config.transport_config(transport(0, RESPONSES_WINDOW));
-            endpoint
-                .connect_with(config, *first, "site")
-                .map_err(failed)?
-                .await
-                .map_err(|error| match error {
-                    ConnectionError::TransportError(error) => {
-                        failed(format_args!("it is not the expected site ({error})"))
-                    }
-                    other => failed(other),
-                })
+            let connect = |to| handshake(endpoint, config.clone(), to);
+            let connected = sockets::connect_any(found, self.clock.as_ref(), connect).await;
+            connected.map_err(failed)
         };
         let outcome = Deadline::after(&self.clock, HANDSHAKE)
             .bound(connecting)

@@ -12,6 +12,7 @@ use quinn::{AsyncUdpSocket, EndpointConfig, Runtime, TokioRuntime, UdpPoller};
 use rustix::net::sockopt;
 
 use super::tuning;
+use crate::sockets;
 
 /// Wraps the socket of tokio and only changes the size of quinn's receive buffer. By default, quinn
 /// reserves space for 64 of the longest datagrams per kernel message. But a message is never longer
@@ -26,7 +27,7 @@ pub(super) struct Socket {
 impl Socket {
     /// Opens the socket. This must be called within a tokio runtime.
     pub(super) fn bind(address: SocketAddr) -> io::Result<Self> {
-        let socket = UdpSocket::bind(address)?;
+        let socket = sockets::bind_udp(address)?;
         // With small buffers, packets are lost whenever the processor is busy.
         for set in [
             sockopt::set_socket_recv_buffer_size,
@@ -102,7 +103,7 @@ impl AsyncUdpSocket for Socket {
 /// Whether an address belongs to this machine. For such a destination the kernel chooses the same address as the source.
 /// No packet is sent.
 pub(super) fn is_own_address(address: SocketAddr) -> bool {
-    let address = SocketAddr::new(address.ip().to_canonical(), address.port());
+    let address = sockets::canonical(address);
     let any: IpAddr = match address {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),

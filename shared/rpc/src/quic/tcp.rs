@@ -88,7 +88,9 @@ fn directions(tcp: TcpStream, keys: Keys, lifeline: Lifeline) -> (FrameReader, F
 
 /// The address of the TCP port of the process with this UDP address.
 fn beside(udp: SocketAddr, port: u16) -> SocketAddr {
-    SocketAddr::new(udp.ip(), port)
+    let mut address = crate::sockets::canonical(udp);
+    address.set_port(port);
+    address
 }
 
 #[cfg(test)]

@@ -63,6 +63,23 @@ async fn a_site_with_another_key_gets_no_request() {
 }
 
 #[tokio::test]
+async fn a_port_on_all_addresses_calls_and_answers_with_each_family_of_the_machine() {
+    let port = || SitePort::bind(sockets::ANY_ADDRESS, Arc::new(RealClock::new())).unwrap();
+    let server = port();
+    let number = server.local_addr().unwrap().port();
+    tokio::spawn(async move { server.serve(&key(1), Arc::new(Mirror)).await });
+    let exists = |host: &&str| std::net::UdpSocket::bind(format!("{host}:0")).is_ok();
+    for host in ["127.0.0.1", "[::1]"].into_iter().filter(exists) {
+        let to = SiteAddress {
+            addresses: vec![format!("{host}:{number}")],
+            key: key(1).public(),
+        };
+        let response = port().call(&key(2), &to, vec![1].into()).await;
+        assert!(response.is_ok(), "{response:?}");
+    }
+}
+
+#[tokio::test]
 async fn the_next_address_is_used_if_one_fails() {
     let mut to = served();
     to.addresses.insert(0, "no port".to_owned());

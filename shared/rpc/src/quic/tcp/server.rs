@@ -49,10 +49,8 @@ impl Listener {
     }
 
     fn listen(address: SocketAddr) -> io::Result<Self> {
-        let socket = std::net::TcpListener::bind(address)?;
-        socket.set_nonblocking(true)?;
+        let socket = crate::sockets::listen(address)?;
         let port = socket.local_addr()?.port();
-        let socket = TcpListener::from_std(socket)?;
         Ok(Self { socket, port })
     }
 
