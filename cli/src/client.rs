@@ -198,10 +198,20 @@ impl Client {
             .unversioned_rustls_crypto_provider(cairn_gateway::tls::provider());
         ureq::Agent::config_builder()
             .tls_config(tls.build())
+            .proxy(self.proxy())
             .http_status_as_error(false)
             .timeout_connect(Some(silence))
             .timeout_per_read(Some(silence))
             .allow_non_standard_methods(false)
+    }
+
+    /// Returns the proxy that the environment names for the store.
+    fn proxy(&self) -> Option<ureq::Proxy> {
+        let uri: http::Uri = self.endpoint.url.parse().ok()?;
+        if self.endpoint.is_local(uri.host()?) {
+            return None;
+        }
+        ureq::Proxy::try_from_env().filter(|proxy| !proxy.is_no_proxy(&uri))
     }
 
     /// Returns the error of an answer without success.
@@ -222,7 +232,14 @@ impl Client {
             let hint = "trust the certificate with --cacert FILE, or use a name from the certificate in --endpoint";
             return Fatal::new(&self.endpoint.url, format_args!("{why}; {hint}"));
         }
-        self.endpoint.unreached(why)
+        match self.proxy() {
+Some(proxy) => self.endpoint.unreached(format_args!(
+                "{why}; the request went to the proxy {}:{} of the environment. To call the store directly, add its host to NO_PROXY",
+                proxy.host(),
+                proxy.port()
+            )),
+None => self.endpoint.unreached(why),
+}
     }
 
     pub(crate) fn sign(

@@ -4,7 +4,7 @@
 //! its data directory when it started.
 
 use std::fmt::Display;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use cairn_model::typed;
@@ -53,6 +53,17 @@ impl Endpoint {
         })
     }
 
+    /// Whether the store runs on this machine, where a proxy would not find it. `host` is the host of the URL.
+    #[must_use]
+    pub fn is_local(&self, host: &str) -> bool {
+        let host = host.trim_matches(['[', ']']).trim_end_matches('.');
+        let address = host.parse().map(|address: IpAddr| address.to_canonical());
+        let last_label = host.rsplit('.').next().unwrap_or_default();
+        self.file.is_some()
+            || last_label.eq_ignore_ascii_case("localhost")
+            || address.is_ok_and(|address| address.is_loopback() || address.is_unspecified())
+    }
+
     /// The error of a command that could not reach the store at this address.
     pub fn unreached(&self, why: impl Display) -> Fatal {
         let why = why.to_string();
@@ -93,11 +104,11 @@ pub(crate) fn note(dir: &Path, url: &str) {
 pub fn local(address: SocketAddr, is_tls: bool) -> String {
     let scheme = if is_tls { "https" } else { "http" };
     let port = address.port();
-    match address.ip() {
-        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => format!("{scheme}://127.0.0.1:{port}"),
-        // The server accepts IPv4 too, unless the system is configured otherwise, and `localhost` stands for both.
-        IpAddr::V6(ip) if ip.is_unspecified() => format!("{scheme}://localhost:{port}"),
-        _ => format!("{scheme}://{address}"),
+    // A port on all addresses always accepts IPv4.
+    if address.ip().is_unspecified() {
+        format!("{scheme}://127.0.0.1:{port}")
+    } else {
+        format!("{scheme}://{address}")
     }
 }
 
@@ -110,12 +121,25 @@ mod tests {
         for (listen, is_tls, url) in [
             ("127.0.0.1:9000", false, "http://127.0.0.1:9000"),
             ("0.0.0.0:9311", true, "https://127.0.0.1:9311"),
-            ("[::]:80", false, "http://localhost:80"),
+            ("[::]:80", false, "http://127.0.0.1:80"),
             ("[::1]:80", false, "http://[::1]:80"),
             ("10.0.0.7:80", false, "http://10.0.0.7:80"),
         ] {
             assert_eq!(local(listen.parse().unwrap(), is_tls), url);
         }
+    }
+
+    #[test]
+    fn loopback_and_the_server_of_a_directory_are_local() {
+        let asked = Endpoint::find(Some("http://any"), None).unwrap();
+        for host in ["127.0.0.2", "[::1]", "[::]", "LocalHost.", "s3.localhost"] {
+            assert!(asked.is_local(host), "{host}");
+        }
+        assert!(!asked.is_local("10.0.0.7") && !asked.is_local("localhost.example"));
+        let dir = tempfile::tempdir().unwrap();
+        note(dir.path(), "http://10.0.0.7:9000");
+        let written = Endpoint::find(None, Some(dir.path())).unwrap();
+        assert!(written.is_local("10.0.0.7"));
     }
 
     #[test]
