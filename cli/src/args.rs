@@ -10,6 +10,7 @@ mod import_all;
 mod jobs;
 mod new_store;
 mod parse;
+mod proxy;
 mod receipts;
 mod repair;
 mod replication;
@@ -281,7 +282,9 @@ pub(crate) struct ServeArgs {
         value_parser = Setting(typed::switch)
     )]
     pub(crate) witness_private_addresses: bool,
-    /// UDP address at which other sites reach this gateway, for example 0.0.0.0:9200. A site needs it at one gateway or more
+    #[command(flatten)]
+    pub(crate) proxy: proxy::ProxyArgs,
+    /// UDP address at which other sites reach this gateway, for example :9200. A site needs it at one gateway or more
     #[arg(long, value_name = "ADDRESS", env = "CAIRN_SITE_LISTEN", value_parser = Setting(typed::listen_address))]
     pub(crate) site_listen: Option<SocketAddr>,
 }
@@ -510,6 +513,8 @@ pub(crate) struct StorageNodeArgs {
     pub(crate) traces: TraceArgs,
     #[command(flatten)]
     pub(crate) new_store: NewStoreArgs,
+    #[command(flatten)]
+    pub(crate) proxy: proxy::ProxyArgs,
     /// Found a new cluster if the directory belongs to none yet. Implies --metadata
     #[arg(long)]
     pub(crate) init: bool,

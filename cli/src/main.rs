@@ -46,6 +46,10 @@ fn main() -> ExitCode {
         console::error(&error);
         return ExitCode::FAILURE;
     }
+    if let Err(error) = args.command.install_proxy() {
+        console::error(&error);
+        return ExitCode::FAILURE;
+    }
     variables::warn_of_unknown();
     if matches!(args.command, Command::Server(_)) {
         minio::warn_of_unread();

@@ -4,7 +4,7 @@
 //! ```text
 //!   s3, notifications, vault, identity_providers, trace_collector, witnesses
 //!        │
-//!        ├── outbound   which addresses may be reached, and how a connection begins
+//!        ├── outbound   which addresses may be reached, the proxy, and the HTTP client
 //!        └── trust      which certificates are accepted
 //! ```
 //!
@@ -23,6 +23,7 @@ pub mod tuning;
 mod vault;
 pub mod witnesses;
 
+pub use outbound::OutboundProxy;
 pub use secret::Secret;
 pub use trace_collector::{Collector, TraceExporter};
 pub use vault::{Vault, VaultNamespace, VaultSettings};

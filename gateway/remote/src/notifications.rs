@@ -12,21 +12,17 @@ mod target;
 mod webhook;
 
 use std::fmt::Debug;
-use std::net::IpAddr;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use tokio::net::TcpStream;
-use tokio_rustls::client::TlsStream;
 
 pub use self::target::NotificationTarget;
 
 use self::webhook::Webhook;
-use crate::outbound::{self, OUT_OF_REACH, may_reach};
-use crate::trust;
+use crate::outbound::{self, HttpClient, HttpServer, OUT_OF_REACH};
+use crate::trust::TrustedCertificates;
 
-/// The number of lanes of a target. Each has its own connection and sends one message at a time.
+/// The number of lanes of a target. Each sends one message at a time.
 pub const LANES: usize = 16;
 
 /// Sends messages to a target.
@@ -74,25 +70,43 @@ struct Server {
 }
 
 impl Server {
-    fn may_reach(&self, address: IpAddr) -> bool {
-        may_reach(address, self.allows_private)
+    /// Returns a client of a webhook.
+    fn http_client(&self) -> HttpClient {
+        let server = HttpServer {
+            host: self.target.host().to_owned(),
+            port: self.target.port(),
+            tls: self.target.is_secure.then_some(TrustedCertificates::Public),
+        };
+        let allows_private = self.allows_private;
+        HttpClient::new(server, move |address| {
+            outbound::may_reach(address, allows_private)
+        })
     }
 
-    /// Connects to the server.
-    async fn connect(&self) -> Result<TcpStream, String> {
+    #[cfg(feature = "brokers")]
+    fn may_reach(&self, address: std::net::IpAddr) -> bool {
+        outbound::may_reach(address, self.allows_private)
+    }
+
+    /// Connects to a broker.
+    #[cfg(any(
+        feature = "notify-amqp",
+        feature = "notify-kafka",
+        feature = "notify-redis"
+    ))]
+    async fn connect(&self) -> Result<tokio::net::TcpStream, String> {
         let (host, port) = (self.target.host(), self.target.port());
         let connected = outbound::connect(host, port, |address| self.may_reach(address)).await;
-        let socket = connected.map_err(|why| self.explain(why))?;
-        if let Err(error) = socket.set_nodelay(true) {
-            tracing::debug!(%error, "failed to set TCP_NODELAY");
-        }
-        Ok(socket)
+        connected.map_err(|why| self.explain(why))
     }
 
-    /// Begins TLS on a connection.
-    async fn secure(&self, socket: TcpStream) -> Result<TlsStream<TcpStream>, String> {
-        let config = trust::client_config(&[]).map_err(|error| error.to_string())?;
-        outbound::secure(self.target.host(), Arc::new(config), socket).await
+    /// Begins TLS on a connection to a broker.
+    #[cfg(any(feature = "notify-amqp", feature = "notify-redis"))]
+    async fn secure(
+        &self,
+        socket: tokio::net::TcpStream,
+    ) -> Result<tokio_rustls::client::TlsStream<tokio::net::TcpStream>, String> {
+        outbound::secure(self.target.host(), &TrustedCertificates::Public, socket).await
     }
 
     /// Adds to an error how the server can be reached.

@@ -3,18 +3,22 @@
 //! A host name can lead anywhere. A caller therefore decides about each address that the name has, and the connection
 //! goes to an address that was accepted.
 
+mod client;
+mod proxy;
+
+use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use http_body::Body;
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
+use cairn_rpc::sockets;
+use cairn_world::real::RealClock;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::trust::{ClientConfig, ServerName};
+pub(crate) use self::client::{HttpClient, HttpServer};
+pub use self::proxy::OutboundProxy;
+use crate::trust::{ServerName, TrustedCertificates};
 
 /// The error for a host with no address that the caller accepts.
 pub(crate) const OUT_OF_REACH: &str = "the server does not connect to this address";
@@ -63,48 +67,46 @@ pub(crate) async fn find(
     }
 }
 
-/// Connects to one of the addresses of a host that `may_reach` accepts.
+/// Connects without a proxy to one of the addresses of a host that `may_reach` accepts.
 pub(crate) async fn connect(
     host: &str,
     port: u16,
     may_reach: impl Fn(IpAddr) -> bool,
 ) -> Result<TcpStream, String> {
     let allowed = find(host, port, may_reach).await?;
-    let socket = TcpStream::connect(allowed.as_slice()).await;
-    socket.map_err(|_| format!("it refuses connections on port {port}"))
+    sockets::connect_any(allowed, &RealClock::new(), connect_to).await
+}
+
+async fn connect_to(address: SocketAddr) -> Result<TcpStream, String> {
+    let port = address.port();
+    let socket = TcpStream::connect(address).await;
+    let socket = socket.map_err(|error| match error.kind() {
+        ErrorKind::ConnectionRefused => format!("it refuses connections on port {port}"),
+        _ => format!("there is no connection to port {port}: {error}"),
+    })?;
+    // A body that follows its head must not wait for the acknowledgement of the head.
+    if let Err(error) = socket.set_nodelay(true) {
+        tracing::debug!(%error, "failed to set TCP_NODELAY");
+    }
+    Ok(socket)
 }
 
 /// Begins TLS on a connection.
 pub(crate) async fn secure(
     host: &str,
-    config: Arc<ClientConfig>,
+    trusted: &TrustedCertificates,
     socket: TcpStream,
 ) -> Result<TlsStream<TcpStream>, String> {
     let name = ServerName::try_from(host.to_owned());
     let name = name.map_err(|_| "its host name is not valid".to_owned())?;
+    let config = Arc::new(trusted.config()?);
     let secured = TlsConnector::from(config).connect(name, socket).await;
     secured.map_err(|error| format!("TLS failed: {error}"))
 }
 
-/// Begins HTTP/1.1 on a connection. A task of its own drives it until the sending side is dropped.
-pub(crate) async fn begin_http<S, B>(socket: S) -> Result<SendRequest<B>, String>
-where
-    B: Body<Data: Send, Error: Into<Box<dyn std::error::Error + Send + Sync>>> + Send + 'static,
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    let begun = http1::handshake(TokioIo::new(socket)).await;
-    let (sender, connection) = begun.map_err(|error| format!("HTTP failed: {error}"))?;
-    tokio::spawn(async move {
-        if let Err(error) = connection.await {
-            tracing::debug!(%error, "the connection to another server ended with an error");
-        }
-    });
-    Ok(sender)
-}
-
 /// Returns a host and its port as they are in URLs and in the header `Host`: without the port that HTTP or HTTPS has
 /// anyway. Some proxies find the service by this text, so `example:443` would be unknown to them.
-pub(crate) fn authority(host: &str, port: u16, is_secure: bool) -> String {
+fn authority(host: &str, port: u16, is_secure: bool) -> String {
     let host = if host.contains(':') {
         format!("[{host}]")
     } else {

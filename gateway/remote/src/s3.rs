@@ -16,7 +16,6 @@ use http::header::{HOST, RETRY_AFTER, SERVER, USER_AGENT};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
-use hyper::client::conn::http1::SendRequest;
 use tokio::sync::OnceCell;
 
 mod annotations;
@@ -33,8 +32,8 @@ pub use part_numbers::{Numbered, numbered};
 pub use versions::Keys;
 pub use writes::{Answer, Call, Outgoing, Payload};
 
-use crate::outbound::{self, OUT_OF_REACH, may_reach};
-use crate::trust;
+use crate::outbound::{HttpClient, HttpServer, OUT_OF_REACH, may_reach};
+use crate::trust::TrustedCertificates;
 
 /// The maximum time until the other store begins to answer.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -48,9 +47,6 @@ const THUMBPRINT_LEN: usize = 40;
 
 /// The longest time for which an import waits because the other store asks for it. MinIO asks for a minute.
 const WAIT_MAX: Duration = Duration::from_secs(600);
-
-/// The sending side of a connection.
-type Sender = SendRequest<Outgoing>;
 
 /// The address of the other store, and the credentials for it.
 #[derive(Clone, Copy, Debug)]
@@ -70,17 +66,12 @@ pub struct Address<'a> {
 pub struct Store {
     /// The host as the URL has it, with its port.
     authority: String,
-    host: String,
-    port: u16,
-    is_secure: bool,
+    client: HttpClient<Outgoing>,
     /// The path of the store, without a slash at its end.
     base: String,
     credentials: Credentials,
-    thumbprints: Vec<String>,
     allows_private: bool,
     clock: Arc<dyn Clock>,
-    /// Connections that can be used again once their last answer was read.
-    connections: Mutex<Vec<Sender>>,
     /// Until when the store has asked for patience, by the monotonic clock.
     busy_until: Mutex<Duration>,
     /// Whether it has annotations of objects, once this is known.
@@ -163,11 +154,14 @@ impl Store {
         let host = authority.host();
         let host = host.trim_start_matches('[').trim_end_matches(']');
         let usual = if is_secure { 443 } else { 80 };
-        Ok(Self {
-            authority: authority.as_str().to_owned(),
+        let server = HttpServer {
             host: host.to_owned(),
             port: authority.port_u16().unwrap_or(usual),
-            is_secure,
+            tls: is_secure.then(|| TrustedCertificates::Thumbprints(address.thumbprints.to_vec())),
+        };
+        Ok(Self {
+            authority: authority.as_str().to_owned(),
+            client: HttpClient::new(server, move |address| may_reach(address, allows_private)),
             base: uri.path().trim_end_matches('/').to_owned(),
             credentials: Credentials {
                 access_key: address.access_key.to_owned(),
@@ -175,10 +169,8 @@ impl Store {
                 session_token: None,
                 region: address.region.to_owned(),
             },
-            thumbprints: address.thumbprints.to_vec(),
             allows_private,
             clock,
-            connections: Mutex::default(),
             busy_until: Mutex::default(),
             knows_annotations: OnceCell::new(),
             sorts_as_s3: OnceLock::new(),
@@ -205,7 +197,7 @@ impl Store {
     /// `ServiceUnavailable`, `InvalidArgument`.
     pub async fn answer(&self, ask: Ask<'_>) -> Result<Response<Incoming>, S3Error> {
         let answered = tokio::select! {
-            answered = self.exchange(ask) => answered,
+            answered = self.client.send_repeatable(|| self.request(ask)) => answered,
             () = self.clock.sleep(PATIENCE) => Err("it does not answer".to_owned()),
         };
         let answer = answered.map_err(|why| self.explain(&why))?;
@@ -343,34 +335,6 @@ impl Store {
         listed.await.map(drop)
     }
 
-    async fn exchange(&self, ask: Ask<'_>) -> Result<Response<Incoming>, String> {
-        // The store may have closed the connection in the meantime. Then a new one is opened.
-        if let Some(mut sender) = self.idle() {
-            let request = self.request(ask)?;
-            if let Ok(response) = sender.send_request(request).await {
-                self.keep(sender);
-                return Ok(response);
-            }
-        }
-        let mut sender = self.open().await?;
-        let response = sender.send_request(self.request(ask)?).await;
-        let response = response.map_err(|error| format!("HTTP failed: {error}"))?;
-        self.keep(sender);
-        Ok(response)
-    }
-
-    /// Takes a connection whose last answer was read.
-    fn idle(&self) -> Option<Sender> {
-        let mut connections = lock(&self.connections);
-        connections.retain(|sender| !sender.is_closed());
-        let ready = connections.iter().position(SendRequest::is_ready)?;
-        Some(connections.swap_remove(ready))
-    }
-
-    fn keep(&self, sender: Sender) {
-        lock(&self.connections).push(sender);
-    }
-
     fn request(&self, ask: Ask<'_>) -> Result<Request<Outgoing>, String> {
         let method = if ask.is_head {
             Method::HEAD
@@ -403,20 +367,6 @@ impl Store {
         *request.uri_mut() = uri;
         *request.headers_mut() = headers;
         Ok(request)
-    }
-
-    async fn open(&self) -> Result<Sender, String> {
-        let allowed = |address| may_reach(address, self.allows_private);
-        let socket = outbound::connect(&self.host, self.port, allowed).await?;
-        // A body that follows its head must not wait for the acknowledgement of the head.
-        socket
-            .set_nodelay(true)
-            .map_err(|error| error.to_string())?;
-        if !self.is_secure {
-            return outbound::begin_http(socket).await;
-        }
-        let config = trust::client_config(&self.thumbprints).map_err(|error| error.to_string())?;
-        outbound::begin_http(outbound::secure(&self.host, Arc::new(config), socket).await?).await
     }
 
     /// Returns the error for a request without an answer.
@@ -529,12 +479,20 @@ mod tests {
     fn a_store_has_a_url() {
         let one = store("https://s3.example.com").unwrap();
         assert_eq!(
-            (one.host.as_str(), one.port, one.base.as_str()),
+            (
+                one.client.server().host.as_str(),
+                one.client.server().port,
+                one.base.as_str()
+            ),
             ("s3.example.com", 443, "")
         );
         let other = store("http://[::1]:9000/s3/").unwrap();
         assert_eq!(
-            (other.host.as_str(), other.port, other.base.as_str()),
+            (
+                other.client.server().host.as_str(),
+                other.client.server().port,
+                other.base.as_str()
+            ),
             ("::1", 9000, "/s3")
         );
         assert_eq!(other.authority, "[::1]:9000");

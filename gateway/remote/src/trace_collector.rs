@@ -7,13 +7,13 @@ use bytes::Bytes;
 use cairn_rpc::trace::{Batch, Kind, Recorder, Span, Value};
 use cairn_wire::traces as wire;
 use cairn_world::Clock;
-use http::header::{CONTENT_TYPE, HOST, USER_AGENT};
+use http::header::{CONTENT_TYPE, USER_AGENT};
 use http::{Request, StatusCode, Uri};
 use http_body_util::Full;
 use prost::Message as _;
 
-use crate::outbound;
-use crate::trust;
+use crate::outbound::{HttpClient, HttpServer};
+use crate::trust::TrustedCertificates;
 
 /// Where collectors receive traces, unless the URL has another path.
 const PATH: &str = "/v1/traces";
@@ -94,27 +94,18 @@ impl Collector {
     }
 
     async fn post(&self, body: Bytes) -> Result<(), Refusal> {
-        let socket = outbound::connect(&self.host, self.port, |_| true).await?;
-        let mut sender = if self.is_secure {
-            let config = trust::client_config(&[]).map_err(|error| error.to_string())?;
-            let secured = outbound::secure(&self.host, Arc::new(config), socket);
-            outbound::begin_http(secured.await?).await?
-        } else {
-            outbound::begin_http(socket).await?
+        let server = HttpServer {
+            host: self.host.clone(),
+            port: self.port,
+            tls: self.is_secure.then_some(TrustedCertificates::Public),
         };
+        let client = HttpClient::new(server, |_| true);
         let request = Request::post(&self.path)
-            .header(
-                HOST,
-                outbound::authority(&self.host, self.port, self.is_secure),
-            )
             .header(USER_AGENT, "Cairn")
             .header(CONTENT_TYPE, "application/x-protobuf")
             .body(Full::new(body))
             .map_err(|error| error.to_string())?;
-        let response = sender.send_request(request).await;
-        let status = response
-            .map_err(|error| format!("HTTP failed: {error}"))?
-            .status();
+        let status = client.send(request).await?.status();
         if status.is_success() {
             Ok(())
         } else {

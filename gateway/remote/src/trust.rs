@@ -16,11 +16,11 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{
-    CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, RootCertStore,
+    SignatureScheme,
 };
 use sha1::{Digest as _, Sha1};
 
-pub(crate) use rustls::ClientConfig;
 pub(crate) use rustls::pki_types::ServerName;
 
 /// Returns the cryptography provider for connections to other servers.
@@ -38,8 +38,29 @@ static PUBLIC: LazyLock<Arc<RootCertStore>> = LazyLock::new(|| {
     Arc::new(roots)
 });
 
+/// The certificates that a server may present.
+#[derive(Debug)]
+pub(crate) enum TrustedCertificates {
+    /// Those of public authorities.
+    Public,
+    /// Also those with one of these thumbprints in their chain.
+    Thumbprints(Vec<String>),
+    /// See [`config_with_authorities`].
+    Authorities(Vec<u8>),
+}
+
+impl TrustedCertificates {
+    pub(crate) fn config(&self) -> Result<ClientConfig, String> {
+        match self {
+            Self::Public => config_with_authorities(&[]),
+            Self::Thumbprints(all) => client_config(all).map_err(|error| error.to_string()),
+            Self::Authorities(pem) => config_with_authorities(pem),
+        }
+    }
+}
+
 /// Returns the configuration for a connection to a provider with these thumbprints.
-pub(crate) fn client_config(thumbprints: &[String]) -> Result<ClientConfig, Error> {
+fn client_config(thumbprints: &[String]) -> Result<ClientConfig, Error> {
     let crypto = provider();
     let verifier = Verifier {
         thumbprints: thumbprints

@@ -1,16 +1,16 @@
 //! Requests to the witnesses of transparency logs.
 
 use std::fmt::Debug;
-use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_model::limits::PROOF_LEN_MAX;
-use http::header::{HOST, USER_AGENT};
+use http::header::USER_AGENT;
 use http::{Method, Request, Uri};
 use http_body_util::{BodyExt as _, Full, Limited};
 
-use crate::{outbound, trust};
+use crate::outbound::{self, HttpClient, HttpServer};
+use crate::trust::TrustedCertificates;
 
 /// The way to witnesses. The simulation has one without sockets.
 #[async_trait]
@@ -72,31 +72,23 @@ impl WitnessNetwork for OverHttp {
             port,
             path,
         } = address(url)?;
-        let may_reach = |address| outbound::may_reach(address, self.allows_private);
-        let socket = outbound::connect(&host, port, may_reach).await;
-        let socket = socket.map_err(|why| {
+        let allows_private = self.allows_private;
+        let may_reach = move |address| outbound::may_reach(address, allows_private);
+        let tls = is_secure.then_some(TrustedCertificates::Public);
+        let client = HttpClient::new(HttpServer { host, port, tls }, may_reach);
+        let request = Request::builder()
+            .method(body.as_ref().map_or(Method::GET, |_| Method::POST))
+            .uri(path)
+            .header(USER_AGENT, "Cairn")
+            .body(Full::new(Bytes::from(body.unwrap_or_default())));
+        let request = request.map_err(|error| error.to_string())?;
+        let response = client.send(request).await.map_err(|why| {
             if why == outbound::OUT_OF_REACH {
                 format!("{why}: private addresses need --witness-private-addresses")
             } else {
                 why
             }
         })?;
-        let mut sender = if is_secure {
-            let config = trust::client_config(&[]).map_err(|error| error.to_string())?;
-            outbound::begin_http(outbound::secure(&host, Arc::new(config), socket).await?).await?
-        } else {
-            outbound::begin_http(socket).await?
-        };
-        let request = Request::builder()
-            .method(body.as_ref().map_or(Method::GET, |_| Method::POST))
-            .uri(path)
-            .header(HOST, outbound::authority(&host, port, is_secure))
-            .header(USER_AGENT, "Cairn")
-            .body(Full::new(Bytes::from(body.unwrap_or_default())));
-        let response = sender
-            .send_request(request.map_err(|error| error.to_string())?)
-            .await;
-        let response = response.map_err(|error| format!("HTTP failed: {error}"))?;
         let status = response.status().as_u16();
         let body = Limited::new(response.into_body(), PROOF_LEN_MAX)
             .collect()

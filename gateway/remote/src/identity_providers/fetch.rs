@@ -16,16 +16,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_world::Clock;
 use futures_util::future::BoxFuture;
-use http::header::{ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST};
+use http::header::{ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_TYPE};
 use http::{Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 
-use crate::outbound::{self, is_internal, is_special};
-use crate::trust;
+use crate::outbound::{HttpClient, HttpServer, is_internal, is_special};
+use crate::trust::TrustedCertificates;
 
 /// The maximum time for one document.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -139,25 +135,31 @@ fn may_reach(address: IpAddr, is_plain: bool, is_foreign: bool) -> bool {
 
 async fn read(wanted: Wanted<'_>) -> Result<Bytes, String> {
     let place = Place::parse(&wanted)?;
-    let socket = connect(&place, wanted.is_foreign).await?;
-    if place.is_plain {
-        return ask(&place, socket, wanted.form).await;
+    let request = request(&place, wanted.form).ok_or("its address is not valid")?;
+    let Place {
+        host,
+        port,
+        is_plain,
+        ..
+    } = place;
+    let is_foreign = wanted.is_foreign;
+    let tls = (!is_plain).then(|| TrustedCertificates::Thumbprints(wanted.thumbprints.to_vec()));
+    let may_reach = move |address| may_reach(address, is_plain, is_foreign);
+    let client = HttpClient::new(HttpServer { host, port, tls }, may_reach);
+    let response = client.send(request).await?;
+    let status = response.status();
+    if status != StatusCode::OK {
+        return Err(format!("it answered with the status {}", status.as_u16()));
     }
-    let config = trust::client_config(wanted.thumbprints).map_err(|error| error.to_string())?;
-    let socket = outbound::secure(&place.host, Arc::new(config), socket).await?;
-    ask(&place, socket, wanted.form).await
-}
-
-async fn connect(place: &Place, is_foreign: bool) -> Result<TcpStream, String> {
-    let may_reach = |address| may_reach(address, place.is_plain, is_foreign);
-    outbound::connect(&place.host, place.port, may_reach).await
+    let body = Limited::new(response.into_body(), DOCUMENT_LEN_MAX);
+    let body = body.collect().await;
+    let body = body.map_err(|_| "its document is incomplete or too long".to_owned())?;
+    Ok(body.to_bytes())
 }
 
 /// Creates a GET, or a POST of a form.
 fn request(place: &Place, form: Option<Form<'_>>) -> Option<Request<Full<Bytes>>> {
-    let authority = outbound::authority(&place.host, place.port, !place.is_plain);
     let mut request = Request::get(&place.path)
-        .header(HOST, authority)
         .header(ACCEPT, "application/json")
         .header(CONNECTION, "close");
     let mut body = Bytes::new();
@@ -171,35 +173,6 @@ fn request(place: &Place, form: Option<Form<'_>>) -> Option<Request<Full<Bytes>>
         body = Bytes::copy_from_slice(form.fields.as_bytes());
     }
     request.body(Full::new(body)).ok()
-}
-
-async fn ask<S>(place: &Place, socket: S, form: Option<Form<'_>>) -> Result<Bytes, String>
-where
-    S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
-{
-    let failed = |error: hyper::Error| format!("HTTP failed: {error}");
-    let (mut sender, connection) = http1::handshake(TokioIo::new(socket))
-        .await
-        .map_err(failed)?;
-    let request = request(place, form).ok_or("its address is not valid")?;
-    let exchange = async {
-        let response = sender.send_request(request).await.map_err(failed)?;
-        let status = response.status();
-        if status != StatusCode::OK {
-            return Err(format!("it answered with the status {}", status.as_u16()));
-        }
-        let body = Limited::new(response.into_body(), DOCUMENT_LEN_MAX)
-            .collect()
-            .await;
-        let body = body.map_err(|_| "its document is incomplete or too long".to_owned())?;
-        Ok(body.to_bytes())
-    };
-    tokio::pin!(exchange);
-    tokio::select! {
-        read = &mut exchange => read,
-        // The end of the connection completes the document.
-        _ = connection => exchange.await,
-    }
 }
 
 #[cfg(test)]

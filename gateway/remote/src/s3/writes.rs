@@ -156,10 +156,6 @@ impl Store {
     /// The reason why there is no answer. The store may have carried out the request.
     pub async fn call(&self, call: Call) -> Result<Answer, String> {
         let (mut head, payload) = call.into_request(&self.authority, &self.base)?.into_parts();
-        let mut sender = match self.idle() {
-            Some(sender) => sender,
-            None => self.open().await.map_err(|why| self.advise(why))?,
-        };
         let body = match &payload {
             Payload::Whole(bytes) => Some(bytes.as_ref()),
             Payload::Stream(..) => None,
@@ -168,11 +164,8 @@ impl Store {
         let signed = (self.credentials).sign(&head.method, &head.uri, &mut head.headers, body, now);
         signed.map_err(|error| error.to_string())?;
         let request = Request::from_parts(head, payload.into_body());
-        let response = sender.send_request(request).await;
-        let response = response.map_err(|error| format!("HTTP failed: {error}"))?;
-        let answer = Answer::read(response).await?;
-        self.keep(sender);
-        Ok(answer)
+        let response = self.client.send(request).await;
+        Answer::read(response.map_err(|why| self.advise(why))?).await
     }
 
     fn advise(&self, why: String) -> String {
