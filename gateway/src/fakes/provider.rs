@@ -7,8 +7,27 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rcgen::{KeyPair, PKCS_ED25519, SigningKey as _};
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpListener;
+
+use crate::tls::Tls;
+
+trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
+
+/// Returns the next connection whose client accepts the certificate, if there is one.
+async fn accept(listener: &TcpListener, tls: Option<&Tls>) -> Box<dyn Socket> {
+    loop {
+        let (socket, _) = listener.accept().await.unwrap();
+        let Some(tls) = tls else {
+            return Box::new(socket);
+        };
+        if let Ok(secured) = tls.accept(socket).await {
+            return Box::new(secured.stream);
+        }
+    }
+}
 
 /// A provider that serves its discovery document and its key, and a token in exchange for any code or refresh token.
 pub(crate) struct Provider {
@@ -24,8 +43,13 @@ pub(crate) struct Provider {
 
 impl Provider {
     pub(crate) async fn start() -> Self {
+        Self::with_tls(None).await
+    }
+
+    pub(crate) async fn with_tls(tls: Option<Tls>) -> Self {
+        let scheme = if tls.is_some() { "https" } else { "http" };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
+        let url = format!("{scheme}://{}", listener.local_addr().unwrap());
         let key = KeyPair::generate_for(&PKCS_ED25519).unwrap();
         let x = URL_SAFE_NO_PAD.encode(key.public_key_raw());
         let keys = json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "kid": "1", "x": x}]});
@@ -46,7 +70,7 @@ impl Provider {
         tokio::spawn(async move {
             let mut count = 0;
             loop {
-                let (mut socket, _) = listener.accept().await.unwrap();
+                let mut socket = accept(&listener, tls.as_ref()).await;
                 let mut request = vec![0; 8_192];
                 let length = socket.read(&mut request).await.unwrap();
                 let request = String::from_utf8_lossy(&request[..length]).into_owned();

@@ -25,7 +25,7 @@ use axum::body::Body;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use cairn_digest::Sha256;
-use cairn_identity::sts::{ConsoleSession, Renewal};
+use cairn_identity::sts::{ConsoleSession, Renewal, StsError};
 use cairn_remote::identity_providers::fetch::{Form, Wanted};
 use cairn_remote::identity_providers::is_foreign;
 use cairn_s3::sigv4::{Credentials, SecretKey};
@@ -67,6 +67,7 @@ const RENEWED_AFTER_SECS: u64 = 540;
 /// The discovery document of a provider.
 #[derive(Debug, Deserialize)]
 struct Discovery {
+    issuer: String,
     authorization_endpoint: String,
     token_endpoint: String,
     /// Where users sign out. Not all providers have such an address.
@@ -376,8 +377,12 @@ async fn discover(gateway: &OwnGateway, provider: &ProviderSettings) -> Result<D
     let issuer = provider.issuer.trim_end_matches('/');
     let url = format!("{issuer}/.well-known/openid-configuration");
     let document = fetch(gateway, provider, &url, None).await?;
-    let document = serde_json::from_slice(&document);
-    document.map_err(|_| "its discovery document is not valid".to_owned())
+    let discovery: Discovery = serde_json::from_slice(&document)
+        .map_err(|_| "its discovery document is not valid".to_owned())?;
+    if discovery.issuer.trim_end_matches('/') != issuer {
+        return Err("its discovery document names another issuer".to_owned());
+    }
+    Ok(discovery)
 }
 
 async fn fetch(
@@ -386,11 +391,24 @@ async fn fetch(
     url: &str,
     form: Option<Form<'_>>,
 ) -> Result<bytes::Bytes, String> {
+    let identities = &gateway.state.service.identities;
+    let registered = identities.provider_thumbprints(&provider.role, &provider.issuer);
+    let thumbprints = registered.await.map_err(|error| {
+        let why = match &error {
+            StsError::Refused(_, why) => why.as_str(),
+            StsError::Other(error) => error.message(),
+        };
+        format!(
+            "the role {} cannot be read: {}",
+            provider.role,
+            why.trim_end_matches('.')
+        )
+    })?;
     let wanted = Wanted {
         url,
         is_plain: provider.issuer.starts_with("http://"),
         is_foreign: is_foreign(url, &provider.issuer),
-        thumbprints: &[],
+        thumbprints: &thumbprints,
         form,
     };
     gateway.state.issuers.fetch(wanted).await

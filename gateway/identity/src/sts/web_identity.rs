@@ -80,6 +80,26 @@ pub struct WebSession {
 }
 
 impl Identities {
+    /// Returns the thumbprints with which the account of a role has registered an identity provider. There are none if
+    /// the role or the provider does not exist.
+    ///
+    /// # Errors
+    /// `ValidationError` if this is not the ARN of a role, and `ServiceUnavailable`.
+    pub async fn provider_thumbprints(
+        &self,
+        role: &str,
+        issuer: &str,
+    ) -> Result<Vec<String>, StsError> {
+        let Some(found) = self.find_role(role).await? else {
+            return Ok(Vec::new());
+        };
+        let account = self.account(&found.owner.id).await?;
+        let provider = account
+            .as_ref()
+            .and_then(|account| provider_of(&account.directory, issuer));
+        Ok(provider.map_or_else(Vec::new, |provider| provider.thumbprints.clone()))
+    }
+
     /// Issues credentials for a role to the holder of a token of an identity provider.
     ///
     /// # Errors

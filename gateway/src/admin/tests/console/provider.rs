@@ -8,18 +8,20 @@ use zeroize::Zeroizing;
 
 use super::*;
 use crate::fakes::Provider;
+use crate::tls::Tls;
 
 /// Lets anna of the provider assume a role in the account of alice, and returns the ARN of the role.
-async fn role(site: &Site, provider: &Provider) -> String {
+async fn role(site: &Site, provider: &Provider, thumbprints: &[String]) -> String {
     let call = async |operation: &str, document: Value| {
         let path = format!("/v1/accounts/alice/{operation}");
         let document = document.to_string();
         let got = site.call_as("root", Method::POST, &path, &[], document);
         value(&got.await)
     };
-    let created = json!({"Url": provider.url, "ClientIDList": ["console"]});
+    let created =
+        json!({"Url": provider.url, "ClientIDList": ["console"], "ThumbprintList": thumbprints});
     let created = call("CreateOpenIDConnectProvider", created).await;
-    let address = provider.url.trim_start_matches("http://");
+    let (_, address) = provider.url.split_once("://").unwrap();
     let trust = json!({"Version": "2012-10-17", "Statement": [{
         "Effect": "Allow",
         "Principal": {"Federated": created["OpenIDConnectProviderArn"]},
@@ -37,14 +39,17 @@ async fn role(site: &Site, provider: &Provider) -> String {
 }
 
 async fn open() -> (Browser, Provider) {
+    open_with(Provider::start().await, &[]).await
+}
+
+async fn open_with(provider: Provider, thumbprints: &[String]) -> (Browser, Provider) {
     let site = Site::new(1, 0).with_bucket().await;
-    let provider = Provider::start().await;
     let settings = ConsoleSettings {
         provider: Some(ProviderSettings {
             issuer: provider.url.clone(),
             client: "console".to_owned(),
             secret: Some(Zeroizing::new("s/cret".to_owned())),
-            role: role(&site, &provider).await,
+            role: role(&site, &provider, thumbprints).await,
             scopes: "openid offline_access".to_owned(),
             prompt: Some("consent".to_owned()),
         }),
@@ -86,6 +91,19 @@ async fn sign_in(browser: &mut Browser, provider: &Provider) {
         .visit(&format!("/provider/end?code=42&state={state}"))
         .await;
     assert_eq!(got.status, 200, "{:?}", got.headers);
+}
+
+#[tokio::test]
+async fn a_provider_is_trusted_by_its_registered_thumbprint_only() {
+    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    let key = made.signing_key.serialize_pem();
+    let start = || Provider::with_tls(Tls::new(made.cert.pem().as_bytes(), key.as_bytes()).ok());
+    let thumbprint = hex::encode(<sha1::Sha1 as sha1::Digest>::digest(made.cert.der()));
+    let (mut browser, provider) = open_with(start().await, &[thumbprint]).await;
+    sign_in(&mut browser, &provider).await;
+    let (mut browser, _) = open_with(start().await, &["0".repeat(40)]).await;
+    let got = browser.visit("/provider/begin").await;
+    assert!(got.header("location").contains("UnknownIssuer"));
 }
 
 #[tokio::test]
