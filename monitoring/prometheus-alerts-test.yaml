@@ -408,6 +408,21 @@ tests:
               description: Changes that are more than 60 seconds ahead wait. Check the time service of both sites.
       - {eval_time: 30m, alertname: CairnSiteClockOffset, exp_alerts: []}
 
+  - name: a certificate is reported from two weeks before its end until it is renewed
+    interval: 1m
+    input_series:
+      - {series: 'cairn_tls_certificate_expiry_timestamp_seconds{job="cairn",instance="gateway1"}', values: 1210800x40 7776000x10}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: CairnCertificateExpires, exp_alerts: []}
+      - eval_time: 35m
+        alertname: CairnCertificateExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, instance: gateway1}
+            exp_annotations:
+              summary: The certificate of gateway1 expires within 14 days, or has expired.
+              description: Replace its files. If they are renewed already, the log says why they cannot be used.
+      - {eval_time: 45m, alertname: CairnCertificateExpires, exp_alerts: []}
+
   - name: a site catches up slowly, and has conflicts and shadowed buckets for a while
     interval: 1m
     input_series:

@@ -278,6 +278,14 @@ groups:
           summary: Jobs of the kind {{ $labels.kind }} could not handle some objects.
           description: "`cairn admin job list` names the jobs, and `cairn admin job show NAME --failures` the objects."
 
+      - alert: CairnCertificateExpires
+        expr: cairn_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The certificate of {{ $labels.instance }} expires within 14 days, or has expired.
+          description: Replace its files. If they are renewed already, the log says why they cannot be used.
+
       - alert: CairnAuditLogIncomplete
         expr: increase(cairn_audit_lines_dropped_total[10m]) > 0
         labels: {severity: warning}

@@ -131,7 +131,7 @@ pub(crate) struct ServeArgs {
     /// Address of the S3 port.
     #[arg(long, visible_alias = "address", default_value = "127.0.0.1:9000", env = "CAIRN_LISTEN", value_parser = Setting(typed::listen_address))]
     pub(crate) listen: SocketAddr,
-    /// Serve HTTPS with this certificate (PEM, followed by its chain). It is read again at SIGHUP
+    /// Serve HTTPS with this certificate (PEM, followed by its chain). Renewed files are taken within seconds
     #[arg(
         long,
         value_name = "FILE",

@@ -11,7 +11,9 @@
 
 #[cfg(test)]
 pub(crate) mod client;
+mod formats;
 mod self_signed;
+mod x509;
 
 use std::io;
 use std::sync::{Arc, RwLock};
@@ -21,12 +23,15 @@ use cairn_world::{read_lock, write_lock};
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::{self, PemObject as _};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
 use rustls::{CipherSuite, ProtocolVersion, ServerConfig};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
+pub use formats::other_format;
 pub use self_signed::{SelfSigned, self_signed};
+pub use x509::ValidityPeriod;
 
 /// The protocols that a client can choose by ALPN.
 const H2: &[u8] = b"h2";
@@ -59,6 +64,7 @@ pub struct Tls {
 struct Current {
     config: Arc<ServerConfig>,
     fingerprint: String,
+    validity: ValidityPeriod,
 }
 
 impl Tls {
@@ -87,6 +93,12 @@ impl Tls {
     #[must_use]
     pub fn fingerprint(&self) -> String {
         self.current().fingerprint
+    }
+
+    /// Returns the time in which clients accept the server's certificate.
+    #[must_use]
+    pub fn validity(&self) -> ValidityPeriod {
+        read_lock(&self.current).validity
     }
 
     fn current(&self) -> Current {
@@ -152,29 +164,66 @@ fn name_of(cipher: CipherSuite) -> Option<&'static str> {
 }
 
 impl Current {
-    fn read(chain: &[u8], key: &[u8]) -> Result<Self, TlsError> {
-        let chain = CertificateDer::pem_slice_iter(chain)
+    fn read(file: &[u8], key: &[u8]) -> Result<Self, TlsError> {
+        let unreadable = |why: &str| TlsError::Certificate(why.to_owned());
+        let chain = CertificateDer::pem_slice_iter(file)
             .collect::<Result<Vec<_>, _>>()
-            .map_err(|error| TlsError::Certificate(error.to_string()))?;
-        let own = chain
-            .first()
-            .ok_or_else(|| TlsError::Certificate("the file contains no certificate".to_owned()))?;
-        let fingerprint = fingerprint(own);
-        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| match error {
-            pem::Error::NoItemsFound => TlsError::Key(
-                "the file contains no unencrypted PKCS#8, SEC1 or PKCS#1 key".to_owned(),
-            ),
-            // The error message must not contain the text, which may be part of a key.
-            pem::Error::MissingSectionEnd { .. } => {
-                TlsError::Key("the file is truncated".to_owned())
-            }
-            _ => TlsError::Key("the file is not PEM".to_owned()),
+            .map_err(|error| unreadable(damage(&error)))?;
+        let own = chain.first();
+        let own = own.ok_or_else(|| unreadable(formats::instead_of_certificate(file)))?;
+        if x509::is_version_1(own) {
+            return Err(unreadable(
+                "it has X.509 version 1, which cannot name hosts: issue it again as version 3, with the extension subjectAltName",
+            ));
+        }
+        let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| {
+            let why = formats::instead_of_key(key).unwrap_or_else(|| damage(&error));
+            TlsError::Key(why.to_owned())
         })?;
+        let damaged = || TlsError::Pair("the certificate is damaged, or is not X.509".to_owned());
+        let validity = x509::validity(own).ok_or_else(damaged)?;
+        check_pair(&chain, &key)?;
         Ok(Self {
+            fingerprint: fingerprint(own),
+            validity,
             config: Arc::new(config(chain, key)?),
-            fingerprint,
         })
     }
+}
+
+/// Describes an error without the text of the file, which may be part of a key.
+fn damage(error: &pem::Error) -> &'static str {
+    match error {
+        pem::Error::NoItemsFound => "the file contains no unencrypted PKCS#8, SEC1 or PKCS#1 key",
+        pem::Error::MissingSectionEnd { .. } => "the file is truncated",
+        pem::Error::IllegalSectionStart { .. } => {
+            "the file is not PEM: -----BEGIN ...----- needs a line of its own"
+        }
+        _ => "the file is not PEM",
+    }
+}
+
+/// Checks that the key belongs to the first certificate.
+fn check_pair(
+    chain: &[CertificateDer<'static>],
+    key: &PrivateKeyDer<'static>,
+) -> Result<(), TlsError> {
+    let unsupported = "the key is damaged or has an unsupported type: use RSA with 2,048 to 8,192 bits, ECDSA with P-256, P-384 or P-521, or Ed25519";
+    let key = provider().key_provider.load_private_key(key.clone_key());
+    let key = key.map_err(|_| TlsError::Pair(unsupported.to_owned()))?;
+    let mut compared = chain.iter().map(|certificate| {
+        CertifiedKey::new(vec![certificate.clone()], Arc::clone(&key)).keys_match()
+    });
+    let mismatch = rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch);
+    if compared.next() != Some(Err(mismatch)) {
+        return Ok(());
+    }
+    let why = if compared.any(|outcome| outcome.is_ok()) {
+        "the chain is in the wrong order: put the certificate of the server first, and those of the authorities after it"
+    } else {
+        "the key does not match: it belongs to no certificate in the file"
+    };
+    Err(TlsError::Pair(why.to_owned()))
 }
 
 fn config(

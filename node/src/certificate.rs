@@ -1,15 +1,21 @@
 //! The TLS certificate of the S3 port. It comes from two files of the operator, or it is self-signed and kept in the
 //! data directory.
 //!
-//! The files are read again at SIGHUP. If they cannot be used then, an error is logged and new connections still get
-//! the previous certificate.
+//! The files are read again when they change, and at SIGHUP. If they cannot be used then, an error is logged and new
+//! connections still get the previous certificate.
 
+mod machine;
+mod watch;
+
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use cairn_digest::Sha256;
 use cairn_gateway::tls::{SelfSigned, Tls, self_signed};
 use cairn_world::Clock;
+use zeroize::Zeroizing;
 
 use crate::settings::{CertificateSource, ServeSettings};
 use crate::{Fatal, files, text};
@@ -20,6 +26,9 @@ const CERTIFICATE: &str = "certificate.pem";
 pub(crate) const KEY: &str = "key.pem";
 /// The comment line before a self-signed certificate starts with this text, and the names follow.
 const NAMES: &str = "Cairn self-signed for: ";
+const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+/// The start prints these addresses, and on the same machine they lead to the server.
+const UNSPECIFIED: [&str; 2] = ["0.0.0.0", "::"];
 
 /// A certificate and the files that it was read from.
 #[derive(Clone, Debug)]
@@ -31,10 +40,35 @@ pub struct Certificate {
     pub is_self_signed: bool,
     /// The certificate and key that new connections get.
     pub tls: Arc<Tls>,
+    /// What the files contained at the start.
+    first_read: FilesDigest,
+    /// Whether one of them can be read only once.
+    is_from_pipe: bool,
+}
+
+type FilesDigest = [u8; 32];
+
+/// The contents of the two files.
+struct PemFiles {
+    chain: Vec<u8>,
+    key: Zeroizing<Vec<u8>>,
+}
+
+impl PemFiles {
+    fn read(certificate: &Path, key: &Path) -> Result<Self, Fatal> {
+        Ok(Self {
+            chain: text::pem(certificate)?,
+            key: Zeroizing::new(text::pem(key)?),
+        })
+    }
+
+    fn digest(&self) -> FilesDigest {
+        Sha256::of([Sha256::of(&self.chain), Sha256::of(self.key.as_slice())].concat())
+    }
 }
 
 /// Reads the certificate that the settings name; `None` means plain HTTP. A self-signed certificate is kept in `dir` and
-/// names `address`, where the server listens.
+/// names this machine and `address`, where the server listens.
 pub(crate) fn asked(
     settings: &ServeSettings,
     address: SocketAddr,
@@ -48,7 +82,7 @@ pub(crate) fn asked(
         CertificateSource::SelfSigned => {
             let gateway = &settings.gateway;
             let domains = gateway.domains.iter().chain(&gateway.website_domains);
-            let names = names(address, domains);
+            let names = Names::new(address, domains, machine::names());
             Certificate::self_signed(dir, &names, clock.wall()).map(Some)
         }
         CertificateSource::None => Ok(None),
@@ -58,32 +92,41 @@ pub(crate) fn asked(
 impl Certificate {
     /// Reads a certificate and its key.
     pub(crate) fn read(certificate: &Path, key: &Path) -> Result<Self, Fatal> {
-        let tls = Tls::new(&text::pem(certificate)?, &text::pem(key)?);
+        let files = PemFiles::read(certificate, key)?;
+        let tls = Tls::new(&files.chain, &files.key);
         let tls = tls.map_err(|error| Fatal::new(shown(certificate, key), error))?;
         Ok(Self {
             certificate: certificate.to_owned(),
             key: key.to_owned(),
             is_self_signed: false,
             tls: Arc::new(tls),
+            first_read: files.digest(),
+            is_from_pipe: !certificate.is_file() || !key.is_file(),
         })
     }
 
     /// Reads the self-signed certificate in a data directory. Creates it if there is none. Creates a new one with the
-    /// same key if the names have changed.
-    pub(crate) fn self_signed(dir: &Path, names: &[String], now_ms: u64) -> Result<Self, Fatal> {
+    /// same key if its names are not enough.
+    fn self_signed(dir: &Path, names: &Names, now_ms: u64) -> Result<Self, Fatal> {
         let (folder, certificate, key) = places(dir);
         let kept = kept(&certificate)?;
-        let line = format!("{NAMES}{}", names.join(" "));
-        if kept.as_deref() != Some(line.as_str()) {
+        if let Some(kept) = kept.as_ref().filter(|kept| names.can_keep(kept)) {
+            let missing = names.missing_in(kept).join(" ");
+            if !missing.is_empty() {
+                tracing::warn!(path = %certificate.display(), missing, "the self-signed certificate lacks names or addresses that this machine has now: if clients use them, delete the file, restart the server and give the new one to all clients");
+            }
+        } else {
+            let all = names.all();
+            let line = format!("{NAMES}{}", all.join(" "));
             let key_text = kept_key(&key)?;
-            let made = self_signed(names, key_text.as_deref(), now_ms)
+            let made = self_signed(&all, key_text.as_deref(), now_ms)
                 .map_err(|error| Fatal::new(folder.display(), error))?;
             files::create_dir(&folder)?;
             let written = write(&folder, &line, &made, key_text.is_none());
             written.map_err(|error| Fatal::new(folder.display(), error))?;
             if kept.is_some() {
                 tracing::warn!(
-                    "a new self-signed certificate was created, because the names have changed"
+                    "a new self-signed certificate was created, because the names have changed: give it to all clients"
                 );
             }
         }
@@ -97,26 +140,82 @@ impl Certificate {
     /// # Errors
     /// Files that cannot be read or used; nothing is changed then.
     pub(crate) fn reload(&self) -> Result<(), Fatal> {
-        let (chain, key) = (text::pem(&self.certificate)?, text::pem(&self.key)?);
-        let replaced = self.tls.replace(&chain, &key);
+        self.serve(&PemFiles::read(&self.certificate, &self.key)?)
+    }
+
+    fn serve(&self, files: &PemFiles) -> Result<(), Fatal> {
+        let replaced = self.tls.replace(&files.chain, &files.key);
         replaced.map_err(|error| Fatal::new(shown(&self.certificate, &self.key), error))
+    }
+
+    /// Logs what came of reading the files again.
+    pub(crate) fn log_reload(&self, outcome: Result<(), Fatal>) {
+        match outcome {
+            Ok(()) => {
+                let sha256 = self.tls.fingerprint();
+                tracing::info!(sha256, "the certificate was reloaded for new connections");
+            }
+            Err(error) => {
+                tracing::error!(%error, "the new certificate cannot be used, and the previous one is still served: correct the files");
+            }
+        }
     }
 }
 
-/// The names in a self-signed certificate: this machine, the address that the server listens on, and the domains with
-/// the buckets below them.
-pub(crate) fn names<'a>(
-    listen: SocketAddr,
-    domains: impl IntoIterator<Item = &'a String>,
-) -> Vec<String> {
-    let mut names = vec!["localhost".to_owned(), "127.0.0.1".into(), "::1".into()];
-    names.push(listen.ip().to_string());
-    for domain in domains {
-        names.extend([domain.clone(), format!("*.{domain}")]);
+/// The names and addresses for a self-signed certificate.
+struct Names {
+    /// Loopback, the address that the server listens on, and the domains with the buckets below them.
+    configured: Vec<String>,
+    of_machine: Vec<String>,
+    /// Whether other machines can connect.
+    is_public: bool,
+}
+
+impl Names {
+    fn new<'a>(
+        listen: SocketAddr,
+        domains: impl IntoIterator<Item = &'a String>,
+        of_machine: Vec<String>,
+    ) -> Self {
+        let mut configured = LOOPBACK.map(str::to_owned).to_vec();
+        if !listen.ip().is_unspecified() {
+            configured.push(listen.ip().to_string());
+        }
+        for domain in domains {
+            configured.extend([domain.clone(), format!("*.{domain}")]);
+        }
+        Self {
+            configured,
+            of_machine,
+            is_public: !listen.ip().is_loopback(),
+        }
     }
-    let mut seen = std::collections::BTreeSet::new();
-    names.retain(|name| seen.insert(name.clone()));
-    names
+
+    fn all(&self) -> Vec<String> {
+        let mut seen = BTreeSet::new();
+        let unspecified = UNSPECIFIED.map(str::to_owned);
+        let all = self
+            .configured
+            .iter()
+            .chain(&self.of_machine)
+            .chain(&unspecified);
+        all.filter(|name| seen.insert(*name)).cloned().collect()
+    }
+
+    /// The names that other machines could use and that a certificate lacks.
+    fn missing_in(&self, kept: &[String]) -> Vec<String> {
+        let is_missing = |name: &&String| self.is_public && !kept.contains(name);
+        self.of_machine.iter().filter(is_missing).cloned().collect()
+    }
+
+    /// Clients trust exactly one certificate, and each new container has another name and address. So the names of the
+    /// machine replace a certificate only if it has none that another machine can use.
+    fn can_keep(&self, kept: &[String]) -> bool {
+        let is_local = |name: &str| LOOPBACK.contains(&name) || UNSPECIFIED.contains(&name);
+        let serves_others = kept.iter().any(|name| !is_local(name));
+        self.configured.iter().all(|name| kept.contains(name))
+            && (serves_others || self.missing_in(kept).is_empty())
+    }
 }
 
 /// The path of the self-signed certificate in a data directory, if there is one.
@@ -136,13 +235,18 @@ fn shown(certificate: &Path, key: &Path) -> String {
     format!("{} with {}", certificate.display(), key.display())
 }
 
-/// The first line of the stored certificate, which lists its names.
-fn kept(certificate: &Path) -> Result<Option<String>, Fatal> {
+/// The names of the stored certificate, which its first line lists.
+fn kept(certificate: &Path) -> Result<Option<Vec<String>>, Fatal> {
     if !certificate.exists() {
         return Ok(None);
     }
     let text = String::from_utf8_lossy(&text::pem(certificate)?).into_owned();
-    Ok(Some(text.lines().next().unwrap_or_default().to_owned()))
+    let listed = text
+        .lines()
+        .next()
+        .and_then(|line| line.strip_prefix(NAMES));
+    let names = listed.unwrap_or_default().split_whitespace();
+    Ok(Some(names.map(str::to_owned).collect()))
 }
 
 fn kept_key(key: &Path) -> Result<Option<String>, Fatal> {
@@ -174,9 +278,42 @@ mod tests {
 
     const NOW: u64 = 1_795_000_000_000;
 
-    fn made(dir: &Path, names: &[&str]) -> Certificate {
-        let names: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
-        Certificate::self_signed(dir, &names, NOW).unwrap()
+    fn owned(names: &[&str]) -> Vec<String> {
+        names.iter().map(|name| (*name).to_owned()).collect()
+    }
+
+    fn names(listen: &str, domains: &[&str], of_machine: &[&str]) -> Names {
+        Names::new(listen.parse().unwrap(), &owned(domains), owned(of_machine))
+    }
+
+    fn made(dir: &Path, domains: &[&str]) -> Certificate {
+        Certificate::self_signed(dir, &names("127.0.0.1:1", domains, &[]), NOW).unwrap()
+    }
+
+    #[test]
+    fn a_certificate_that_others_can_trust_outlasts_the_names_of_the_machine() {
+        let local = owned(&["localhost", "127.0.0.1", "::1", "0.0.0.0"]);
+        let first = names("127.0.0.1:1", &[], &["nas", "10.0.0.7"]);
+        assert!(first.can_keep(&local));
+        let moved = names("[::]:1", &[], &["nas", "10.0.0.8"]);
+        assert!(!moved.can_keep(&local));
+        assert!(moved.can_keep(&first.all()));
+        assert_eq!(moved.missing_in(&first.all()), ["10.0.0.8"]);
+        assert!(!names("10.0.0.8:1", &[], &[]).can_keep(&first.all()));
+    }
+
+    #[test]
+    fn files_are_taken_as_editors_save_them() {
+        let dir = tempfile::tempdir().unwrap();
+        let pair = made(dir.path(), &[]);
+        for path in [&pair.certificate, &pair.key] {
+            let text = std::fs::read_to_string(path)
+                .unwrap()
+                .replace('\n', " \r\n\t");
+            std::fs::write(path, format!("\u{feff}# Ours\r\n\r\n\u{feff}{text}")).unwrap();
+        }
+        let read = Certificate::read(&pair.certificate, &pair.key).unwrap();
+        assert_eq!(read.tls.fingerprint(), pair.tls.fingerprint());
     }
 
     #[test]
@@ -193,7 +330,7 @@ mod tests {
         let again = made(dir.path(), &["localhost"]);
         assert_eq!(first.tls.fingerprint(), again.tls.fingerprint());
         let key = std::fs::read(&first.key).unwrap();
-        let other = made(dir.path(), &["localhost", "s3.example", "*.s3.example"]);
+        let other = made(dir.path(), &["localhost", "s3.example"]);
         assert_ne!(first.tls.fingerprint(), other.tls.fingerprint());
         assert_eq!(std::fs::read(&first.key).unwrap(), key);
     }
@@ -211,7 +348,7 @@ mod tests {
         made(dir.path(), &["localhost"]);
         std::fs::remove_file(&first.key).unwrap();
         assert!(
-            Certificate::self_signed(dir.path(), &["localhost".into()], NOW).is_err(),
+            Certificate::self_signed(dir.path(), &names("127.0.0.1:1", &[], &[]), NOW).is_err(),
             "a certificate without its key is the operator's to look at"
         );
     }
@@ -237,7 +374,10 @@ mod tests {
 
     #[test]
     fn names_are_given_once() {
-        let names = names("127.0.0.1:9000".parse().unwrap(), &["localhost".into()]);
-        assert_eq!(names, ["localhost", "127.0.0.1", "::1", "*.localhost"]);
+        let all = names("127.0.0.1:9000", &["localhost"], &["nas", "::1"]).all();
+        assert_eq!(
+            all.join(" "),
+            "localhost 127.0.0.1 ::1 *.localhost nas 0.0.0.0 ::"
+        );
     }
 }

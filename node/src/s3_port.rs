@@ -75,8 +75,17 @@ impl S3Port {
             gateway.connect_sites(Arc::new(port));
         }
         self.console.open(gateway);
-        let served = match certificate.map(|kept| Arc::clone(&kept.tls)) {
-            Some(tls) => gateway.serve_tls(self.listener, tls, shutdown).await,
+        let clock = RealClock::new();
+        let served = match certificate {
+            Some(certificate) => {
+                let tls = Arc::clone(&certificate.tls);
+                tokio::select! {
+                    // The metric of the certificate exists before the first request.
+                    biased;
+                    never = certificate.watch(gateway, &clock) => match never {},
+                    served = gateway.serve_tls(self.listener, tls, shutdown) => served,
+                }
+            }
             None => gateway.serve(self.listener, shutdown).await,
         };
         served.map_err(|error| Fatal::new("serve", error))

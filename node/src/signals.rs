@@ -51,16 +51,8 @@ async fn reload(certificate: Option<&Certificate>) {
         tracing::info!("SIGHUP received, but there is no certificate to reload");
         return;
     };
-    let reading = tokio::task::spawn_blocking(move || {
-        certificate.reload().map(|()| certificate.tls.fingerprint())
-    });
-    match reading.await {
-        Ok(Ok(sha256)) => {
-            tracing::info!(sha256, "the certificate was reloaded for new connections")
-        }
-        Ok(Err(error)) => {
-            tracing::error!(%error, "the new certificate cannot be used, and the previous one is still served: correct the files and send SIGHUP again");
-        }
-        Err(error) => tracing::error!(%error, "the certificate could not be reloaded"),
+    let reading = tokio::task::spawn_blocking(move || certificate.log_reload(certificate.reload()));
+    if let Err(error) = reading.await {
+        tracing::error!(%error, "the certificate could not be reloaded");
     }
 }

@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
+use cairn_gateway::tls;
 use cairn_model::limits::MIB;
 use cairn_model::typed;
 
@@ -111,10 +112,17 @@ pub fn read(path: &Path) -> Result<String, Fatal> {
 /// Reads a PEM file. The comments between its blocks may have any encoding.
 ///
 /// # Errors
-/// A file that cannot be read or is not text.
+/// A file that cannot be read or is not text. Other formats of certificates and keys are named.
 pub fn pem(path: &Path) -> Result<Vec<u8>, Fatal> {
     let bytes = load(path).map_err(|error| Fatal::new(path.display(), error))?;
-    checked(path, bytes)
+    if let Some(why) = tls::other_format(&bytes) {
+        return Err(Fatal::new(path.display(), why));
+    }
+    // Pasted blocks are often indented, and a chain that was joined from several files has the mark of each.
+    let bytes = checked(path, bytes)?;
+    let lines = bytes.split(|byte| *byte == b'\n');
+    let lines = lines.map(|line| line.strip_prefix(MARK).unwrap_or(line).trim_ascii());
+    Ok(lines.collect::<Vec<_>>().join(&b'\n'))
 }
 
 fn load(path: &Path) -> io::Result<Vec<u8>> {

@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use cairn_compat_suite::{Call, Client, runner};
+use cairn_compat_suite::{Call, Client, Signing, runner};
 use cairn_tests::content::Piece;
+use cairn_tests::patience::eventually;
 use cairn_tests::s3::{self, make_bucket, must_put};
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Server, Site};
 use cairn_tests::skip;
@@ -232,7 +233,7 @@ fn sighup_loads_a_new_certificate_but_not_an_invalid_one() {
     );
     let printed = site.printed();
     assert!(
-        printed.contains("the new certificate cannot be used, and the previous one is still served: correct the files and send SIGHUP again"),
+        printed.contains("the new certificate cannot be used, and the previous one is still served: correct the files"),
         "{printed}"
     );
     assert!(!printed.contains("PRIVATE KEY"), "{printed}");
@@ -242,6 +243,118 @@ fn sighup_loads_a_new_certificate_but_not_an_invalid_one() {
     assert_eq!(open.receive("PUT").expect("the server answers").status, 200);
     server.terminate();
     assert!(server.wait_exit().success());
+}
+
+fn shell(home: &Path, script: &str) -> String {
+    must_run(Command::new("sh").args(["-ec", script]).current_dir(home))
+}
+
+fn use_files(site: &mut Site, certificate: &str, key: &str) {
+    let option = |name: &str, file| {
+        [
+            name.to_owned(),
+            site.home().join(file).display().to_string(),
+        ]
+    };
+    site.arguments = [option("--tls-cert", certificate), option("--tls-key", key)].concat();
+}
+
+#[test]
+fn a_certificate_near_its_end_is_reported_and_its_renewal_needs_no_signal() {
+    let mut site = Site::new(1);
+    if pairs(site.home()).is_none() {
+        return skip::machine("openssl is not installed");
+    }
+    shell(site.home(), "cat 0.pem 0.key > old; ln -s old current");
+    use_files(&mut site, "current", "current");
+    let server = site.start();
+    eventually("the warning", Duration::from_secs(60), || {
+        let printed = site.printed();
+        printed
+            .contains("the certificate expires soon")
+            .then_some(())
+            .ok_or(printed)
+    });
+    let renew = "openssl x509 -in 1.pem -signkey 1.key -days 90 -out new.pem
+                 cat new.pem 1.key > new; ln -sf new current
+                 date +%s -d \"$(openssl x509 -in new.pem -noout -enddate | cut -d= -f2)\"";
+    let end = shell(site.home(), renew);
+    let metric = format!(
+        "cairn_tls_certificate_expiry_timestamp_seconds {}",
+        end.trim()
+    );
+    let trusted = std::fs::read(site.home().join("new.pem")).expect("the file exists");
+    let client = Client::over_tls(&server.endpoint, ACCESS_KEY, SECRET_KEY, &trusted);
+    let client = client.expect("the certificate is accepted");
+    eventually(&metric, Duration::from_secs(60), || {
+        let read = client.send(&Call::new("GET", "metrics").signing(Signing::None));
+        let read = read.map_err(|error| error.to_string())?;
+        read.text()
+            .contains(&metric)
+            .then_some(())
+            .ok_or_else(|| site.printed())
+    });
+    server.stop();
+}
+
+#[test]
+fn a_file_in_another_format_is_named_as_such() {
+    let site = Site::new(1);
+    if pairs(site.home()).is_none() {
+        return skip::machine("openssl is not installed");
+    }
+    let certificates = [
+        (
+            "openssl pkcs12 -export -in 1.pem -inkey 1.key -passout pass:",
+            "PKCS#12",
+        ),
+        ("openssl x509 -in 1.pem -outform der", "certificate in DER"),
+        ("openssl crl2pkcs7 -nocrl -certfile 1.pem", "PKCS#7"),
+        (
+            "openssl crl2pkcs7 -nocrl -certfile 1.pem -outform der",
+            "PKCS#7",
+        ),
+        ("openssl req -new -key 1.key -subj /CN=a", "(CSR)"),
+        ("openssl x509 -in 1.pem -trustout", "trust settings"),
+        ("base64 1.pem", "base64 once more"),
+        ("cat 0.pem 1.pem", "wrong order"),
+        ("cat 0.pem", "does not match"),
+        ("cat 1.key", "swapped"),
+    ];
+    let keys = [
+        ("openssl pkey -in 1.key -outform der", "key in DER"),
+        ("openssl pkey -in 2.key -outform der", "key in DER"),
+        (
+            "openssl pkey -in 1.key -aes128 -passout pass:word",
+            "passphrase",
+        ),
+        (
+            "openssl rsa -in 1.key -traditional -aes128 -passout pass:word",
+            "passphrase",
+        ),
+        ("openssl pkey -in 1.key -pubout", "public key"),
+        ("openssl genrsa 1024", "2,048"),
+    ];
+    let refused = |options: &str, (make, why): (&str, &str)| {
+        shell(site.home(), &format!("{make} > other"));
+        let mut server = command(cairn_tests::binary::cairn(), site.home());
+        server.args([
+            "server",
+            "disk0",
+            "--listen",
+            "127.0.0.1:0",
+            "--console",
+            "off",
+        ]);
+        let said = must_fail(server.args(options.split(' ')));
+        assert!(said.contains(why), "{make}: {said}");
+    };
+    for case in certificates {
+        refused("--tls-cert other --tls-key 1.key", case);
+    }
+    for case in keys {
+        refused("--tls-cert 1.pem --tls-key other", case);
+    }
 }
 
 #[test]

@@ -12,8 +12,8 @@ use crate::{NotificationTarget, Settings, tuning};
 const ALERTS: &str = include_str!("../../../monitoring/prometheus-alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../monitoring/grafana-dashboard.json");
 
-/// How the metrics begin that only servers and only sites have. Tests with processes check that they exist.
-const OF_OTHERS: [&str; 2] = ["cairn_metadata_copies", "cairn_site_"];
+/// How the metrics begin that only servers, sites and ports with TLS have. Tests with processes check that they exist.
+const OF_OTHERS: [&str; 3] = ["cairn_metadata_copies", "cairn_site_", "cairn_tls_"];
 
 const TOKEN: &str = "the-token-of-prometheus";
 
