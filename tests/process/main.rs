@@ -33,6 +33,7 @@ mod minio_containers;
 mod missing_directories;
 mod monitoring;
 mod more_disks;
+mod network;
 mod new_store;
 mod notifications;
 mod one_winner;

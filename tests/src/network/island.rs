@@ -2,10 +2,14 @@
 
 use std::fs::File;
 use std::os::fd::AsFd as _;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::{PREFIX, ip, sweep};
+
+/// Tests of one process can have islands at the same time.
+static ISLANDS: AtomicU32 = AtomicU32::new(0);
 
 /// A namespace with the loopback device only. It is deleted when the value is dropped.
 struct Island(String);
@@ -16,7 +20,8 @@ impl Island {
             return Err("network namespaces need root".to_owned());
         }
         sweep();
-        let island = Self(format!("{PREFIX}-{}-island", std::process::id()));
+        let number = ISLANDS.fetch_add(1, Ordering::Relaxed);
+        let island = Self(format!("{PREFIX}-{}-island{number}", std::process::id()));
         ip(&format!("netns add {}", island.0))?;
         ip(&format!("-n {} link set lo up", island.0))?;
         Ok(island)
