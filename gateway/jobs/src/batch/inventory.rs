@@ -91,6 +91,21 @@ pub(super) async fn page(
     })
 }
 
+/// Drops the objects of a page that was read only to check it. After the last one, the work begins at the first file.
+pub(super) fn checked(page: &Page) -> Page {
+    let next = match page.next {
+        Some(Cursor::Inventory { file, at }) => Cursor::CheckInventory { file, at },
+        _ => Cursor::Inventory {
+            file: 0,
+            at: Place::default(),
+        },
+    };
+    Page {
+        next: Some(next),
+        ..Page::default()
+    }
+}
+
 /// Decompresses the part of a file that begins at an offset of its text. Also returns whether the text ends with it.
 async fn part(file: &[u8], offset: u64) -> Result<(Vec<u8>, bool), S3Error> {
     let longest = limits::INVENTORY_TEXT_LEN_MAX;

@@ -10,12 +10,15 @@
 //! ```
 //!
 //! Inventories have encoded keys, and lists that people write do not. If a list could be both, and the meaning differs,
-//! the submitter has to say which one it is.
+//! the submitter has to say which one it is. Any other line that can be read in two ways is refused.
+
+mod lines;
 
 use cairn_objects::{ObjectKey, VersionId};
-use csv::{ByteRecord, Reader, ReaderBuilder};
 use percent_encoding::percent_decode_str;
 use serde::{Deserialize, Serialize};
+
+use self::lines::{CsvLine, LineReader};
 
 /// The characters that separate columns. The first one is the usual one.
 const SEPARATORS: [u8; 3] = [b',', b';', b'\t'];
@@ -41,10 +44,13 @@ pub(super) struct Columns {
     version: Option<usize>,
     /// Whether further columns are ignored. A list of keys has no others.
     has_more: bool,
+    /// The number of columns that a header names.
+    #[serde(default)]
+    named: Option<usize>,
 }
 
 /// A line that cannot be read, and why.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[error("line {line} of the list of objects: {reason}")]
 pub(super) struct Fault {
     line: u64,
@@ -70,6 +76,8 @@ pub(super) struct Place {
 pub(super) struct Row {
     pub(super) key: String,
     pub(super) version: Option<VersionId>,
+    /// Whether the key had blanks around it, and no quotes.
+    is_padded: bool,
     /// The line of the row.
     line: u64,
     /// The place after the row.
@@ -83,27 +91,12 @@ pub(super) struct Evidence {
     is_plain: bool,
     /// The first line with a key that has another meaning if it is encoded, and the key.
     unclear: Option<(u64, String)>,
-}
-
-fn reader(text: &[u8], separator: u8) -> Reader<&[u8]> {
-    ReaderBuilder::new()
-        .has_headers(false)
-        .flexible(true)
-        .delimiter(separator)
-        .from_reader(text)
-}
-
-/// Returns the fields of a record without the spaces around them. A field that is no UTF-8 is a fault.
-fn fields(record: &ByteRecord, line: u64) -> Result<Vec<&str>, Fault> {
-    let field = |field| match std::str::from_utf8(field) {
-        Ok(text) => Ok(text.trim()),
-        Err(_) => fault(line, "it is not UTF-8. Save the file with this encoding"),
-    };
-    record.iter().map(field).collect()
-}
-
-fn is_empty(fields: &[&str]) -> bool {
-    fields.iter().all(|field| field.is_empty())
+    /// The first line that is wrong if the keys are plain.
+    #[serde(default)]
+    if_plain: Option<Box<Fault>>,
+    /// The first line that is wrong if they are encoded.
+    #[serde(default)]
+    if_encoded: Option<Box<Fault>>,
 }
 
 /// Returns the length of what precedes the first line: a byte-order mark.
@@ -122,91 +115,119 @@ pub(super) fn begin(text: &[u8]) -> Result<u64, Fault> {
 /// Finds the columns of a list from its beginning, and where its first row begins.
 ///
 /// # Errors
-/// The first line neither names the columns nor fits the usual ones.
+/// The first line can be read in two ways.
 pub(super) fn columns(text: &[u8], bucket: &str) -> Result<(Columns, Place), Fault> {
-    let mut first = Place::default();
-    for separator in SEPARATORS {
-        let mut lines = reader(text, separator);
-        let mut record = ByteRecord::new();
-        while lines.read_byte_record(&mut record).unwrap_or(false) {
-            let line = record.position().map_or(1, csv::Position::line);
-            let fields = fields(&record, line)?;
-            // Spreadsheets write a line such as "sep=;" for each other.
-            let is_note = fields
-                .first()
-                .is_some_and(|field| field.starts_with("sep="));
-            if is_note {
-                first = place(&lines);
-            }
-            if is_empty(&fields) || is_note {
-                continue;
-            }
-            if let Some(columns) = of_header(&fields, separator) {
-                return Ok((columns, place(&lines)));
-            }
-            if fields.len() > 1 && fields.first() == Some(&bucket) {
-                let start = record.position().map(start_of).unwrap_or_default();
-                let columns = Columns {
-                    separator,
-                    bucket: Some(0),
-                    key: 1,
-                    version: (fields.len() > 2).then_some(2),
-                    has_more: true,
-                };
-                return Ok((columns, start));
-            }
-            break;
+    // Spreadsheets write a line such as "sep=;" for each other.
+    let (separators, rest) = match text {
+        [b's', b'e', b'p', b'=', named, b'\r', b'\n', rest @ ..]
+        | [b's', b'e', b'p', b'=', named, b'\r' | b'\n', rest @ ..]
+            if SEPARATORS.contains(named) =>
+        {
+            (std::slice::from_ref(named), rest)
+        }
+        _ => (SEPARATORS.as_slice(), text),
+    };
+    let first = Place {
+        offset: u64::try_from(text.len() - rest.len()).unwrap_or_default(),
+        line: u64::from(rest.len() < text.len()),
+    };
+    for &separator in separators {
+        let mut reader = LineReader::new(rest, separator, first, true);
+        // A line that cannot be read may have another separator. If not, `rows` reports it.
+        let mut lines = std::iter::from_fn(|| reader.read().ok().flatten());
+        let is_comment = |line: &CsvLine| line.may_be_comment() && !has_numbers(line);
+        if let Some(line) = lines.find(|line| !line.is_empty() && !is_comment(line))
+            && let Some(found) = of_first_line(&line, separator, bucket)?
+        {
+            return Ok(found);
         }
     }
     let columns = Columns {
-        separator: b',',
+        separator: separators.first().copied().unwrap_or(b','),
         bucket: None,
         key: 0,
         version: None,
         has_more: false,
+        named: None,
     };
     Ok((columns, first))
 }
 
-/// Reads a line with the names of columns. Returns `None` if it is no such line.
-fn of_header(fields: &[&str], separator: u8) -> Option<Columns> {
-    let plain = |name: &&str| {
-        let letters = name.chars().filter(char::is_ascii_alphanumeric);
-        letters.collect::<String>().to_ascii_lowercase()
-    };
-    let names: Vec<String> = fields.iter().map(plain).collect();
-    let find = |wanted: &[&str]| {
-        names
-            .iter()
-            .position(|name| wanted.contains(&name.as_str()))
-    };
-    Some(Columns {
-        separator,
-        bucket: find(&["bucket", "bucketname"]),
-        key: find(&["key", "objectkey"])?,
-        version: find(&["versionid", "version"]),
-        has_more: true,
-    })
+/// Returns whether a line is like a header whose first column, `#`, numbers the rows.
+fn has_numbers(line: &CsvLine) -> bool {
+    matches!(line.cells.as_slice(), [first, _, ..] if first.text == "#")
 }
 
-/// Returns the line of a record. Empty lines before it count as a part of it.
-fn line_of(text: &[u8], position: &csv::Position) -> u64 {
-    let start = usize::try_from(position.byte()).unwrap_or(usize::MAX);
-    let before = text.get(start..).unwrap_or_default().iter();
-    let before = before.take_while(|byte| matches!(byte, b'\r' | b'\n'));
-    let empty = before.filter(|byte| **byte == b'\n').count();
-    position.line() + u64::try_from(empty).unwrap_or_default()
-}
-
-fn start_of(position: &csv::Position) -> Place {
-    Place {
-        offset: position.byte(),
-        line: position.line() - 1,
+/// Returns `None` if the line has nothing but a key.
+fn of_first_line(
+    line: &CsvLine,
+    separator: u8,
+    bucket: &str,
+) -> Result<Option<(Columns, Place)>, Fault> {
+    let has_bucket = matches!(line.cells.as_slice(), [first, _, ..] if first.text == bucket);
+    match of_header(line, separator)? {
+        Some(columns) if has_bucket && columns.bucket != Some(0) => {
+            let reason = "it can name an object or the columns. Begin the list with the line bucket,key,version_id";
+            fault(line.number, reason)
+        }
+        Some(columns) => Ok(Some((columns, line.end))),
+        None => {
+            let columns = Columns {
+                separator,
+                bucket: Some(0),
+                key: 1,
+                version: Some(2),
+                has_more: true,
+                named: None,
+            };
+            Ok(has_bucket.then_some((columns, line.start)))
+        }
     }
 }
 
-fn place(lines: &Reader<&[u8]>) -> Place {
-    start_of(lines.position())
+/// Returns whether a text is one of these names of a column, in any case and with any gap between its words.
+fn is_name(text: &str, names: &[&str]) -> bool {
+    const GAPS: [char; 3] = [' ', '_', '-'];
+    let text = text.trim();
+    let letters = text.chars().filter(|letter| !GAPS.contains(letter));
+    let letters = letters.map(|letter| letter.to_ascii_lowercase());
+    text.trim_matches(GAPS) == text && names.iter().any(|name| letters.clone().eq(name.chars()))
+}
+
+/// Reads a line with the names of columns. Returns `None` if it is no such line.
+fn of_header(line: &CsvLine, separator: u8) -> Result<Option<Columns>, Fault> {
+    let find = |names: &[&str]| {
+        // Among several columns, marks as in `Version ID:` cannot be a part of a key.
+        let is_mark = |letter: char| line.cells.len() > 1 && "\"'*:".contains(letter);
+        let cells = line.cells.iter().enumerate();
+        let mut found = cells.filter(|(_, cell)| is_name(cell.text.trim_matches(is_mark), names));
+        let first = found.next().map(|(column, _)| column);
+        match found.next() {
+            Some((_, cell)) => fault(line.number, format!("two columns mean {:?}", cell.text)),
+            None => Ok(first),
+        }
+    };
+    let Some(key) = find(&["key", "objectkey"])? else {
+        return Ok(None);
+    };
+    let version = find(&["versionid", "version"])?;
+    // If such a column were ignored, the job would work on the newest versions.
+    let mut names = line.cells.iter().map(|cell| &cell.text);
+    if version.is_none()
+        && let Some(name) = names.find(|name| name.to_ascii_lowercase().contains("version"))
+    {
+        let reason =
+            format!("the column {name:?} may have the versions. Name it version_id, or remove it");
+        return fault(line.number, reason);
+    }
+    Ok(Some(Columns {
+        separator,
+        bucket: find(&["bucket", "bucketname"])?,
+        key,
+        version,
+        has_more: true,
+        named: Some(line.cells.len()),
+    }))
 }
 
 /// Reads the rows of a part of a list that begins at `from`. Unless the part `is_last`, its last line may be incomplete
@@ -221,69 +242,69 @@ pub(super) fn rows(
     from: Place,
     is_last: bool,
 ) -> Result<(Vec<Row>, Place), Fault> {
-    let mut lines = reader(text, columns.separator);
-    let mut record = ByteRecord::new();
+    let mut reader = LineReader::new(text, columns.separator, from, is_last);
     let mut rows = Vec::new();
     let mut end = from;
-    let after = |place: Place| Place {
-        offset: from.offset + place.offset,
-        line: from.line + place.line,
-    };
-    let length = u64::try_from(text.len()).unwrap_or(u64::MAX);
-    loop {
-        let line = after(place(&lines)).line + 1;
-        match lines.read_byte_record(&mut record) {
-            Ok(true) => {}
-            Ok(false) => break,
-            Err(error) => return fault(line, error.to_string()),
-        }
-        let next = place(&lines);
-        if next.offset >= length && !is_last {
-            break;
-        }
-        let line = record
-            .position()
-            .map_or(line, |at| from.line + line_of(text, at));
-        end = after(next);
-        rows.extend(row(&record, columns, bucket, line, end)?);
+    while let Some(line) = reader.read()? {
+        end = line.end;
+        rows.extend(row(&line, columns, bucket)?);
     }
     if end == from && !is_last {
-        return fault(from.line + 1, "it is too long");
-    }
-    if is_last {
-        end.offset = from.offset + length;
+        return fault(from.line + 1, "it is too long, or a quote is not closed");
     }
     Ok((rows, end))
 }
 
-fn row(
-    record: &ByteRecord,
-    columns: Columns,
-    bucket: &str,
-    line: u64,
-    end: Place,
-) -> Result<Option<Row>, Fault> {
-    let fields = fields(record, line)?;
-    if is_empty(&fields) {
+/// Returns why a line can be read in two ways, if it can.
+fn doubt(line: &CsvLine, columns: Columns) -> Option<&'static str> {
+    if line.may_be_comment() {
+        return Some(
+            "it can be a comment or name an object. Remove it, or put its first value in quotes",
+        );
+    }
+    let is_bare = !line.cells.get(columns.key)?.is_quoted;
+    let exceeds = |width: usize| {
+        let mut further = line.cells.iter().skip(width);
+        further.any(|cell| is_bare || !cell.text.is_empty())
+    };
+    if !columns.has_more && exceeds(1) {
+        return Some(
+            "it has a second column. Name the columns in the first line, for example bucket,key,version_id, \
+             and put a key with a comma in quotes",
+        );
+    }
+    if exceeds(columns.named?) {
+        return Some(
+            "it has more columns than the first line names. Put a key with a separator in quotes",
+        );
+    }
+    let is_header = is_bare && of_header(line, columns.separator) == Ok(Some(columns));
+    is_header.then_some(
+        "it can name an object or the columns again. Remove it, or put the key in quotes",
+    )
+}
+
+fn row(read: &CsvLine, columns: Columns, bucket: &str) -> Result<Option<Row>, Fault> {
+    // No name of a bucket begins like a comment.
+    if read.is_empty() || (read.may_be_comment() && columns.bucket == Some(0)) {
         return Ok(None);
     }
-    let field = |column: usize| fields.get(column).copied().unwrap_or_default();
-    let further = fields.iter().skip(1).find(|field| !field.is_empty());
-    if let Some(further) = further.filter(|_| !columns.has_more) {
-        let reason = format!(
-            "{further:?} is in a second column. Name the columns in the first line, for example bucket,key,version_id, \
-             and put a key with a comma in quotes"
-        );
+    let line = read.number;
+    if let Some(reason) = doubt(read, columns) {
         return fault(line, reason);
     }
+    let field = |column: usize| read.cells.get(column).map_or("", |cell| cell.text.trim());
     if let Some(named) = columns.bucket.map(field).filter(|named| *named != bucket) {
         let reason = format!("it names the bucket {named:?}, and the job is about {bucket:?}");
         return fault(line, reason);
     }
-    let key = field(columns.key);
-    if key.is_empty() {
+    let Some(key) = read
+        .cells
+        .get(columns.key)
+        .filter(|key| !key.text.is_empty())
+    else {
         return fault(line, "it has no key");
-    }
+    };
     let version = columns.version.map(field).filter(|id| !id.is_empty());
     let version = version.map(VersionId::parse).transpose();
     let version = version.or_else(|_| {
@@ -291,10 +312,11 @@ fn row(
         fault(line, format!("{id:?} is not the id of a version"))
     })?;
     Ok(Some(Row {
-        key: key.to_owned(),
+        key: key.text.clone(),
         version,
+        is_padded: key.is_padded,
         line,
-        end,
+        end: read.end,
     }))
 }
 
@@ -304,6 +326,14 @@ impl Row {
     /// # Errors
     /// The key is not encoded correctly, or no object can have it.
     pub(super) fn key(&self, keys: Keys) -> Result<ObjectKey, Fault> {
+        // An encoded key has no blanks of its own, but quotes behind a blank can be a part of it.
+        if self.is_padded && (keys == Keys::Plain || self.key.starts_with('"')) {
+            let reason = format!(
+                "the blanks around {:?} can belong to the key or not. Remove them, or put the key with them in quotes",
+                self.key
+            );
+            return fault(self.line, reason);
+        }
         let key = match keys {
             Keys::Plain => Some(self.key.clone()),
             Keys::Encoded => decode(&self.key),
@@ -348,21 +378,36 @@ impl Evidence {
             if self.unclear.is_none() && key.contains(['%', '+']) {
                 self.unclear = Some((row.line, key.clone()));
             }
+            if self.if_plain.is_none() {
+                self.if_plain = row.key(Keys::Plain).err().map(Box::new);
+            }
+            if self.if_encoded.is_none() {
+                self.if_encoded = row.key(Keys::Encoded).err().map(Box::new);
+            }
         }
     }
 
-    /// Decides how the keys of the whole list are written.
+    /// Decides how the keys of the whole list are written, unless the submitter has `said` it.
     ///
     /// # Errors
-    /// Both is possible, and a key would mean different objects.
-    pub(super) fn decide(self) -> Result<Keys, Fault> {
-        match self.unclear {
+    /// Both is possible, and a key would mean different objects. Or the first key that cannot be read in that way.
+    pub(super) fn decide(self, said: Option<Keys>) -> Result<Keys, Fault> {
+        let keys = said.map_or_else(|| self.infer(), Ok)?;
+        let wrong = match keys {
+            Keys::Plain => self.if_plain,
+            Keys::Encoded => self.if_encoded,
+        };
+        wrong.map_or(Ok(keys), |fault| Err(*fault))
+    }
+
+    fn infer(&self) -> Result<Keys, Fault> {
+        match &self.unclear {
             Some((line, key)) if !self.is_plain => {
                 let reason = format!(
                     "{key:?} can be a key or the encoded form of one. Say whether the keys are \"plain\", or \"encoded\" \
                      as in an inventory"
                 );
-                fault(line, reason)
+                fault(*line, reason)
             }
             _ => Ok(Keys::Plain),
         }

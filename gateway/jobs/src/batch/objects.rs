@@ -109,6 +109,8 @@ pub(super) enum Cursor {
         columns: Columns,
         keys: Keys,
     },
+    /// At this place of an inventory that is still being checked.
+    CheckInventory { file: usize, at: Place },
     /// At this place in the text of a file of an inventory.
     Inventory { file: usize, at: Place },
 }
@@ -236,7 +238,7 @@ impl Objects {
                 after: String::new(),
                 version: None,
             },
-            Some(list) if list.is_inventory => Cursor::Inventory {
+            Some(list) if list.is_inventory => Cursor::CheckInventory {
                 file: 0,
                 at: Place::default(),
             },
@@ -263,10 +265,15 @@ impl Objects {
             (Cursor::List { at, columns, keys }, Some(list)) => {
                 list.items(self, batch.work, *at, *columns, *keys).await
             }
-            (Cursor::Inventory { file, at }, Some(list)) => {
+            (Cursor::Inventory { file, at } | Cursor::CheckInventory { file, at }, Some(list)) => {
                 let object = list.object.as_ref().ok_or_else(|| invalid(EMPTY))?;
                 let keys = list.keys.unwrap_or(Keys::Encoded);
-                inventory::page(object, batch.work, self.bucket(), (*file, *at), keys).await
+                let page = inventory::page(object, batch.work, self.bucket(), (*file, *at), keys);
+                let page = page.await?;
+                if matches!(cursor, Cursor::CheckInventory { .. }) {
+                    return Ok(inventory::checked(&page));
+                }
+                Ok(page)
             }
             _ => Err(invalid("the cursor belongs to other objects")),
         }
@@ -367,10 +374,7 @@ fn check_all(text: &[u8], bucket: &str, keys: Option<Keys>) -> Result<(), S3Erro
     }
     let mut evidence = Evidence::default();
     evidence.add(&rows);
-    let keys = keys.map_or_else(|| evidence.decide(), Ok)?;
-    for row in &rows {
-        row.key(keys)?;
-    }
+    evidence.decide(keys)?;
     Ok(())
 }
 
@@ -443,7 +447,7 @@ impl List {
         if rows == 0 {
             return Err(invalid(EMPTY));
         }
-        let keys = self.keys.map_or_else(|| evidence.decide(), Ok)?;
+        let keys = evidence.decide(self.keys)?;
         let next = Cursor::List {
             at: first,
             columns,

@@ -67,6 +67,7 @@ impl Manifest {
     /// # Errors
     /// `InvalidArgument` that says why it cannot.
     pub(crate) fn read(json: &[u8]) -> Result<Self, S3Error> {
+        let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
         let read: Self = serde_json::from_slice(json)
             .map_err(|error| invalid(format!("this is no manifest of an inventory: {error}")))?;
         if read.file_format == CSV {

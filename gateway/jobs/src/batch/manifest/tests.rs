@@ -14,6 +14,9 @@ fn read(text: &[u8], window: usize) -> Result<Vec<(String, Option<String>)>, Fau
         let to = text.len().min(from + window);
         let (rows, end) = rows(&text[from..to], columns, "photos", place, to == text.len())?;
         let version = |row: &Row| row.version.map(|id| id.to_string());
+        for row in &rows {
+            row.key(Keys::Plain)?;
+        }
         all.extend(rows.iter().map(|row| (row.key.clone(), version(row))));
         place = end;
         if to == text.len() {
@@ -38,7 +41,10 @@ fn a_list_means_the_same_however_it_was_saved() {
         "photos,a.txt\rphotos,b c.txt\r",
         "\u{feff}photos,a.txt\n\n   \nphotos,b c.txt\n\n\n",
         "\"photos\",\"a.txt\"\n\"photos\",\"b c.txt\"\n",
-        " photos, a.txt\nphotos ,b c.txt \n,,\n",
+        " photos,a.txt\nphotos ,\"b c.txt\" \n,,\n",
+        "# old files\nphotos,a.txt\n# photos,kept\nphotos,b c.txt\n",
+        "\"photos\";\"a.txt\"\r\n\"photos\";\"b c.txt\"\r\n",
+        "#,key\n1,a.txt\n2,b c.txt\n",
         "photos,a.txt,\nphotos,b c.txt,null,17,2026-01-01\n",
         "photos;a.txt\nphotos;b c.txt\n",
         "photos\ta.txt\nphotos\tb c.txt\n",
@@ -49,7 +55,7 @@ fn a_list_means_the_same_however_it_was_saved() {
         "size,key\n1,a.txt\n2,b c.txt\n",
         "a.txt\nb c.txt",
         "sep=,\na.txt\nb c.txt",
-        "\u{feff}a.txt,\r\nb c.txt,\r\n",
+        "\u{feff}\"a.txt\",\r\nb c.txt\r\n",
     ] {
         assert_eq!(
             keys(text),
@@ -108,7 +114,7 @@ fn decided(text: &str) -> Result<Keys, Fault> {
     let (rows, _) = rows(text, columns, "photos", place, true)?;
     let mut evidence = Evidence::default();
     rows.chunks(1).for_each(|rows| evidence.add(rows));
-    evidence.decide()
+    evidence.decide(None)
 }
 
 #[test]
@@ -126,6 +132,7 @@ fn an_encoded_key_is_decoded() {
     let row = |key: &str| Row {
         key: key.into(),
         version: None,
+        is_padded: false,
         line: 7,
         end: Place::default(),
     };
@@ -135,5 +142,74 @@ fn an_encoded_key_is_decoded() {
     }
     for wrong in ["100%", "%zz", "%ff"] {
         assert_eq!(row(wrong).key(Keys::Encoded).unwrap_err().line, 7);
+    }
+}
+
+#[test]
+fn a_key_is_taken_exactly() {
+    for (text, key) in [
+        ("\"report.pdf \"\n", "report.pdf "),
+        ("photos,\"\ta\u{a0}\"\r\n", "\ta\u{a0}"),
+        ("\" \"\n", " "),
+        ("\"a,\"\"b\"\"\r\nc\"", "a,\"b\"\r\nc"),
+        ("\"#a\"\n", "#a"),
+        ("5\" disk\n", "5\" disk"),
+        ("sep=1.txt\n", "sep=1.txt"),
+        ("key/\n", "key/"),
+        ("_key\n", "_key"),
+        ("photos,.key\n", ".key"),
+        ("key\n\"key\"\n", "key"),
+    ] {
+        assert_eq!(keys(text), Ok(vec![key.into()]), "{text:?}");
+    }
+}
+
+#[test]
+fn a_line_with_two_readings_is_refused() {
+    for (text, line, reason) in [
+        ("a\r\nb \r\n", 2, "blanks"),
+        ("a\rb\r\u{a0}c\r", 3, "blanks"),
+        ("a\n\u{feff}b\n", 2, "blanks"),
+        ("photos, \"a\"\n", 1, "blanks"),
+        ("\"a\nb\"\n\"c\"d\n", 3, "closing quote"),
+        ("a\n\"b\nc\n", 2, "not closed"),
+        ("a\nb\rc\n", 2, "carriage return"),
+        ("a,\n", 1, "second column"),
+        ("key\na,b.txt\n", 2, "more columns"),
+        ("key,size\na,b,7\n", 2, "more columns"),
+        ("photos,a\nphotos,b,c.txt\n", 2, "not the id"),
+        ("photos,key\nphotos,b\n", 1, "or the columns"),
+        ("key\na\nkey\nb\n", 3, "columns again"),
+        ("key,Object Key\na,b\n", 1, "two columns"),
+        ("key,versions\na,null\n", 1, "version_id"),
+        ("# old\na\n", 1, "comment"),
+    ] {
+        let fault = keys(text).unwrap_err();
+        assert_eq!(fault.line, line, "{text:?}: {fault}");
+        assert!(fault.reason.contains(reason), "{text:?}: {fault}");
+    }
+}
+
+#[test]
+fn a_version_counts_although_the_first_line_has_none() {
+    let read = read(b"photos,a\nphotos,b,null\n", 999).unwrap();
+    assert_eq!(read[1], ("b".into(), Some("null".into())));
+}
+
+#[test]
+fn a_wrong_key_is_found_by_the_check() {
+    let too_long = format!("a\n{}\n", "b".repeat(1_025));
+    for text in ["a\nb \nc\n", &too_long] {
+        assert_eq!(decided(text).unwrap_err().line, 2);
+    }
+}
+
+#[test]
+fn a_part_can_end_at_any_byte() {
+    let text = "\"ü\"\"\"\r\nä ö\r\n\"a\nb\" \r\n".repeat(4);
+    let whole = read(text.as_bytes(), 999).unwrap();
+    assert_eq!(whole.len(), 12);
+    for window in 10..text.len() {
+        assert_eq!(read(text.as_bytes(), window).unwrap(), whole, "{window}");
     }
 }
