@@ -266,11 +266,29 @@ tests:
     input_series:
       - {series: 'cairn_chunks_owed{job="cairn",instance="gateway1"}', values: 7x400}
       - {series: 'cairn_mark_discrepancies{job="cairn",instance="gateway1"}', values: 0x30 2x400}
+      - {series: 'cairn_clock_suspended{job="cairn",instance="gateway1"}', values: 0x30 1x400}
+      - {series: 'cairn_clock_refuses_writes{job="cairn",instance="gateway1"}', values: 0x30 1x400}
       - {series: 'cairn_session_oldest_seconds{job="cairn",instance="gateway1"}', values: 86000+60x400}
       - {series: 'cairn_notification_lag_seconds{job="cairn",instance="gateway1",target="orders"}', values: 0+60x400}
       - {series: 'cairn_job_failures_total{job="cairn",instance="gateway1",kind="delete"}', values: 0x360 3x40}
       - {series: 'cairn_audit_lines_dropped_total{job="cairn",instance="gateway1"}', values: 0x360 3x40}
     alert_rule_test:
+      - {eval_time: 30m, alertname: CairnClockSuspended, exp_alerts: []}
+      - eval_time: 50m
+        alertname: CairnClockSuspended
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn}
+            exp_annotations:
+              summary: Lifecycle rules and the ends of retentions and leases wait because of the clock.
+              description: Check the clocks of the machines. `cairn admin clock show` names the cause and the remedy.
+      - {eval_time: 30m, alertname: CairnClockRefusesWrites, exp_alerts: []}
+      - eval_time: 50m
+        alertname: CairnClockRefusesWrites
+        exp_alerts:
+          - exp_labels: {severity: critical, job: cairn}
+            exp_annotations:
+              summary: Writes are refused, because they could get a wrong date.
+              description: Check the clocks of the machines. `cairn admin clock show` names the cause and the remedy.
       - {eval_time: 5h, alertname: CairnRepairTakesLong, exp_alerts: []}
       - eval_time: 6h5m
         alertname: CairnRepairTakesLong

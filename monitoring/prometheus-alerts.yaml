@@ -183,6 +183,22 @@ groups:
           summary: The daily audit of the metadata has found wrong counts.
           description: It changed nothing. Report it with the error lines in the log of the leading metadata node.
 
+      - alert: CairnClockSuspended
+        expr: max by (job) (cairn_clock_suspended) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Lifecycle rules and the ends of retentions and leases wait because of the clock.
+          description: Check the clocks of the machines. `cairn admin clock show` names the cause and the remedy.
+
+      - alert: CairnClockRefusesWrites
+        expr: max by (job) (cairn_clock_refuses_writes) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Writes are refused, because they could get a wrong date.
+          description: Check the clocks of the machines. `cairn admin clock show` names the cause and the remedy.
+
       - alert: CairnSessionOld
         expr: max by (job, instance) (cairn_session_oldest_seconds) > 86400
         labels: {severity: warning}

@@ -33,6 +33,7 @@ pub(crate) use self::replication::printable;
 struct Clock {
     time: String,
     suspended: bool,
+    notice: Option<String>,
 }
 
 /// Runs one command.
@@ -70,9 +71,15 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
 
 fn clock(client: &Client, method: &str, path: &str) -> Result<(), Fatal> {
     let body = client.call(method, path, Vec::new())?;
-    let Clock { time, suspended } =
-        serde_json::from_str(&body).map_err(|error| Fatal::new("the answer", error))?;
+    let Clock {
+        time,
+        suspended,
+        notice,
+    } = serde_json::from_str(&body).map_err(|error| Fatal::new("the answer", error))?;
     let state = if suspended { "suspended" } else { "runs" };
     console::line(format_args!("{time}\t{state}"));
+    if let Some(notice) = notice {
+        console::line(format_args!("{notice}"));
+    }
     Ok(())
 }

@@ -7,9 +7,10 @@ use clap::CommandFactory as _;
 
 use crate::args::Args;
 
-/// The variables that no option has: those of the log, and secrets, which other users would see on a command line.
-const WITHOUT_OPTION: [&str; 17] = [
+/// The variables that no option has: those of the log and the clock, and secrets, which other users would see on a command line.
+const WITHOUT_OPTION: [&str; 18] = [
     "CAIRN_CONSOLE_OIDC_SECRET",
+    "CAIRN_CLOCK_SYNCHRONISED",
     "CAIRN_LOG",
     "CAIRN_LOG_FORMAT",
     "CAIRN_MASTER_KEY",

@@ -12,6 +12,7 @@
 
 mod backup;
 mod builds;
+mod dating;
 mod disk_health;
 pub mod keys;
 pub mod mirror;

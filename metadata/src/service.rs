@@ -25,13 +25,14 @@ use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
     Answer, BuildName, Chunk, ChunkKey, ChunkPage, ClusterAnswer, DiskStatus, Entry, GetChunkRows,
     GetChunks, GetCluster, GetMembers, GetSessions, MarkStatus, MembersAnswer, Query, RaftStatus,
-    Reply, SessionsAnswer, StatusAnswer,
+    Refusal, Reply, SessionsAnswer, StatusAnswer,
 };
 use cairn_world::{Clock, buggify, lock};
 use prost::Message as _;
 
 use crate::backup::Backups;
 use crate::builds::RunningBuilds;
+use crate::dating::{ClockWatch, StampDecision, TimeNeed};
 use crate::journal::LogPosition;
 use crate::keys::Keys;
 use crate::planner::repair_state::RepairNotes;
@@ -43,6 +44,7 @@ use crate::sessions::Sessions;
 use crate::status::{ReportedRoom, Reports};
 
 mod repair;
+mod stamps;
 
 /// The error for an answer that does not belong to the query.
 pub(crate) const UNEXPECTED_ANSWER: MetadataError =
@@ -111,6 +113,8 @@ fn raft_status(metrics: &RaftMetrics) -> RaftStatus {
 pub struct Metadata {
     host: RaftHost,
     clock: Arc<dyn Clock>,
+    /// `None` until this replica has led.
+    clock_watch: Mutex<Option<ClockWatch>>,
     salts: Salts,
     calls: Sessions,
     reports: Reports,
@@ -143,6 +147,7 @@ impl Metadata {
             repair_notes: Arc::default(),
             builds: RunningBuilds::default(),
             clock,
+            clock_watch: Mutex::default(),
             calls: Sessions::default(),
             backups: Backups::default(),
             audited: Mutex::default(),
@@ -196,6 +201,7 @@ impl Metadata {
             work,
             change_log,
             builds: self.builds.list(now),
+            clock: Some(self.clock_status()),
             ..reported
         }
     }
@@ -338,17 +344,6 @@ impl Metadata {
         })
     }
 
-    /// The stamp for a new entry.
-    fn stamp(&self) -> Result<u64, MetadataError> {
-        match self.host.stamp() {
-            Ok(stamp) => Ok(stamp),
-            Err(error) if self.host.is_leader() => {
-                Err(MetadataError::Unavailable(error.to_string()))
-            }
-            Err(_) => Err(self.not_leader()),
-        }
-    }
-
     /// Whether this replica has recorded an outcome of the command.
     fn is_carried_out(&self, session: u64, operation: u64) -> bool {
         let outcome = OutcomeKey { session, operation }.encode();
@@ -373,6 +368,27 @@ fn members_in(view: &dyn View) -> Option<MembersAnswer> {
 /// An error that a replica may return at any time. Nothing was done.
 fn not_now() -> MetadataError {
     MetadataError::Unavailable("not now".into())
+}
+
+/// The reply to a write that could get a wrong date. Gateways of older releases know this refusal too.
+fn not_dated(detail: String) -> Reply {
+    Reply {
+        refusal: Refusal::ClockSuspended.into(),
+        detail,
+        ..Reply::default()
+    }
+}
+
+fn propose_error(error: ProposeError) -> MetadataError {
+    match error {
+        ProposeError::NotLeader { leader } => MetadataError::NotLeader {
+            leader: leader.map(|member| member.id),
+        },
+        ProposeError::TooLarge { .. } => MetadataError::TooLarge,
+        ProposeError::Unavailable => MetadataError::Unavailable("no quorum".into()),
+        ProposeError::Unknown => MetadataError::Unknown,
+        ProposeError::Stopped => MetadataError::Unavailable("the replica has stopped".into()),
+    }
 }
 
 fn query_error(error: QueryError) -> MetadataError {
@@ -423,7 +439,13 @@ impl MetadataService for Metadata {
             Command::BeginSession(begin) => Some(begin.level),
             _ => None,
         };
-        let stamp_ms = self.stamp()?;
+        let stamp_ms = match self.stamp(TimeNeed::of(&command)).await? {
+            StampDecision::Propose(stamp_ms) => stamp_ms,
+            // The entry only fetches the first reply, and this stamp leaves the time alone.
+            StampDecision::Refuse(_) if self.is_carried_out(session, operation) => 0,
+            StampDecision::Refuse(why) => return Ok(not_dated(why)),
+            StampDecision::Done => return Ok(Reply::default()),
+        };
         let entry = Entry {
             group: GROUP,
             stamp_ms,
@@ -442,17 +464,7 @@ impl MetadataService for Metadata {
             .host
             .propose(entry.encode_to_vec().into())
             .await
-            .map_err(|error| match error {
-                ProposeError::NotLeader { leader } => MetadataError::NotLeader {
-                    leader: leader.map(|member| member.id),
-                },
-                ProposeError::TooLarge { .. } => MetadataError::TooLarge,
-                ProposeError::Unavailable => MetadataError::Unavailable("no quorum".into()),
-                ProposeError::Unknown => MetadataError::Unknown,
-                ProposeError::Stopped => {
-                    MetadataError::Unavailable("the replica has stopped".into())
-                }
-            })?;
+            .map_err(propose_error)?;
         let reply = Reply::decode(reply).map_err(|_| MetadataError::Unknown)?;
         if let Some(level) = begins.filter(|_| reply.number != 0) {
             self.note_calls(&[reply.number], level);

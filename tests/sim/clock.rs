@@ -3,6 +3,8 @@
 
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use cairn_world::{Clock, WallMillis};
@@ -35,5 +37,41 @@ impl Clock for PausedClock {
 
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         Box::pin(tokio::time::sleep(duration))
+    }
+}
+
+/// A wall clock that the test controls. Timers use the paused clock.
+#[derive(Debug)]
+pub(crate) struct HandWall {
+    paused: PausedClock,
+    pub(crate) ahead_ms: AtomicU64,
+    pub(crate) is_synchronised: AtomicBool,
+}
+
+impl HandWall {
+    pub(crate) fn new(ahead_ms: u64) -> Arc<Self> {
+        Arc::new(Self {
+            paused: PausedClock::new(),
+            ahead_ms: ahead_ms.into(),
+            is_synchronised: false.into(),
+        })
+    }
+}
+
+impl Clock for HandWall {
+    fn monotonic(&self) -> Duration {
+        self.paused.monotonic()
+    }
+
+    fn wall(&self) -> WallMillis {
+        self.paused.wall() + self.ahead_ms.load(Ordering::SeqCst)
+    }
+
+    fn is_synchronised(&self) -> bool {
+        self.is_synchronised.load(Ordering::SeqCst)
+    }
+
+    fn sleep(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        self.paused.sleep(duration)
     }
 }

@@ -1,47 +1,22 @@
 //! A leased chunk is kept until the end of its lease and then deleted. The test simulates a week without
 //! load.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::sync::atomic::Ordering;
 
 use cairn_compat_suite::call::Call;
 use cairn_compat_suite::checksums::sha256_hex;
 use cairn_metadata::Planner;
 use cairn_model::{DiskId, limits};
 use cairn_rpc::ShardInventory;
-use cairn_world::{Clock, WallMillis};
 use tokio::sync::Mutex;
 
-use crate::clock::PausedClock;
+use crate::clock::HandWall;
 use crate::machine::{Machine, Node};
 use crate::s3::{Answer, send_after};
 
 /// Time by which the wall clock advances between two rounds of the planner.
 const STEP_MS: u64 = 10 * 60 * 1_000;
-
-/// A wall clock that the test controls. Timers use the paused clock.
-#[derive(Debug)]
-struct HandWall {
-    paused: PausedClock,
-    ahead_ms: AtomicU64,
-}
-
-impl Clock for HandWall {
-    fn monotonic(&self) -> Duration {
-        self.paused.monotonic()
-    }
-
-    fn wall(&self) -> WallMillis {
-        self.paused.wall() + self.ahead_ms.load(Ordering::SeqCst)
-    }
-
-    fn sleep(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        self.paused.sleep(duration)
-    }
-}
 
 struct World {
     node: Node,
@@ -52,10 +27,7 @@ struct World {
 
 impl World {
     async fn new() -> Self {
-        let clock = Arc::new(HandWall {
-            paused: PausedClock::new(),
-            ahead_ms: AtomicU64::new(0),
-        });
+        let clock = HandWall::new(0);
         let node = Machine::new(1).start_at(clock.clone()).await.unwrap();
         let (disk, planner) = node.planner();
         Self {

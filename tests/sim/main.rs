@@ -21,6 +21,7 @@
 mod clock;
 mod completed_again;
 mod crash;
+mod dates;
 mod leases;
 mod machine;
 mod repair;

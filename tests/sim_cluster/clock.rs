@@ -143,6 +143,10 @@ impl Clock for ProcessClock {
         self.machine.wall()
     }
 
+    fn is_synchronised(&self) -> bool {
+        self.wall().abs_diff(self.machine.time.unix_millis()) < 3_000
+    }
+
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         let (machine, process) = (self.machine.clone(), self.process.clone());
         let duration = MachineTime::stretch(duration, -machine.drift_ppm);

@@ -389,6 +389,8 @@ pub(crate) fn without_settings(command: &mut Command) {
         command.env_remove(name);
     }
     command.env("CAIRN_KEEP_FREE", "0");
+    // The data of releases gets older, and must take writes on machines without a time service too.
+    command.env("CAIRN_CLOCK_SYNCHRONISED", "true");
 }
 
 /// Adds the credentials of the test servers to the environment of a command.

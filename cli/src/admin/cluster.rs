@@ -21,6 +21,8 @@ struct Cluster {
     moving: u64,
     /// The generation that was restored, if deletion has been suspended since then.
     frozen_since: Option<u32>,
+    /// What waits because of the clock.
+    clock_notice: Option<String>,
     /// The last metadata audit. There is none until the leader has finished one.
     mark: Option<Mark>,
     /// The program of a server, which has no nodes. Older servers do not report it.
@@ -198,6 +200,9 @@ fn lines(cluster: &Cluster) -> Vec<String> {
         lines.push(format!(
             "deletion\tfrozen since generation {generation} was restored, until all counts are checked and every disk is looked at"
         ));
+    }
+    if let Some(notice) = &cluster.clock_notice {
+        lines.push(format!("clock\t{notice}"));
     }
     if let Some(mark) = &cluster.mark {
         lines.push(match mark.discrepancies {

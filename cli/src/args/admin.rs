@@ -263,7 +263,7 @@ pub(crate) struct KeepChangesArgs {
 pub(crate) enum ClockCommand {
     /// Show the time of the store, and whether expiry is suspended
     Show,
-    /// Accept that the clock jumped forward by more than an hour. Leases expire again
+    /// Confirm that the clock is right after a jump or a pause. Writes, lifecycle rules and expiry go on
     Accept,
 }
 

@@ -69,7 +69,7 @@ export const warnings = (cluster, clock) => {
   if (clock.suspended) {
     found.push({
       title: 'The clock has jumped',
-      text: 'Deletions that depend on time are suspended. If the clocks of all machines are right, accept the time.',
+      text: clock.notice ?? 'Deletions that depend on time are suspended. If the clocks of all machines are right, accept the time.',
       command: 'cairn admin clock accept',
     })
   }

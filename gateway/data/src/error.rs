@@ -68,6 +68,9 @@ pub fn of_refusal(refusal: Refusal, detail: &str) -> S3Error {
             let message = "Access Denied because object protected by object lock.";
             return S3Error::because(Code::AccessDenied, message);
         }
+        Refusal::ClockSuspended if !detail.is_empty() => {
+            return S3Error::because(Code::ServiceUnavailable, detail.to_owned());
+        }
         // After a jump of the clock, a version stays locked until an operator accepts the new time.
         Refusal::ClockSuspended => {
             let message = "Access Denied because object protected by object lock until the time of the cluster is \

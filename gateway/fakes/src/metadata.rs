@@ -455,6 +455,7 @@ fn status() -> wire::StatusAnswer {
             ..Default::default()
         }],
         raft: Some(wire::RaftStatus::default()),
+        clock: Some(wire::ClockStatus::default()),
         work: Some(wire::WorkStatus::default()),
         change_log: Some(wire::ChangeLogStatus::default()),
         ..Default::default()

@@ -11,7 +11,8 @@ use cairn_model::NodeId;
 use cairn_service::cluster::is_ready;
 use cairn_telemetry::Registry;
 use cairn_wire::metadata::{
-    ChangeLogStatus, DiskStatus, MarkStatus, NodeStatus, RaftStatus, StatusAnswer, WorkStatus,
+    ChangeLogStatus, ClockStatus, DiskStatus, MarkStatus, NodeStatus, RaftStatus, StatusAnswer,
+    WorkStatus,
 };
 
 /// The name, the help text and the value of a gauge.
@@ -83,6 +84,7 @@ pub(super) fn show(
     plain.extend(status.raft.as_ref().into_iter().flat_map(raft));
     plain.extend(status.work.as_ref().into_iter().flat_map(work));
     plain.extend(status.change_log.as_ref().into_iter().flat_map(change_log));
+    plain.extend(status.clock.as_ref().into_iter().flat_map(clock));
     // A new leader starts its first audit after an hour. Until then the result of the previous
     // leader stays, with its time.
     plain.extend(status.mark.as_ref().into_iter().flat_map(mark));
@@ -201,6 +203,26 @@ fn change_log(log: &ChangeLogStatus) -> [Plain; 2] {
             "cairn_change_oldest_timestamp_seconds",
             "Time of the oldest change in the change log, in Unix time.",
             log.oldest_ms / 1_000,
+        ),
+    ]
+}
+
+fn clock(clock: &ClockStatus) -> [Plain; 3] {
+    [
+        (
+            "cairn_clock_suspended",
+            "1 if lifecycle rules and the ends of retentions and leases wait because of the clock.",
+            u64::from(clock.suspended),
+        ),
+        (
+            "cairn_clock_refuses_writes",
+            "1 if writes are refused, because they could get a wrong date.",
+            u64::from(clock.refuses_writes),
+        ),
+        (
+            "cairn_clock_store_ahead_seconds",
+            "By how much the time of the store is ahead of the clock.",
+            clock.ahead_ms / 1_000,
         ),
     ]
 }

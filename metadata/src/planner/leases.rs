@@ -20,7 +20,8 @@ const _: () = assert!(4 * BEHIND_MAX_MS <= limits::CLOCK_JUMP_MAX_MS);
 pub fn plan(work: &LeaseWork, now_ms: u64) -> Option<Command> {
     let due = work.next_end_ms != 0 && work.next_end_ms <= now_ms.max(work.time_ms);
     let behind = work.time_ms != 0 && now_ms.saturating_sub(work.time_ms) >= BEHIND_MAX_MS;
-    (!work.clock_suspended && (due || behind)).then_some(Command::ExpireLeases(ExpireLeases {}))
+    // While the clock is suspended, the command is refused but still carries the time.
+    (behind || (due && !work.clock_suspended)).then_some(Command::ExpireLeases(ExpireLeases {}))
 }
 
 #[cfg(test)]
@@ -55,7 +56,9 @@ mod tests {
             clock_suspended: true,
             ..work(NOW)
         };
-        assert_eq!(plan(&suspended, NOW + 100 * BEHIND_MAX_MS), None);
+        assert_eq!(plan(&suspended, NOW + BEHIND_MAX_MS - 1), None);
+        let carries_time = plan(&suspended, NOW + BEHIND_MAX_MS);
+        assert!(carries_time.is_some());
     }
 
     #[test]

@@ -21,7 +21,9 @@ use cairn_rpc::{MetadataError, MetadataService as _, ShardDelete, ShardError, Sh
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
-use cairn_wire::metadata::{Condemned, EndSession, FinishDelete, GarbageAnswer, GetGarbage};
+use cairn_wire::metadata::{
+    AcceptClock, Condemned, EndSession, FinishDelete, GarbageAnswer, GetGarbage,
+};
 use cairn_world::buggify;
 use futures_util::StreamExt as _;
 use futures_util::stream;
@@ -30,6 +32,7 @@ use super::leader_task::{LeaderTask, StepError};
 use super::level::Level;
 use super::pace::{AvoidedDisks, within};
 use super::{DISK_TIMEOUT, garbage, leases, placement};
+use crate::dating::ClockWatch;
 use crate::service::{Metadata, UNEXPECTED_ANSWER};
 
 /// Rows of each kind that one round asks for.
@@ -127,9 +130,11 @@ impl Maintenance {
         }
         let next = garbage::next_page(&work, limit);
         let mut commands = garbage::plan(&work);
-        self.log_clock_jump(&work);
-        let now_ms = self.metadata.clock().wall();
-        commands.extend(work.leases.and_then(|due| leases::plan(&due, now_ms)));
+        if let Some(watch) = self.metadata.watch_clock() {
+            self.settle_clock(&watch).await?;
+            let now_ms = watch.steady_ms();
+            commands.extend(work.leases.and_then(|due| leases::plan(&due, now_ms)));
+        }
         let mut busy = !commands.is_empty() || buggify("garbage-round-repeats");
         for command in commands {
             if buggify("garbage-round-cut-short") {
@@ -142,17 +147,23 @@ impl Maintenance {
         Ok(busy)
     }
 
-    /// Tells operators from time to time that leases do not end until they accept a clock jump.
-    fn log_clock_jump(&mut self, work: &GarbageAnswer) {
-        let suspended = work.leases.as_ref().is_some_and(|due| due.clock_suspended);
-        let now = self.metadata.clock().monotonic();
-        if suspended && now >= self.jump_due {
-            self.jump_due = now + JUMP_LOGGED_EVERY;
-            tracing::error!(
-                "the clock jumped by more than an hour, or the cluster committed nothing for so long: \
-                 no lease ends until `cairn admin clock accept`"
-            );
+    /// Accepts a synchronised clock after a pause, or tells operators from time to time what waits for them.
+    async fn settle_clock(&mut self, watch: &ClockWatch) -> Result<(), MetadataError> {
+        if watch.accepts_alone() {
+            let command = Command::AcceptClock(AcceptClock::default());
+            self.metadata.propose(0, 0, command).await?;
+            tracing::info!("the clock is synchronised, so its time is accepted after the pause");
+            return Ok(());
         }
+        let status = watch.status();
+        let now = self.metadata.clock().monotonic();
+        if !status.suspended {
+            self.jump_due = Duration::ZERO;
+        } else if now >= self.jump_due {
+            self.jump_due = now + JUMP_LOGGED_EVERY;
+            tracing::error!("{}", status.notice);
+        }
+        Ok(())
     }
 
     /// Raises the feature level to the highest one that the builds of all members and gateways know.

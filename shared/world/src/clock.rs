@@ -17,6 +17,11 @@ pub trait Clock: Send + Sync + std::fmt::Debug + 'static {
     /// The wall time, which can jump in either direction.
     fn wall(&self) -> WallMillis;
 
+    /// Whether a time service is known to keep the wall time right.
+    fn is_synchronised(&self) -> bool {
+        false
+    }
+
     /// Completes after `duration` of monotonic time.
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 }

@@ -6,6 +6,7 @@
 pub mod clock;
 pub mod disk;
 pub mod entropy;
+mod time_service;
 
 pub use clock::RealClock;
 pub use disk::RealDisk;

@@ -19,7 +19,7 @@ pub(crate) async fn show(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    Ok(answer(gateway.service.cluster_clock().await?))
+    Ok(answer(&gateway.service.cluster_clock().await?))
 }
 
 /// `POST /v1/clock/accept`
@@ -30,10 +30,15 @@ pub(crate) async fn accept(
     if !admit(&gateway, request).await?.is_empty() {
         return Err(ApiError::invalid("this request takes no document"));
     }
-    Ok(answer(gateway.service.accept_clock().await?))
+    Ok(answer(&gateway.service.accept_clock().await?))
 }
 
-fn answer(ClockInfo { time, is_suspended }: ClockInfo) -> Response<Body> {
-    let clock = json!({ "time": time.to_iso8601(), "suspended": is_suspended });
+fn answer(clock: &ClockInfo) -> Response<Body> {
+    let clock = json!({
+        "time": clock.time.to_iso8601(),
+        "suspended": clock.is_suspended,
+        "refuses_writes": clock.refuses_writes,
+        "notice": clock.notice,
+    });
     json::answer(StatusCode::OK, &clock)
 }

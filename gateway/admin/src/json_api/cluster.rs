@@ -51,6 +51,7 @@ fn render(cluster: &ClusterInfo) -> Value {
         "partitions": cluster.partitions,
         "moving": cluster.moving,
         "frozen_since": cluster.frozen_since,
+        "clock_notice": cluster.clock_notice,
         "mark": cluster.audit.as_ref().map(render_audit),
         "server_build": cluster.server_build.as_ref().map(render_build),
         "nodes": cluster.nodes.iter().map(render_node).collect::<Vec<_>>(),

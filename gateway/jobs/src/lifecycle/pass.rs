@@ -201,7 +201,8 @@ impl<'w> Walk<'w> {
                     refusal: Refusal::ClockSuspended,
                     ..
                 }) => {
-                    let why = "The clock has jumped. Lifecycle rules wait until an operator accepts this.";
+                    let why =
+                        "The clock has jumped. Lifecycle rules wait: see `cairn admin clock show`.";
                     return Err(S3Error::because(Code::ServiceUnavailable, why));
                 }
                 Err(other) => return Err(error::of_commit(other)),

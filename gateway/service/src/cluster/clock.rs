@@ -1,6 +1,6 @@
 //! The clock of the state machine.
 //!
-//! After a jump of more than an hour, nothing is deleted because of its age until the operator accepts the new time.
+//! After a jump of more than an hour, nothing is deleted because of its age until the new time is accepted.
 //! The cause can be a wrong clock, or servers that were down for so long.
 
 use cairn_data::error;
@@ -11,12 +11,28 @@ use cairn_wire::metadata::entry::Command;
 use crate::Service;
 
 /// The clock of the state machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClockInfo {
     /// The state-machine time.
     pub time: Timestamp,
     /// Whether deletions by time are suspended after a jump.
     pub is_suspended: bool,
+    /// Whether writes are refused, because they could get a wrong date.
+    pub refuses_writes: bool,
+    /// What waits because of the clock, and what the operator can do.
+    pub notice: Option<String>,
+}
+
+impl ClockInfo {
+    pub(super) fn new(cluster: &wire::ClusterAnswer, status: &wire::StatusAnswer) -> Self {
+        let seen = status.clock.clone().unwrap_or_default();
+        Self {
+            time: Timestamp::from_millis(cluster.time_ms),
+            is_suspended: cluster.clock_suspended || seen.suspended,
+            refuses_writes: seen.refuses_writes,
+            notice: Some(seen.notice).filter(|notice| !notice.is_empty()),
+        }
+    }
 }
 
 impl Service {
@@ -26,10 +42,7 @@ impl Service {
     /// `ServiceUnavailable`.
     pub async fn cluster_clock(&self) -> Result<ClockInfo, S3Error> {
         let cluster = self.read_cluster().await?;
-        Ok(ClockInfo {
-            time: Timestamp::from_millis(cluster.time_ms),
-            is_suspended: cluster.clock_suspended,
-        })
+        Ok(ClockInfo::new(&cluster, &self.read_status().await?))
     }
 
     /// Accepts the time after a jump. Deletions by time then continue.

@@ -7,7 +7,7 @@ use cairn_objects::S3Error;
 use cairn_placement::Survival;
 use cairn_wire::metadata as wire;
 
-use super::{BuildInfo, CapacityInfo, RepairInfo, capacity, survival};
+use super::{BuildInfo, CapacityInfo, ClockInfo, RepairInfo, capacity, survival};
 use crate::{Service, tuning};
 
 /// The cluster.
@@ -27,6 +27,8 @@ pub struct ClusterInfo {
     pub moving: usize,
     /// The generation since which deletion is frozen, if it is.
     pub frozen_since: Option<u32>,
+    /// What waits because of the clock, and what the operator can do.
+    pub clock_notice: Option<String>,
     /// The result of the last metadata audit.
     pub audit: Option<AuditInfo>,
     /// The program of a server, which is a whole store in one process and has no nodes.
@@ -168,6 +170,7 @@ impl ClusterInfo {
             partitions: cluster.partitions.len(),
             moving: cluster.moves.len(),
             frozen_since: (cluster.frozen_since > 0).then_some(cluster.frozen_since),
+            clock_notice: ClockInfo::new(cluster, status).notice,
             audit: status.mark.as_ref().map(AuditInfo::new),
             survival,
             repair: repair.map(|repair| RepairInfo::new(repair, &nodes, &disks)),

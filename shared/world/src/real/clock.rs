@@ -50,6 +50,10 @@ impl Clock for RealClock {
             })
     }
 
+    fn is_synchronised(&self) -> bool {
+        super::time_service::confirms(self.wall())
+    }
+
     /// Must be polled within a tokio runtime with an enabled timer.
     fn sleep(&self, duration: Duration) -> Pin<Box<dyn Future<Output = ()> + Send>> {
         let deadline = self
