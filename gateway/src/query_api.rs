@@ -15,6 +15,7 @@ use bytes::{Bytes, BytesMut};
 use cairn_digest::Sha256;
 use cairn_iam::{Parameters, QueryError};
 use cairn_identity::Origin;
+use cairn_identity::sts::ConfirmedToken;
 use cairn_requests::body::Incoming;
 use cairn_requests::log_refusal;
 use cairn_requests::{Client, HttpConditions, trail};
@@ -54,6 +55,8 @@ pub(crate) struct Call {
     pub(crate) origin: Origin,
     /// The parameters of the operation.
     pub(crate) parameters: Parameters,
+    /// What the console knows about the token in its own request.
+    pub(crate) confirmed: Option<ConfirmedToken>,
 }
 
 impl Api {
@@ -77,14 +80,14 @@ impl Api {
                 let form = headers
                     .get(CONTENT_TYPE)
                     .and_then(|kind| kind.to_str().ok());
-                let is_form = form.is_some_and(|kind| {
-                    let kind = kind.to_ascii_lowercase();
-                    kind.starts_with("application/x-www-form-urlencoded")
-                });
+                let kind = form.unwrap_or_default().to_ascii_lowercase();
+                let is_form = kind.starts_with("application/x-www-form-urlencoded");
+                let is_upload = kind.starts_with("multipart/form-data");
                 let names_action = query.split('&').any(|pair| pair.starts_with("Action="));
                 // Clients such as curl also send this content type with `POST /?delete`.
                 let is_call = match *request.method() {
-                    Method::POST => is_form && (query.is_empty() || names_action),
+                    Method::POST if is_upload => false,
+                    Method::POST => names_action || (is_form && query.is_empty()),
                     _ => names_action,
                 };
                 (is_call && !headers.contains_key(AUTHORIZATION)).then_some(Self::Sts)
@@ -214,6 +217,7 @@ async fn read(
             conditions: HttpConditions::new(&gateway.service, head, client, None),
         },
         parameters,
+        confirmed: parts.extensions.get().copied(),
     })
 }
 
@@ -259,5 +263,16 @@ mod tests {
             Some("sts")
         );
         assert_eq!(api("?delete"), None);
+    }
+
+    #[test]
+    fn a_post_with_an_action_needs_no_content_type() {
+        let post = || Request::post("/?Action=AssumeRoleWithWebIdentity");
+        assert_eq!(
+            Api::of(&post().body(()).unwrap()).map(Api::name),
+            Some("sts")
+        );
+        let upload = post().header(CONTENT_TYPE, "multipart/form-data; boundary=a");
+        assert!(Api::of(&upload.body(()).unwrap()).is_none());
     }
 }

@@ -135,6 +135,7 @@ async fn assume_role_with_web_identity(call: &Call) -> Result<Output, QueryError
         session: parameters.need("RoleSessionName")?.to_owned(),
         seconds: parameters.parsed("DurationSeconds")?,
         token: Zeroizing::new(token),
+        confirmed: call.confirmed,
         // The token contains tags and source identity.
         parameters: SessionParameters {
             policy: parameters.get("Policy").unwrap_or_default().to_owned(),

@@ -39,7 +39,7 @@ pub use roles::{AssumeRole, AssumedRole};
 pub(crate) use session::KnownSession;
 pub(crate) use sign_outs::SignOuts;
 pub use user_sessions::FederatedSession;
-pub use web_identity::{AssumeRoleWithWebIdentity, ProviderKeys, WebSession};
+pub use web_identity::{AssumeRoleWithWebIdentity, ConfirmedToken, ProviderKeys, WebSession};
 
 use self::session::SessionToken;
 use crate::Identities;

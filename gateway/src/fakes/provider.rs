@@ -78,7 +78,11 @@ impl Provider {
                     keys.clone()
                 } else if request.starts_with("POST /token ") {
                     *noted.lock().unwrap() = request;
-                    let mut tokens = json!({ "id_token": *next.lock().unwrap() });
+                    let mut tokens = json!({ "access_token": "opaque" });
+                    let id_token = next.lock().unwrap().clone();
+                    if !id_token.is_empty() {
+                        tokens["id_token"] = id_token.into();
+                    }
                     if sends_more.load(Ordering::Relaxed) {
                         count += 1;
                         tokens["refresh_token"] = format!("refresh-{count}").into();

@@ -25,11 +25,11 @@ use axum::body::Body;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use cairn_digest::Sha256;
-use cairn_identity::sts::{ConsoleSession, Renewal, StsError};
+use cairn_identity::sts::{ConfirmedToken, ConsoleSession, Renewal, StsError};
 use cairn_remote::identity_providers::fetch::{Form, Wanted};
 use cairn_remote::identity_providers::is_foreign;
 use cairn_s3::sigv4::{Credentials, SecretKey};
-use cairn_s3::{Query, uri, xml};
+use cairn_s3::{Query, Timestamp, uri, xml};
 use cairn_world::Entropy;
 use http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderValue, LOCATION};
 use http::{Request, Response, StatusCode, Uri};
@@ -53,12 +53,16 @@ pub(super) const LEAVE: &str = "/provider/leave";
 const PATIENCE_SECS: u64 = 600;
 /// Why a web identity token cannot be used.
 const INVALID_TOKEN: &str = "its token is not valid";
+/// Why a response of the provider cannot be used.
+const NO_TOKEN: &str = "it sent no token of the user";
 /// What the page of an old link says.
 const NO_PROVIDER: &str = "The console has no identity provider (--console-oidc).";
 /// The maximum length of the name of a session.
 const NAME_LEN_MAX: usize = 64;
 /// The maximum length of a refresh token. The cookies of the session have no room for a longer one.
 const REFRESH_TOKEN_LEN_MAX: usize = 4_096;
+/// The room in these cookies for the refresh token and the web identity token together.
+const TOKENS_LEN_MAX: usize = 6_000;
 /// The lifetime in seconds of credentials that can be renewed.
 const RENEWABLE_SECS: u64 = 3_600;
 /// The age in seconds from which on the credentials of the role are renewed. The pages ask every ten minutes.
@@ -80,19 +84,47 @@ struct Discovery {
 /// The response to a code or a refresh token.
 #[derive(Deserialize)]
 struct Tokens {
-    id_token: String,
+    /// The response to a refresh token may lack it (OpenID Connect Core, section 12.2).
+    id_token: Option<String>,
+    /// Only shows that the provider has agreed.
+    access_token: Option<String>,
     /// Not all providers send one.
     #[serde(default)]
     refresh_token: String,
 }
 
-impl Tokens {
-    /// Returns what renews the session of a user, if the provider has sent a refresh token.
-    fn renewal(&self, claims: &Claims) -> Option<Renewal> {
-        let is_usable = (1..=REFRESH_TOKEN_LEN_MAX).contains(&self.refresh_token.len());
+/// A web identity token.
+struct UserToken {
+    text: String,
+    claims: Claims,
+    received_ms: u64,
+    /// Whether it is from an earlier response, and the provider has now confirmed its user without a new one.
+    is_earlier: bool,
+}
+
+impl UserToken {
+    fn read(text: String, received_ms: u64) -> Result<Self, &'static str> {
+        Ok(Self {
+            claims: claims(&text).ok_or(INVALID_TOKEN)?,
+            text,
+            received_ms,
+            is_earlier: false,
+        })
+    }
+
+    /// Returns what renews the session of its user, if the refresh token can be used.
+    fn renewal(&self, refresh_token: &str) -> Option<Renewal> {
+        let is_usable = (1..=REFRESH_TOKEN_LEN_MAX).contains(&refresh_token.len());
+        let fits = refresh_token.len() + self.text.len() <= TOKENS_LEN_MAX;
         is_usable.then(|| Renewal {
-            token: self.refresh_token.clone(),
-            subject: claims.sub.clone(),
+            token: refresh_token.to_owned(),
+            subject: self.claims.sub.clone(),
+            id_token: if fits {
+                self.text.clone()
+            } else {
+                String::new()
+            },
+            received_ms: self.received_ms,
         })
     }
 }
@@ -293,12 +325,13 @@ async fn finish(
     ];
     let tokens = exchange(gateway, provider, &grant).await;
     let tokens = tokens.map_err(|why| failed(provider, &why))?;
-    let claims = claims(&tokens.id_token);
-    let claims = claims.ok_or_else(|| failed(provider, INVALID_TOKEN))?;
-    if claims.nonce != attempt.nonce {
+    let text = tokens.id_token.ok_or_else(|| failed(provider, NO_TOKEN))?;
+    let token = UserToken::read(text, gateway.state.clock.wall());
+    let token = token.map_err(|why| failed(provider, why))?;
+    if token.claims.nonce != attempt.nonce {
         return Err(failed(provider, "its token belongs to another sign-in"));
     }
-    let renewal = tokens.renewal(&claims);
+    let renewal = token.renewal(&tokens.refresh_token);
     let mut seconds = RENEWABLE_SECS;
     if renewal.is_none() {
         let longest = gateway
@@ -309,8 +342,7 @@ async fn finish(
         // STS explains what is wrong with the role.
         seconds = longest.await.ok().flatten().unwrap_or(seconds);
     }
-    let token = &tokens.id_token;
-    let credentials = assume(gateway, provider, visit, &claims, token, seconds).await?;
+    let credentials = assume(gateway, provider, visit, &token, seconds).await?;
     Ok((credentials, renewal))
 }
 
@@ -362,14 +394,23 @@ async fn assume_again(
         ("refresh_token", known.token.as_str()),
     ];
     let tokens = exchange(gateway, provider, &grant).await?;
-    let claims = claims(&tokens.id_token).ok_or(INVALID_TOKEN)?;
-    if claims.sub != known.subject {
+    let token = match tokens.id_token.filter(|text| !text.is_empty()) {
+        Some(text) => UserToken::read(text, gateway.state.clock.wall())?,
+        None if tokens.access_token.is_some() && !known.id_token.is_empty() => UserToken {
+            is_earlier: true,
+            ..UserToken::read(known.id_token.clone(), known.received_ms)?
+        },
+        None => return Err(NO_TOKEN.to_owned()),
+    };
+    if token.claims.sub != known.subject {
         return Err("its token belongs to another user".to_owned());
     }
-    let (token, seconds) = (&tokens.id_token, RENEWABLE_SECS);
-    let credentials = assume(gateway, provider, visit, &claims, token, seconds).await?;
+    let credentials = assume(gateway, provider, visit, &token, RENEWABLE_SECS).await?;
     // Without a new refresh token, the known one stays valid.
-    let next = tokens.renewal(&claims).unwrap_or_else(|| known.clone());
+    let next = token.renewal(&tokens.refresh_token);
+    let next = next
+        .or_else(|| token.renewal(&known.token))
+        .ok_or(NO_TOKEN)?;
     Ok((credentials, next))
 }
 
@@ -448,7 +489,7 @@ async fn exchange(
         }
     })?;
     let tokens = serde_json::from_slice(&document);
-    tokens.map_err(|_| "it sent no token of the user".to_owned())
+    tokens.map_err(|_| NO_TOKEN.to_owned())
 }
 
 /// Returns 256 random bits in hexadecimal.
@@ -480,16 +521,15 @@ async fn assume(
     gateway: &OwnGateway,
     provider: &ProviderSettings,
     visit: &Visit,
-    claims: &Claims,
-    token: &str,
+    token: &UserToken,
     seconds: u64,
 ) -> Result<Credentials, String> {
     let body = form(&[
         ("Action", "AssumeRoleWithWebIdentity"),
         ("Version", "2011-06-15"),
         ("RoleArn", &provider.role),
-        ("RoleSessionName", &session_name(claims)),
-        ("WebIdentityToken", token),
+        ("RoleSessionName", &session_name(&token.claims)),
+        ("WebIdentityToken", &token.text),
         ("DurationSeconds", &seconds.to_string()),
     ]);
     let request = Request::post("/")
@@ -497,7 +537,11 @@ async fn assume(
         .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
         .extension(visit.client)
         .body(Body::from(body));
-    let request = request.map_err(|error| error.to_string())?;
+    let mut request = request.map_err(|error| error.to_string())?;
+    if token.is_earlier {
+        let received = Timestamp::from_millis(token.received_ms);
+        request.extensions_mut().insert(ConfirmedToken { received });
+    }
     let response = gateway.respond(request).await;
     let status = response.status();
     let text = forward::text(response).await;

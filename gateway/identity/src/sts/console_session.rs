@@ -54,6 +54,12 @@ pub struct Renewal {
     /// The user, as the provider names it in the claim `sub`.
     #[prost(string, tag = "2")]
     pub subject: String,
+    /// The latest web identity token, because a provider need not send another one. Empty if it is too long.
+    #[prost(string, tag = "3")]
+    pub id_token: String,
+    /// When that token was received.
+    #[prost(uint64, tag = "4")]
+    pub received_ms: u64,
 }
 
 impl std::fmt::Debug for Renewal {

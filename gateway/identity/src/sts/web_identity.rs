@@ -42,6 +42,14 @@ pub trait ProviderKeys: Sync {
     ) -> impl Future<Output = Result<Arc<KeySet>, StsError>> + Send;
 }
 
+/// Says that the provider has just confirmed the user of an earlier token. The console adds it to its own request as an
+/// extension, which no client can send.
+#[derive(Clone, Copy, Debug)]
+pub struct ConfirmedToken {
+    /// When the token was received. It must have been valid then.
+    pub received: Timestamp,
+}
+
 /// A request for a session of a role. It is not signed.
 #[derive(Clone)]
 pub struct AssumeRoleWithWebIdentity {
@@ -53,6 +61,8 @@ pub struct AssumeRoleWithWebIdentity {
     pub seconds: Option<u64>,
     /// The token of the identity provider.
     pub token: Zeroizing<String>,
+    /// Present if the token counts although it may have expired.
+    pub confirmed: Option<ConfirmedToken>,
     /// The policies of the session.
     pub parameters: SessionParameters,
 }
@@ -127,7 +137,8 @@ impl Identities {
             known = keys.keys(&found.owner.id, provider, true).await?;
         }
         let now = Timestamp::from_millis(self.clock.wall());
-        let claims = token.verify(&known, &provider.client_ids, now)?;
+        let valid_at = input.confirmed.map_or(now, |token| token.received);
+        let claims = token.verify(&known, &provider.client_ids, valid_at)?;
         input.parameters.tags = tags(&claims)?;
         let source_identity = claims.text(SOURCE_IDENTITY).unwrap_or_default();
         source_identity.clone_into(&mut input.parameters.source_identity);

@@ -152,6 +152,30 @@ async fn a_session_lasts_for_as_long_as_the_provider_confirms_the_user() {
 }
 
 #[tokio::test]
+async fn a_refresh_needs_no_id_token_while_the_role_trusts_the_user() {
+    let (mut browser, provider) = open().await;
+    sign_in(&mut browser, &provider).await;
+    provider.token.lock().unwrap().clear();
+    let is_open_later = async |browser: &mut Browser| {
+        browser.site.clock.advance(Duration::from_secs(40 * 60));
+        value(&browser.send(Method::GET, "/session", "").await)["caller"] != Value::Null
+    };
+    for number in 1..=4 {
+        assert!(is_open_later(&mut browser).await, "renewal {number}");
+    }
+    let trust = r#"{"Statement":{"Effect":"Allow","Principal":{"AWS":"000000000002"},"Action":"sts:AssumeRole"}}"#;
+    let change = json!({"RoleName": "web", "PolicyDocument": trust}).to_string();
+    let path = "/v1/accounts/alice/UpdateAssumeRolePolicy";
+    let got = browser
+        .site
+        .call_as("root", Method::POST, path, &[], change)
+        .await;
+    assert!(got.status.is_success(), "{}", got.text());
+    assert!(is_open_later(&mut browser).await, "the hour is not over");
+    assert!(!is_open_later(&mut browser).await);
+}
+
+#[tokio::test]
 async fn a_session_without_a_refresh_token_lasts_for_as_long_as_the_role_allows() {
     let (mut browser, provider) = open().await;
     provider.refreshes.store(false, Ordering::Relaxed);
