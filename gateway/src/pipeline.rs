@@ -101,7 +101,7 @@ fn inspect(gateway: &AppState, request: Request<Body>) -> (bool, Request<Body>) 
 /// Parses the head of a request. This is not part of [`answer`], for the same reason.
 fn open(request: Request<Body>) -> Result<(Arc<Head>, Extensions, Body), S3Error> {
     let (parts, body) = request.into_parts();
-    let head = Head::new(parts.method, &parts.uri, parts.headers)?;
+    let head = Head::of_s3(parts.method, &parts.uri, parts.headers)?;
     Ok((Arc::new(head), parts.extensions, body))
 }
 

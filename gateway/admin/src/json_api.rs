@@ -92,7 +92,9 @@ async fn admit_in_scope(
     }
     match caller.document(body, longest).await? {
         Some((document, _memory)) => Ok((document, caller.origin.clone())),
-        None => Err(ApiError::invalid("the document is too long")),
+        None => Err(ApiError::invalid(format!(
+            "the document is too long: the limit is {longest} bytes"
+        ))),
     }
 }
 

@@ -198,8 +198,11 @@ async fn carry_out(
         return Err(AdminError::invalid("The document must be signed."));
     }
     let document = caller.document(body, DOCUMENT_LEN_MAX).await?;
-    let (document, _memory) =
-        document.ok_or_else(|| AdminError::invalid("The document is too long."))?;
+    let (document, _memory) = document.ok_or_else(|| {
+        AdminError::invalid(format!(
+            "The document is too long: the limit is {DOCUMENT_LEN_MAX} bytes."
+        ))
+    })?;
     let secret = secret(gateway, &caller)?;
     let ask = Ask {
         service: &gateway.service,

@@ -207,6 +207,20 @@ impl Timestamp {
         utc.map(Self::from_millis)
     }
 
+    /// Parses a time of the S3 API. Besides RFC 3339, its offset can be `+0200` or `+02`. Without one it is in UTC.
+    #[must_use]
+    pub fn from_any_zone(text: &str) -> Option<Self> {
+        let completed = |end: &str| Self::from_rfc3339(&format!("{text}{end}"));
+        let with_colon = || {
+            let (start, minutes) = text.split_at_checked(text.len().checked_sub(2)?)?;
+            Self::from_rfc3339(&format!("{start}:{minutes}"))
+        };
+        ["", "Z", ":00"]
+            .into_iter()
+            .find_map(completed)
+            .or_else(with_colon)
+    }
+
     /// Parses `20130524T000000Z`.
     #[must_use]
     pub fn from_basic(text: &str) -> Option<Self> {
@@ -357,6 +371,26 @@ mod tests {
             "2013-05-24-1T00:00:00Z",
         ] {
             assert_eq!(Timestamp::from_iso8601(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_time_of_s3_can_have_any_form_of_zone_or_none() {
+        let read = |clock: &str| Timestamp::from_any_zone(&format!("2013-05-24T{clock}"));
+        for clock in [
+            "03:00:00",
+            "03:00:00.000000",
+            "03:00:00+0000",
+            "04:30:00+0130",
+            "01:00:00-02",
+        ] {
+            assert_eq!(
+                read(clock).unwrap().to_iso8601(),
+                "2013-05-24T03:00:00.000Z"
+            );
+        }
+        for clock in ["", "03:00", "03:00:00+1", "03:00:00+2400", "03:00:00 CET"] {
+            assert_eq!(read(clock), None, "{clock}");
         }
     }
 

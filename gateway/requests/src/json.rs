@@ -42,9 +42,23 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Fields<T> {
 /// # Errors
 /// The reason why the document is invalid.
 pub fn read<T: DeserializeOwned>(document: &[u8], what: &str) -> Result<T, String> {
-    serde_json::from_slice(document)
+    let unmarked = document.strip_prefix("\u{feff}".as_bytes());
+    serde_json::from_slice(unmarked.unwrap_or(document))
         .map(|Fields(value)| value)
-        .map_err(|error| format!("not {what}: {error}"))
+        .map_err(|error| format!("not {what}: {}", shortened(error.to_string())))
+}
+
+/// Leaves out the middle of a long text that repeats the input. Its end often says what was expected, and where.
+fn shortened(text: String) -> String {
+    const LONGEST: usize = 2_000;
+    const KEPT: usize = 250;
+    let length = text.chars().count();
+    if length <= LONGEST {
+        return text;
+    }
+    let start: String = text.chars().take(KEPT).collect();
+    let end: String = text.chars().skip(length - KEPT).collect();
+    format!("{start}…{end}")
 }
 
 /// Creates a JSON response.

@@ -72,7 +72,7 @@ pub fn is_form<B>(request: &Request<B>, hosts: &Hosts) -> bool {
     let authority = uri.authority().map(|host| host.as_str());
     let host = single(headers, "host").ok().flatten().or(authority);
     let target = Target::parse(host.unwrap_or_default(), uri.path(), hosts);
-    let (Ok(target), Ok(query)) = (target, Query::try_from(uri.query())) else {
+    let (Ok(target), Ok(query)) = (target, Query::parse_s3(uri.query().unwrap_or_default())) else {
         return false;
     };
     match Op::resolve(request.method(), &target, &query, headers) {

@@ -50,6 +50,14 @@ impl Head {
         Self::parse(method, uri, headers, Query::parse)
     }
 
+    /// Creates the head of an operation of S3. Parameters that S3 ignores can be repeated.
+    ///
+    /// # Errors
+    /// As [`Head::new`].
+    pub fn of_s3(method: Method, uri: &Uri, headers: HeaderMap) -> Result<Self, S3Error> {
+        Self::parse(method, uri, headers, Query::parse_s3)
+    }
+
     /// Creates the head of a request that does not belong to S3 and whose parameters can be lists.
     ///
     /// # Errors

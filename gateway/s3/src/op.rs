@@ -17,6 +17,8 @@
 mod parameters;
 mod table;
 
+pub(crate) use parameters::has_meaning;
+
 use std::sync::LazyLock;
 
 use cairn_model::limits::{

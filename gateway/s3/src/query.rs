@@ -3,14 +3,14 @@
 
 use crate::decimal::decimal;
 use crate::error::{Code, S3Error};
-use crate::uri;
+use crate::{op, uri};
 
 /// The parameters that can be repeated, because they are lists: the events for which clients of MinIO listen, and the
 /// keys of `UntagResource`. No operation reads a single one of them.
 const LISTS: [&str; 2] = ["events", "tagKeys"];
 
-/// A parsed query. Names are unique, except for those of [`LISTS`]. With two values for one name, different parts of the
-/// code could use different ones.
+/// A parsed query. Names are unique, except for those of [`LISTS`] and those that nothing reads. With two values for one
+/// name, different parts of the code could use different ones.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Query {
     raw: String,
@@ -26,6 +26,11 @@ impl Query {
     /// regard to case.
     pub fn parse(raw: &str) -> Result<Self, S3Error> {
         Self::parse_with(raw, |name| LISTS.contains(&name))
+    }
+
+    /// Parses the query of an operation of S3, in which the parameters that S3 ignores can be repeated.
+    pub(crate) fn parse_s3(raw: &str) -> Result<Self, S3Error> {
+        Self::parse_with(raw, |name| LISTS.contains(&name) || !op::has_meaning(name))
     }
 
     /// Parses a query whose parameters can all be lists, except for those of the signature.
@@ -217,6 +222,17 @@ mod tests {
                 Code::InvalidArgument,
                 "{raw}"
             );
+        }
+    }
+
+    #[test]
+    fn only_what_s3_ignores_can_be_repeated() {
+        let twice = |name: &str| Query::parse_s3(&format!("{name}=b&{name}=a"));
+        assert_eq!(twice("tag").unwrap().canonical(""), "tag=a&tag=b");
+        let known = "acl versionId prefix max-keys partNumber response-content-type Expires X-Amz-Date If-Match \
+                     content-type x-cairn-as-of suffix";
+        for name in known.split(' ') {
+            assert!(twice(name).is_err(), "{name}");
         }
     }
 

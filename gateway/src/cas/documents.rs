@@ -167,7 +167,9 @@ impl<'de> Deserialize<'de> for Pairs {
                 let mut pairs = Vec::new();
                 while let Some(pair) = map.next_entry()? {
                     if pairs.len() == METADATA_MAX {
-                        return Err(A::Error::custom("too much metadata"));
+                        return Err(A::Error::custom(format!(
+                            "too much metadata: the limit is {METADATA_MAX} names"
+                        )));
                     }
                     pairs.push(pair);
                 }

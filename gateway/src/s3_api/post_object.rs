@@ -40,7 +40,7 @@ pub(crate) async fn post(
     let (parts, body) = request.into_parts();
     let client = Client::of(&parts.extensions);
     let id = parts.extensions.get::<RequestId>().copied();
-    let head = Head::new(parts.method, &parts.uri, parts.headers)?;
+    let head = Head::of_s3(parts.method, &parts.uri, parts.headers)?;
     let target = Target::parse(head.host(), head.path(), &gateway.hosts)?;
     let op = Op::resolve(head.method(), &target, head.query(), head.headers())?;
     as_of::requested(&head, op, Timestamp::from_millis(gateway.clock.wall()))?;

@@ -85,7 +85,10 @@ pub(super) async fn read(gateway: &OwnGateway, body: Body) -> Result<Bytes, Json
     while let Some(frame) = incoming.frame().await? {
         if document.len() + frame.len() > limits::CONSOLE_DOCUMENT_LEN_MAX {
             let status = StatusCode::PAYLOAD_TOO_LARGE;
-            let message = "the document is too long for the console";
+            let message = format!(
+                "the document is too long for the console: the limit is {} bytes",
+                limits::CONSOLE_DOCUMENT_LEN_MAX
+            );
             return Err(JsonError::new(
                 status,
                 Code::EntityTooLarge.as_str(),

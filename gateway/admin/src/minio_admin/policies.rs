@@ -52,6 +52,9 @@ pub(super) fn converted(policy: &Value) -> Result<Value, AdminError> {
     if let Some(fault) = converted.fault {
         return Err(AdminError::invalid(fault));
     }
+    if let Some(why) = converted.refused_statement() {
+        return Err(AdminError::invalid(super::error::short(why)));
+    }
     if !converted.left.is_empty() {
         let left = super::error::short(&converted.left.join(", "));
         let message = format!("The policy is about something that does not exist here: {left}.");

@@ -14,6 +14,9 @@ use serde_json::{Map, Value, json};
 use super::elements::texts;
 use crate::{Place, Policy};
 
+/// What precedes the reason for which a whole statement is left out.
+pub(super) const STATEMENT: &str = "a statement: ";
+
 /// Returns why Cairn does not accept a statement, if it does not.
 fn fault(statement: &Value) -> Option<String> {
     let policy = json!({ "Version": "2012-10-17", "Statement": [statement] });
@@ -42,7 +45,7 @@ pub(super) fn accepted(
             continue;
         };
         if statement.get("Effect") != Some(&json!("Deny")) {
-            left.push(format!("a statement: {why}"));
+            left.push(format!("{STATEMENT}{why}"));
             continue;
         }
         widen(&mut statement, left);

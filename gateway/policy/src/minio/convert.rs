@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::accepted::accepted;
+use super::accepted::{STATEMENT, accepted};
 use super::elements::{statements, texts};
 use super::services::{ARN, is_like, of_s3};
 use super::user_name::by_name;
@@ -48,6 +48,14 @@ pub struct Converted {
     pub left: Vec<String>,
     /// Why the policy cannot be used. Without it, a user could do more than before.
     pub fault: Option<String>,
+}
+
+impl Converted {
+    /// Returns why a statement was left out that is too long or not valid, if there is one.
+    #[must_use]
+    pub fn refused_statement(&self) -> Option<&str> {
+        self.left.iter().find_map(|one| one.strip_prefix(STATEMENT))
+    }
 }
 
 /// Converts a policy. Its statements about the administration of MinIO and about other services are left out.

@@ -28,10 +28,14 @@ impl JsonError {
         code: &'static str,
         message: impl Into<Cow<'static, str>>,
     ) -> Self {
+        let message = match message.into() {
+            Cow::Owned(text) => Cow::Owned(super::shortened(text)),
+            fixed @ Cow::Borrowed(_) => fixed,
+        };
         Self {
             status,
             code,
-            message: message.into(),
+            message,
             details: Box::default(),
             headers: Vec::new(),
         }
@@ -50,7 +54,11 @@ impl JsonError {
 
     /// Adds a detail.
     pub fn with(mut self, name: &str, value: impl Into<Value>) -> Self {
-        self.details.insert(name.to_owned(), value.into());
+        let value = match value.into() {
+            Value::String(text) => Value::String(super::shortened(text)),
+            other => other,
+        };
+        self.details.insert(name.to_owned(), value);
         self
     }
 

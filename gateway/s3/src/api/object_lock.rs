@@ -153,7 +153,7 @@ pub fn parse_retention(document: &[u8]) -> Result<Option<Retention>, S3Error> {
             let why = || format!("<RetainUntilDate> is {until:?}, expected a time of ISO 8601");
             Ok(Some(Retention {
                 mode: mode(&name)?,
-                until: Timestamp::from_rfc3339(until.trim())
+                until: Timestamp::from_any_zone(until.trim())
                     .ok_or_else(|| read::malformed(why()))?,
             }))
         }

@@ -52,7 +52,7 @@ fn retention(mode: &str, until: &str) -> Result<Retention, S3Error> {
     let parsed = RetentionMode::parse(mode);
     let mode =
         parsed.ok_or_else(|| S3Error::argument(MODE, mode, "Unknown wormMode directive."))?;
-    let parsed = Timestamp::from_rfc3339(until);
+    let parsed = Timestamp::from_any_zone(until);
     let until = parsed.ok_or_else(|| {
         let message = "The retain until date must be provided in ISO 8601 format";
         S3Error::argument(RETAIN_UNTIL, until, message)

@@ -11,12 +11,16 @@
 //!   ?versionId  not used here          400           400
 //! ```
 
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
 use http::HeaderMap;
 
 use super::{Op, Row, table};
 use crate::error::{Code, S3Error};
 use crate::minio;
 use crate::query::{self, Query};
+use crate::signature_parameters::VERSION_2;
 
 /// Parameters in [`Row::select`] that are not sub-resources. They accompany one, choose the format of the response, or are
 /// unknown to S3.
@@ -70,6 +74,22 @@ fn check_misplaced(op: Op, name: &str, value: &str) -> Result<(), S3Error> {
         _ => return Ok(()),
     };
     Err(S3Error::because(Code::InvalidArgument, message).with("ArgumentName", name))
+}
+
+/// Returns whether an operation or a signature can read a parameter, or it can stand for a header.
+pub(crate) fn has_meaning(name: &str) -> bool {
+    const PREFIXES: [&str; 5] = ["x-amz-", "x-cairn-", "x-minio-", "content-", "response-"];
+    static KNOWN: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
+        let rows = table::TABLE.iter();
+        let read = rows.flat_map(|row| row.select.iter().chain(row.reads));
+        let all = read
+            .chain(&VERSION_2)
+            .chain(&CONDITIONS)
+            .chain(&COPIED_HEADERS);
+        all.map(|name| name.to_ascii_lowercase()).collect()
+    });
+    let name = name.to_ascii_lowercase();
+    KNOWN.contains(&name) || PREFIXES.iter().any(|prefix| name.starts_with(prefix))
 }
 
 fn is_sub_resource(name: &str) -> bool {

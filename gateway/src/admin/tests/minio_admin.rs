@@ -101,3 +101,27 @@ async fn a_document_must_be_encrypted_for_the_caller() {
     let got = call(&site, "root", Method::PUT, "add-user?accessKey=anna", plain).await;
     assert_eq!(got.status, 400, "{}", got.text());
 }
+
+#[tokio::test]
+async fn a_policy_that_is_too_long_is_refused_for_its_length() {
+    let site = Site::new(1, 0);
+    let resources = vec!["arn:aws:s3:::bucket/a-folder-with-a-long-name/*"; 1_000];
+    let statement =
+        serde_json::json!({"Effect": "Allow", "Action": "s3:GetObject", "Resource": resources});
+    let policy = serde_json::json!({"Version": "2012-10-17", "Statement": [statement]});
+    let policy = policy.to_string();
+    let got = call(
+        &site,
+        "alice",
+        Method::PUT,
+        "add-canned-policy?name=long",
+        policy,
+    )
+    .await;
+    let text = got.text();
+    assert_eq!(got.status, 400, "{text}");
+    assert!(
+        text.contains("are allowed") && !text.contains("not exist"),
+        "{text}"
+    );
+}

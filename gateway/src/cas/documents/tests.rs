@@ -219,3 +219,26 @@ fn a_token_lives_a_day_unless_the_request_says_less_or_up_to_a_week() {
         assert_eq!(status(life(document)), 400, "{document}");
     }
 }
+
+#[test]
+fn a_document_can_begin_with_a_byte_order_mark() {
+    let read = MissingQuery::parse("\u{feff}{\"chunks\":[]}\r\n".as_bytes());
+    assert_eq!(read.unwrap().chunks, []);
+}
+
+#[test]
+fn an_error_repeats_only_a_part_of_a_long_text() {
+    let long = "ä".repeat(100_000);
+    for document in [
+        json!({ long.as_str(): 1 }),
+        json!({ "chunks": long }),
+        json!({ "chunks": [], "metadata": { long.as_str(): "" } }),
+    ] {
+        let error = format!("{:?}", object(&document).unwrap_err());
+        assert!(
+            error.len() < 1_500 && error.contains("ä…ä"),
+            "{}",
+            error.len()
+        );
+    }
+}

@@ -312,8 +312,7 @@ fn number(name: &str, text: &str) -> Result<u32, S3Error> {
 /// Reads a date: the beginning of a day, with or without the time.
 fn date(text: &str) -> Result<Timestamp, S3Error> {
     let text = text.trim();
-    let read = Timestamp::from_iso8601(text)
-        .or_else(|| Timestamp::from_rfc3339(text))
+    let read = Timestamp::from_any_zone(text)
         .or_else(|| Timestamp::from_iso8601(&format!("{text}T00:00:00Z")));
     let Some(date) = read else {
         return Err(malformed(format_args!(
