@@ -27,7 +27,7 @@ use cairn_wire::metadata::{
     GetChunks, GetCluster, GetMembers, GetSessions, MarkStatus, MembersAnswer, Query, RaftStatus,
     Refusal, Reply, SessionsAnswer, StatusAnswer,
 };
-use cairn_world::{Clock, buggify, lock};
+use cairn_world::{Clock, buggify, is_shortage, lock};
 use prost::Message as _;
 
 use crate::backup::Backups;
@@ -501,7 +501,9 @@ impl MetadataService for Metadata {
         }
         let answer = query::answer(view.as_ref(), query);
         drop(view);
-        if let Err(QueryError::Store(_)) = &answer {
+        if let Err(QueryError::Store(error)) = &answer
+            && !is_shortage(error)
+        {
             self.host.doubt_store().await;
         }
         answer.map_err(query_error)

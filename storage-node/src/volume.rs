@@ -38,7 +38,7 @@ use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, Incarnation};
 use cairn_rpc::{ShardDelete, ShardError, ShardFound};
 use cairn_store::StoreError;
-use cairn_world::{Disk, DiskLock, Entropy, lock};
+use cairn_world::{Disk, DiskLock, Entropy, is_shortage, lock};
 
 use crate::format::writer::Run;
 use crate::settings::Settings;
@@ -151,10 +151,12 @@ impl Volume {
         ShardError::Failed(fault.clone())
     }
 
-    /// Converts the error of a write. A full disk is not a failure of the disk.
+    /// Converts the error of a write. A full disk or another shortage is not a failure of the disk.
     pub(crate) fn write_failed(&self, what: &str, error: &std::io::Error) -> ShardError {
         if is_full(error) {
             ShardError::Full
+        } else if is_shortage(error) {
+            ShardError::Unavailable(format!("{what}: {error}"))
         } else {
             self.poison(what, error)
         }

@@ -4,7 +4,7 @@
 //! [`Front`] has the state that callers and readers use, and [`Back`] the state that only the writing side uses. To
 //! lock both, lock the back first.
 
-use cairn_world::{DiskFile, DiskLock, ignore_poison, lock};
+use cairn_world::{DiskFile, DiskLock, SHORTAGE_PAUSE, ignore_poison, lock};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use super::index::Index;
 use super::log::JournalUsage;
 use super::writer::{Pending, Writer, Written};
-use super::{JournalError, JournalSettings, LogPosition};
+use super::{Driver, JournalError, JournalSettings, LogPosition};
 
 /// The state that callers and readers use.
 pub(super) struct Front {
@@ -59,11 +59,29 @@ impl Shared {
         if back.staged.is_empty() {
             return false;
         }
-        if let Some(error) = failed {
+        if let Some(error) = failed.or_else(|| self.wait_for_room(back).err()) {
             self.fail(back, error);
             return false;
         }
         self.write(back)
+    }
+
+    /// Waits until there is room for the next change, or the journal is closed. Only a thread of its own can wait.
+    fn wait_for_room(&self, back: &mut Back) -> Result<(), JournalError> {
+        let has_thread = self.settings.driver == Driver::Thread;
+        let Some(next) = back.staged.front().filter(|_| has_thread) else {
+            return Ok(());
+        };
+        if back.writer.make_room(next)? {
+            return Ok(());
+        }
+        tracing::error!(
+            "the journal cannot grow, so all changes wait for free space or a free file descriptor"
+        );
+        while !lock(&self.front).closing && !back.writer.make_room(next)? {
+            std::thread::sleep(SHORTAGE_PAUSE);
+        }
+        Ok(())
     }
 
     pub(super) fn write(&self, back: &mut Back) -> bool {

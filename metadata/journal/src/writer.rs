@@ -1,7 +1,7 @@
 //! Builds, writes and syncs one group at a time.
 
 use cairn_model::planted::{Bug, planted};
-use cairn_world::{AlignedBuf, DiskFile, buggify};
+use cairn_world::{AlignedBuf, DiskFile, buggify, is_shortage};
 use std::collections::VecDeque;
 use std::io;
 
@@ -54,7 +54,7 @@ pub(super) struct Writer {
     /// The `oldest_lap` of the last durable group. Segments with older laps are free.
     pub(super) durable_oldest: u64,
     pub(super) sealed: bool,
-    /// Whether the disk is too full for another segment.
+    /// Whether a shortage prevents another segment.
     pub(super) short_of_space: bool,
 }
 
@@ -257,6 +257,19 @@ impl Writer {
         usize::try_from(segment.len.checked_sub(taken)?).ok()
     }
 
+    /// Makes sure that a segment has room for `next`. Returns false if a shortage prevents that.
+    pub(super) fn make_room(&mut self, next: &Pending) -> Result<bool, JournalError> {
+        let fits = self.room() >= Some(next.record.encoded_len());
+        if fits || self.segments.free(self.durable_oldest).is_some() {
+            return Ok(true);
+        }
+        match self.segments.grow() {
+            Ok(_) => Ok(true),
+            Err(error) if is_shortage(&error) => Ok(false),
+            Err(error) => Err(JournalError::failed("grow the journal", &error)),
+        }
+    }
+
     /// Continues in the next segment.
     fn rotate(&mut self) -> Result<(), JournalError> {
         let number = match self.segments.free(self.durable_oldest) {
@@ -291,7 +304,7 @@ impl Writer {
                 self.short_of_space = false;
                 Ok(whole.is_none())
             }
-            Err(error) if error.kind() == io::ErrorKind::StorageFull => {
+            Err(error) if is_shortage(&error) => {
                 // The current segment still has room, and purging the log frees others.
                 self.short_of_space = true;
                 Ok(false)

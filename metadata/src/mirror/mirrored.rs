@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use cairn_world::{Access, AlignedBuf, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space};
+use cairn_world::{
+    Access, AlignedBuf, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space, is_shortage,
+};
 
 use super::replicas::{self, Replicas};
 use super::writer_thread::{Files, Job};
@@ -34,6 +36,7 @@ const fn is_answer(kind: io::ErrorKind) -> bool {
 fn watched<T>(replicas: &Replicas, done: io::Result<T>) -> io::Result<T> {
     if let Err(error) = &done
         && !is_answer(error.kind())
+        && !is_shortage(error)
     {
         replicas.first_failed();
     }

@@ -1,7 +1,7 @@
 //! Implements openraft's state machine and snapshot builder.
 
 use cairn_store::View;
-use cairn_world::{buggify, lock};
+use cairn_world::{SHORTAGE_PAUSE, buggify, is_shortage, lock};
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
@@ -92,10 +92,17 @@ impl Applier {
                 .await
                 .map_err(io::Error::other)?;
         }
-        let replies = self.stores.apply(
-            lock(&self.machine).as_mut(),
-            std::mem::take(&mut group.entries),
-        )?;
+        let replies = loop {
+            let applied = self
+                .stores
+                .apply(lock(&self.machine).as_mut(), &group.entries);
+            match applied {
+                // The store could not open a table. Only real stores have files, so the time is real too.
+                Err(error) if is_shortage(&error) => tokio::time::sleep(SHORTAGE_PAUSE).await,
+                applied => break applied?,
+            }
+        };
+        group.entries.clear();
         group.bytes = 0;
         for (responder, reply) in group.responders.drain(..).zip(replies) {
             if let Some(responder) = responder {

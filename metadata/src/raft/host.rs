@@ -515,7 +515,11 @@ impl RaftHost {
         let raft = self.inner.raft.shutdown().await;
         let (stores, journal) = (self.inner.stores.clone(), self.inner.journal.clone());
         let finish = move || {
-            let synced = stores.sync().map_err(std::io::Error::other);
+            let synced = match stores.sync() {
+                // The next start applies the entries of the journal again.
+                Err(error) if cairn_world::is_shortage(&error) => Ok(()),
+                synced => synced.map_err(std::io::Error::other),
+            };
             let closed = journal.close().map_err(std::io::Error::other);
             synced.and(closed)
         };

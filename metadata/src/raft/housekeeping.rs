@@ -4,7 +4,7 @@
 //! snapshots are good.
 
 use cairn_model::planted::{Bug, planted};
-use cairn_world::{Clock, buggify};
+use cairn_world::{Clock, buggify, is_shortage};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -78,6 +78,12 @@ impl Housekeeper {
         let sync = move || stores.sync().map_err(std::io::Error::other);
         match blocking(self.stores.inline, sync).await {
             Ok(()) => *last = now,
+            Err(error) if is_shortage(&error) => {
+                if now.saturating_sub(*last) >= self.settings.sync_after {
+                    tracing::warn!(%error, "the store cannot be synced for now, so the log keeps its entries");
+                    *last = now;
+                }
+            }
             Err(error) => tracing::error!(%error, "the store failed to sync"),
         }
     }
@@ -203,7 +209,9 @@ impl Housekeeper {
             let kept = snapshots.iter().take(SNAPSHOTS_KEPT);
             for snapshot in kept.skip(usize::from(just_read)) {
                 if let Err(error) = snapshot.verify() {
-                    shelf.shelf.distrust(snapshot);
+                    if !is_shortage(&error) {
+                        shelf.shelf.distrust(snapshot);
+                    }
                     return Err(std::io::Error::other(error));
                 }
             }
@@ -212,7 +220,7 @@ impl Housekeeper {
         match blocking(self.stores.inline, check).await {
             Ok(()) => true,
             Err(error) => {
-                tracing::error!(%error, "a snapshot is damaged, so the log is not purged");
+                tracing::error!(%error, "a snapshot could not be verified, so the log is not purged");
                 false
             }
         }

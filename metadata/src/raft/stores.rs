@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cairn_store::{OldFiles, OrderedStore, StoreError, View};
-use cairn_world::{lock, read_lock, write_lock};
+use cairn_world::{is_shortage, lock, read_lock, write_lock};
 use openraft::{EntryPayload, StoredMembership};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -158,7 +158,8 @@ impl Stores {
         };
         let persisted = persist(store.as_ref());
         let mut current = lock(&self.current);
-        if current.generation != generation {
+        let can_be_repeated = persisted.as_ref().is_err_and(|error| is_shortage(error));
+        if current.generation != generation || can_be_repeated {
             return persisted;
         }
         if let Err(error) = &persisted {
@@ -220,14 +221,15 @@ impl Stores {
     }
 
     /// Applies entries with one batch, and returns their replies. If that fails, the member stops, and the next start
-    /// checks every row of the store. Otherwise it could stop at the same entry again.
+    /// checks every row of the store. Otherwise it could stop at the same entry again. After a shortage nothing has
+    /// changed, and the call can be repeated.
     pub(super) fn apply(
         &self,
         machine: &mut dyn StateMachine,
-        entries: Vec<RaftEntry>,
+        entries: &[RaftEntry],
     ) -> io::Result<Vec<Bytes>> {
         let applied = self.apply_now(machine, entries);
-        if applied.is_err() {
+        if applied.as_ref().is_err_and(|error| !is_shortage(error)) {
             self.doubt();
         }
         applied
@@ -252,7 +254,7 @@ impl Stores {
     fn apply_now(
         &self,
         machine: &mut dyn StateMachine,
-        entries: Vec<RaftEntry>,
+        entries: &[RaftEntry],
     ) -> io::Result<Vec<Bytes>> {
         let mut current = lock(&self.current);
         current.usable().map_err(io::Error::other)?;
@@ -334,7 +336,9 @@ impl Stores {
         let view = self.saved_view().map_err(io::Error::other)?;
         let meta = rows::snapshot_meta(view.as_ref()).map_err(io::Error::other)?;
         let snapshot = self.shelf.build(&meta, view.as_ref());
-        if let Err(SnapshotError::Store(_)) = snapshot {
+        if let Err(SnapshotError::Store(error)) = &snapshot
+            && !is_shortage(error)
+        {
             self.doubt();
         }
         *lock(&self.prebuilt) = Some(snapshot?);
@@ -351,7 +355,7 @@ impl Stores {
 fn effects(
     store: &dyn OrderedStore,
     machine: &mut dyn StateMachine,
-    entries: Vec<RaftEntry>,
+    entries: &[RaftEntry],
 ) -> io::Result<Vec<(LogPosition, Effect)>> {
     let committed: Vec<Committed> = entries
         .iter()
@@ -375,16 +379,17 @@ fn effects(
         ));
     }
     let mut applied = applied.into_iter();
-    let effect = |entry: RaftEntry| {
+    let effect = |entry: &RaftEntry| {
         let at = position(&entry.log_id);
-        let effect = match entry.payload {
+        let effect = match &entry.payload {
             EntryPayload::Blank => Effect::Blank,
-            EntryPayload::Membership(membership) => {
-                Effect::Membership(StoredMembership::new(Some(entry.log_id), membership))
-            }
+            EntryPayload::Membership(membership) => Effect::Membership(StoredMembership::new(
+                Some(entry.log_id),
+                membership.clone(),
+            )),
             EntryPayload::Normal(_) => Effect::Application(applied.next().unwrap_or_default()),
         };
         (at, effect)
     };
-    Ok(entries.into_iter().map(effect).collect())
+    Ok(entries.iter().map(effect).collect())
 }

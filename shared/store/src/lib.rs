@@ -38,7 +38,8 @@ pub const KEY_LEN_MAX: usize = u16::MAX as usize;
 /// The longest value in bytes.
 pub const VALUE_LEN_MAX: usize = u32::MAX as usize;
 
-/// An error of a store. The caller must stop using the store.
+/// An error of a store. The caller must stop using the store, unless a [shortage](cairn_world::is_shortage) has
+/// caused it.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum StoreError {
     /// The stored data is damaged, or the engine has failed.
@@ -124,7 +125,7 @@ pub trait View: Send + Sync {
     /// The value of `key`.
     ///
     /// # Errors
-    /// The errors of the engine. They are permanent.
+    /// The errors of the engine. See [`StoreError`].
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError>;
 
     /// The rows between two bounds in ascending order. The scan is lazy, so a caller that stops
@@ -135,7 +136,7 @@ pub trait View: Send + Sync {
     /// rows are not copied, which helps callers that look at many rows and keep few.
     ///
     /// # Errors
-    /// The errors of the engine. They are permanent.
+    /// The errors of the engine. See [`StoreError`].
     fn visit(
         &self,
         from: Bound<&[u8]>,
@@ -164,13 +165,13 @@ pub trait OrderedStore: Send + Sync + 'static {
     /// [`OrderedStore::persist`].
     ///
     /// # Errors
-    /// The errors of the engine. They are permanent.
+    /// The errors of the engine. See [`StoreError`].
     fn commit(&self, batch: &Batch) -> Result<(), StoreError>;
 
     /// Makes all commits so far durable.
     ///
     /// # Errors
-    /// The errors of the engine. They are permanent.
+    /// The errors of the engine. See [`StoreError`].
     fn persist(&self) -> Result<(), StoreError>;
 
     /// Persists the store and returns a view of the persisted state that can stay open for hours.
@@ -178,7 +179,7 @@ pub trait OrderedStore: Send + Sync + 'static {
     /// memory.
     ///
     /// # Errors
-    /// The errors of the engine. They are permanent.
+    /// The errors of the engine. See [`StoreError`].
     fn saved_view(&self) -> Result<Box<dyn View>, StoreError> {
         let view = self.view();
         self.persist()?;

@@ -11,8 +11,12 @@
 //! after the last checkpoint. Each persist makes a checkpoint, and one is also made every few
 //! seconds.
 //!
+//! During a [shortage](cairn_world::is_shortage), persists fail and commits stay in memory. The store
+//! catches up by itself afterwards.
+//!
 //! A store holds the lock of its directory until the store *and* all of its views are dropped.
 
+mod attempts;
 mod checkpoint;
 mod engine;
 mod files;

@@ -19,6 +19,7 @@ pub mod entropy;
 mod locks;
 mod name;
 pub mod real;
+mod shortage;
 pub mod sim;
 
 pub use aligned::AlignedBuf;
@@ -27,3 +28,4 @@ pub use clock::{Clock, WallMillis};
 pub use disk::{Access, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space};
 pub use entropy::Entropy;
 pub use locks::{ignore_poison, lock, read_lock, write_lock};
+pub use shortage::{SHORTAGE_PAUSE, is_shortage};

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use cairn_model::Incarnation;
 use cairn_rpc::ShardError;
-use cairn_world::buggify;
+use cairn_world::{buggify, is_shortage};
 
 use super::{BackgroundStep, Progress};
 use crate::format::{Tombstone, tombstone};
@@ -58,6 +58,8 @@ enum CompactError {
     Abandoned(String),
     /// There is no free space left. What was copied so far is complete.
     Full,
+    /// The segment is empty, but the index cannot record that durably during a shortage.
+    Unsaved,
     /// The disk failed. The failure is logged where it occurs.
     Disk,
 }
@@ -228,7 +230,7 @@ impl Compact {
                 "the index names a record that it does not contain".to_owned(),
             ));
         }
-        volume
+        let is_saved = volume
             .index
             .edit(|edit| {
                 victim
@@ -240,6 +242,9 @@ impl Compact {
             })
             .and_then(|_no_effects| volume.index.persist())
             .map_err(|error| volume.index_failed(&error))?;
+        if !is_saved {
+            return Err(CompactError::Unsaved);
+        }
         volume
             .remove_segment(victim.number)
             .map_err(|error| volume.poison("removing a segment", &error))?;
@@ -291,6 +296,12 @@ impl BackgroundStep for Compact {
                 Progress::Worked(bytes)
             }
             Err(CompactError::Full | CompactError::Disk) => Progress::Stopped,
+            Err(CompactError::Unsaved) => {
+                // No other segment may go first: it could have tombstones that the records in this one still need.
+                self.victim = Some(victim);
+                Progress::Stopped
+            }
+            Err(CompactError::Abandoned(why)) if is_shortage(&why) => Progress::Stopped,
             Err(CompactError::Abandoned(why)) => {
                 tracing::warn!(
                     disk = %self.volume.id(), segment = number, why, "a segment cannot be compacted"

@@ -54,7 +54,11 @@ impl Reclaim {
         if batch.is_empty() {
             return Ok(Progress::Idle);
         }
-        punch(volume, &batch)?;
+        if let Err(error) = punch(volume, &batch) {
+            // A file system can need space to free some.
+            volume.punches().extend(batch);
+            return Err(error);
+        }
         let rows = note(volume, &batch);
         let effects = volume
             .index
@@ -89,7 +93,7 @@ fn punch(volume: &Volume, batch: &[Entry]) -> Result<(), ShardError> {
             touched.insert(number, file);
             Ok(())
         });
-        punched.map_err(|error| volume.poison("punching a hole", &error))?;
+        punched.map_err(|error| volume.write_failed("punching a hole", &error))?;
     }
     for file in touched.into_values() {
         file.sync()

@@ -166,7 +166,7 @@ impl Volume {
                 edit.put_state(&state);
                 Ok(())
             })
-            .and_then(|_| self.index.persist())
+            .and_then(|_| self.index.persist().map(drop))
             .map_err(|error| self.index_failed(&error))
     }
 

@@ -24,7 +24,7 @@ use std::sync::{Arc, Mutex};
 
 use cairn_model::Incarnation;
 use cairn_store::{Batch, OrderedStore, StoreError, prefix_end};
-use cairn_world::lock;
+use cairn_world::{is_shortage, lock};
 
 pub(crate) use edit::{Edit, Effect};
 pub(crate) use rows::{Entry, SegmentRow, StateRow, TombstoneRow};
@@ -242,9 +242,13 @@ impl Index {
         Ok(effects)
     }
 
-    /// Makes all changes so far durable.
-    pub(crate) fn persist(&self) -> Result<(), StoreError> {
-        self.store.persist()
+    /// Makes all changes so far durable. Returns false if a shortage prevents that. The store then tries again by
+    /// itself, and until it succeeds, a start finds the changes in the segments, as after a crash.
+    pub(crate) fn persist(&self) -> Result<bool, StoreError> {
+        match self.store.persist() {
+            Err(error) if is_shortage(&error) => Ok(false),
+            persisted => persisted.map(|()| true),
+        }
     }
 
     /// Deletes all rows, in bounded batches.
@@ -260,7 +264,7 @@ impl Index {
                 batch.delete(row?.0.to_vec());
             }
             if batch.changes.is_empty() {
-                return self.store.persist();
+                return self.persist().map(drop);
             }
             self.store.commit(&batch)?;
         }

@@ -374,6 +374,16 @@ impl Ledger {
         self.segments.values().map(units).sum::<u64>() * UNIT_U64
     }
 
+    /// The bytes at the ends of the segments that are being filled.
+    pub(crate) fn unfilled(&self) -> u64 {
+        let filling = self
+            .active
+            .values()
+            .filter_map(|number| self.segments.get(number));
+        let units = filling.map(|segment| u64::from(segment.units.saturating_sub(segment.next)));
+        units.sum::<u64>() * UNIT_U64
+    }
+
     /// The bytes of the live records.
     pub(crate) fn live(&self) -> u64 {
         let units = self.segments.values().map(|segment| segment.live);

@@ -133,9 +133,15 @@ impl Volume {
         Ok(())
     }
 
+    /// The space of the file system, as if it had reserved all segments.
     pub(super) fn space(&self) -> Result<Space, ShardError> {
         let space = self.disk().space();
-        space.map_err(|error| ShardError::Unavailable(format!("space: {error}")))
+        let mut space =
+            space.map_err(|error| ShardError::Unavailable(format!("space: {error}")))?;
+        if !self.disk().capabilities().allocate {
+            space.free = space.free.saturating_sub(self.ledger().unfilled());
+        }
+        Ok(space)
     }
 
     /// The number of units that compaction may copy out of one segment. It is all free space except
@@ -194,7 +200,13 @@ impl Volume {
     }
 
     fn write_new(&self, file: &dyn DiskFile, header: &SegmentHeader) -> io::Result<()> {
-        file.allocate(0, u64::from(header.units) * UNIT_U64)?;
+        let len = u64::from(header.units) * UNIT_U64;
+        if self.disk().capabilities().allocate {
+            file.allocate(0, len)?;
+        } else {
+            // Filling the file with zeros would take longer than the uploads wait, and write everything twice.
+            file.set_len(len)?;
+        }
         file.write_at(header.encode().as_slice(), 0)?;
         file.sync().map_err(never_full)?;
         self.disk().sync_dir(DIR).map_err(never_full)

@@ -5,6 +5,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_store::{Batch, Change, StoreError, View, prefix_end};
+use cairn_world::{SHORTAGE_PAUSE, is_shortage};
 
 /// A batch of changes on top of a snapshot.
 pub(crate) struct Txn {
@@ -24,7 +25,7 @@ impl Txn {
         match self.batch.changes.get(key) {
             Some(Change::Put(value)) => Ok(Some(value.clone())),
             Some(Change::Delete) => Ok(None),
-            None => self.view.get(key),
+            None => after_shortage(|| self.view.get(key)),
         }
     }
 
@@ -32,11 +33,12 @@ impl Txn {
     pub(crate) fn rows(&self, prefix: &[u8]) -> Result<BTreeMap<Vec<u8>, Bytes>, StoreError> {
         let end = prefix_end(prefix);
         let end = end.as_ref().map(Vec::as_slice);
-        let mut rows = BTreeMap::new();
-        for row in self.view.scan(Bound::Included(prefix), end) {
-            let (key, value) = row?;
-            rows.insert(key.to_vec(), value);
-        }
+        let mut rows: BTreeMap<Vec<u8>, Bytes> = after_shortage(|| {
+            let stored = self.view.scan(Bound::Included(prefix), end);
+            stored
+                .map(|row| row.map(|(key, value)| (key.to_vec(), value)))
+                .collect()
+        })?;
         let changed = self
             .batch
             .changes
@@ -48,5 +50,16 @@ impl Txn {
             };
         }
         Ok(rows)
+    }
+}
+
+/// Repeats a read until the store can open its tables. A transaction records what is in the segments already, so to give it
+/// up would fail the disk. It runs on a thread of the disk, which may wait.
+fn after_shortage<T>(read: impl Fn() -> Result<T, StoreError>) -> Result<T, StoreError> {
+    loop {
+        match read() {
+            Err(error) if is_shortage(&error) => std::thread::sleep(SHORTAGE_PAUSE),
+            done => return done,
+        }
     }
 }

@@ -249,6 +249,26 @@ fn on_a_full_disk_the_journal_fails_only_when_its_segments_are_full() {
 }
 
 #[test]
+fn a_journal_with_a_thread_waits_until_a_full_disk_has_room() {
+    let disk = SimDisk::new(6);
+    let with_thread = JournalSettings {
+        driver: cairn_journal::Driver::Thread,
+        ..settings()
+    };
+    let journal = open_with(&disk, with_thread).unwrap();
+    disk.set_capacity(1);
+    let (sender, results) = std::sync::mpsc::channel();
+    let entries = (0..40).map(|index| entry(1, index, 3_000)).collect();
+    let done = Box::new(move |result| sender.send(result).unwrap());
+    journal.append(entries, done).unwrap();
+    let early = results.recv_timeout(3 * cairn_world::SHORTAGE_PAUSE);
+    assert!(early.is_err(), "{early:?}");
+    disk.set_capacity(1 << 30);
+    results.recv().unwrap().unwrap();
+    assert_eq!(open(&disk.after_crash(1)).unwrap().state().entries, 40);
+}
+
+#[test]
 fn a_purged_journal_works_on_a_full_disk() {
     let disk = SimDisk::new(7);
     let journal = open(&disk).unwrap();

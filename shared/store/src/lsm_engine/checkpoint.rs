@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use cairn_world::lock;
 use crc_fast::CrcAlgorithm::Crc64Nvme;
 use lsm_tree::AbstractTree;
 use prost::Message;
@@ -27,7 +28,7 @@ const NAME: &str = "checkpoint";
 const UNFINISHED: &str = "checkpoint.new";
 const KEPT: &str = "kept";
 const CURRENT: &str = "current";
-const TABLES: &str = "tables";
+pub(super) const TABLES: &str = "tables";
 
 /// The record of a checkpoint.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -127,6 +128,15 @@ impl TreeFiles {
                 manifest => manifest?,
             };
             if !current.starts_with(&id.to_le_bytes()) {
+                if tree.lsm.current_version().id() == id {
+                    // A merge has failed after it replaced the file. Its next attempt puts that right.
+                    let _merging = lock(&tree.merging);
+                    if tree.lsm.current_version().id() == id {
+                        let cause = lock(&tree.merge_shortage).clone();
+                        let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+                        return Err(io::Error::other(format!("a merge is unfinished{cause}")));
+                    }
+                }
                 continue;
             }
             let tables: Vec<u64> = version.iter_tables().map(lsm_tree::Table::id).collect();

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 
-use cairn_world::{ignore_poison, lock};
+use cairn_world::{ignore_poison, is_shortage, lock};
 use lsm_tree::compaction::Leveled;
 use lsm_tree::{AbstractTree, SequenceNumberCounter};
 
@@ -51,6 +51,8 @@ struct CommitState {
     must_wait: bool,
     /// The error after which the store accepts no more commits.
     failed: Option<StoreError>,
+    /// Whether the last flush or checkpoint has met a shortage.
+    is_short: bool,
 }
 
 impl CommitState {
@@ -61,13 +63,13 @@ impl CommitState {
 
 /// Converts an error of lsm-tree. Its errors do not name the inaccessible file, so this function
 /// looks for the first file that cannot be read.
-fn explained(home: &Path, error: lsm_tree::Error) -> StoreError {
-    match StoreError::from(error) {
-        StoreError::Inaccessible(why) => {
+fn explained(home: &Path, error: impl Into<StoreError>) -> StoreError {
+    match error.into() {
+        StoreError::Inaccessible(why) if !is_shortage(&why) => {
             let file = access::first_refused(home);
             StoreError::Inaccessible(file.map_or(why, |error| error.to_string()))
         }
-        failed @ StoreError::Failed(_) => failed,
+        other => other,
     }
 }
 
@@ -158,7 +160,10 @@ impl Engine {
     fn is_backlogged(&self, state: &CommitState) -> bool {
         let overfull = |tree: &Tree| tree.lsm.active_memtable().size() >= 2 * tree.buffer;
         let must_wait = |tree: &Tree| tree.is_backlogged() || state.saving && overfull(tree);
-        self.trees.all().any(must_wait)
+        // Nobody knows when a shortage ends, and only deletions may end it. So commits stay in memory. The log of the
+        // caller cannot grow either, which bounds them.
+        let is_short = state.is_short || self.trees.all().any(|tree| tree.stuck().is_some());
+        !is_short && self.trees.all().any(must_wait)
     }
 
     /// Writes the sealed buffers to tables, and sometimes makes a checkpoint.
@@ -168,7 +173,7 @@ impl Engine {
             return self.save_alone(&mut flushes);
         }
         *flushes += 1;
-        self.settle(self.write_tables())
+        self.settle_flush(self.write_tables())
     }
 
     /// Makes all commits so far durable.
@@ -186,6 +191,10 @@ impl Engine {
 
     /// Makes a checkpoint. The caller holds the lock of `flushes`, so no other flush can run.
     fn save_alone(&self, flushes: &mut u32) -> Result<(), StoreError> {
+        if lock(&self.state).is_short {
+            // Every attempt would seal another small buffer, and reads search all of them.
+            self.settle_flush(self.write_tables())?;
+        }
         let next = {
             let mut state = lock(&self.state);
             state.check()?;
@@ -202,7 +211,16 @@ impl Engine {
             .and_then(|()| Ok(Checkpoint::save(&self.home, &self.trees, next)?));
         *flushes = 0;
         lock(&self.state).saving = false;
-        self.settle(saved)
+        self.settle_flush(saved)
+    }
+
+    /// Like [`Engine::settle`], after a flush or a checkpoint.
+    fn settle_flush(&self, done: Result<(), StoreError>) -> Result<(), StoreError> {
+        let mut state = lock(&self.state);
+        state.is_short = done.as_ref().is_err_and(|error| is_shortage(error));
+        state.unsaved |= done.is_err();
+        drop(state);
+        self.settle(done)
     }
 
     /// Prevents flushes and checkpoints until the caller drops the result.
@@ -213,8 +231,10 @@ impl Engine {
 
     fn write_tables(&self) -> Result<(), StoreError> {
         for tree in self.trees.all() {
-            let flush_lock = tree.lsm.get_flush_lock();
-            let flushed = tree.lsm.flush(&flush_lock, self.readers.oldest());
+            if let Some(shortage) = tree.stuck() {
+                return Err(shortage);
+            }
+            let flushed = tree.flush(self.readers.oldest());
             flushed.map_err(|error| explained(&self.home, error))?;
         }
         Ok(())
@@ -241,7 +261,7 @@ impl Engine {
     pub(super) fn merge_once(&self, tree: &Tree, table_len: u64) -> Result<bool, StoreError> {
         let before = tree.lsm.current_version().id();
         let strategy = Arc::new(Leveled::default().with_table_target_size(table_len));
-        let merged = tree.lsm.compact(strategy, self.readers.oldest());
+        let merged = tree.merge_with(|lsm| lsm.compact(strategy, self.readers.oldest()));
         self.settle(merged.map_err(|error| explained(&self.home, error)))?;
         Ok(tree.lsm.current_version().id() != before)
     }
@@ -249,7 +269,7 @@ impl Engine {
     /// Merges all tables of a tree into new ones in its last level.
     pub(super) fn merge_all(&self, tree: &Tree) -> Result<(), StoreError> {
         let [table_len, ..] = self.trees.merged_table_lens;
-        let merged = tree.lsm.major_compact(table_len, self.readers.oldest());
+        let merged = tree.merge_with(|lsm| lsm.major_compact(table_len, self.readers.oldest()));
         self.settle(merged.map_err(|error| explained(&self.home, error)))
     }
 
@@ -274,7 +294,9 @@ impl Engine {
     /// are dropped.
     fn settle(&self, done: Result<(), StoreError>) -> Result<(), StoreError> {
         let mut state = lock(&self.state);
-        if let Err(error) = &done {
+        if let Err(error) = &done
+            && !is_shortage(error)
+        {
             state.failed.get_or_insert_with(|| error.clone());
         }
         // No commit is in progress, so the newest version of each tree becomes visible and older

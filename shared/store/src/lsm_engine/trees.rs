@@ -6,8 +6,8 @@
 
 use std::ops::Bound;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 
 use lsm_tree::config::{
     BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry,
@@ -18,6 +18,7 @@ use lsm_tree::{
 };
 
 use super::LsmSettings;
+use crate::StoreError;
 use crate::bounds::{self, Span};
 
 /// Number of tables with open files.
@@ -27,7 +28,9 @@ const BUFFER_MIN: u64 = 64 << 10;
 /// Number of full buffers of a tree that can wait for a flush.
 const SEALED_MAX: usize = 4;
 /// Number of runs of tables that can wait for a merge. A read searches each of them.
-const RUNS_MAX: usize = 30;
+pub(super) const RUNS_MAX: usize = 30;
+/// The same while all tables are written again. lsm-tree stores the number of runs in one byte.
+const RUNS_MAX_REWRITING: usize = 200;
 
 /// The lengths of the tables that merges write. Merges try them in this order.
 ///
@@ -47,14 +50,21 @@ pub(super) struct Tree {
     pub(super) buffer: u64,
     /// Whether all tables are being written again. No other merge can run then.
     pub(super) is_rewriting: AtomicBool,
+    /// Held during a merge.
+    pub(super) merging: Mutex<()>,
+    /// The shortage that the last merge has met.
+    pub(super) merge_shortage: Mutex<Option<StoreError>>,
 }
 
 impl Tree {
     /// Whether commits should wait.
     pub(super) fn is_backlogged(&self) -> bool {
-        let has_many_runs = self.lsm.l0_run_count() >= RUNS_MAX;
-        self.lsm.sealed_memtable_count() >= SEALED_MAX
-            || has_many_runs && !self.is_rewriting.load(Ordering::Relaxed)
+        let runs_max = if self.is_rewriting.load(Ordering::Relaxed) {
+            RUNS_MAX_REWRITING
+        } else {
+            RUNS_MAX
+        };
+        self.lsm.sealed_memtable_count() >= SEALED_MAX || self.lsm.l0_run_count() >= runs_max
     }
 }
 
@@ -101,6 +111,8 @@ impl Trees {
                 lsm: config.open()?,
                 buffer: buffer.max(BUFFER_MIN),
                 is_rewriting: AtomicBool::new(false),
+                merging: Mutex::default(),
+                merge_shortage: Mutex::default(),
             })
         };
         let buffer = settings.write_buffer_bytes;

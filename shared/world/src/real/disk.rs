@@ -14,7 +14,7 @@ mod in_place;
 mod probe;
 
 use crate::disk::{Access, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space};
-use crate::name;
+use crate::{is_shortage, name};
 use early_syncs::EarlySyncs;
 use file::RealFile;
 use full::full;
@@ -34,6 +34,8 @@ const DIR_MODE: u32 = 0o700;
 #[derive(Debug)]
 pub struct RealDisk {
     root: PathBuf,
+    /// Names the file system when no descriptor is free.
+    root_handle: File,
     capabilities: Capabilities,
     early_syncs: Arc<EarlySyncs>,
 }
@@ -52,10 +54,20 @@ impl RealDisk {
         }
         let capabilities = probe::probe(&root)?;
         Ok(Self {
+            root_handle: File::open(&root)?,
             root,
             capabilities,
             early_syncs: Arc::default(),
         })
+    }
+
+    fn sync_directory(&self, path: &Path) -> io::Result<()> {
+        match File::open(path) {
+            Ok(directory) => directory.sync_all(),
+            // Callers take every error of a sync for a failure of the disk. This is slower, but opens nothing.
+            Err(error) if is_shortage(&error) => Ok(rustix::fs::syncfs(&self.root_handle)?),
+            Err(error) => Err(error),
+        }
     }
 
     fn file_path(&self, name: &str) -> io::Result<PathBuf> {
@@ -118,7 +130,7 @@ impl Disk for RealDisk {
                 Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.is_dir() => {}
                 made => made.map_err(full)?,
             }
-            sync_directory(&parent)?;
+            self.sync_directory(&parent)?;
         }
         Ok(())
     }
@@ -140,7 +152,7 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self, dir: &str) -> io::Result<()> {
-        sync_directory(&self.dir_path(dir)?)
+        self.sync_directory(&self.dir_path(dir)?)
     }
 
     fn space(&self) -> io::Result<Space> {
@@ -191,7 +203,7 @@ fn open_buffered(path: &Path, mode: OpenMode) -> io::Result<File> {
         .map_err(full)
 }
 
-/// Opens a file with `O_DIRECT`. Returns `None` if the file system does not support it.
+/// Opens a file with `O_DIRECT`. Returns `None` if the file system does not support it, or if no descriptor is free.
 fn open_direct(path: &Path) -> io::Result<Option<File>> {
     let flags = OFlags::DIRECT.bits().cast_signed();
     match OpenOptions::new()
@@ -202,12 +214,9 @@ fn open_direct(path: &Path) -> io::Result<Option<File>> {
     {
         Ok(file) => Ok(Some(file)),
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(None),
+        Err(error) if is_shortage(&error) => Ok(None),
         Err(error) => Err(error),
     }
-}
-
-fn sync_directory(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
 }
 
 #[cfg(test)]

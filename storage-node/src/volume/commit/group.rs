@@ -224,8 +224,8 @@ impl Group {
                 .and_then(|file| file.write_at(run.bytes.as_slice(), run.offset));
             if let Err(error) = written {
                 match volume.write_failed("a write", &error) {
-                    ShardError::Full => condemn(&mut self.members, &run.members, &ShardError::Full),
-                    failed => return Err(failed),
+                    failed @ ShardError::Failed(_) => return Err(failed),
+                    shortage => condemn(&mut self.members, &run.members, &shortage),
                 }
             }
         }
