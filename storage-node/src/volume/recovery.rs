@@ -20,7 +20,7 @@ use std::sync::Arc;
 use cairn_model::DiskId;
 use cairn_store::StoreError;
 use cairn_store::access::is_damage;
-use cairn_world::{Disk, DiskFile};
+use cairn_world::{Access, Disk, DiskFile, OpenMode};
 
 use super::OpenError;
 use super::files::{self, Files};
@@ -127,13 +127,8 @@ impl Recovery<'_> {
             }
             _ => {}
         }
-        if trusted
-            .keys()
-            .any(|number| self.numbers.binary_search(number).is_err())
-        {
-            return Err(IndexProblem::Wrong(
-                "it names a segment that does not exist",
-            ));
+        for (number, row) in &trusted {
+            self.check_file(*number, row)?;
         }
         let mut found = Recovered {
             next_sequence: state.map_or(1, |state| state.next_sequence),
@@ -163,6 +158,24 @@ impl Recovery<'_> {
         count(self.index, &mut found, clean, can_punch)?;
         self.vouch(&found, clean)?;
         Ok(found)
+    }
+
+    /// Checks that a sealed segment still has its file, with its full length.
+    fn check_file(&self, number: u64, row: &SegmentRow) -> Result<(), IndexProblem> {
+        if self.numbers.binary_search(&number).is_err() {
+            return Err(IndexProblem::Wrong(
+                "it names a segment that does not exist",
+            ));
+        }
+        let file = self
+            .disk
+            .open(&files::name(number), OpenMode::Existing, Access::Buffered);
+        // A file that cannot be accessed is reported when it is read.
+        let len = file.and_then(|file| file.len());
+        if len.is_ok_and(|len| len < u64::from(row.units) * UNIT_U64) {
+            return Err(IndexProblem::Wrong("a segment was cut short"));
+        }
+        Ok(())
     }
 
     fn holds_rows(&self) -> Result<bool, StoreError> {
