@@ -83,6 +83,7 @@ mod slot_sizes;
 mod strays;
 mod trim_changes;
 mod unfreeze_deletion;
+mod unreadable;
 pub mod voters;
 mod weigh_disks;
 

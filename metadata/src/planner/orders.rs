@@ -10,6 +10,7 @@ use bytes::Bytes;
 use cairn_model::{ChunkId, Coding, DiskId, Incarnation, limits};
 use cairn_placement::{PartitionRow, PartitionTable, Slot};
 use cairn_rpc::Rebuild;
+use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
     Chunk, ClearSuspect, ClusterAnswer, MissingShard, MissingShards, RecordRepairs,
@@ -139,6 +140,30 @@ impl<'a> Subject<'a> {
     /// The length of each shard.
     pub(crate) fn shard_len(&self) -> u64 {
         self.coding.shard_len(self.row.length.into())
+    }
+
+    /// What the chunk adds to the totals of its partition while it is suspect.
+    pub(super) fn suspect_total(&self) -> ChunkTotal {
+        let (data, parity, ..) = self.coding.parts();
+        let mut key = TotalKey {
+            pool: 0,
+            partition: self.partition,
+            data,
+            parity,
+            missing: 0,
+            elsewhere: 0,
+            suspect: true,
+        };
+        for listed in &self.row.missing {
+            key.missing |= 1_u32.checked_shl(listed.shard).unwrap_or(0);
+            key.elsewhere += u8::from(!listed.found.is_empty());
+        }
+        let row = TotalRow {
+            chunks: 1,
+            bytes: self.row.length.into(),
+            shard_bytes: self.shard_len(),
+        };
+        ChunkTotal { key, row }
     }
 
     /// The chunk row.

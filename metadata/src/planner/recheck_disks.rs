@@ -219,7 +219,11 @@ impl RecheckDisks {
         let found: Vec<(&ChunkIncarnation, &Places)> = window.found().collect();
         for batch in found.chunks(BATCH) {
             for suspect in self.suspects(batch).await? {
-                tracing::warn!(sha256 = ?suspect.sha256, reason = suspect.reason, "a chunk is suspect");
+                tracing::warn!(
+                    sha256 = hex::encode(&suspect.sha256),
+                    reason = suspect.reason,
+                    "a chunk is suspect"
+                );
                 let command = Command::MarkSuspect(suspect);
                 self.metadata.propose(0, 0, command).await?;
             }

@@ -36,6 +36,7 @@ use super::orders::{Seats, Subject};
 use super::rebuilder::OrderSender;
 use super::repair_rate::RatePacer;
 use super::repair_state::RepairNotes;
+use super::unreadable::UnreadableChunks;
 use crate::disk_health::{DiskHealth, HealthMap};
 use crate::service::UNEXPECTED_ANSWER;
 use copying::CopyState;
@@ -85,6 +86,7 @@ pub(super) struct Repair {
     walking: bool,
     /// Where that walk continues; empty: at the front.
     walked: Bytes,
+    unreadable: UnreadableChunks,
 }
 
 impl LeaderTask for Repair {
@@ -98,6 +100,7 @@ impl LeaderTask for Repair {
         self.copying = CopyState::default();
         self.resting.clear();
         self.walked.clear();
+        self.unreadable = UnreadableChunks::default();
         *lock(&self.notes) = RepairNotes::default();
     }
 
@@ -128,6 +131,7 @@ impl Repair {
             resting: BTreeMap::new(),
             walking: false,
             walked: Bytes::new(),
+            unreadable: UnreadableChunks::default(),
         }
     }
 
@@ -168,7 +172,9 @@ impl Repair {
     }
 
     fn show_progress(&self) {
-        lock(&self.notes).progress.clone_from(&self.progress);
+        let mut notes = lock(&self.notes);
+        notes.progress.clone_from(&self.progress);
+        notes.unreadable.clone_from(self.unreadable.totals());
     }
 
     /// The bytes per second that may be written now, or 0 for no limit. Drops a deadline that has passed when no work is

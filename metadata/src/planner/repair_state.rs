@@ -16,6 +16,7 @@ use super::placement::{self, disk_id};
 use super::protection::{DataState, ProtectionFacts};
 use super::repair_rate::{self, RateMeter};
 use super::slot_sizes::SlotSizes;
+use super::unreadable::UnreadableTotals;
 use crate::disk_health::HealthMap;
 
 /// How long a rebuild that failed is reported.
@@ -43,6 +44,7 @@ pub(crate) struct RepairNotes {
     /// As in [`AbsenceFacts`].
     pub(super) lacking: u64,
     pub(super) failures: BTreeMap<DiskId, RebuildFailure>,
+    pub(super) unreadable: UnreadableTotals,
 }
 
 /// All that the state of the repair follows from.
@@ -114,6 +116,7 @@ impl RepairFacts<'_> {
             emptying: &disks_of(&answer.away, |one| one.remedy() == Remedy::Emptying),
             copied: &copied.collect(),
             sizes: &sizes,
+            unreadable: &notes.unreadable,
         };
         if answer.counting {
             let by_table = facts.assess(&self.one_chunk_each()).least_spare;

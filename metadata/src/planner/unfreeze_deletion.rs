@@ -263,7 +263,12 @@ impl UnfreezeDeletion {
             }
             for missing in &chunks {
                 let shards: Vec<u32> = missing.missing.iter().map(|one| one.shard).collect();
-                tracing::warn!(domain = missing.domain, sha256 = ?missing.sha256, ?shards, "shards are not where a chunk row expects them");
+                tracing::warn!(
+                    domain = missing.domain,
+                    sha256 = hex::encode(&missing.sha256),
+                    ?shards,
+                    "shards are not where a chunk row expects them"
+                );
             }
             let sent = u64::try_from(chunks.len()).unwrap_or(u64::MAX);
             let command = Command::RecordMissing(RecordMissing { generation, chunks });

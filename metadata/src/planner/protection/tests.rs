@@ -37,6 +37,7 @@ fn assess(
         emptying: &BTreeSet::from([id(1)]),
         copied: &copied.collect(),
         sizes: &SlotSizes::new(totals),
+        unreadable: &UnreadableTotals::new(),
     };
     facts.assess(totals)
 }

@@ -46,12 +46,24 @@ impl Repair {
             let asked = GetMissingShards { limit, after };
             let page = self.page(Asked::GetMissingShards(asked)).await?;
             after = page.next;
+            let listed = page
+                .chunks
+                .iter()
+                .filter_map(|chunk| Subject::read(chunk, seats));
+            let listed: Vec<Subject<'_>> = listed.collect();
             if self.walking {
                 self.walked = after.clone();
+                for subject in &listed {
+                    self.unreadable
+                        .refresh(subject.incarnation(), subject.suspect_total());
+                }
+                if after.is_empty() {
+                    self.unreadable.end_walk();
+                }
             }
             let mut bytes = 0;
-            let subjects: Vec<Subject<'_>> = (page.chunks.iter())
-                .filter_map(|chunk| Subject::read(chunk, seats))
+            let subjects: Vec<Subject<'_>> = listed
+                .into_iter()
                 .filter(|subject| !self.resting.contains_key(&subject.chunk()))
                 .filter(Subject::can_be_helped)
                 .take_while(|subject| {
@@ -109,6 +121,10 @@ impl Repair {
             }
             if let Some(shard) = lost.get(&place) {
                 self.note_lost(subject, *shard).await?;
+                self.unreadable
+                    .insert(subject.incarnation(), subject.suspect_total());
+            } else if good.len() >= usize::from(subject.suspect_total().key.data) {
+                self.unreadable.remove(subject.incarnation());
             }
             let is_whole = good.len() == subject.wanted().len();
             if !is_whole && self.resting.len() < RESTING_MAX {

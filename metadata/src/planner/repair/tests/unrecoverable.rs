@@ -39,3 +39,45 @@ async fn a_shard_that_no_disk_has_keeps_no_slot_from_moving() {
         assert_eq!(fake.with(|state| chunk(state, 1)).missing.len(), 1);
     }
 }
+
+#[tokio::test]
+async fn a_chunk_counts_as_unreadable_for_as_long_as_too_few_of_its_shards_are_good() {
+    let clock = SimClock::new();
+    let fake = Fake::new(wide().raised());
+    edit_members(&fake, |cluster| cluster.disks.truncate(4));
+    let session = fake.with(State::begin);
+    for name in 1..=8 {
+        fake.put(session, name, &[]);
+    }
+    let undamaged = fake.disks.lock().unwrap().clone();
+    for name in [1, 5] {
+        fake.destroy(name);
+        fake.suspect(name);
+    }
+    let mut repair = fake.repair(&clock);
+    let unreadable = async |repair: &mut Repair| -> u64 {
+        settle(repair, &clock).await;
+        let classes = fake.answer(&clock).protection.into_iter();
+        classes
+            .filter(|class| class.spare < 0)
+            .map(|class| class.chunks)
+            .sum()
+    };
+    assert_eq!(unreadable(&mut repair).await, 2);
+    repair.start_over();
+    assert_eq!(unreadable(&mut repair).await, 2, "a new leader finds them");
+    *fake.disks.lock().unwrap() = undamaged;
+    fake.destroy(5);
+    assert_eq!(
+        unreadable(&mut repair).await,
+        1,
+        "the shards of one are back"
+    );
+    fake.put(fake.with(State::begin), 5, &[]);
+    assert_eq!(
+        unreadable(&mut repair).await,
+        0,
+        "the other was uploaded again"
+    );
+    assert!(repair.unreadable.totals().is_empty());
+}
