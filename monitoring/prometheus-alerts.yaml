@@ -79,6 +79,14 @@ groups:
           description: "{{ $value }} are left. Replace the disk that failed, as docs/operations/repair.md describes."
 
       # cairn_disk_free_bytes does not contain the reserve (--keep-free).
+      - alert: CairnMetadataFull
+        expr: max by (job) (cairn_metadata_full) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: New objects are refused, because a disk with the metadata is full.
+          description: Free space on its file system, or delete objects. Writes resume without a restart.
+
       - alert: CairnDiskAlmostFull
         expr: |
           min by (job, node, disk) (cairn_disk_free_bytes)

@@ -174,7 +174,7 @@ impl Gateway {
             recorder: OnceLock::new(),
             members: OnceLock::new(),
             console: OnceLock::new(),
-            readiness: tokio::sync::Mutex::default(),
+            readiness: crate::health::RecentChecks::default(),
             settings,
             clock,
             ids: RequestIds::new(random),

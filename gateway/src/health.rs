@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
@@ -11,25 +12,32 @@ use cairn_model::{Coding, DiskId, limits};
 use cairn_placement::{PartitionRow, PartitionTable};
 use cairn_requests::json;
 use cairn_rpc::{ShardError, ShardService};
+use cairn_service::cluster::RepairInfo;
 use cairn_telemetry::prometheus;
 use cairn_wire::metadata as wire;
+use cairn_world::Clock;
 use futures_util::future::join_all;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Request, Response, StatusCode};
 use serde_json::json;
+use tokio::sync::Mutex;
 
 use crate::metrics::names;
 use crate::state::AppState;
 use crate::{members, tuning};
 
 const SOME_UNREADABLE: &str = "so many disks are away that some objects may be unreadable";
+const DATA_UNREADABLE: &str =
+    "some data has too few shards to be read: `cairn admin repair` says how much";
+const LACKS_SHARDS: &str =
+    "some data lacks shards: `cairn admin repair` says what it still survives";
 
 /// Whether requests can be served, or the reason why not.
 type Verdict = Result<(), Cow<'static, str>>;
 
 /// Whether the cluster can serve reads, and whether it can serve writes.
 #[derive(Clone, Debug)]
-pub(crate) struct Judged {
+struct Judged {
     reads: Verdict,
     /// Whether every partition has enough disks for reads.
     reads_everything: bool,
@@ -46,6 +54,28 @@ impl Judged {
             writes: Err(why),
         }
     }
+}
+
+/// What only the leader of the metadata knows.
+#[derive(Clone, Copy, Debug, Default)]
+struct LeaderReport {
+    /// How many more failure domains the least protected of the data that lacks shards can lose.
+    least_spare: Option<i32>,
+    /// Why the metadata may not take new objects.
+    refusal: Option<&'static str>,
+}
+
+/// The last results. Anyone can call these endpoints at any rate, and a check contacts every disk.
+#[derive(Debug, Default)]
+pub(crate) struct RecentChecks {
+    disks: Mutex<Option<Checked<Judged>>>,
+    leader: Mutex<Option<Checked<LeaderReport>>>,
+}
+
+#[derive(Debug)]
+struct Checked<T> {
+    ended_at: Duration,
+    result: T,
 }
 
 fn text(status: StatusCode, text: impl Into<Body>) -> Response<Body> {
@@ -83,7 +113,7 @@ pub(crate) async fn ready(State(inner): State<Arc<AppState>>) -> Response<Body> 
 /// Reports whether writes can be acknowledged. If they can, all data stays readable after the loss
 /// of one more node.
 pub(crate) async fn writes(State(inner): State<Arc<AppState>>) -> Response<Body> {
-    let judged = check_in_time(&inner).await;
+    let (judged, _) = check_with_leader(&inner).await;
     if judged.writes.is_ok() && !judged.reads_everything {
         return respond(Err(SOME_UNREADABLE.into()));
     }
@@ -107,7 +137,8 @@ pub(crate) async fn of_minio_cluster(
 /// Reports the state, the version and the age of the process in seconds. The status is that of [`ready`].
 pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body> {
     let uptime = inner.clock.monotonic().saturating_sub(inner.begun);
-    let (code, status, reason) = match check_in_time(&inner).await {
+    let (judged, leader) = check_with_leader(&inner).await;
+    let (code, status, reason) = match judged {
         Judged {
             reads: Err(why), ..
         } => (StatusCode::SERVICE_UNAVAILABLE, "unavailable", Some(why)),
@@ -115,6 +146,9 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
             reads_everything: false,
             ..
         } => (StatusCode::OK, "degraded", Some(SOME_UNREADABLE.into())),
+        _ if leader.least_spare.is_some_and(i32::is_negative) => {
+            (StatusCode::OK, "degraded", Some(DATA_UNREADABLE.into()))
+        }
         Judged {
             writes: Err(why), ..
         } => (StatusCode::OK, "read-only", Some(why)),
@@ -132,6 +166,9 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
             fields.insert("members".to_owned(), members::render(&members));
         }
     }
+    if let (Some(0..), Some(fields)) = (leader.least_spare, summary.as_object_mut()) {
+        fields.insert("warning".to_owned(), LACKS_SHARDS.into());
+    }
     json::answer(code, &summary)
 }
 
@@ -141,24 +178,62 @@ async fn check_in_time(inner: &AppState) -> Judged {
     }
     tokio::select! {
         biased;
-        result = check_cached(inner) => result,
+        result = cached(&inner.readiness.disks, inner.clock.as_ref(), check(inner)) => result,
         () = inner.clock.sleep(tuning::READY_PATIENCE) => Judged::nothing("the check took too long"),
     }
 }
 
-/// Returns the last result if it is recent, and otherwise checks again. Anyone can call these
-/// endpoints at any rate, and each check contacts every disk.
-async fn check_cached(inner: &AppState) -> Judged {
-    let mut last = inner.readiness.lock().await;
-    let now = inner.clock.monotonic();
-    if let Some((at, result)) = &*last
-        && now.saturating_sub(*at) < tuning::READY_EVERY
-    {
-        return result.clone();
+/// Checks the disks, and asks the leader too. The checks of load balancers do without that, because they are frequent.
+async fn check_with_leader(inner: &AppState) -> (Judged, LeaderReport) {
+    let mut judged = check_in_time(inner).await;
+    if judged.reads.is_err() {
+        return (judged, LeaderReport::default());
     }
-    let result = check(inner).await;
-    *last = Some((inner.clock.monotonic(), result.clone()));
-    result
+    let leader = cached(
+        &inner.readiness.leader,
+        inner.clock.as_ref(),
+        ask_leader(inner),
+    )
+    .await;
+    if let Some(refusal) = leader.refusal {
+        judged.writes = Err(refusal.into());
+    }
+    (judged, leader)
+}
+
+async fn ask_leader(inner: &AppState) -> LeaderReport {
+    tokio::select! {
+        biased;
+        Ok(state) = inner.service.read_repair() => {
+            // A leader that runs 0.1.0 has no such state.
+            let state = state.unwrap_or_default();
+            LeaderReport {
+                least_spare: state.least_spare,
+                refusal: RepairInfo::metadata_full(&state),
+            }
+        }
+        () = inner.clock.sleep(tuning::READY_PATIENCE) => LeaderReport {
+            least_spare: None,
+            refusal: Some("the leader of the metadata does not answer"),
+        },
+    }
+}
+
+/// Returns the `last` result if it is recent, and otherwise checks again.
+async fn cached<T: Clone>(
+    last: &Mutex<Option<Checked<T>>>,
+    clock: &dyn Clock,
+    check: impl Future<Output = T>,
+) -> T {
+    let mut last = last.lock().await;
+    if let Some(checked) = &*last
+        && clock.monotonic().saturating_sub(checked.ended_at) < tuning::READY_EVERY
+    {
+        return checked.result.clone();
+    }
+    let result = check.await;
+    let ended_at = clock.monotonic();
+    last.insert(Checked { ended_at, result }).result.clone()
 }
 
 async fn check(inner: &AppState) -> Judged {

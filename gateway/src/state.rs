@@ -21,7 +21,7 @@ use cairn_world::Clock;
 
 use crate::access_log::AccessLogs;
 use crate::audit::Audit;
-use crate::health::Judged;
+use crate::health::RecentChecks;
 use crate::members::MemberWatch;
 use crate::metrics::Metrics;
 use crate::settings::Settings;
@@ -74,6 +74,6 @@ pub(crate) struct AppState {
     /// Whether the gateway was told to stop. It still handles requests, but readiness fails, so that load balancers use
     /// other gateways.
     pub(crate) is_stopping: Arc<AtomicBool>,
-    /// The last result of the readiness check, with the time at which the check ended.
-    pub(crate) readiness: tokio::sync::Mutex<Option<(Duration, Judged)>>,
+    /// The last results of the health checks.
+    pub(crate) readiness: RecentChecks,
 }

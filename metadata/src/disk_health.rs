@@ -16,8 +16,8 @@ const SILENT: Duration = Duration::from_millis(limits::NODE_SILENT_MS);
 pub(crate) enum DiskHealth {
     /// It works. `free` is its room for more shards, if its node reports that.
     Ready { free: Option<u64> },
-    /// Its node has not had the time to report to this replica.
-    Unheard,
+    /// Its node has not had the time to report to this replica, which has waited this long.
+    Unheard(Duration),
     /// Its node does not report, or has started without it. It last worked this long ago.
     Silent(Duration),
     /// Its node reports that it does not work. It last did this long ago.
@@ -29,7 +29,7 @@ impl DiskHealth {
     pub(crate) fn away_for(self) -> Option<Duration> {
         match self {
             Self::Silent(time) | Self::Failed(time) => Some(time),
-            Self::Ready { .. } | Self::Unheard => None,
+            Self::Ready { .. } | Self::Unheard(_) => None,
         }
     }
 }
@@ -111,7 +111,7 @@ impl HeardDisks {
             let health = if is_left_out || (!is_fresh && away >= SILENT) {
                 DiskHealth::Silent(away)
             } else if !is_fresh {
-                DiskHealth::Unheard
+                DiskHealth::Unheard(away)
             } else if seen.is_ready {
                 DiskHealth::Ready { free: seen.free }
             } else {
@@ -158,7 +158,7 @@ mod tests {
     #[test]
     fn a_disk_is_away_since_it_last_worked() {
         let mut heard = HeardDisks::new(secs(100));
-        assert_eq!(health(&mut heard, None, 105), DiskHealth::Unheard);
+        assert_eq!(health(&mut heard, None, 105), DiskHealth::Unheard(secs(5)));
         assert_eq!(health(&mut heard, None, 130), DiskHealth::Silent(secs(30)));
         report(&mut heard, true, 131);
         let ready = DiskHealth::Ready { free: Some(70) };

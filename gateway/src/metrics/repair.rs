@@ -45,6 +45,11 @@ const DEADLINE_MISSED: GaugeFamily = GaugeFamily {
     help: "1 if the work will not end by the deadline that an operator has set.",
     labels: &[],
 };
+const METADATA_FULL: GaugeFamily = GaugeFamily {
+    name: "cairn_metadata_full",
+    help: "1 if new objects are refused because a disk with the metadata lacks room.",
+    labels: &[],
+};
 const AWAY: GaugeFamily = GaugeFamily {
     name: "cairn_disks_away",
     help: "Disks that are lost, have failed or are silent, by what happens to their data.",
@@ -120,6 +125,10 @@ pub(super) fn show(registry: &Registry, answer: Option<&RepairAnswer>) {
     LEFT_SECONDS.set_each(registry, [("repair", repair), ("all", all)]);
     RATE.set(registry, counted.map(|state| state.rate));
     DEADLINE_MISSED.set(registry, counted.map(|state| state.misses_deadline.into()));
+    METADATA_FULL.set(
+        registry,
+        answer.map(|state| state.refuses_small_objects.into()),
+    );
     let away = REMEDIES.map(|(remedy, name)| {
         let count = |state: &RepairAnswer| {
             let disks = state.away.iter().filter(|disk| disk.remedy() == remedy);

@@ -1,6 +1,7 @@
 //! What a replica knows about repair: for the leader's task, and for the answer to `GetRepair`.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use cairn_rpc::MetadataError;
@@ -12,9 +13,14 @@ use cairn_wire::metadata::{ClusterAnswer, Disk, RepairAnswer};
 use cairn_world::lock;
 
 use super::Metadata;
-use crate::disk_health::HealthMap;
+use crate::disk_health::{DiskHealth, HealthMap};
 use crate::planner::repair::RepairReplica;
 use crate::planner::repair_state::{RepairFacts, RepairNotes};
+use crate::raft::Room;
+
+/// For how long after its start a replica holds the answer back for the first reports. Nodes send one every second.
+const FIRST_REPORTS_WITHIN: Duration = Duration::from_millis(1_500);
+const FIRST_REPORTS_POLL: Duration = Duration::from_millis(50);
 
 /// The rows that the state of the repair follows from. Their number grows with the partitions, and not with the chunks.
 struct RepairRows {
@@ -36,16 +42,39 @@ impl Metadata {
             })
         };
         let rows = self.read_rows(read).await?;
+        let health = self.proven_health(&rows.cluster.disks).await;
         let facts = RepairFacts {
             cluster: &rows.cluster,
             totals: &rows.totals,
             least_spare_listed: rows.least_spare_listed,
-            health: &self.health(&rows.cluster.disks),
+            health: &health,
             now: self.clock.monotonic(),
             now_ms: self.clock.wall(),
         };
         let notes = lock(&self.repair_notes).clone();
-        Ok(facts.answer(notes))
+        let room = self.host.room();
+        Ok(RepairAnswer {
+            refuses_small_objects: room < Room::Contents,
+            refuses_objects: room < Room::Rows,
+            ..facts.answer(notes)
+        })
+    }
+
+    /// The state of the disks, in which those that have not reported yet are away. The planner gives them more time, but an
+    /// operator must not be told that they protect anything.
+    async fn proven_health(&self, disks: &[Disk]) -> HealthMap {
+        let is_awaited = |disk: &DiskHealth| matches!(disk, DiskHealth::Unheard(waited) if *waited < FIRST_REPORTS_WITHIN);
+        let mut health = self.health(disks);
+        while health.values().any(is_awaited) {
+            self.clock.sleep(FIRST_REPORTS_POLL).await;
+            health = self.health(disks);
+        }
+        for disk in health.values_mut() {
+            if let DiskHealth::Unheard(waited) = *disk {
+                *disk = DiskHealth::Silent(waited);
+            }
+        }
+        health
     }
 
     async fn read_rows<T: Send + 'static>(

@@ -70,8 +70,16 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
         None => true,
         Some(report) => disk.is_ready == Some(true) && report.usable.is_none(),
     };
+    let mut room = StoreCapacity::new(&disks, table);
+    if info
+        .repair
+        .as_ref()
+        .is_some_and(|repair| repair.state.refuses_objects)
+    {
+        room.free = 0;
+    }
     Some(CapacityInfo {
-        room: StoreCapacity::new(&disks, table),
+        room,
         is_estimate: info.disks.iter().any(is_unmeasured),
     })
 }

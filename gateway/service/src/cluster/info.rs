@@ -133,8 +133,9 @@ impl Service {
     /// `ServiceUnavailable`.
     pub async fn cluster_info(&self) -> Result<ClusterInfo, S3Error> {
         let cluster = self.read_cluster().await?;
-        let status = self.read_status().await?;
+        // A leader that has just started waits for the reports of the nodes before it gives this answer.
         let repair = self.read_repair().await?;
+        let status = self.read_status().await?;
         Ok(ClusterInfo::with_repair(&cluster, &status, repair))
     }
 }

@@ -172,12 +172,29 @@ impl RepairInfo {
         }
     }
 
-    /// A deadline that cannot be met, and what holds the work up.
+    /// Metadata without room, a deadline that cannot be met, and what holds the work up.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let missed = self.state.misses_deadline.then(|| self.missed_deadline());
         let obstacles = self.state.obstacles.iter().cloned();
-        missed.into_iter().chain(obstacles).collect()
+        let full = Self::metadata_full(&self.state).map(str::to_owned);
+        full.into_iter().chain(missed).chain(obstacles).collect()
+    }
+
+    /// Which writes are refused because the metadata has no room, and the remedy.
+    #[must_use]
+    pub fn metadata_full(state: &wire::RepairAnswer) -> Option<&'static str> {
+        if state.refuses_objects {
+            Some(
+                "a disk with the metadata is full, so all new objects are refused: free space on it, or delete objects",
+            )
+        } else if state.refuses_small_objects {
+            Some(
+                "a disk with the metadata is nearly full, so objects of up to 4 KiB are refused: free space on it, or delete objects",
+            )
+        } else {
+            None
+        }
     }
 
     fn missed_deadline(&self) -> String {

@@ -34,8 +34,13 @@ pub(super) fn of(
         Part::Zone => disk.zone.clone().into_bytes(),
         Part::Directory | Part::Disk => disk.id.clone(),
     };
-    // A disk that no node has reported yet may be ready.
-    let is_away = |disk: &&DiskInfo| disk.report.is_some() && disk.is_ready != Some(true);
+    let known_away = repair.iter().flat_map(|repair| &repair.away);
+    let known_away: BTreeSet<&[u8]> = known_away.map(|away| &*away.disk).collect();
+    // If the replica that has answered has no report yet, the leader decides.
+    let is_away = |disk: &&DiskInfo| match disk.report {
+        Some(_) => disk.is_ready != Some(true),
+        None => known_away.contains(disk.id.as_slice()),
+    };
     // Nothing is read from a lost disk, even if its node still reports it.
     let is_lost = |disk: &&DiskInfo| disk.leaving == Some(Leaving::Lost);
     let is_missing = |disk: &&DiskInfo| is_away(disk) || is_lost(disk);
@@ -63,7 +68,7 @@ pub(super) fn of(
             failed_directories,
         },
         shared: places.shared(&disks),
-        voters: (!is_server).then(|| voters(nodes)),
+        voters: (!is_server).then(|| voters(nodes, &missing)),
     })
 }
 
@@ -79,9 +84,14 @@ fn counted_spare(repair: &wire::RepairAnswer, missing: &[&DiskInfo]) -> Option<i
 }
 
 /// The metadata nodes. Each of them gets a vote, up to a limit.
-fn voters(nodes: &[NodeInfo]) -> Voters {
+fn voters(nodes: &[NodeInfo], missing_disks: &[&DiskInfo]) -> Voters {
     let nodes = nodes.iter().filter(|node| node.roles.contains(&"metadata"));
-    let missing = nodes.clone().filter(|node| node.is_silent());
+    let is_unheard = |node: &NodeInfo| {
+        node.silent_ms.is_none() && missing_disks.iter().any(|disk| disk.node == node.id)
+    };
+    let missing = nodes
+        .clone()
+        .filter(|node| node.is_silent() || is_unheard(node));
     Voters {
         all: nodes.count().min(limits::VOTERS_MAX),
         missing: missing.map(|node| node.name()).collect(),
