@@ -228,6 +228,20 @@ tests:
               summary: The disk d2 is almost full.
               description: New objects can fill another 5% of it. After that, uploads are refused with the status 507. Add disks, or delete data.
 
+  - name: a disk with the metadata fills up
+    interval: 1m
+    input_series:
+      - {series: 'cairn_metadata_full{job="cairn",instance="gateway1"}', values: 0x3 1x5}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: CairnMetadataFull, exp_alerts: []}
+      - eval_time: 6m
+        alertname: CairnMetadataFull
+        exp_alerts:
+          - exp_labels: {severity: critical, job: cairn}
+            exp_annotations:
+              summary: New objects are refused, because a disk with the metadata is full.
+              description: Free space on its file system, or delete objects. Writes resume without a restart.
+
   - name: the scrub of one of two disks is overdue
     interval: 1m
     input_series:

@@ -78,7 +78,6 @@ groups:
           summary: The server {{ $labels.instance }} has lost a copy of its metadata.
           description: "{{ $value }} are left. Replace the disk that failed, as docs/operations/repair.md describes."
 
-      # cairn_disk_free_bytes does not contain the reserve (--keep-free).
       - alert: CairnMetadataFull
         expr: max by (job) (cairn_metadata_full) == 1
         for: 1m
@@ -87,6 +86,7 @@ groups:
           summary: New objects are refused, because a disk with the metadata is full.
           description: Free space on its file system, or delete objects. Writes resume without a restart.
 
+      # cairn_disk_free_bytes does not contain the reserve (--keep-free).
       - alert: CairnDiskAlmostFull
         expr: |
           min by (job, node, disk) (cairn_disk_free_bytes)

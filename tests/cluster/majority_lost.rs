@@ -66,4 +66,16 @@ fn the_operator_learns_which_nodes_do_not_answer() {
         "docs/operations/repair.md",
     ];
     wait_for(&cluster, "the majority is lost", false, &lost);
+
+    // The next leader has just started, and has never heard of the missing node.
+    let last = cluster.voters()[2];
+    cluster.node(last).process.kill_nine();
+    for voter in cluster.voters() {
+        cluster.node(voter).process.start();
+    }
+    let first = eventually("a leader answers", NOTICED, || match describe(&cluster) {
+        (true, said) => Ok(said),
+        (false, said) => Err(said),
+    });
+    assert!(!first.contains(whole[0]), "{first}");
 }

@@ -2,11 +2,13 @@
 //! more damage, reads fail but never return wrong bytes.
 
 use std::path::Path;
+use std::time::Duration;
 
-use cairn_compat_suite::Client;
+use cairn_compat_suite::{Call, Client, Signing};
 use cairn_tests::content::{Content, Piece};
 use cairn_tests::damage;
 use cairn_tests::oracle::Observation;
+use cairn_tests::patience::eventually;
 use cairn_tests::random::Random;
 use cairn_tests::s3::{self, make_bucket, must_put};
 use cairn_tests::server::Site;
@@ -61,6 +63,19 @@ fn more_loss_than_parity_is_an_error_and_never_wrong_bytes() {
             ),
         }
     }
+    eventually("/health names the loss", Duration::from_secs(60), || {
+        let call = Call::new("GET", "health").signing(Signing::None);
+        let health = server
+            .client
+            .send(&call)
+            .expect("the server answers")
+            .text();
+        if health.contains("degraded") {
+            Ok(())
+        } else {
+            Err(health)
+        }
+    });
 }
 
 #[test]

@@ -46,6 +46,7 @@ mod replication;
 mod restore_after_moves;
 mod restore_bucket;
 mod rotten_metadata;
+mod shortage;
 mod sites;
 mod start;
 mod tls;

@@ -1,6 +1,6 @@
 //! Free space on the disks with the metadata.
 //!
-//! A store that cannot write its tables fails for good. If that happened to a majority of the voters, not even deletes
+//! A voter whose log cannot grow has to wait. If that happened to a majority of the voters, not even deletes
 //! would be possible. So commands that need space are refused while any voter has too little.
 
 use std::sync::Mutex;

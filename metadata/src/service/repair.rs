@@ -18,8 +18,8 @@ use crate::planner::repair::RepairReplica;
 use crate::planner::repair_state::{RepairFacts, RepairNotes};
 use crate::raft::Room;
 
-/// For how long after its start a replica holds the answer back for the first reports. Nodes send one every second.
-const FIRST_REPORTS_WITHIN: Duration = Duration::from_millis(1_500);
+/// For how long after its start a replica holds the answer back for the first reports. Nodes send one every two seconds.
+const FIRST_REPORTS_WITHIN: Duration = Duration::from_millis(2_500);
 const FIRST_REPORTS_POLL: Duration = Duration::from_millis(50);
 
 /// The rows that the state of the repair follows from. Their number grows with the partitions, and not with the chunks.

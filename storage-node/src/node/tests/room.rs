@@ -264,6 +264,26 @@ fn without_direct_allocate_and_punch_it_works_all_the_same() {
     assert!(stored.iter().all(|name| rig.get(*name) == Found::Missing));
 }
 
+#[test]
+fn without_allocate_no_upload_waits_for_a_segment_to_be_filled() {
+    let can = Capabilities {
+        direct: true,
+        allocate: false,
+        punch: true,
+        alignment: 4_096,
+    };
+    let rig = Rig::open(SimDisk::with_capabilities(1, can), MemoryStore::new()).unwrap();
+    let on_disk = || Disk::space(&rig.sim).unwrap().free;
+    let before = on_disk();
+    let for_clients = free(&rig, rig.disk);
+    rig.put(Name::new(0, SMALL)).unwrap();
+    assert!(before - on_disk() < 4 * SMALL);
+    assert!(
+        free(&rig, rig.disk) < for_clients,
+        "the segment counts twice"
+    );
+}
+
 /// On a disk without hole punching, large dead records must be counted as garbage. Otherwise their
 /// space would never be freed.
 #[test]

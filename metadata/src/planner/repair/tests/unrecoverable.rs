@@ -43,12 +43,7 @@ async fn a_shard_that_no_disk_has_keeps_no_slot_from_moving() {
 #[tokio::test]
 async fn a_chunk_counts_as_unreadable_for_as_long_as_too_few_of_its_shards_are_good() {
     let clock = SimClock::new();
-    let fake = Fake::new(wide().raised());
-    edit_members(&fake, |cluster| cluster.disks.truncate(4));
-    let session = fake.with(State::begin);
-    for name in 1..=8 {
-        fake.put(session, name, &[]);
-    }
+    let fake = growth::stored(8);
     let undamaged = fake.disks.lock().unwrap().clone();
     for name in [1, 5] {
         fake.destroy(name);
