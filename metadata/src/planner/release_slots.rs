@@ -20,7 +20,7 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
     BeginReleases, Chunk, ChunkKey, ClusterAnswer, EndReleases, GetChunks, GetCluster, GetSessions,
-    Query, RecordMissing, SessionsAnswer, SlotRelease,
+    RecordMissing, SessionsAnswer, SlotRelease,
 };
 use cairn_world::Clock;
 use futures_util::future::join_all;
@@ -91,7 +91,8 @@ impl LeaderTask for ReleaseSlots {
     }
 
     async fn step(&mut self) -> Result<Duration, StepError> {
-        let Kind::Cluster(cluster) = self.ask(Asked::GetCluster(GetCluster {})).await? else {
+        let Kind::Cluster(cluster) = self.metadata.ask(Asked::GetCluster(GetCluster {})).await?
+        else {
             return Err(UNEXPECTED_ANSWER.into());
         };
         let health = self.metadata.health(&cluster.disks);
@@ -271,7 +272,8 @@ impl ReleaseSlots {
 
     /// Ends the releases that a walk has carried out, and notes when the next walk is due.
     async fn end_walk(&mut self, disk: DiskId, walk: &Walk) -> Result<(), MetadataError> {
-        let Kind::Cluster(cluster) = self.ask(Asked::GetCluster(GetCluster {})).await? else {
+        let Kind::Cluster(cluster) = self.metadata.ask(Asked::GetCluster(GetCluster {})).await?
+        else {
             return Err(UNEXPECTED_ANSWER);
         };
         let is_done = |one: &SlotRelease| {
@@ -322,7 +324,11 @@ impl ReleaseSlots {
     }
 
     async fn sessions(&self) -> Result<SessionsAnswer, MetadataError> {
-        match self.ask(Asked::GetSessions(GetSessions {})).await? {
+        match self
+            .metadata
+            .ask(Asked::GetSessions(GetSessions {}))
+            .await?
+        {
             Kind::Sessions(sessions) => Ok(sessions),
             _ => Err(UNEXPECTED_ANSWER),
         }
@@ -331,15 +337,14 @@ impl ReleaseSlots {
     async fn rows(&self, shards: &[ShardFound]) -> Result<Vec<Chunk>, MetadataError> {
         let chunks = shards.iter().map(|shard| ChunkKey::from(shard.chunk));
         let chunks = chunks.collect();
-        match self.ask(Asked::GetChunks(GetChunks { chunks })).await? {
+        match self
+            .metadata
+            .ask(Asked::GetChunks(GetChunks { chunks }))
+            .await?
+        {
             Kind::Chunks(rows) => Ok(rows.chunks),
             _ => Err(UNEXPECTED_ANSWER),
         }
-    }
-
-    async fn ask(&self, asked: Asked) -> Result<Kind, MetadataError> {
-        let answer = self.metadata.query(Query { query: Some(asked) }).await?;
-        answer.answer.ok_or(UNEXPECTED_ANSWER)
     }
 
     /// A command that is refused concerns rows that have changed. A later walk sees them as they are.

@@ -64,6 +64,12 @@ pub(crate) trait RepairReplica: MetadataService {
 
     /// The notes from which the replica answers `GetRepair`.
     fn repair_notes(&self) -> Arc<Mutex<RepairNotes>>;
+
+    /// Answers a query with a linearizable read.
+    async fn ask(&self, asked: Asked) -> Result<Kind, MetadataError> {
+        let answer = self.query(Query { query: Some(asked) }).await?;
+        answer.answer.ok_or(UNEXPECTED_ANSWER)
+    }
 }
 
 /// The task that rebuilds and moves shards.
@@ -137,7 +143,8 @@ impl Repair {
 
     /// Does one step. Returns whether it changed anything.
     async fn advance(&mut self) -> Result<bool, MetadataError> {
-        let Kind::Cluster(cluster) = self.ask(Asked::GetCluster(GetCluster {})).await? else {
+        let Kind::Cluster(cluster) = self.metadata.ask(Asked::GetCluster(GetCluster {})).await?
+        else {
             return Err(UNEXPECTED_ANSWER);
         };
         let health = self.metadata.health(&cluster.disks);
@@ -187,7 +194,8 @@ impl Repair {
         let now = self.clock.monotonic();
         if now >= self.deadline_due {
             self.deadline_due = now + DEADLINE_EVERY;
-            let Kind::Repair(state) = self.ask(Asked::GetRepair(GetRepair {})).await? else {
+            let Kind::Repair(state) = self.metadata.ask(Asked::GetRepair(GetRepair {})).await?
+            else {
                 return Err(UNEXPECTED_ANSWER);
             };
             self.deadline_rate = state.limit;
@@ -241,15 +249,10 @@ impl Repair {
     }
 
     async fn page(&self, asked: Asked) -> Result<ChunkPage, MetadataError> {
-        match self.ask(asked).await? {
+        match self.metadata.ask(asked).await? {
             Kind::ChunkPage(page) => Ok(page),
             _ => Err(UNEXPECTED_ANSWER),
         }
-    }
-
-    async fn ask(&self, asked: Asked) -> Result<Kind, MetadataError> {
-        let answer = self.metadata.query(Query { query: Some(asked) }).await?;
-        answer.answer.ok_or(UNEXPECTED_ANSWER)
     }
 }
 

@@ -105,7 +105,11 @@ impl Repair {
         if now < self.copying.pass_due || due.is_empty() {
             return Ok(None);
         }
-        let Kind::Sessions(sessions) = self.ask(Asked::GetSessions(GetSessions {})).await? else {
+        let Kind::Sessions(sessions) = self
+            .metadata
+            .ask(Asked::GetSessions(GetSessions {}))
+            .await?
+        else {
             return Err(UNEXPECTED_ANSWER);
         };
         let pass = self.progress.pass(&due, &sessions, seats);
@@ -225,7 +229,7 @@ impl Repair {
             sha256: seen.sha256.clone(),
         };
         let asked = GetChunks { chunks: vec![key] };
-        let Kind::Chunks(rows) = self.ask(Asked::GetChunks(asked)).await? else {
+        let Kind::Chunks(rows) = self.metadata.ask(Asked::GetChunks(asked)).await? else {
             return Err(UNEXPECTED_ANSWER);
         };
         let same = |row: &Chunk| row.live && row.incarnation == seen.incarnation;
