@@ -229,7 +229,7 @@ impl ChunkReader {
                     gather.take(read, &self.row);
                 }
                 () = self.path.clock.sleep(due.unwrap_or_default()), if due.is_some() => {
-                    waves.send_next(plan);
+                    waves.hedge(plan);
                 }
                 else => break false,
             }

@@ -1,6 +1,7 @@
 //! The storage nodes by disk, with a short memory of failures and latencies. The memory decides which disks to avoid,
 //! and how long to wait for one.
 
+mod hedge_budget;
 mod latency;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,6 +15,7 @@ use cairn_rpc::{Distance, ShardError, ShardRoutes, ShardService};
 use cairn_world::{Clock, buggify, lock};
 use futures_util::future::poll_immediate;
 
+use self::hedge_budget::HedgeBudget;
 use self::latency::Latencies;
 use crate::{traced_shards, tuning};
 
@@ -77,6 +79,7 @@ pub struct Nodes {
     /// When each disk last accepted cells.
     accepted: Mutex<BTreeMap<DiskId, Duration>>,
     latencies: Mutex<BTreeMap<DiskId, ReadLatency>>,
+    pub(crate) hedges: HedgeBudget,
 }
 
 impl Nodes {
@@ -88,6 +91,7 @@ impl Nodes {
             late: Mutex::default(),
             accepted: Mutex::default(),
             latencies: Mutex::default(),
+            hedges: HedgeBudget::default(),
         }
     }
 

@@ -62,6 +62,10 @@ pub(crate) const HEDGE_START: Duration = Duration::from_millis(250);
 pub(crate) const HEDGE_MIN: Duration = Duration::from_millis(20);
 /// Longest wait before other shards are read too. It also applies to a disk that always takes longer.
 pub(crate) const HEDGE_MAX: Duration = Duration::from_millis(250);
+/// One of so many reads may ask other shards before [`HEDGE_MAX`].
+pub(crate) const READS_PER_HEDGE: u32 = 20;
+/// Reads in a row that may do so after a quiet time.
+pub(crate) const HEDGE_BURST: u32 = 16;
 /// How long reads do not wait for a disk that is known to be slow.
 pub(crate) const SLOW_FOR: Duration = Duration::from_secs(10);
 /// Answers of a disk after which the wait is derived from its latencies.

@@ -55,6 +55,8 @@ pub(super) struct Waves<'a> {
     /// The shards of the latest wave that have not answered, each with the time at which the next wave is sent if the
     /// shard has not answered by then.
     due: BTreeMap<u8, Duration>,
+    /// The time from which the attempt hedges even if many others do.
+    overdue: Duration,
     pub(super) reads: FuturesUnordered<BoxFuture<'a, Read>>,
 }
 
@@ -81,6 +83,7 @@ impl<'a> Waves<'a> {
             wave: Wave::Wanted,
             asked: BTreeMap::new(),
             due: BTreeMap::new(),
+            overdue: path.clock.monotonic() + tuning::HEDGE_MAX,
             reads: FuturesUnordered::new(),
         }
     }
@@ -115,6 +118,7 @@ impl<'a> Waves<'a> {
 
     /// Sends the first wave, and the second one too if the first cannot be expected to suffice.
     pub(super) fn send_first(&mut self, plan: &RangePlan) {
+        self.path.nodes.hedges.earn();
         let candidates = (0..).zip(&self.slots);
         let candidates = candidates.map(|(shard, slot)| self.candidate(shard, slot));
         match Choice::new(plan, self.row.coding.data(), candidates.collect()) {
@@ -180,8 +184,19 @@ impl<'a> Waves<'a> {
         }
     }
 
+    /// Sends the next wave because a shard is late, or waits longer if too many reads have done that lately.
+    pub(super) fn hedge(&mut self, plan: &RangePlan) {
+        if self.path.nodes.hedges.spend() || self.path.clock.monotonic() >= self.overdue {
+            self.send_next(plan);
+        } else {
+            for due in self.due.values_mut() {
+                *due = self.overdue;
+            }
+        }
+    }
+
     /// Sends the next wave: asks its shards for the stripes that they have not been asked for.
-    pub(super) fn send_next(&mut self, plan: &RangePlan) {
+    fn send_next(&mut self, plan: &RangePlan) {
         let is_last = self.wave != Wave::Wanted;
         self.wave = if is_last { Wave::All } else { Wave::Expected };
         self.due.clear();

@@ -1,0 +1,54 @@
+//! Limits the share of the reads that ask further disks early.
+//!
+//! Hedging helps if one disk is slow. If all are busy, it gives them more work, which makes more reads hedge, and a load
+//! that the disks could carry becomes a queue that stays.
+
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use crate::tuning::{HEDGE_BURST, READS_PER_HEDGE};
+
+/// Counts the reads that are needed to pay for the hedges so far.
+#[derive(Debug, Default)]
+pub(crate) struct HedgeBudget {
+    owed: AtomicU32,
+}
+
+impl HedgeBudget {
+    /// Records that a read begins.
+    pub(crate) fn earn(&self) {
+        let _ = self
+            .owed
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |owed| {
+                owed.checked_sub(1)
+            });
+    }
+
+    /// Returns whether a read may hedge now, and records that it does.
+    pub(crate) fn spend(&self) -> bool {
+        let more = |owed: u32| {
+            let owed = owed + READS_PER_HEDGE;
+            (owed <= HEDGE_BURST * READS_PER_HEDGE).then_some(owed)
+        };
+        self.owed
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, more)
+            .is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_burst_only_a_small_share_of_the_reads_hedges() {
+        let budget = HedgeBudget::default();
+        (0..10_000).for_each(|_| budget.earn());
+        assert!((0..HEDGE_BURST).all(|_| budget.spend()));
+        assert!(!budget.spend(), "quiet times save up no more");
+        let hedged = (0..10 * READS_PER_HEDGE).filter(|_| {
+            budget.earn();
+            budget.spend()
+        });
+        assert_eq!(hedged.count(), 10);
+    }
+}
