@@ -79,6 +79,27 @@ fn more_loss_than_parity_is_an_error_and_never_wrong_bytes() {
 }
 
 #[test]
+fn a_disk_takes_no_writes_after_its_open_segments_were_removed() {
+    let site = Site::new(1);
+    let server = site.start();
+    make_bucket(&server.client, "shards");
+    must_put(&server.client, "shards/before", &[1; 10_000]);
+    for file in damage::segments(&site.directories[0]) {
+        std::fs::remove_file(file).unwrap();
+    }
+    eventually("the disk fails", Duration::from_secs(30), || {
+        match server.health("writes") {
+            Some(503) => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    });
+    let refused = server
+        .client
+        .send(&s3::put("shards/after", vec![2; 10_000]));
+    assert_eq!(refused.unwrap().status, 503);
+}
+
+#[test]
 fn a_damaged_shard_index_is_rebuilt_from_the_segments() {
     let site = written(1);
     let directory = site.directories.first().expect("the directory exists");

@@ -136,6 +136,7 @@ fn run_maintenance(volume: &Volume, maintenance: &Maintenance, signal: &Signal) 
         until_look = until_look.saturating_sub(pause);
         if until_look.is_zero() {
             volume.measure_space();
+            volume.check_open_segments();
             until_look = ROOM_PAUSE;
         }
         // On a full disk, clients wait for the space that this work frees.

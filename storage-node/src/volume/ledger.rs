@@ -374,6 +374,11 @@ impl Ledger {
         self.segments.values().map(units).sum::<u64>() * UNIT_U64
     }
 
+    /// The segments that are being filled.
+    pub(crate) fn being_filled(&self) -> Vec<u64> {
+        self.active.values().copied().collect()
+    }
+
     /// The bytes at the ends of the segments that are being filled.
     pub(crate) fn unfilled(&self) -> u64 {
         let filling = self

@@ -5,9 +5,9 @@ use std::io;
 
 use cairn_rpc::ShardError;
 use cairn_store::access::is_damage;
-use cairn_world::{DiskFile, Space, lock};
+use cairn_world::{Access, DiskFile, OpenMode, Space, lock};
 
-use super::files::DIR;
+use super::files::{self, DIR};
 use super::index::SegmentRow;
 use super::ledger::{Class, Phase, Place, Purpose, Segment};
 use super::{Volume, is_full};
@@ -255,6 +255,22 @@ impl Volume {
         }
         self.files.sealed(number);
         Ok(())
+    }
+
+    /// Fails the disk if somebody has removed a segment that is being filled. Writes to its open file would go on
+    /// succeeding, and be gone after the next start. Compaction must not run at the same time.
+    pub(crate) fn check_open_segments(&self) {
+        let numbers = self.ledger().being_filled();
+        for number in numbers {
+            let opened =
+                self.disk()
+                    .open(&files::name(number), OpenMode::Existing, Access::Buffered);
+            if let Err(error) = opened
+                && error.kind() == io::ErrorKind::NotFound
+            {
+                self.poison("finding an open segment", &error);
+            }
+        }
     }
 
     /// Deletes an emptied segment.
