@@ -83,7 +83,7 @@ mod slot_sizes;
 mod strays;
 mod trim_changes;
 mod unfreeze_deletion;
-mod unreadable;
+mod verified;
 pub mod voters;
 mod weigh_disks;
 

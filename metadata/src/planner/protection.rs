@@ -9,13 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_model::DiskId;
 use cairn_model::planted::{Bug, planted};
-use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
+use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey};
 use cairn_wire::metadata::Protection;
 
 use super::orders::Seats;
 use super::passes::SlotCopied;
 use super::slot_sizes::SlotSizes;
-use super::unreadable::UnreadableTotals;
 
 /// A share of all chunks of a slot is a number of such parts.
 const WHOLE: u64 = 1 << 32;
@@ -31,7 +30,6 @@ pub(super) struct ProtectionFacts<'a> {
     /// For each moving slot, by partition and number, how much is on its next disk.
     pub(super) copied: &'a BTreeMap<(u32, u8), SlotCopied>,
     pub(super) sizes: &'a SlotSizes,
-    pub(super) unreadable: &'a UnreadableTotals,
 }
 
 /// The protection of all data, and the bytes of shards that are left to write.
@@ -58,54 +56,34 @@ impl ProtectionFacts<'_> {
     pub(super) fn assess(&self, totals: &[ChunkTotal]) -> DataState {
         let mut state = DataState::default();
         let mut classes: BTreeMap<(i32, u8), Protection> = BTreeMap::new();
-        let mut add = |spare: i32, parity: u8, chunks: u64, bytes: u64| {
-            if chunks > 0 || bytes > 0 {
-                let class = classes.entry((spare, parity)).or_default();
-                class.spare = spare;
-                class.parity = parity.into();
-                class.chunks += chunks;
-                class.bytes += bytes;
-            }
-        };
         for total in totals {
-            let key = total.key;
-            let unreadable = self.unreadable_part(total);
-            add(-1, key.parity, unreadable.chunks, unreadable.bytes);
-            let row = total.row.minus(unreadable);
-            let mut shares = self.lacking_shares(&ChunkTotal { key, row }, &mut state);
+            let mut shares = self.lacking_shares(total, &mut state);
             shares.sort_unstable();
             shares.push(WHOLE);
             // The chunks up to each share lack the shards of this slot and of all later ones.
             let mut before = 0;
             for (lacking, share) in (0..shares.len()).rev().zip(shares) {
                 let between = |amount| part(amount, share) - part(amount, before);
-                add(
-                    spare(&key, lacking),
-                    key.parity,
-                    between(row.chunks),
-                    between(row.bytes),
-                );
+                let chunks = between(total.row.chunks);
+                let bytes = between(total.row.bytes);
                 before = share;
+                if chunks == 0 && bytes == 0 {
+                    continue;
+                }
+                let spare = spare(&total.key, lacking);
+                if spare < i32::from(total.key.parity) {
+                    state.degraded_chunks += chunks;
+                    state.least_spare = Some(state.least_spare.unwrap_or(spare).min(spare));
+                }
+                let class = classes.entry((spare, total.key.parity)).or_default();
+                class.spare = spare;
+                class.parity = total.key.parity.into();
+                class.chunks += chunks;
+                class.bytes += bytes;
             }
         }
-        for ((spare, parity), class) in classes {
-            if spare < i32::from(parity) {
-                state.degraded_chunks += class.chunks;
-                state.least_spare.get_or_insert(spare);
-            }
-            state.protection.push(class);
-        }
+        state.protection = classes.into_values().collect();
         state
-    }
-
-    /// The chunks of a total that no rebuild can help. Some may have been deleted since they were noted.
-    fn unreadable_part(&self, total: &ChunkTotal) -> TotalRow {
-        let noted = self.unreadable.get(&total.key).copied().unwrap_or_default();
-        if noted.chunks < total.row.chunks {
-            noted
-        } else {
-            total.row
-        }
     }
 
     /// For each shard, the share of the chunks that lack it. Adds the work on these shards to `state`.

@@ -86,6 +86,7 @@ impl LeaderTask for RecheckDisks {
             Some(stage) => stage,
             None => {
                 self.forget_checks_before_arrivals().await?;
+                self.metadata.note_rechecked(&self.checked);
                 self.doubted = self.unchecked();
                 if self.doubted.is_empty() {
                     return Ok(Self::POLL);

@@ -36,7 +36,7 @@ use super::orders::{Seats, Subject};
 use super::rebuilder::OrderSender;
 use super::repair_rate::RatePacer;
 use super::repair_state::RepairNotes;
-use super::unreadable::UnreadableChunks;
+use super::verified::VerifiedChunks;
 use crate::disk_health::{DiskHealth, HealthMap};
 use crate::service::UNEXPECTED_ANSWER;
 use copying::CopyState;
@@ -92,7 +92,7 @@ pub(super) struct Repair {
     walking: bool,
     /// Where that walk continues; empty: at the front.
     walked: Bytes,
-    unreadable: UnreadableChunks,
+    verified: VerifiedChunks,
 }
 
 impl LeaderTask for Repair {
@@ -106,7 +106,7 @@ impl LeaderTask for Repair {
         self.copying = CopyState::default();
         self.resting.clear();
         self.walked.clear();
-        self.unreadable = UnreadableChunks::default();
+        self.verified = VerifiedChunks::default();
         *lock(&self.notes) = RepairNotes::default();
     }
 
@@ -137,7 +137,7 @@ impl Repair {
             resting: BTreeMap::new(),
             walking: false,
             walked: Bytes::new(),
-            unreadable: UnreadableChunks::default(),
+            verified: VerifiedChunks::default(),
         }
     }
 
@@ -181,7 +181,7 @@ impl Repair {
     fn show_progress(&self) {
         let mut notes = lock(&self.notes);
         notes.progress.clone_from(&self.progress);
-        notes.unreadable.clone_from(self.unreadable.totals());
+        notes.verified.clone_from(self.verified.totals());
     }
 
     /// The bytes per second that may be written now, or 0 for no limit. Drops a deadline that has passed when no work is

@@ -16,7 +16,7 @@ use super::placement::{self, disk_id};
 use super::protection::{DataState, ProtectionFacts};
 use super::repair_rate::{self, RateMeter};
 use super::slot_sizes::SlotSizes;
-use super::unreadable::UnreadableTotals;
+use super::verified::VerifiedTotals;
 use crate::disk_health::HealthMap;
 
 /// How long a rebuild that failed is reported.
@@ -44,7 +44,7 @@ pub(crate) struct RepairNotes {
     /// As in [`AbsenceFacts`].
     pub(super) lacking: u64,
     pub(super) failures: BTreeMap<DiskId, RebuildFailure>,
-    pub(super) unreadable: UnreadableTotals,
+    pub(super) verified: VerifiedTotals,
 }
 
 /// All that the state of the repair follows from.
@@ -116,7 +116,6 @@ impl RepairFacts<'_> {
             emptying: &disks_of(&answer.away, |one| one.remedy() == Remedy::Emptying),
             copied: &copied.collect(),
             sizes: &sizes,
-            unreadable: &notes.unreadable,
         };
         if answer.counting {
             let by_table = facts.assess(&self.one_chunk_each()).least_spare;
@@ -124,7 +123,13 @@ impl RepairFacts<'_> {
             answer.least_spare = by_table.into_iter().chain(listed).min();
             return;
         }
-        let state: DataState = facts.assess(self.totals);
+        let totals = notes.verified.refine(self.totals);
+        let suspect = totals.iter().filter(|total| total.key.suspect);
+        let unverified: u64 = suspect.map(|total| total.row.chunks).sum();
+        if unverified > 0 {
+            answer.obstacles.push(format!("Damaged chunks that have not been verified yet may survive less than is shown: {unverified}."));
+        }
+        let state: DataState = facts.assess(&totals);
         let planned = (notes.remaining.iter()).filter(|step| !away.contains(&step.from));
         let planned: u64 = planned
             .map(|step| sizes.of(step.partition, step.slot))
@@ -227,7 +232,9 @@ impl RepairFacts<'_> {
                 "Slots wait for disk {disk}, which is away. Bring it back, or declare it lost."
             ));
         }
-        let is_recent = |failure: &RebuildFailure| failure.at + FAILURE_SHOWN > self.now;
+        let has_work = !moving.is_empty() || self.least_spare_listed.is_some();
+        let is_recent =
+            |failure: &RebuildFailure| has_work && failure.at + FAILURE_SHOWN > self.now;
         let failures = notes
             .failures
             .iter()

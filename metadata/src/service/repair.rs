@@ -1,9 +1,11 @@
 //! What a replica knows about repair: for the leader's task, and for the answer to `GetRepair`.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use cairn_model::DiskId;
 use cairn_rpc::MetadataError;
 use cairn_state::apply::ApplyError;
 use cairn_state::keyspace::chunk_index::ChunkTotal;
@@ -52,11 +54,22 @@ impl Metadata {
             now_ms: self.clock.wall(),
         };
         let notes = lock(&self.repair_notes).clone();
+        let mut answer = facts.answer(notes);
+        let is_ready = |disk: &DiskId| matches!(health.get(disk), Some(DiskHealth::Ready { .. }));
+        let unchecked = self
+            .reports
+            .unchecked()
+            .into_iter()
+            .filter(is_ready)
+            .count();
+        if unchecked > 0 {
+            answer.obstacles.push(format!("Disks that may have lost shards are still being checked, so the data may survive less than is shown: {unchecked}."));
+        }
         let room = self.host.room();
         Ok(RepairAnswer {
             refuses_small_objects: room < Room::Contents,
             refuses_objects: room < Room::Rows,
-            ..facts.answer(notes)
+            ..answer
         })
     }
 
@@ -75,6 +88,11 @@ impl Metadata {
             }
         }
         health
+    }
+
+    /// Notes the doubts for which disks have been rechecked.
+    pub(crate) fn note_rechecked(&self, doubts: &BTreeMap<DiskId, u64>) {
+        self.reports.note_rechecked(doubts);
     }
 
     async fn read_rows<T: Send + 'static>(

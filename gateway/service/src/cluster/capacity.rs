@@ -88,7 +88,8 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
 fn measure(space: &mut DiskSpace, report: &ReportInfo, sharers: u64) {
     space.total = report.total / sharers;
     if let Some(usable) = report.usable {
-        space.usable = usable;
+        // Other files can take the reserve, but what is stored still fits.
+        space.usable = usable.max(report.used.min(space.total));
         space.free = usable.saturating_sub(report.used).min(report.free);
     } else {
         space.usable = space.total;

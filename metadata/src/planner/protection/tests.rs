@@ -37,7 +37,6 @@ fn assess(
         emptying: &BTreeSet::from([id(1)]),
         copied: &copied.collect(),
         sizes: &SlotSizes::new(totals),
-        unreadable: &UnreadableTotals::new(),
     };
     facts.assess(totals)
 }

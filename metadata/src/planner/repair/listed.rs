@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::limits;
-use cairn_rpc::MetadataError;
+use cairn_rpc::{MetadataError, Rebuild};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{ClusterAnswer, GetMissingShards, RecordRepairBatch, RecordRepairs};
@@ -13,7 +13,7 @@ use futures_util::future::try_join_all;
 
 use super::{REST, Repair, page_size};
 use crate::planner::orders::{Seats, Subject};
-use crate::planner::rebuilder::{CountedShards, RebuildOutcome, good_bytes};
+use crate::planner::rebuilder::{CountedShards, OrderResult, RebuildOutcome, good_bytes};
 
 /// Pages that one step reads to find a chunk that can be repaired now.
 pub(super) const PAGES: usize = 8;
@@ -54,11 +54,11 @@ impl Repair {
             if self.walking {
                 self.walked = after.clone();
                 for subject in &listed {
-                    self.unreadable
+                    self.verified
                         .refresh(subject.incarnation(), subject.suspect_total());
                 }
                 if after.is_empty() {
-                    self.unreadable.end_walk();
+                    self.verified.end_walk();
                 }
             }
             let mut bytes = 0;
@@ -97,16 +97,19 @@ impl Repair {
             .await;
         self.pacer.spend(good_bytes(&results));
         let mut good: BTreeMap<usize, BTreeSet<u8>> = BTreeMap::new();
+        let (done, failed): (Vec<_>, Vec<_>) = results
+            .into_iter()
+            .partition(|result| result.outcome == RebuildOutcome::Good);
+        for result in done {
+            good.entry(result.place).or_default().insert(result.shard);
+        }
         let mut lost = BTreeMap::new();
-        for result in results {
-            match result.outcome {
-                RebuildOutcome::Good => {
-                    good.entry(result.place).or_default().insert(result.shard);
-                }
-                RebuildOutcome::Lost => {
-                    lost.insert(result.place, result.shard);
-                }
-                RebuildOutcome::Failed => {}
+        let mut bad: BTreeMap<usize, u32> = BTreeMap::new();
+        for result in self.without_intact_parity(subjects, failed).await {
+            *bad.entry(result.place).or_default() |=
+                1_u32.checked_shl(result.shard.into()).unwrap_or(0);
+            if result.outcome == RebuildOutcome::Lost {
+                lost.insert(result.place, result.shard);
             }
         }
         let mut records = Vec::new();
@@ -121,12 +124,15 @@ impl Repair {
             }
             if let Some(shard) = lost.get(&place) {
                 self.note_lost(subject, *shard).await?;
-                self.unreadable
-                    .insert(subject.incarnation(), subject.suspect_total());
-            } else if good.len() >= usize::from(subject.suspect_total().key.data) {
-                self.unreadable.remove(subject.incarnation());
             }
             let is_whole = good.len() == subject.wanted().len();
+            if subject.row().suspect && !is_whole {
+                let bad = bad.remove(&place).unwrap_or(0);
+                self.verified
+                    .insert(subject.incarnation(), subject.suspect_total(), bad);
+            } else {
+                self.verified.remove(subject.incarnation());
+            }
             if !is_whole && self.resting.len() < RESTING_MAX {
                 // The pause begins now, because the rebuilds may have taken longer than it lasts.
                 let until = self.clock.monotonic() + REST;
@@ -137,6 +143,32 @@ impl Repair {
         let recorded = self.record(cluster, records).await?;
         let cleared = self.propose_all(clears).await?;
         Ok(recorded || cleared.contains(&true))
+    }
+
+    /// Leaves out the parity shards that pass their own checksums. Their orders have only failed because too few other
+    /// shards are left to compute them again.
+    async fn without_intact_parity(
+        &self,
+        subjects: &[Subject<'_>],
+        mut failed: Vec<OrderResult>,
+    ) -> Vec<OrderResult> {
+        let mut orders = Vec::new();
+        failed.retain(|result| {
+            let order = subjects
+                .get(result.place)
+                .and_then(|subject| subject.order(result.shard));
+            let is_computed =
+                |order: &Rebuild| order.thorough && usize::from(order.shard) >= order.coding.data();
+            let Some(mut order) = order.filter(is_computed) else {
+                return true;
+            };
+            order.thorough = false;
+            orders.push((result.place, order));
+            false
+        });
+        failed.extend(self.sender.send(orders, CountedShards::Written).await);
+        failed.retain(|result| result.outcome != RebuildOutcome::Good);
+        failed
     }
 
     /// Records that shards are no longer missing. Returns whether any row has changed.

@@ -280,7 +280,9 @@ impl ShardRebuild for Nodes {
             std::future::pending::<()>().await;
         }
         let record = (order.chunk, order.incarnation, order.shard);
-        if fake.holds(order.disk, record) {
+        let is_there = fake.holds(order.disk, record);
+        let is_computed = order.thorough && order.shard >= 2;
+        if is_there && !is_computed {
             return Ok(Rebuilt::Found);
         }
         let good: BTreeSet<u8> = (order.sources.iter())
@@ -293,6 +295,9 @@ impl ShardRebuild for Nodes {
                 return Err(ShardError::Unavailable("a source is away".to_owned()));
             }
             return Err(ShardError::Missing);
+        }
+        if is_there {
+            return Ok(Rebuilt::Found);
         }
         let mut disks = fake.disks.lock().unwrap();
         let Some(held) = disks.get_mut(&order.disk) else {
@@ -607,8 +612,8 @@ async fn the_pause_begins_after_the_rebuild() {
     fake.put(session, 1, &[3]);
     fake.destroy(1);
     *fake.slow.lock().unwrap() = Some(clock.clone());
-    // After the first failure the chunk is suspect, so the second attempt tries all four shards.
-    for tried in [1, 1, 5] {
+    // After the first failure the chunk is suspect, so the second attempt tries all four shards, and its parity twice.
+    for tried in [1, 1, 7] {
         assert!(!repair.advance().await.unwrap());
         assert_eq!(fake.orders.lock().unwrap().len(), tried);
         clock.advance(REST / 2);

@@ -74,5 +74,41 @@ async fn a_chunk_counts_as_unreadable_for_as_long_as_too_few_of_its_shards_are_g
         0,
         "the other was uploaded again"
     );
-    assert!(repair.unreadable.totals().is_empty());
+    assert_eq!(repair.verified.totals(), VerifiedChunks::default().totals());
+}
+
+#[tokio::test]
+async fn damaged_shards_and_disks_that_are_away_add_up() {
+    // The coding is 2+2, and disks 3 and 4 have the parity.
+    let cases: [(&[u8], &[u8], i32); 4] = [
+        (&[1, 2], &[3], -1),
+        (&[3, 4], &[1], -1),
+        (&[], &[1, 2], 0),
+        (&[2], &[1], 1),
+    ];
+    for (damaged, away, spare) in cases {
+        let clock = SimClock::new();
+        let fake = growth::stored(1);
+        for name in damaged {
+            fake.disks
+                .lock()
+                .unwrap()
+                .insert(id(*name), BTreeSet::new());
+        }
+        for name in away {
+            fake.down.lock().unwrap().insert(id(*name));
+            let silent = DiskHealth::Silent(Duration::from_secs(20));
+            fake.health.lock().unwrap().insert(id(*name), silent);
+        }
+        fake.suspect(1);
+        let warnings = || fake.answer(&clock).obstacles.concat();
+        assert!(warnings().contains("not been verified"));
+        settle(&mut fake.repair(&clock), &clock).await;
+        assert_eq!(
+            fake.answer(&clock).least_spare,
+            Some(spare),
+            "{damaged:?}, {away:?}"
+        );
+        assert!(!warnings().contains("not been verified"));
+    }
 }
