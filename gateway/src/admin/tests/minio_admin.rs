@@ -105,7 +105,8 @@ async fn a_document_must_be_encrypted_for_the_caller() {
 #[tokio::test]
 async fn a_policy_that_is_too_long_is_refused_for_its_length() {
     let site = Site::new(1, 0);
-    let resources = vec!["arn:aws:s3:::bucket/a-folder-with-a-long-name/*"; 1_000];
+    let folder = |number: u32| format!("arn:aws:s3:::bucket/folder-{number}/*");
+    let resources: Vec<String> = (0..1_000).map(folder).collect();
     let statement =
         serde_json::json!({"Effect": "Allow", "Action": "s3:GetObject", "Resource": resources});
     let policy = serde_json::json!({"Version": "2012-10-17", "Statement": [statement]});
