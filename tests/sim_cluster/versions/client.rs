@@ -220,6 +220,12 @@ impl Client {
             let metadata = &self.shared.metadata;
             let sent = metadata.propose(session, self.operations, command.clone());
             match sent.await {
+                // The leader could not date the command, so it has proposed no entry.
+                Ok(reply)
+                    if reply.refusal() == Refusal::ClockSuspended && !reply.detail.is_empty() =>
+                {
+                    tokio::time::sleep(BEFORE_RETRY).await;
+                }
                 Ok(reply) if reply.refusal() == Refusal::SessionEnded => {
                     self.session = None;
                     return None;
