@@ -1,11 +1,84 @@
 //! Prints to the terminal: results to standard output, logs and errors to standard error. No other module prints.
 
-use std::io::{IsTerminal as _, Write as _};
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::io::{IsTerminal as _, Write};
+use std::os::fd::AsFd;
+use std::sync::{Arc, OnceLock};
 
 use cairn_model::typed;
+use rustix::fs::{FileType, fstat};
 
 use crate::log_lines::LogLines;
+use crate::output_queue::OutputQueue;
 use crate::{Fatal, log_filter};
+
+/// The outputs of a process that serves requests. Other commands wait for their readers.
+static QUEUES: OnceLock<Queues> = OnceLock::new();
+
+struct Queues {
+    output: Arc<OutputQueue>,
+    errors: Arc<OutputQueue>,
+}
+
+/// Makes the process independent of the readers of its outputs: it loses lines instead of waiting for them.
+///
+/// # Errors
+/// A thread cannot be started.
+pub(crate) fn detach() -> std::io::Result<()> {
+    let queues = Queues {
+        output: queue("standard output", std::io::stdout)?,
+        errors: queue("standard error", std::io::stderr)?,
+    };
+    QUEUES.get_or_init(|| queues);
+    // The usual hook would wait for the reader, and the abort after it would lose the last lines.
+    std::panic::set_hook(Box::new(|panic| {
+        let thread = std::thread::current();
+        let name = thread.name().unwrap_or_default();
+        notice(format_args!("thread '{name}' {panic}"));
+        let backtrace = Backtrace::capture();
+        if backtrace.status() == BacktraceStatus::Captured {
+            notice(backtrace);
+        }
+    }));
+    Ok(())
+}
+
+fn queue<W: Write + AsFd + 'static>(
+    name: &'static str,
+    output: fn() -> W,
+) -> std::io::Result<Arc<OutputQueue>> {
+    let kind = fstat(output()).map(|found| FileType::from_raw_mode(found.st_mode));
+    OutputQueue::start(
+        kind == Ok(FileType::RegularFile),
+        move |line| output().write_all(line),
+        move |lines| tracing::warn!(lines, "lines were lost because {name} did not take them"),
+    )
+}
+
+/// Waits a short time for the lines that have not been written.
+pub(crate) fn flush() {
+    if let Some(queues) = QUEUES.get() {
+        queues.errors.flush();
+        queues.output.flush();
+    }
+}
+
+/// Standard error. It takes whole lines and never fails, because the logger would panic when it reports that.
+struct Errors;
+
+impl Write for Errors {
+    fn write(&mut self, line: &[u8]) -> std::io::Result<usize> {
+        match QUEUES.get() {
+            Some(queues) => queues.errors.push(line),
+            None => drop(std::io::stderr().write_all(line)),
+        }
+        Ok(line.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
 
 /// Starts logging to standard error. `CAIRN_LOG` sets the filter, by default `info`. `CAIRN_LOG_FORMAT=json` selects
 /// JSON.
@@ -16,7 +89,7 @@ pub(crate) fn init_logs() -> Result<(), Fatal> {
     let variable = |name| std::env::var(name).unwrap_or_default();
     let builder = tracing_subscriber::fmt()
         .with_env_filter(log_filter::read(&variable(log_filter::VARIABLE))?)
-        .with_writer(std::io::stderr);
+        .with_writer(|| Errors);
     let format = variable("CAIRN_LOG_FORMAT");
     match typed::unquoted(&format).to_ascii_lowercase().as_str() {
         "json" => {
@@ -40,7 +113,14 @@ pub(crate) fn init_logs() -> Result<(), Fatal> {
 
 /// Prints a line to standard output. A closed pipe, as with `| head`, is not an error.
 pub(crate) fn line(text: impl std::fmt::Display) {
-    let _ = writeln!(std::io::stdout().lock(), "{text}");
+    let Some(queues) = QUEUES.get() else {
+        let _ = writeln!(std::io::stdout().lock(), "{text}");
+        return;
+    };
+    // Both outputs often have one reader, who should get the lines in their order.
+    queues.errors.flush();
+    queues.output.push(format!("{text}\n").as_bytes());
+    queues.output.flush();
 }
 
 /// Prints the names of the columns that follow, if a person reads them. Programs get the lines alone.
@@ -56,9 +136,9 @@ pub(crate) fn output() -> std::io::StdoutLock<'static> {
 }
 
 /// Prints what the user should know besides the results.
-#[expect(clippy::print_stderr, reason = "the program's own output")]
 pub(crate) fn notice(text: impl std::fmt::Display) {
-    eprintln!("{text}");
+    let _ = Errors.write_all(format!("{text}\n").as_bytes());
+    flush();
 }
 
 /// Replaces the last line of the terminal, if standard error is one.
@@ -104,9 +184,8 @@ fn is_yes(answer: &str, if_empty: bool) -> bool {
 }
 
 /// Prints the error that ends the program.
-#[expect(clippy::print_stderr, reason = "the program's own output")]
 pub(crate) fn error(error: &Fatal) {
-    eprintln!("cairn: {error}");
+    notice(format_args!("cairn: {error}"));
 }
 
 #[cfg(test)]

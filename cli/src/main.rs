@@ -20,6 +20,7 @@ mod manual;
 mod minio;
 mod notices;
 mod open_files;
+mod output_queue;
 mod profile;
 mod repeated_lines;
 mod restore;
@@ -42,7 +43,7 @@ use cairn_node::{Fatal, gateway, server, storage_node, witness};
 
 fn main() -> ExitCode {
     let args = command_line::read();
-    if let Err(error) = console::init_logs().and_then(|()| dev::follow_parent()) {
+    if let Err(error) = prepare(&args.command) {
         console::error(&error);
         return ExitCode::FAILURE;
     }
@@ -82,6 +83,7 @@ fn main() -> ExitCode {
             block_on(witness::run(arguments.settings(), notices::witness))
         }
     };
+    console::flush();
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -89,6 +91,19 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// Prepares the outputs of the process, and ties it to a parent that asks for that.
+fn prepare(command: &Command) -> Result<(), Fatal> {
+    if let Command::Server(_)
+    | Command::StorageNode(_)
+    | Command::Gateway(_)
+    | Command::Witness(_) = command
+    {
+        console::detach().map_err(|error| Fatal::new("the log", error))?;
+    }
+    console::init_logs()?;
+    dev::follow_parent()
 }
 
 /// How long the end of a process waits for calls of the operating system that block.

@@ -5,8 +5,10 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+
+use rustix::fs::{Mode, OFlags};
 
 use crate::Fatal;
 
@@ -42,6 +44,12 @@ impl AuditFile {
 }
 
 fn append(path: &Path) -> io::Result<File> {
+    // Opening a named pipe waits until it has a reader, so it gets one for this moment.
+    let is_pipe = path
+        .metadata()
+        .is_ok_and(|found| found.file_type().is_fifo());
+    let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let _reader = is_pipe.then(|| rustix::fs::open(path, flags, Mode::empty()));
     let mut options = OpenOptions::new();
     options.append(true).create(true).mode(MODE).open(path)
 }

@@ -51,6 +51,7 @@ mod sites;
 mod start;
 mod tls;
 mod traces;
+mod unwritable_logs;
 mod usage;
 mod variables;
 mod version;
