@@ -387,6 +387,15 @@ pub(crate) struct ScrubArgs {
     pub(crate) scrub_period: Duration,
 }
 
+/// The option for memory, which all processes of a cluster have.
+#[derive(Debug, Parser)]
+pub(crate) struct MemoryArgs {
+    /// Memory that the process may use, for example 512MiB; at least 256MiB. Caches, buffers and the numbers of connections
+    /// and uploads follow from it. By default the limit of the container or service, or half of the machine's memory
+    #[arg(long, value_name = "SIZE", env = "CAIRN_MEMORY", value_parser = Setting(parse::memory))]
+    pub(crate) memory: Option<u64>,
+}
+
 /// The option for the master key. The key itself can only be in the environment, because other users see command lines.
 #[derive(Debug, Default, Parser)]
 pub(crate) struct MasterKeyArgs {
@@ -410,6 +419,8 @@ pub(crate) struct ServerArgs {
     pub(crate) serve: ServeArgs,
     #[command(flatten)]
     pub(crate) master_key: MasterKeyArgs,
+    #[command(flatten)]
+    pub(crate) memory: MemoryArgs,
     #[command(flatten)]
     pub(crate) new_store: NewStoreArgs,
     /// Serve HTTPS with the files public.crt and private.key of this directory, as MinIO does
@@ -437,6 +448,7 @@ impl ServerArgs {
             dirs: self.dirs,
             keep_free: self.store.keep_free,
             scrub_period: self.scrub.scrub_period,
+            memory: self.memory.memory,
             serve: self.serve.settings(ConsoleAddress::Default),
             bootstrap: self.bootstrap,
             buckets: self.new_store.buckets(),
@@ -502,6 +514,8 @@ pub(crate) struct StorageNodeArgs {
     pub(crate) store: StoreArgs,
     #[command(flatten)]
     pub(crate) scrub: ScrubArgs,
+    #[command(flatten)]
+    pub(crate) memory: MemoryArgs,
     /// Keep a replica of the metadata and vote
     #[arg(long)]
     pub(crate) metadata: bool,
@@ -542,6 +556,7 @@ impl StorageNodeArgs {
             keep_free: self.store.keep_free,
             scrub_period: self.scrub.scrub_period,
             listen: self.listen,
+            memory: self.memory.memory,
             tcp_port: self.tcp_port,
             zone: self.zone,
             is_voter: self.metadata,
@@ -586,6 +601,8 @@ pub(crate) struct GatewayArgs {
     pub(crate) dir: PathBuf,
     #[command(flatten)]
     pub(crate) serve: ServeArgs,
+    #[command(flatten)]
+    pub(crate) memory: MemoryArgs,
     /// Zone of the gateway
     #[arg(long, default_value = "", env = "CAIRN_ZONE", value_parser = setting::word())]
     pub(crate) zone: String,
@@ -599,6 +616,7 @@ impl GatewayArgs {
         GatewaySettings {
             token: self.join.token(),
             dir: self.dir,
+            memory: self.memory.memory,
             serve: self.serve.settings(ConsoleAddress::Off),
             zone: self.zone,
             build: version::build_name(),

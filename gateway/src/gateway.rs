@@ -144,6 +144,7 @@ impl Gateway {
             disks,
             old_store: import.clone(),
             hashing: Hashing::start(settings.hash_threads),
+            memory: settings.memory,
             encrypts: settings.encrypts,
             vault: vault.clone().map(|vault| vault as Arc<dyn KeyService>),
         };

@@ -54,10 +54,11 @@ mod fakes;
 
 pub use cairn_admin::minio_admin::DISABLED_TAG;
 pub use cairn_admin::{BaseUrl, ConsoleSettings, ProviderSettings, typed};
+pub use cairn_data::memory::RequestMemory;
 pub use cairn_policy::AddressRange;
 pub use cairn_remote::notifications::NotificationTarget;
 pub use cairn_remote::{Collector, OutboundProxy, TraceExporter, VaultNamespace, VaultSettings};
 pub use gateway::Gateway;
 pub use members::{MemberState, MemberWatch};
 pub use metrics::names::MetricsToken;
-pub use settings::Settings;
+pub use settings::{ConnectionLimits, Settings};

@@ -10,6 +10,7 @@
 //! directly. A [`Connection`](connection::Connection) around each socket enforces the limits that
 //! hyper does not have.
 
+mod buffers;
 mod connection;
 mod expectation;
 mod framing;
@@ -29,19 +30,16 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use cairn_admin::Console;
-use cairn_model::limits;
+use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 
+use self::buffers::BufferSizes;
 use self::spelling::Spelling;
 pub(crate) use self::takeover::Takeover;
 use crate::gateway::Gateway;
 use crate::tls::Tls;
 use crate::tuning;
-
-/// The size of hyper's buffer, per connection and direction. hyper writes this much at once, and each write wakes the
-/// client or its proxy.
-pub(crate) const BUFFER_LEN: usize = 256 << 10;
 
 /// A port that accepts connections.
 #[derive(Clone, Debug)]
@@ -53,6 +51,10 @@ struct Port {
     connections: Arc<Semaphore>,
     /// Limits the number of HTTP/2 requests on all connections.
     streams: Arc<Semaphore>,
+    /// Limits the number of connections with large buffers.
+    large_buffers: Arc<Semaphore>,
+    /// The buffers of the connection, once one was accepted.
+    buffers: BufferSizes,
     /// The web console, on its own port.
     console: Option<Arc<Console>>,
     /// The spelling of header names in HTTP/1 responses.
@@ -103,11 +105,14 @@ impl Gateway {
         shutdown: impl Future<Output = ()> + Send,
     ) -> io::Result<()> {
         let (end, ending) = watch::channel(false);
+        let limits = self.inner.settings.connections;
         let port = Port {
             gateway: self.clone(),
             tls,
-            connections: Arc::new(Semaphore::new(limits::CONNECTIONS_MAX)),
-            streams: Arc::new(Semaphore::new(limits::STREAMS_MAX)),
+            connections: Arc::new(Semaphore::new(limits.clients)),
+            streams: Arc::new(Semaphore::new(limits.streams)),
+            large_buffers: Arc::new(Semaphore::new(limits.large_buffers)),
+            buffers: BufferSizes::LARGE,
             console: None,
             spelling: Arc::new(Spelling::learn().await.map_err(io::Error::other)?),
             peer: None,
@@ -165,8 +170,9 @@ impl Port {
     /// Returns the port of the web console, if there is one.
     fn console_port(&self) -> Option<(Self, TcpListener)> {
         let console = self.gateway.inner.console.get()?;
+        let limits = self.gateway.inner.settings.connections;
         let port = Self {
-            connections: Arc::new(Semaphore::new(limits::CONSOLE_CONNECTIONS_MAX)),
+            connections: Arc::new(Semaphore::new(limits.console)),
             console: Some(Arc::clone(console)),
             ..self.clone()
         };
@@ -176,6 +182,9 @@ impl Port {
     /// Accepts connections up to the limit. It never returns.
     async fn accept(&self, listener: &TcpListener, stopping: &watch::Receiver<bool>) {
         let inner = &self.gateway.inner;
+        if let Err(error) = SockRef::from(listener).listen(tuning::ACCEPT_QUEUE) {
+            tracing::debug!(%error, "failed to lengthen the queue of a port");
+        }
         loop {
             let Ok(place) = Arc::clone(&self.connections).acquire_owned().await else {
                 return;
@@ -191,9 +200,16 @@ impl Port {
                 }
             };
             let open = inner.metrics.connections.hold();
+            let large = Arc::clone(&self.large_buffers).try_acquire_owned().ok();
+            let buffers = if large.is_some() {
+                BufferSizes::LARGE
+            } else {
+                BufferSizes::SMALL
+            };
             let port = Self {
                 // A socket for both families shows IPv4 addresses in the form of IPv6.
                 peer: Some(peer.ip().to_canonical()),
+                buffers,
                 ..self.clone()
             };
             let connection = port.connection(stream, stopping.clone());
@@ -205,7 +221,7 @@ impl Port {
                     },
                     Ok(_) = ending.wait_for(|end| *end) => {}
                 }
-                drop((place, open));
+                drop((place, open, large));
             });
         }
     }
@@ -217,6 +233,9 @@ impl Port {
     ) -> Result<(), protocol::Ended> {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "failed to set TCP_NODELAY");
+        }
+        if let Err(error) = self.buffers.apply(&stream) {
+            tracing::debug!(%error, "failed to set TCP_NOTSENT_LOWAT");
         }
         match self.tls.clone() {
             None => self.plain(stream, stopping).await,

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use cairn_data::memory::RequestMemory;
+use cairn_model::limits;
 use cairn_policy::AddressRange;
 use cairn_remote::VaultSettings;
 use cairn_remote::notifications::NotificationTarget;
@@ -50,6 +52,34 @@ pub struct Settings {
     /// The threads that compute the MD5 and the SHA-256 of long bodies. With 0, each upload hashes its body itself, as
     /// simulations need it.
     pub hash_threads: usize,
+    /// The memory for the bodies of requests and responses.
+    pub memory: RequestMemory,
+    /// How many clients are served at the same time.
+    pub connections: ConnectionLimits,
+}
+
+/// How many connections a gateway serves. Further ones wait in the queue of their port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ConnectionLimits {
+    /// The connections to the S3 port.
+    pub clients: usize,
+    /// The connections to the web console.
+    pub console: usize,
+    /// The HTTP/2 requests on all connections. Further ones get `SlowDown`.
+    pub streams: usize,
+    /// The connections that get large buffers. Further ones get small buffers.
+    pub large_buffers: usize,
+}
+
+impl Default for ConnectionLimits {
+    fn default() -> Self {
+        Self {
+            clients: limits::CONNECTIONS_MAX,
+            console: limits::CONSOLE_CONNECTIONS_MAX,
+            streams: limits::STREAMS_MAX,
+            large_buffers: limits::CONNECTIONS_MAX,
+        }
+    }
 }
 
 impl Default for Settings {
@@ -73,6 +103,8 @@ impl Default for Settings {
             witness_private_addresses: false,
             metrics_token: None,
             hash_threads: 0,
+            memory: RequestMemory::default(),
+            connections: ConnectionLimits::default(),
         }
     }
 }

@@ -29,6 +29,8 @@ pub(crate) const SESSIONS_END: Duration = Duration::from_secs(10);
 pub(crate) const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The server discards data for at most this many periods of [`LINGER_TIMEOUT`], which is half a minute.
 pub(crate) const LINGER_CHECKS_MAX: u32 = 6;
+/// The connections that may wait until they are accepted. Linux allows no more than `net.core.somaxconn`.
+pub(crate) const ACCEPT_QUEUE: i32 = 4_096;
 /// The pause after the server failed to accept a connection.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 

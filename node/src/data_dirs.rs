@@ -26,6 +26,7 @@ use cairn_store::{LsmSettings, LsmStore, OrderedStore, StoreError};
 use cairn_world::real::RealDisk;
 use cairn_world::{Disk, Entropy};
 
+use crate::budget::ProcessBudget;
 use crate::files::{self, PRIVATE};
 use crate::identity::Directories;
 use crate::member::{World, node_dir};
@@ -44,6 +45,7 @@ pub(crate) fn storage_node(
     directories: &Directories,
     keep_free: u8,
     scrub_period: Duration,
+    budget: ProcessBudget,
     world: &World,
 ) -> Result<StorageNode, Fatal> {
     let (mut sources, mut dirs) = (Vec::new(), Vec::new());
@@ -54,7 +56,10 @@ pub(crate) fn storage_node(
                 smallest = smallest.min(total);
                 sources.push(DiskSource {
                     disk: Arc::new(disk),
-                    index: Box::new(SegmentIndex(dir.join(INDEX))),
+                    index: Box::new(SegmentIndex {
+                        dir: dir.join(INDEX),
+                        settings: budget.index_store(),
+                    }),
                 });
                 dirs.push(dir);
             }
@@ -69,6 +74,8 @@ pub(crate) fn storage_node(
     }
     let settings = StorageSettings {
         scrub_period,
+        upload_memory: budget.uploads_of_disk(),
+        open_segments: budget.cached_files(StorageSettings::default().open_segments),
         ..settings(smallest, keep_free)
     };
     let node = StorageNode::open_with_clock(
@@ -304,6 +311,7 @@ fn is_store(name: &std::ffi::OsStr) -> bool {
 pub(crate) async fn raft_host<T: RaftTransport>(
     metadata_dir: MetadataDir,
     keep_free: u8,
+    budget: ProcessBudget,
     mut settings: RaftSettings,
     world: &World,
     transport: T,
@@ -314,7 +322,11 @@ pub(crate) async fn raft_host<T: RaftTransport>(
     let space = disk.space().map_err(|error| fail(&error))?;
     space_out_snapshots(&mut settings, space.total);
     settings.keep_free = self::settings(space.total, keep_free).metadata_room(space.total);
-    let stores = Arc::new(StoreGenerations(dir.clone()));
+    settings.journal.cache_len = settings.journal.cache_len.min(budget.metadata_cache());
+    let stores = Arc::new(StoreGenerations {
+        dir: dir.clone(),
+        budget,
+    });
     let machine = Box::new(Machine);
     let (clock, entropy) = (Arc::clone(&world.clock), Arc::clone(&world.entropy));
     RaftHost::open(settings, disk, clock, entropy, stores, machine, transport)
@@ -366,34 +378,43 @@ fn made(dir: &Path) -> Result<&Path, Fatal> {
 
 /// The ordered stores of a metadata replica, beside its journal.
 #[derive(Debug)]
-struct StoreGenerations(PathBuf);
+struct StoreGenerations {
+    dir: PathBuf,
+    budget: ProcessBudget,
+}
 
 impl StoreFactory for StoreGenerations {
     fn open(&self, name: &str) -> Result<Arc<dyn OrderedStore>, StoreError> {
         let settings = LsmSettings {
-            cache_bytes: 256 << 20,
-            write_buffer_bytes: 32 << 20,
             apart: Some(InlineKey::PREFIX),
+            ..self.budget.metadata_store()
         };
-        Ok(Arc::new(LsmStore::open(self.0.join(name), settings)?))
+        Ok(Arc::new(LsmStore::open(self.dir.join(name), settings)?))
     }
 
     fn remove(&self, name: &str) -> Result<(), StoreError> {
-        remove_store(&self.0.join(name))
+        remove_store(&self.dir.join(name))
+    }
+
+    fn row_cache_len(&self) -> usize {
+        self.budget.metadata_cache()
     }
 }
 
 /// The index of the segments in one data directory.
 #[derive(Debug)]
-struct SegmentIndex(PathBuf);
+struct SegmentIndex {
+    dir: PathBuf,
+    settings: LsmSettings,
+}
 
 impl IndexEngine for SegmentIndex {
     fn open(&self) -> Result<Arc<dyn OrderedStore>, StoreError> {
-        Ok(Arc::new(LsmStore::open(&self.0, LsmSettings::default())?))
+        Ok(Arc::new(LsmStore::open(&self.dir, self.settings)?))
     }
 
     fn discard(&self) -> Result<(), StoreError> {
-        remove_store(&self.0)
+        remove_store(&self.dir)
     }
 }
 

@@ -7,6 +7,7 @@ use cairn_gateway::{Gateway, Settings};
 use cairn_rpc::quic::{Role, Roles};
 use cairn_rpc::sockets::ANY_ADDRESS;
 
+use crate::budget::ProcessBudget;
 use crate::member::{Member, Members, World, join};
 use crate::s3_port::S3Port;
 use crate::settings::GatewaySettings;
@@ -27,6 +28,7 @@ pub async fn run(settings: GatewaySettings) -> Result<(), Fatal> {
     let mut s3 = notifications::with_credentials(&settings.serve)?;
     vault::complete(&mut s3, &settings.serve)?;
     s3.metrics_token = metrics_token::given(&settings.serve)?;
+    ProcessBudget::establish(settings.memory, 0).limit_gateway(&mut s3);
     let port = S3Port::bind(&settings.serve).await?;
     file_permissions::check(std::slice::from_ref(&settings.dir))?;
     let roles = Roles::of(&[Role::Gateway]);

@@ -18,6 +18,7 @@ use cairn_world::Entropy;
 use tokio::sync::watch;
 
 use crate::bootstrap::Bootstrap;
+use crate::budget::ProcessBudget;
 use crate::credentials::{Credentials, Origin};
 use crate::identity::Directories;
 use crate::member::World;
@@ -52,7 +53,9 @@ pub async fn run(settings: ServerSettings) -> Result<(), Fatal> {
     let dir = directories.first()?;
     let certificate = certificate::asked(&settings.serve, port.address, dir, world.clock.as_ref())?;
     let master_key = master_key::given(settings.master_key_file.as_deref())?;
-    let parts = parts::open(&directories, &settings, master_key, &world).await?;
+    let budget = ProcessBudget::establish(settings.memory, settings.dirs.len());
+    budget.limit_gateway(&mut s3);
+    let parts = parts::open(&directories, &settings, budget, master_key, &world).await?;
     let notify = settings.notify;
     ensure_cluster(&parts, &directories, &settings).await?;
     parts.tell_survival(notify).await?;

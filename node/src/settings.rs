@@ -124,6 +124,8 @@ pub struct ServerSettings {
     pub buckets: Vec<BucketName>,
     /// Whether the start fails if the directories have no store.
     pub forbids_new_store: bool,
+    /// The most memory in bytes. `None` follows the limit of the container or the machine.
+    pub memory: Option<u64>,
     /// The erasure code. It is fixed at the first start; `None` derives it from the number of disks.
     pub coding: Option<Coding>,
     /// A file with the master key. Without it the key comes from the environment, or is generated.
@@ -143,6 +145,8 @@ pub struct StorageNodeSettings {
     pub keep_free: u8,
     /// The time within which every record on the disks is verified.
     pub scrub_period: Duration,
+    /// The most memory in bytes. `None` follows the limit of the container or the machine.
+    pub memory: Option<u64>,
     /// The UDP address that the node listens on.
     pub listen: SocketAddr,
     /// The TCP port on which the node accepts and returns the cells of shards.
@@ -212,6 +216,8 @@ pub struct GatewaySettings {
     pub dir: PathBuf,
     /// Where and how S3 is served.
     pub serve: ServeSettings,
+    /// The most memory in bytes. `None` follows the limit of the container or the machine.
+    pub memory: Option<u64>,
     /// The zone of the gateway.
     pub zone: String,
     /// The join token of a gateway that is not a member yet.

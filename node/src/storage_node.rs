@@ -26,6 +26,7 @@ use cairn_wire::metadata::MembersAnswer;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::budget::ProcessBudget;
 use crate::identity::Directories;
 use crate::master_key::{self, KeyDirs};
 use crate::member::node_dir::{NodeDir, State};
@@ -118,15 +119,17 @@ impl Node {
     ) -> Result<Self, Fatal> {
         let profile = node_dir.profile.clone();
         let directories = Directories::of_member(&settings.dirs, profile.cluster.0, profile.node)?;
+        let budget = ProcessBudget::establish(settings.memory, settings.dirs.len());
         let storage = Arc::new(data_dirs::storage_node(
             &directories,
             settings.keep_free,
             settings.scrub_period,
+            budget,
             world,
         )?);
         let raft = RaftClient::default();
         let metadata = if profile.roles.has(Role::MetadataVoter) {
-            Some(replica(&directories, settings, &node_dir, &raft, world).await?)
+            Some(replica(&directories, settings, budget, &node_dir, &raft, world).await?)
         } else {
             None
         };
@@ -142,6 +145,7 @@ impl Node {
         let traces = Traces::start(traces, "cairn-storage-node", profile.node, world);
         let recorder = traces.as_ref().map(|traces| Arc::clone(&traces.recorder));
         dispatcher = dispatcher.tracing(recorder).with_tcp(settings.tcp_port);
+        dispatcher = dispatcher.with_tcp_connections(budget.member_connections());
         let own = metadata.clone().map(|own| own as Arc<dyn MetadataService>);
         let member = Member::connect(
             node_dir,
@@ -256,6 +260,7 @@ impl Node {
 async fn replica(
     directories: &Directories,
     options: &StorageNodeSettings,
+    budget: ProcessBudget,
     node_dir: &NodeDir,
     raft: &RaftClient,
     world: &World,
@@ -267,7 +272,14 @@ async fn replica(
     let given = master_key::given(options.master_key_file.as_deref())?;
     let first = directories.first()?;
     let key_dirs = KeyDirs::new(vec![first.to_path_buf()], first, |_| true);
-    let host = data_dirs::raft_host(place, options.keep_free, settings, world, raft.clone());
+    let host = data_dirs::raft_host(
+        place,
+        options.keep_free,
+        budget,
+        settings,
+        world,
+        raft.clone(),
+    );
     let host = host.await?;
     if node_dir.state() == State::Member && !host.is_initialized() {
         return Err(Fatal::new(

@@ -34,7 +34,9 @@ use crate::background::Progress;
 use crate::format::Shape;
 use crate::settings::{Drive, Settings};
 use crate::thread_pool::ThreadPool;
-use crate::tuning::{OPEN_UPLOADS, UPLOADS_FEW};
+use crate::tuning::{
+    LONG_RUN_LEN, OPEN_UPLOADS, RUN_LEN, RUNS_OF_FEW, UPLOADS_FEW, UPLOADS_OF_ONE,
+};
 use crate::volume::{
     Damage, IndexEngine, Job, OpenError, Purpose, Reservation, ScrubCounts, Source, Volume,
 };
@@ -380,7 +382,22 @@ impl StorageNode {
 impl OpenDisk {
     /// Whether so few clients upload to the disk that each upload may use more memory.
     fn has_few_uploads(&self) -> bool {
-        self.uploads.available_permits() + UPLOADS_FEW >= OPEN_UPLOADS
+        let open = self.open_uploads();
+        open <= UPLOADS_OF_ONE
+            || (open <= UPLOADS_FEW && self.has_memory_for((RUNS_OF_FEW + 1) * LONG_RUN_LEN))
+    }
+
+    /// Whether so many clients upload to the disk that each upload must use less memory.
+    fn has_many_uploads(&self) -> bool {
+        !self.has_few_uploads() && !self.has_memory_for(2 * RUN_LEN)
+    }
+
+    fn has_memory_for(&self, each: usize) -> bool {
+        (self.open_uploads() * each) as u64 <= self.volume.settings.upload_memory
+    }
+
+    fn open_uploads(&self) -> usize {
+        OPEN_UPLOADS.saturating_sub(self.uploads.available_permits())
     }
 
     /// Runs `work` on a reader thread, or directly with [`Drive::Inline`].

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::tuning::{
-    KEEP_FREE_PERCENT, KEEP_FREE_PERCENT_MAX, KEEP_FREE_SEGMENTS, SCRUB_PERIOD, SCRUB_PERIOD_MAX,
-    SCRUB_PERIOD_MIN, SEGMENT_UNITS_MIN, UNIT_U64,
+    FILES_OPEN, KEEP_FREE_PERCENT, KEEP_FREE_PERCENT_MAX, KEEP_FREE_SEGMENTS, SCRUB_PERIOD,
+    SCRUB_PERIOD_MAX, SCRUB_PERIOD_MIN, SEGMENT_UNITS_MIN, UNIT_U64,
 };
 
 /// What runs the background steps and commits of a disk.
@@ -30,6 +30,10 @@ pub struct Settings {
     pub readers: usize,
     /// Threads per disk that write large records.
     pub writers: usize,
+    /// The bytes for the uploads to one disk. The more uploads share them, the shorter are their writes.
+    pub upload_memory: u64,
+    /// Sealed segments per disk whose files stay open.
+    pub open_segments: usize,
     /// The pause after a step of reclaiming or compaction that did some work.
     pub maintenance_pause: Duration,
     /// The time within which every record is verified, from 1 to 365 days.
@@ -48,6 +52,8 @@ impl Default for Settings {
             keep_free: KEEP_FREE_PERCENT,
             readers: 4,
             writers: 3,
+            upload_memory: u64::MAX,
+            open_segments: FILES_OPEN,
             maintenance_pause: Duration::from_millis(20),
             scrub_period: SCRUB_PERIOD,
             scrub_pause: Some(Duration::from_millis(200)),

@@ -13,6 +13,8 @@ pub(crate) const RUN_LEN: usize = 256 << 10;
 /// Bytes per write of a record of several such writes, while the disk has few uploads. Every write wakes two threads,
 /// so fewer writes take less processor time.
 pub(crate) const LONG_RUN_LEN: usize = 1 << 20;
+/// Bytes per write while the uploads of a disk have too little memory for [`RUN_LEN`].
+pub(crate) const SHORT_RUN_LEN: usize = RUN_LEN / 2;
 /// Records up to this many units are small: they are written and read in one piece, and compaction
 /// frees their space.
 pub(crate) const SMALL_UNITS: u32 = 32;
@@ -36,6 +38,8 @@ pub(crate) const QUEUE_JOBS: usize = 8_192;
 pub(crate) const OPEN_UPLOADS: usize = 512;
 /// Up to this number of open uploads, each may have [`RUNS_OF_FEW`] runs written.
 pub(crate) const UPLOADS_FEW: usize = 8;
+/// The open uploads of a single client: it seals two chunks while it writes the next.
+pub(crate) const UPLOADS_OF_ONE: usize = 3;
 /// The runs of one upload that are written at the same time while there are few uploads. With a
 /// single one, the disk would be idle between two writes.
 pub(crate) const RUNS_OF_FEW: usize = 3;
@@ -46,7 +50,7 @@ pub(crate) const SYNC_EARLY_LEN: u64 = 2 << 20;
 pub(crate) const WRITE_QUEUE: usize = 2 * OPEN_UPLOADS + UPLOADS_FEW * RUNS_OF_FEW;
 /// Reads that can wait for one disk.
 pub(crate) const READ_QUEUE: usize = 4_096;
-/// Open files of sealed segments per disk.
+/// The default number of open files of sealed segments per disk.
 pub(crate) const FILES_OPEN: usize = 256;
 /// Bytes per read while scanning or scrubbing.
 pub(crate) const SCAN_WINDOW: usize = 256 << 10;

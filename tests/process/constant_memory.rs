@@ -1,10 +1,12 @@
-//! The memory of a server does not depend on the size of uploads and downloads.
+//! The memory of a server does not depend on the size of uploads and downloads, and their number does not take it beyond
+//! its bound.
 
 use cairn_compat_suite::{Call, Payload};
 use cairn_tests::content::Piece;
 use cairn_tests::s3::{self, make_bucket};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::skip;
+use rustix::process::{Resource, getrlimit, setrlimit};
 
 const TRANSFERS: u64 = 6;
 const LENGTH: usize = 128 << 20;
@@ -24,12 +26,12 @@ fn memory_does_not_grow_with_bodies() {
     let Some(before) = peak_resident_kib(&server) else {
         return skip::machine("the memory of the server cannot be read from /proc");
     };
-    in_parallel(|transfer| {
+    in_parallel(TRANSFERS, |transfer| {
         let call = s3::put(&format!("large/{transfer}"), body.clone()).payload(Payload::Unsigned);
         let response = server.client.send(&call).expect("the server answers");
         assert_eq!(response.status, 200, "{}", response.text());
     });
-    in_parallel(|transfer| {
+    in_parallel(TRANSFERS, |transfer| {
         let response = server
             .client
             .send(&Call::new("GET", &format!("large/{transfer}")));
@@ -46,9 +48,57 @@ fn memory_does_not_grow_with_bodies() {
     server.stop();
 }
 
-fn in_parallel(transfer: impl Fn(u64) + Sync) {
+#[test]
+fn slow_downloads_and_many_uploads_stay_within_the_bound() {
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = files.maximum;
+    if files.maximum.is_some_and(|most| most < 4_096) || setrlimit(Resource::Nofile, files).is_err()
+    {
+        return skip::machine("the limit of open files is below 4,096");
+    }
+    let mut site = Site::new(6);
+    site.arguments = vec!["--memory=512MiB".to_owned(), "--encrypt".to_owned()];
+    let server = site.start();
+    let client = &server.client;
+    make_bucket(client, "large");
+    let body = Piece {
+        seed: 9,
+        length: 6 << 20,
+    }
+    .bytes();
+    s3::must_put(client, "large/video", &body);
+    let get = client.encode(&Call::new("GET", "large/video"));
+    let begin = |_| {
+        let mut download = client.connect().expect("the port takes the connection");
+        download.send(&get.head).expect("the request is sent");
+        download
+    };
+    let downloads: Vec<_> = (0..1_000).map(begin).collect();
+    let put = client.encode(&s3::put("large/new", body.clone()).payload(Payload::Unsigned));
+    in_parallel(64, |_| {
+        let mut upload = client.connect().expect("the port takes the connection");
+        let response = upload.exchange("PUT", &put.head, &put.body);
+        assert_eq!(response.expect("the server answers").status, 200);
+    });
+    let every = if skip::long_run() { 4 } else { 50 };
+    for mut download in downloads.into_iter().step_by(every) {
+        assert!(download.receive("GET").expect("the download ends").body == body);
+    }
+    let peak = peak_resident_kib(&server).expect("the memory of the server is known");
+    assert!(peak < 512 << 10, "{peak} KiB");
+    server.stop();
+}
+
+#[test]
+fn too_little_memory_is_refused() {
+    let mut site = Site::new(1);
+    site.arguments = vec!["--memory=512".to_owned()];
+    site.refuses("at least 256MiB");
+}
+
+fn in_parallel(count: u64, transfer: impl Fn(u64) + Sync) {
     std::thread::scope(|scope| {
-        for number in 0..TRANSFERS {
+        for number in 0..count {
             let transfer = &transfer;
             scope.spawn(move || transfer(number));
         }

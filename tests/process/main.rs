@@ -37,6 +37,7 @@ mod network;
 mod new_store;
 mod notifications;
 mod one_winner;
+mod open_files;
 mod ownership;
 mod packaged_settings;
 mod quota;

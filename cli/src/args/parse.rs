@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cairn_gateway::{AddressRange, NotificationTarget};
 use cairn_model::{Coding, typed};
+use cairn_node::budget::MEMORY_MIN;
 use cairn_node::settings::TokenRequest;
 use cairn_objects::digest::EtagKind;
 use cairn_placement::DomainLevel;
@@ -20,6 +21,18 @@ pub(super) fn coding(text: &str) -> Result<Coding, String> {
 /// Parses the TCP port of a storage node.
 pub(super) fn tcp_port(text: &str) -> Result<TcpPort, String> {
     TcpPort::parse(text).ok_or_else(|| "a number from 1 to 65535, `any` or `off`".to_owned())
+}
+
+/// Parses the memory of a process.
+pub(super) fn memory(text: &str) -> Result<u64, String> {
+    let bytes = typed::size(text)?;
+    if bytes < MEMORY_MIN {
+        let least = MEMORY_MIN >> 20;
+        return Err(format!(
+            "a process needs at least {least}MiB, and these are {bytes} bytes"
+        ));
+    }
+    Ok(bytes)
 }
 
 /// Parses a failure domain.

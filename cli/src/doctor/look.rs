@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cairn_node::data_dirs::StoreIn;
-use cairn_node::{data_dirs, file_permissions, file_system, master_key};
+use cairn_node::{data_dirs, file_permissions, file_system, machine_memory, master_key};
 use cairn_rpc::sockets;
 use cairn_world::real::{RealClock, RealDisk};
 use cairn_world::{Access, AlignedBuf, Clock as _, Disk as _, OpenMode};
@@ -37,7 +37,7 @@ pub(super) fn look(args: &DoctorArgs) -> Result<Facts, Fatal> {
         open_files: open_files(),
         memory: (
             meminfo(&read("/proc/meminfo")),
-            number(&read("/sys/fs/cgroup/memory.max")),
+            machine_memory::group_limit(),
         ),
         udp_buffers: (
             number(&read("/proc/sys/net/core/rmem_max")),

@@ -161,6 +161,11 @@ impl ChunkReader {
         (start / stripe_len + stripes) * stripe_len
     }
 
+    /// Returns the end of the cell that has the byte at `start`.
+    pub(crate) fn cell_end(&self, start: u64) -> u64 {
+        (start + 1).next_multiple_of(self.row.coding.cell().into())
+    }
+
     /// Returns the checked bytes of `range`, which should be no longer than a few stripes.
     ///
     /// # Errors

@@ -129,6 +129,10 @@ pub fn of_write(error: WriteError) -> S3Error {
     match error {
         WriteError::NotEnoughDisks { missing } => not_enough_disks(&missing),
         WriteError::Full => S3Error::new(Code::InsufficientStorage),
+        WriteError::NoMemory => S3Error::because(
+            Code::SlowDown,
+            "Other uploads use all memory of the server. Send fewer at the same time.",
+        ),
         WriteError::Body(error) => error,
         WriteError::Commit(error) => of_commit(error),
         WriteError::Query(error) => of_query(error),

@@ -25,6 +25,7 @@ pub mod hashing;
 pub mod key_service;
 pub mod layout;
 pub mod manifest;
+pub mod memory;
 pub mod metadata;
 pub mod nodes;
 pub mod origin;
@@ -55,6 +56,7 @@ use tokio::sync::Semaphore;
 pub use frames::Frames;
 
 use crate::hashing::Hashing;
+use crate::memory::{MemoryPools, RequestMemory};
 use crate::metadata::{CommitError, Metadata, QueryError};
 
 /// The shared state of all reads and writes.
@@ -74,6 +76,8 @@ pub struct DataPath {
     pub hashing: Hashing,
     /// Counts the uploads of more than one stripe: each holds a clone while it runs.
     pub(crate) uploading: Arc<()>,
+    /// The memory for uploads and downloads.
+    pub(crate) memory: MemoryPools,
     /// The chunks with proven cell tables.
     pub(crate) proven: proven::ProvenTables,
     /// Limits how many responses read ahead of their clients.
@@ -98,11 +102,19 @@ impl DataPath {
             clock,
             hashing,
             uploading: Arc::default(),
+            memory: MemoryPools::new(RequestMemory::default()),
             proven: proven::ProvenTables::default(),
             reading_ahead: Arc::new(Semaphore::new(limits::READING_AHEAD_MAX)),
             reading_far_ahead: Arc::new(Semaphore::new(limits::READING_FAR_AHEAD_MAX)),
             metadata,
         }
+    }
+
+    /// Limits the memory of uploads and downloads.
+    #[must_use]
+    pub fn with_memory(mut self, memory: RequestMemory) -> Self {
+        self.memory = MemoryPools::new(memory);
+        self
     }
 
     /// The error of a write for which too few disks are available.
@@ -140,6 +152,9 @@ pub enum WriteError {
     /// The ack rule cannot be met because disks are full. Trying again does not help until space is freed or added.
     #[error("too few disks have room for a chunk")]
     Full,
+    /// Other uploads hold the memory. The client can try again later.
+    #[error("other uploads use all memory")]
+    NoMemory,
     /// The body is incomplete or failed its verification.
     #[error("{0}")]
     Body(#[source] cairn_objects::S3Error),

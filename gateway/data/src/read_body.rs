@@ -2,7 +2,8 @@
 //!
 //! A background task reads the object in steps of a few stripes, as the body requests them. A body with a permit
 //! requests up to two steps beyond the one that is being sent. The number of permits is limited; a body without one
-//! reads shorter steps and requests the next only when the last has been sent.
+//! reads shorter steps and requests the next only when the last has been sent. If the [memory](crate::memory) for
+//! that is in use too, a step is a single cell.
 //!
 //! If a chunk cannot be read, or the client receives slower than the minimum rate, the stream ends with an error. The
 //! HTTP layer must then close the connection: the client sees an aborted transfer, never wrong or missing bytes.
@@ -19,8 +20,9 @@ use cairn_rpc::trace;
 use futures_util::Stream;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
+use crate::memory::stripe_memory;
 use crate::reader::Reader;
-use crate::{DataPath, ReadError};
+use crate::{DataPath, ReadError, tuning};
 
 /// Steps that a body with a permit requests beyond the one that is being sent.
 const AHEAD: usize = 2;
@@ -44,8 +46,60 @@ pub struct ReadBody {
     ready: VecDeque<Bytes>,
     rest: Option<Rest>,
     left: u64,
-    /// The permits to read ahead and to do so in long steps, if there were any. They are held until the body is dropped.
-    _places: [Option<OwnedSemaphorePermit>; 2],
+    _permits: Permits,
+}
+
+/// What a body holds until it is dropped.
+#[derive(Debug, Default)]
+struct Permits {
+    ahead: Option<OwnedSemaphorePermit>,
+    far_ahead: Option<OwnedSemaphorePermit>,
+    memory: Option<OwnedSemaphorePermit>,
+    /// The further bytes that long steps would need.
+    far_memory: u64,
+}
+
+impl Permits {
+    /// Takes what is free for a body of `length` bytes, and shortens the steps of its reader if that is too little.
+    async fn take(path: &DataPath, reader: &mut Reader, length: u64) -> Result<Self, ReadError> {
+        let mut permits = Self::default();
+        if length <= u64::from(limits::CELL_LEN) {
+            return Ok(permits);
+        }
+        let mut needed = length;
+        if length > limits::DATA_FRAME_LEN {
+            let stripe = stripe_memory(path.views.get().await?.coding_of(""));
+            let steps_of = |stripes: u64| length.min((AHEAD as u64 + 1) * stripes * stripe);
+            permits.ahead = Arc::clone(&path.reading_ahead).try_acquire_owned().ok();
+            if permits.ahead.is_some() {
+                needed = steps_of(tuning::READ_STRIPES);
+                permits.far_memory = steps_of(tuning::READ_STRIPES_FAR) - needed;
+            } else {
+                // The end of one step is still being sent when the next is read.
+                needed = length.min(2 * stripe);
+                reader.in_short_steps();
+            }
+        }
+        permits.memory = path.memory.for_download(needed);
+        if permits.memory.is_none() {
+            permits.ahead = None;
+            reader.in_cells();
+        }
+        Ok(permits)
+    }
+
+    /// Lets a reader that reads ahead take long steps, if a place and the memory are free.
+    fn extend(&mut self, path: &DataPath, reader: &mut Reader) {
+        if self.ahead.is_some()
+            && let Some(memory) = &mut self.memory
+            && let Ok(place) = Arc::clone(&path.reading_far_ahead).try_acquire_owned()
+            && let Some(more) = path.memory.for_download(self.far_memory)
+        {
+            memory.merge(more);
+            self.far_ahead = Some(place);
+            reader.in_long_steps();
+        }
+    }
 }
 
 /// The connection to the background task, which reads all steps but the first.
@@ -89,21 +143,11 @@ impl ReadBody {
         mut reader: Reader,
         length: u64,
     ) -> Result<Self, ReadError> {
-        let mut place = None;
-        if length > limits::DATA_FRAME_LEN {
-            place = Arc::clone(&path.reading_ahead).try_acquire_owned().ok();
-            if place.is_none() {
-                reader.in_short_steps();
-            }
-        }
+        let mut permits = Permits::take(path, &mut reader, length).await?;
         let ready: VecDeque<Bytes> = reader.next().await?.unwrap_or_default().into();
         let first: u64 = ready.iter().map(len).sum();
-        let mut far = None;
-        if place.is_some() && first < length {
-            far = Arc::clone(&path.reading_far_ahead).try_acquire_owned().ok();
-            if far.is_some() {
-                reader.in_long_steps();
-            }
+        if first < length {
+            permits.extend(path, &mut reader);
         }
         let rest = (first < length).then(|| {
             let ((wanted, asked), (sender, steps)) = (mpsc::channel(AHEAD), mpsc::channel(AHEAD));
@@ -113,7 +157,7 @@ impl ReadBody {
                 wanted,
                 steps,
                 asked: 0,
-                ahead: if place.is_some() { AHEAD } else { 0 },
+                ahead: if permits.ahead.is_some() { AHEAD } else { 0 },
             };
             rest.ask(rest.ahead);
             rest
@@ -122,7 +166,7 @@ impl ReadBody {
             ready,
             rest,
             left: length,
-            _places: [place, far],
+            _permits: permits,
         })
     }
 }
@@ -141,7 +185,9 @@ async fn read(
     steps: mpsc::Sender<Step>,
 ) {
     loop {
-        let patience = limits::BODY_RATE_WINDOW_SECS + longest / limits::BODY_RATE_MIN;
+        // The buffers behind the body can hold more than a short step.
+        let unsent = longest.max(limits::DATA_FRAME_LEN);
+        let patience = limits::BODY_RATE_WINDOW_SECS + unsent / limits::BODY_RATE_MIN;
         let wanted = tokio::select! {
             biased;
             wanted = asked.recv() => wanted,

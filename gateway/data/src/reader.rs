@@ -26,6 +26,14 @@ const _: () = assert!(2 * tuning::READ_STRIPES <= limits::STRIPES_PER_REQUEST as
 
 const LEAVE_AT: Duration = Duration::from_secs(limits::READ_REPIN_SECS);
 
+/// How much one step reads.
+#[derive(Clone, Copy, Debug)]
+enum StepLen {
+    Cell,
+    /// At least this many stripes.
+    Stripes(u64),
+}
+
 /// The chunk that is being read.
 #[derive(Debug)]
 struct Open {
@@ -70,8 +78,7 @@ pub struct Reader {
     runs: VecDeque<Run>,
     rows: BTreeMap<ChunkId, ChunkRow>,
     open: Option<Open>,
-    /// Fewest stripes to read in one step.
-    stripes: u64,
+    step: StepLen,
     /// The key of an encrypted object.
     key: Option<DataKey>,
     /// Whether encrypted bodies are returned as they are stored.
@@ -99,7 +106,7 @@ impl Reader {
             runs: VecDeque::new(),
             rows: BTreeMap::new(),
             open: None,
-            stripes: tuning::READ_STRIPES,
+            step: StepLen::Stripes(tuning::READ_STRIPES),
             key: None,
             is_encrypted: false,
             decryption: None,
@@ -120,14 +127,19 @@ impl Reader {
         self
     }
 
-    /// Reads single stripes from now on, to use as little memory as possible.
+    /// Reads single cells from now on, to use as little memory as possible.
+    pub(crate) fn in_cells(&mut self) {
+        self.step = StepLen::Cell;
+    }
+
+    /// Reads single stripes from now on.
     pub(crate) fn in_short_steps(&mut self) {
-        self.stripes = 1;
+        self.step = StepLen::Stripes(1);
     }
 
     /// Reads more stripes in each step from now on.
     pub(crate) fn in_long_steps(&mut self) {
-        self.stripes = tuning::READ_STRIPES_FAR;
+        self.step = StepLen::Stripes(tuning::READ_STRIPES_FAR);
     }
 
     /// Adds chunk rows that came with the row of the object, so that they need not be queried.
@@ -174,7 +186,12 @@ impl Reader {
         loop {
             if let Some(open) = &mut self.open {
                 if !open.left.is_empty() {
-                    let stored = open.read(self.stripes).await?;
+                    let turn = match self.step {
+                        StepLen::Cell => self.path.memory.cell_reads.acquire().await.ok(),
+                        StepLen::Stripes(_) => None,
+                    };
+                    let stored = open.read(self.step).await?;
+                    drop(turn);
                     return self.decrypted(stored).map(Some);
                 }
                 self.open = None;
@@ -311,8 +328,11 @@ fn needs(domain: DomainId, object: &wire::Object) -> Needs {
 
 impl Open {
     /// Reads the next stripes. The last stripes are returned only if the digests of the whole chunk match.
-    async fn read(&mut self, stripes: u64) -> Result<Vec<Bytes>, ReadError> {
-        let end = self.reader.piece_end(self.left.start, stripes);
+    async fn read(&mut self, step: StepLen) -> Result<Vec<Bytes>, ReadError> {
+        let end = match step {
+            StepLen::Cell => self.reader.cell_end(self.left.start),
+            StepLen::Stripes(stripes) => self.reader.piece_end(self.left.start, stripes),
+        };
         let end = end.min(self.left.end);
         let range = self.left.start..end;
         let pieces = self.reader.read(range.clone()).await?;

@@ -100,6 +100,8 @@ pub(crate) const MANIFESTS_KNOWN: usize = 256;
 
 /// Up to this number of concurrent uploads, each may hold twice as many stripes.
 pub(crate) const UPLOADS_FEW: usize = 8;
+/// Longest wait of an upload for memory. Clients give up after a minute.
+pub(crate) const MEMORY_PATIENCE: Duration = Duration::from_secs(50);
 
 const _: () = assert!(PREPARE_PATIENCE.as_millis() < OPEN_PATIENCE.as_millis());
 const _: () = assert!(KEEP_ALIVE.as_secs() * 4 < limits::SESSION_EXPIRY_SECS);

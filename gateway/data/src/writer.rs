@@ -40,6 +40,7 @@ use crate::chunk_writer::{ChunkDigests, ChunkWriter};
 use crate::content_digest;
 use crate::hashing::BodyHashes;
 use crate::manifest::{self, Staged};
+use crate::memory::{UploadLoad, upload_memory};
 use crate::metadata::CommitError;
 use crate::session::Entered;
 use crate::stored_form::StoredForm;
@@ -56,8 +57,8 @@ const _: () = assert!((WAITING_STEPS + 1) * STEP_STRIPES as usize <= limits::STR
 /// Bytes that are worth a step of both tasks. Stripes that are shorter are passed on together, and count as one.
 const STEP: u64 = limits::DATA_FRAME_LEN;
 
-/// Fewest stripes of a step. Every write wakes a process on each node, and writing two stripes at once costs hardly
-/// more than writing one.
+/// Fewest stripes of a step, unless memory is short. Every write wakes a process on each node, and writing two stripes at
+/// once costs hardly more than writing one.
 const STEP_STRIPES: u64 = 2;
 /// Stripes of a step while there are at most [`tuning::UPLOADS_FEW`] uploads. The threads and the disks then wait for
 /// each other less often.
@@ -218,6 +219,16 @@ async fn chunks<S: Source>(
     let stored_len = destination.form.stored_len(length);
     let coding = destination.coding;
     let stripe_len = coding.for_length(stored_len).stripe_len();
+    // A single cell counts as a part of its connection.
+    let _room = if length > u64::from(limits::CELL_LEN) {
+        let bytes = upload_memory(coding, &destination.form, length);
+        let room = path
+            .memory
+            .for_upload(path.clock.as_ref(), destination.domain, bytes);
+        Some(room.await?)
+    } else {
+        None
+    };
     if source.is_open_ended() || stored_len > stripe_len.min(destination.chunk_len_max) {
         let _at_work = Arc::clone(&path.uploading);
         return BodyTask::open(path, session, destination, length)
@@ -505,8 +516,8 @@ impl BodyTask {
     /// length.
     fn step(&self, stripe_len: u64, begun: u64) -> u64 {
         // The data path itself holds one reference.
-        let has_few = Arc::strong_count(&self.path.uploading) <= tuning::UPLOADS_FEW + 1;
-        step_len(stripe_len, begun, has_few)
+        let running = Arc::strong_count(&self.path.uploading) - 1;
+        step_len(stripe_len, begun, self.path.memory.upload_load(running))
     }
 
     async fn send(&self, work: Work) -> Result<(), FeedError> {
@@ -517,13 +528,15 @@ impl BodyTask {
 /// Returns the length of a step in a chunk of which `begun` bytes were read before.
 ///
 /// The steps begin short, so that short bodies are hashed and written while they arrive.
-fn step_len(stripe_len: u64, begun: u64, has_few: bool) -> u64 {
+fn step_len(stripe_len: u64, begun: u64, load: UploadLoad) -> u64 {
     let together = (STEP / stripe_len).max(1);
-    let stripes = if has_few {
-        let first = together.max(STEP_STRIPES_OF_FEW);
-        (begun / stripe_len).clamp(first, together * STEP_STRIPES_OF_FEW)
-    } else {
-        together.max(STEP_STRIPES)
+    let stripes = match load {
+        UploadLoad::Low => {
+            let first = together.max(STEP_STRIPES_OF_FEW);
+            (begun / stripe_len).clamp(first, together * STEP_STRIPES_OF_FEW)
+        }
+        UploadLoad::Medium => together.max(STEP_STRIPES),
+        UploadLoad::High => together,
     };
     stripes * stripe_len
 }

@@ -26,12 +26,13 @@ pub struct Shares {
     readers: Arc<Shared>,
 }
 
-impl Default for Shares {
-    fn default() -> Self {
+impl Shares {
+    /// Creates the resources, with this many bytes for documents.
+    pub(crate) fn new(documents: usize) -> Self {
         Self {
             uploads: Shared::new(limits::UPLOADS_MAX, 0),
             short_uploads: Shared::new(limits::SHORT_UPLOADS_MAX, 0),
-            documents: Shared::new(limits::DOCUMENTS_LEN_MAX, limits::DOCUMENT_LEN_FREE),
+            documents: Shared::new(documents, limits::DOCUMENT_LEN_FREE),
             readers: Arc::new(Shared::new(limits::CHANGE_READERS_MAX, 0)),
         }
     }

@@ -130,6 +130,7 @@ impl Fixture {
             metadata: metadata.clone(),
             disks,
             old_store: Arc::new(NoOldStore),
+            memory: cairn_data::memory::RequestMemory::default(),
             hashing: Hashing::start(1),
             encrypts: false,
             vault: None,

@@ -69,6 +69,7 @@ use std::sync::Arc;
 
 use cairn_data::hashing::Hashing;
 use cairn_data::key_service::KeyService;
+use cairn_data::memory::RequestMemory;
 use cairn_data::metadata::Metadata;
 use cairn_data::session::{Entered, Sessions};
 use cairn_data::{DataPath, error};
@@ -169,6 +170,8 @@ pub struct Parts {
     pub old_store: Arc<dyn OldStore>,
     /// The threads that hash the bodies of uploads.
     pub hashing: Hashing,
+    /// The memory for the bodies of requests and responses.
+    pub memory: RequestMemory,
     /// Whether objects are encrypted (SSE-S3) unless the request or the bucket says how.
     pub encrypts: bool,
     /// The service with the KMS keys whose IDs begin with `vault/`.
@@ -207,10 +210,10 @@ impl Service {
             region: parts.region,
             etags: parts.etags,
             entropy,
-            path: Arc::new(path),
+            path: Arc::new(path.with_memory(parts.memory)),
             sessions,
             identities,
-            shares: Shares::default(),
+            shares: Shares::new(parts.memory.documents),
             traffic: Traffic::new(registry),
             keys: KnownKeys::default(),
             vault: parts.vault,

@@ -15,6 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use cairn_data::memory;
 use cairn_model::limits;
 use cairn_world::{Clock, lock};
 use hyper::rt::Executor;
@@ -29,14 +30,14 @@ const HEADER_LIST_MAX: usize =
     limits::HEADERS_LEN_MAX + limits::URI_LEN_MAX + 32 * (limits::HEADERS_COUNT_MAX + 4);
 
 /// Returns hyper's builder with all limits set.
-pub(super) fn builder(streams: Streams) -> http2::Builder<Streams> {
+pub(super) fn builder(streams: Streams, stream_window: u32) -> http2::Builder<Streams> {
     let mut builder = http2::Builder::new(streams);
     builder
         .timer(TokioTimer::new())
         .adaptive_window(false)
         .max_concurrent_streams(limits::STREAMS_PER_CONNECTION_MAX)
         .max_header_list_size(u32::try_from(HEADER_LIST_MAX).unwrap_or(u32::MAX))
-        .initial_stream_window_size(tuning::STREAM_WINDOW)
+        .initial_stream_window_size(stream_window)
         .initial_connection_window_size(tuning::CONNECTION_WINDOW)
         .max_send_buf_size(tuning::STREAM_SEND_LEN)
         .max_pending_accept_reset_streams(tuning::RESET_STREAMS_PENDING)
@@ -158,7 +159,7 @@ where
             clock: Arc::clone(&self.clock),
             waiting: None,
         };
-        tokio::spawn(guarded);
+        tokio::spawn(memory::without_waiting(guarded));
     }
 }
 

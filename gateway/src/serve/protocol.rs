@@ -19,12 +19,14 @@ use tokio::sync::watch;
 use super::connection::{Connection, Exchange, Spoken, TLS_HANDSHAKE};
 use super::http2::{self, Streams};
 use super::request::{self, Handler};
-use super::{BUFFER_LEN, Port};
+use super::{BufferSizes, Port};
 
 /// The maximum size of a head. hyper also counts the request line and the separators between
 /// headers.
 const HEAD_LEN_MAX: usize =
     limits::HEADERS_LEN_MAX + limits::URI_LEN_MAX + 4 * (limits::HEADERS_COUNT_MAX + 1) + 64;
+
+const _: () = assert!(HEAD_LEN_MAX <= BufferSizes::SMALL.http1);
 
 /// The number of headers that hyper accepts if it is not told another one. Only then does it parse a head without
 /// filling the memory for the most headers before.
@@ -85,7 +87,9 @@ impl Port {
         let Some(secured) = unless_stopping(&mut stopping, handshake).await else {
             return Ok(());
         };
-        let secured = secured?.map_err(Ended::Handshake)?;
+        let mut secured = secured?.map_err(Ended::Handshake)?;
+        let (_, session) = secured.stream.get_mut();
+        session.set_buffer_limit(Some(self.buffers.tls));
         let agreed = secured.is_h2.then_some(Spoken::Http2);
         let port = request::Port::Secure(secured.version, secured.cipher);
         self.speak(secured.stream, port, agreed, stopping).await
@@ -148,13 +152,18 @@ impl Port {
                 tracing::warn!("a client sent a TLS handshake to a port that expects plain HTTP");
                 Ok(())
             }
-            Some(Spoken::Http1) => http1(socket, handler, stopping).await,
-            Some(Spoken::Http2) => http2(socket, handler, stopping).await,
+            Some(Spoken::Http1) => http1(socket, handler, self.buffers, stopping).await,
+            Some(Spoken::Http2) => http2(socket, handler, self.buffers, stopping).await,
         }
     }
 }
 
-async fn http1<S>(socket: Connection<S>, handler: Handler, stopping: Stopping) -> Result<(), Ended>
+async fn http1<S>(
+    socket: Connection<S>,
+    handler: Handler,
+    buffers: BufferSizes,
+    stopping: Stopping,
+) -> Result<(), Ended>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -169,7 +178,7 @@ where
         .timer(TokioTimer::new())
         // `Connection` has its own timeouts, which distinguish a slow head from an idle connection.
         .header_read_timeout(None::<Duration>)
-        .max_buf_size(BUFFER_LEN)
+        .max_buf_size(buffers.http1)
         .max_header_size(HEAD_LEN_MAX)
         .serve_connection(TokioIo::new(socket), service)
         .with_upgrades();
@@ -184,7 +193,12 @@ where
     Ok(())
 }
 
-async fn http2<S>(socket: Connection<S>, handler: Handler, stopping: Stopping) -> Result<(), Ended>
+async fn http2<S>(
+    socket: Connection<S>,
+    handler: Handler,
+    buffers: BufferSizes,
+    stopping: Stopping,
+) -> Result<(), Ended>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -197,7 +211,8 @@ where
         let answer = Arc::clone(&handler).answer_stream(request, called.call());
         answer.map(Ok::<_, Infallible>)
     });
-    let connection = http2::builder(streams).serve_connection(TokioIo::new(socket), service);
+    let connection = http2::builder(streams, buffers.stream_window)
+        .serve_connection(TokioIo::new(socket), service);
     drive(connection, stopping, exchange.idle()).await
 }
 

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use cairn_model::limits;
 use cairn_world::Clock as _;
 use cairn_world::real::OsEntropy;
 use http::Method;

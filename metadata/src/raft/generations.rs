@@ -27,6 +27,11 @@ pub trait StoreFactory: Send + Sync + 'static {
     /// # Errors
     /// The store engine failed.
     fn remove(&self, name: &str) -> Result<(), StoreError>;
+
+    /// The most bytes for the cache of rows in front of a store.
+    fn row_cache_len(&self) -> usize {
+        usize::MAX
+    }
 }
 
 /// The number of the generation in use, and the stores.
@@ -128,7 +133,8 @@ impl Generations {
 
     fn open_by_name(&self, name: &str) -> Result<Arc<dyn OrderedStore>, StoreError> {
         let engine = self.stores.open(name)?;
-        Ok(Arc::new(CachedRows::new(engine)))
+        let bytes = self.stores.row_cache_len();
+        Ok(Arc::new(CachedRows::within(engine, bytes)))
     }
 
     /// Takes the next generation into use, which must be complete and synced. The change is durable when the function

@@ -18,6 +18,7 @@ impl StoreFactory for Directory {
             cache_bytes: 1 << 20,
             write_buffer_bytes: 8 << 20,
             apart: Some(InlineKey::PREFIX),
+            ..LsmSettings::default()
         };
         let path = self.0.join(name);
         Ok(Arc::new(LsmStore::open(path, settings)?))

@@ -18,6 +18,7 @@ use cairn_storage_node::{Rebuilder, StorageNode, upkeep};
 use cairn_world::Clock;
 
 use super::survival;
+use crate::budget::ProcessBudget;
 use crate::identity::Directories;
 use crate::master_key::{self, KeyDirs};
 use crate::member::World;
@@ -44,11 +45,12 @@ pub(super) struct Parts {
 pub(super) async fn open(
     directories: &Directories,
     server: &ServerSettings,
+    budget: ProcessBudget,
     master_key: Option<MasterKey>,
     world: &World,
 ) -> Result<Parts, Fatal> {
     let keep_free = server.keep_free;
-    let node = data_dirs::storage_node(directories, keep_free, server.scrub_period, world)?;
+    let node = data_dirs::storage_node(directories, keep_free, server.scrub_period, budget, world)?;
     let mut settings = RaftSettings::new(directories.cluster, directories.node.0);
     settings.delays_level = true;
     // This check comes before any file is created. If the missing metadata comes back later, it must not look older
@@ -61,7 +63,14 @@ pub(super) async fn open(
     let (metadata_dir, copies, dirs) =
         data_dirs::metadata_of_server(directories, &settings, &world.entropy)?;
     let source = metadata_dir.directory.clone();
-    let host = data_dirs::raft_host(metadata_dir, keep_free, settings.clone(), world, NoPeers);
+    let host = data_dirs::raft_host(
+        metadata_dir,
+        keep_free,
+        budget,
+        settings.clone(),
+        world,
+        NoPeers,
+    );
     let host = host.await;
     let host = host.inspect_err(|_| copies.leave_first())?;
     if !host.is_initialized() {

@@ -78,6 +78,12 @@ impl CachedRows {
         Self::with_slots(engine, SLOTS)
     }
 
+    /// Like [`CachedRows::new`], with fewer slots if their rows could take more than `bytes`.
+    #[must_use]
+    pub fn within(engine: Arc<dyn OrderedStore>, bytes: usize) -> Self {
+        Self::with_slots(engine, (bytes / ROW_LEN_MAX).clamp(1, SLOTS))
+    }
+
     fn with_slots(engine: Arc<dyn OrderedStore>, slots: usize) -> Self {
         Self {
             engine,

@@ -50,6 +50,8 @@ pub struct LsmSettings {
     /// Size of one write buffer in bytes, at least 64 KiB. A tree has up to 5 of them at a time.
     /// The separate tree has buffers of half this size.
     pub write_buffer_bytes: u64,
+    /// Number of tables whose files stay open.
+    pub open_tables: usize,
     /// The first byte of the keys that go to a separate tree. It suits large rows that arrive in
     /// the order of their keys, because merges can then skip them. The choice is fixed when the
     /// store is created.
@@ -61,6 +63,7 @@ impl Default for LsmSettings {
         Self {
             cache_bytes: 64 << 20,
             write_buffer_bytes: 16 << 20,
+            open_tables: 900,
             apart: None,
         }
     }

@@ -19,7 +19,7 @@ use super::cell;
 use super::checksum::{Crc32c, Salt};
 use super::record::{HEADER_LEN, Trailer, encode_header, encode_trailer};
 use super::shape::Shape;
-use crate::tuning::{LONG_RUN_LEN, RUN_LEN};
+use crate::tuning::{LONG_RUN_LEN, RUN_LEN, SHORT_RUN_LEN};
 
 /// Aligned bytes and their offset from the start of the record.
 #[derive(Debug)]
@@ -70,6 +70,11 @@ impl RecordWriter {
     pub(crate) fn use_long_runs(&mut self, is_wanted: bool) {
         let is_long = is_wanted && self.shape.padded_len() >= 2 * LONG_RUN_LEN;
         self.runs.run_len = if is_long { LONG_RUN_LEN } else { RUN_LEN };
+    }
+
+    /// Makes the following runs short, to save memory.
+    pub(crate) fn use_short_runs(&mut self) {
+        self.runs.run_len = SHORT_RUN_LEN;
     }
 
     /// Adds bytes of the cells, split at any position. Returns the runs that became full.

@@ -115,7 +115,11 @@ impl Upload {
     }
 
     async fn add(&mut self, pieces: &[Bytes], checksums: &[u32]) -> Result<(), ShardError> {
-        self.writer.use_long_runs(self.disk.has_few_uploads());
+        if self.disk.has_many_uploads() {
+            self.writer.use_short_runs();
+        } else {
+            self.writer.use_long_runs(self.disk.has_few_uploads());
+        }
         let checksums = checksums.iter().copied().map(Some);
         for (piece, checksum) in pieces.iter().zip(checksums.chain(std::iter::repeat(None))) {
             let runs = match checksum {

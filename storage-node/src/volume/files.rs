@@ -39,6 +39,8 @@ pub(crate) fn number(name: &str) -> Option<u64> {
 pub(crate) struct Files {
     disk: Arc<dyn Disk>,
     access: Access,
+    /// The most sealed segments with open files.
+    sealed_max: usize,
     open: Mutex<Open>,
 }
 
@@ -66,8 +68,14 @@ impl Files {
             } else {
                 Access::Buffered
             },
+            sealed_max: FILES_OPEN,
             open: Mutex::default(),
         }
+    }
+
+    /// Keeps the files of at most this many sealed segments open.
+    pub(crate) fn keeping(self, sealed_max: usize) -> Self {
+        Self { sealed_max, ..self }
     }
 
     fn open(&self) -> std::sync::MutexGuard<'_, Open> {
@@ -142,7 +150,7 @@ impl Files {
             tracing::info!(segment = number, "a segment is accessible again");
         }
         open.files.insert(number, (tick, Arc::clone(file)));
-        if open.files.len() > FILES_OPEN {
+        if open.files.len() > self.sealed_max {
             let oldest = open.files.iter().min_by_key(|(_, (used, _))| *used);
             if let Some(oldest) = oldest.map(|(number, _)| *number) {
                 open.files.remove(&oldest);
@@ -184,12 +192,12 @@ mod tests {
     fn handles_of_sealed_segments_are_bounded_and_come_back() {
         let disk = SimDisk::new(1);
         disk.create_dir(DIR).unwrap();
-        let files = Files::new(Arc::new(disk));
-        for number in 0..FILES_OPEN as u64 + 9 {
+        let files = Files::new(Arc::new(disk)).keeping(5);
+        for number in 0..9 {
             files.create(number).unwrap();
             files.sealed(number);
         }
-        assert_eq!(files.open().files.len(), FILES_OPEN);
+        assert_eq!(files.open().files.len(), 5);
         assert!(files.open().written.is_empty());
         assert!(files.get(0).is_ok());
         files.remove(0).unwrap();

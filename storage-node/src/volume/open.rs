@@ -67,7 +67,7 @@ impl Volume {
         let fenced = identity::read_fence(disk.as_ref())?;
         disk.create_dir(files::DIR)?;
         warn_of_fallbacks(disk.as_ref(), &identity);
-        let files = Files::new(Arc::clone(&disk));
+        let files = Files::new(Arc::clone(&disk)).keeping(settings.open_segments);
         let recover =
             |index: &Index| recovery::recover(disk.as_ref(), &files, index, identity.disk);
         let opened = open_index(engine).and_then(|index| Ok((recover(&index)?, index)));

@@ -367,6 +367,27 @@ async fn the_first_readers_of_long_ranges_take_long_steps() {
     drop(others);
 }
 
+#[tokio::test]
+async fn without_memory_a_download_reads_single_cells() {
+    let rig = Rig::new(4, 2, 6).await;
+    let body = pattern((1 << 20) + 100_001);
+    rig.put("key", Script::new(body.clone())).await.unwrap();
+    let all = crate::memory::RequestMemory::default().read_ahead;
+    let _others = rig.path.memory.for_download(all).unwrap();
+    let end = body.len() as u64;
+    for start in [0, 70_001, end - 200_000] {
+        let reader = rig.reader("key", start..end).await;
+        let before = rig.disks.reads().0;
+        let read = ReadBody::open(&rig.path, reader, end - start).await;
+        for _ in 0..500 {
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(rig.disks.reads().0 - before, 1);
+        let sent: Vec<Bytes> = read.unwrap().try_collect().await.unwrap();
+        assert!(sent.concat() == body[start as usize..]);
+    }
+}
+
 fn pins(rig: &Rig) -> Vec<wire::PinRead> {
     let log = rig.metadata.log().into_iter();
     log.filter_map(|command| match command {

@@ -360,13 +360,16 @@ async fn a_stale_epoch_is_followed_by_a_new_view() {
 
 #[test]
 fn the_steps_of_a_chunk_begin_short() {
-    let kib =
-        |stripe: u64, begun: u64, has_few: bool| step_len(stripe << 10, begun << 10, has_few) >> 10;
-    let steps = [0, 256, 512, 1_024, 8_192].map(|begun| kib(64, begun, true));
+    let kib = |stripe: u64, begun: u64, load| step_len(stripe << 10, begun << 10, load) >> 10;
+    let steps = [0, 256, 512, 1_024, 8_192].map(|begun| kib(64, begun, UploadLoad::Low));
     assert_eq!(steps, [256, 256, 512, 1_024, 1_024]);
-    assert_eq!(kib(64, 8_192, false), 256);
-    assert_eq!([0, 8_192].map(|begun| kib(256, begun, true)), [1_024; 2]);
-    assert_eq!(kib(256, 8_192, false), 512);
+    assert_eq!(kib(64, 8_192, UploadLoad::Medium), 256);
+    assert_eq!(
+        [0, 8_192].map(|begun| kib(256, begun, UploadLoad::Low)),
+        [1_024; 2]
+    );
+    assert_eq!(kib(256, 8_192, UploadLoad::Medium), 512);
+    assert_eq!(kib(256, 8_192, UploadLoad::High), 256);
 }
 
 /// Starts an upload and returns it with the number of bytes that it has read when it has to wait.

@@ -14,6 +14,8 @@ async fn port(connections: usize, streams: usize) -> Served {
         tls: None,
         connections: Arc::new(Semaphore::new(connections)),
         streams: Arc::new(Semaphore::new(streams)),
+        large_buffers: Arc::new(Semaphore::new(0)),
+        buffers: BufferSizes::SMALL,
         console: None,
         spelling: Arc::new(Spelling::learn().await.unwrap()),
         ending: watch::channel(false).1,

@@ -160,9 +160,17 @@ pub struct Dispatcher {
     admission: Option<Arc<dyn Admission>>,
     recorder: Option<Arc<Recorder>>,
     tcp_port: TcpPort,
+    tcp_connections: Option<usize>,
 }
 
 impl Dispatcher {
+    /// Limits the connections to the TCP port, each of which is an open file.
+    #[must_use]
+    pub fn with_tcp_connections(mut self, most: usize) -> Self {
+        self.tcp_connections = Some(most);
+        self
+    }
+
     /// Chooses the TCP port for the cells of shards.
     #[must_use]
     pub fn with_tcp(mut self, port: TcpPort) -> Self {
@@ -199,6 +207,7 @@ pub(crate) struct Server {
     handlers: BTreeMap<FrameType, Arc<dyn Handler>>,
     pub(crate) admission: Option<Arc<dyn Admission>>,
     pub(crate) tcp_port: TcpPort,
+    pub(crate) tcp_connections: usize,
     pub(crate) callers: Callers,
     recorder: Option<Arc<Recorder>>,
     clock: Arc<dyn Clock>,
@@ -228,6 +237,9 @@ impl Server {
             handlers: dispatcher.handlers,
             admission: dispatcher.admission,
             tcp_port: dispatcher.tcp_port,
+            tcp_connections: dispatcher
+                .tcp_connections
+                .unwrap_or(limits::RPC_CONNECTIONS_MAX),
             callers: Callers::default(),
             recorder: dispatcher.recorder,
             clock,

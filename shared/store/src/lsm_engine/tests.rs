@@ -13,6 +13,7 @@ use crate::suite::{Reopen, check_engine, rows};
 const SETTINGS: LsmSettings = LsmSettings {
     cache_bytes: 1 << 20,
     write_buffer_bytes: 64 << 10,
+    open_tables: 900,
     apart: None,
 };
 

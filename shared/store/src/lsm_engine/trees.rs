@@ -21,8 +21,6 @@ use super::LsmSettings;
 use crate::StoreError;
 use crate::bounds::{self, Span};
 
-/// Number of tables with open files.
-const FILES_OPEN: usize = 900;
 /// The smallest write buffer in bytes.
 const BUFFER_MIN: u64 = 64 << 10;
 /// Number of full buffers of a tree that can wait for a flush.
@@ -99,7 +97,7 @@ impl Trees {
         next: &SequenceNumberCounter,
     ) -> lsm_tree::Result<Self> {
         let cache = Arc::new(Cache::with_capacity_bytes(settings.cache_bytes));
-        let files = Arc::new(DescriptorTable::new(FILES_OPEN));
+        let files = Arc::new(DescriptorTable::new(settings.open_tables));
         let open = |name: String, buffer: u64| {
             // `Readers` decides which rows are visible. This counter is not used for that.
             let visible = SequenceNumberCounter::new(next.get());

@@ -4,7 +4,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use cairn_model::limits;
 use rustls::ServerConnection;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
@@ -61,7 +60,7 @@ impl Listener {
         server: Arc<Server>,
         mut ending: watch::Receiver<()>,
     ) {
-        let places = Arc::new(Semaphore::new(limits::RPC_CONNECTIONS_MAX));
+        let places = Arc::new(Semaphore::new(server.tcp_connections));
         let mut connections = JoinSet::new();
         loop {
             let accepted = tokio::select! {

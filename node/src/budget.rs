@@ -1,0 +1,239 @@
+//! Divides the memory and the open files of a process among its parts.
+//!
+//! The sizes that suit a large machine are the upper limits, so more memory than they need changes nothing.
+
+use cairn_gateway::{ConnectionLimits, RequestMemory, Settings as S3Settings};
+use cairn_model::limits::{self, GIB, KIB, MIB};
+use cairn_store::LsmSettings;
+use rustix::process::{Resource, getrlimit};
+
+use crate::machine_memory;
+
+/// The least memory with which a process works.
+pub const MEMORY_MIN: u64 = 256 * MIB;
+
+/// The memory of the program and its threads, and of small tables.
+const MEMORY_FIXED: u64 = 64 * MIB;
+/// The same for each data directory.
+const MEMORY_OF_DIRECTORY: u64 = 2 * MIB;
+/// A connection with small buffers, and the cell that it is sending.
+const MEMORY_OF_CONNECTION: u64 = 112 * KIB;
+/// A connection with large buffers. Most of it is in the kernel.
+const MEMORY_OF_LARGE_BUFFERS: u64 = 4 * MIB;
+/// With less memory, the unused parts of huge pages would take too much of it.
+const HUGE_PAGES_FROM: u64 = 2 * GIB;
+
+// The shares of the remaining memory, in percent.
+const UPLOADS: u64 = 26;
+/// Uploads take more than they reserve, because the allocator keeps freed buffers for a while.
+const SLACK: u64 = 13;
+const CONNECTIONS: u64 = 31;
+const LARGE_BUFFERS: u64 = 8;
+const READ_AHEAD: u64 = 5;
+const DOCUMENTS: u64 = 3;
+const METADATA: u64 = 10;
+const INDEXES: u64 = 4;
+
+const _: () = assert!(
+    UPLOADS + SLACK + CONNECTIONS + LARGE_BUFFERS + READ_AHEAD + DOCUMENTS + METADATA + INDEXES
+        == 100
+);
+
+/// The files of listeners, logs, the journal and snapshots.
+const FILES_FIXED: u64 = 64;
+/// The locks of a data directory, and the segments and tables that are being written in it.
+const FILES_OF_DIRECTORY: u64 = 20;
+
+/// What a process may use.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ProcessBudget {
+    memory: u64,
+    files: u64,
+    directories: u64,
+}
+
+/// Returns the memory of a process without `--memory`. Other programs and the page cache keep half of a machine.
+fn default_memory(group: Option<u64>, machine: Option<u64>) -> u64 {
+    let group = group.filter(|group| machine.is_none_or(|machine| *group < machine));
+    let found = group.or(machine.map(|machine| machine / 2));
+    found.unwrap_or(2 * GIB).max(MEMORY_MIN)
+}
+
+fn count(number: u64, least: usize, most: usize) -> usize {
+    usize::try_from(number).unwrap_or(most).clamp(least, most)
+}
+
+impl ProcessBudget {
+    /// Finds the limits of this process, logs them, and adapts the pages of its memory. `chosen` is `--memory`.
+    pub(crate) fn establish(chosen: Option<u64>, directories: usize) -> Self {
+        let group = machine_memory::group_limit();
+        let memory = chosen.unwrap_or_else(|| default_memory(group, machine_memory::installed()));
+        let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+        let memory_mib = memory / MIB;
+        tracing::info!(memory_mib, open_files = files, "the limits of this process");
+        if let Some(group) = group.filter(|group| *group < memory) {
+            tracing::warn!(
+                "the container or service has only {} MiB of memory, so the process can be killed under load: give it {memory_mib} MiB",
+                group / MIB
+            );
+        }
+        if memory < HUGE_PAGES_FROM
+            && let Err(error) = rustix::thread::disable_transparent_huge_pages(true)
+        {
+            tracing::warn!(%error, "huge pages could not be switched off, so the process may need more memory");
+        }
+        Self {
+            memory,
+            files,
+            directories: directories as u64,
+        }
+    }
+
+    fn share(self, percent: u64) -> u64 {
+        let fixed = MEMORY_FIXED + self.directories * MEMORY_OF_DIRECTORY;
+        let rest = self.memory.saturating_sub(fixed).max(self.memory / 4);
+        rest / 100 * percent
+    }
+
+    /// An eighth of the remaining files. Five are for incoming connections, two for the storage, and one for outgoing
+    /// connections.
+    fn eighth_of_files(self) -> u64 {
+        let fixed = FILES_FIXED + self.directories * FILES_OF_DIRECTORY;
+        self.files.saturating_sub(fixed) / 8
+    }
+
+    /// The tables of one store, or the segments of one disk, that stay open. A segment has two descriptors.
+    pub(crate) fn cached_files(self, most: usize) -> usize {
+        let caches = 1 + 3 * self.directories;
+        count(2 * self.eighth_of_files() / caches, 2, most)
+    }
+
+    /// The TCP connections that a storage node accepts from other members.
+    pub(crate) fn member_connections(self) -> usize {
+        count(5 * self.eighth_of_files(), 8, limits::RPC_CONNECTIONS_MAX)
+    }
+
+    fn connections(self) -> ConnectionLimits {
+        let by_files = 5 * self.eighth_of_files();
+        let by_memory = self.share(CONNECTIONS) / MEMORY_OF_CONNECTION;
+        let all = by_files.min(by_memory);
+        let console = count(all / 24, 6, limits::CONSOLE_CONNECTIONS_MAX);
+        let clients = all.saturating_sub(console as u64);
+        let large = self.share(LARGE_BUFFERS) / MEMORY_OF_LARGE_BUFFERS;
+        ConnectionLimits {
+            clients: count(clients, 8, limits::CONNECTIONS_MAX),
+            console,
+            streams: count(by_memory, 8, limits::STREAMS_MAX),
+            large_buffers: count(large, 2, limits::CONNECTIONS_MAX),
+        }
+    }
+
+    /// Sets the limits of a gateway.
+    pub(crate) fn limit_gateway(self, settings: &mut S3Settings) {
+        // One account must be able to send the longest document.
+        let least = limits::JOB_SUBMISSION_LEN_MAX as usize * 4 / 3;
+        settings.memory = RequestMemory {
+            uploads: self.share(UPLOADS),
+            read_ahead: self.share(READ_AHEAD),
+            documents: count(self.share(DOCUMENTS), least, limits::DOCUMENTS_LEN_MAX),
+        };
+        settings.connections = self.connections();
+        let clients = settings.connections.clients;
+        let with_any_files = Self {
+            files: u64::MAX,
+            ..self
+        };
+        if clients < with_any_files.connections().clients {
+            tracing::warn!(
+                "the limit of {} open files allows only {clients} connections, and further ones wait: raise it with LimitNOFILE=65536 or ulimit -Hn",
+                self.files
+            );
+        }
+    }
+
+    /// The part of the memory for uploads that holds the shards for one disk.
+    pub(crate) fn uploads_of_disk(self) -> u64 {
+        self.share(UPLOADS) / 3 / self.directories.max(1)
+    }
+
+    /// The ordered store of the metadata. Its two trees can have seven and a half write buffers.
+    pub(crate) fn metadata_store(self) -> LsmSettings {
+        let usual = LsmSettings::default();
+        LsmSettings {
+            cache_bytes: (self.share(METADATA) * 3 / 8).min(256 * MIB),
+            write_buffer_bytes: (self.share(METADATA) / 20).min(32 * MIB),
+            open_tables: self.cached_files(usual.open_tables),
+            ..usual
+        }
+    }
+
+    /// The bytes for the last rows that were read, and as many for the last entries of the journal.
+    pub(crate) fn metadata_cache(self) -> usize {
+        count(self.share(METADATA) / 8, 0, usize::MAX)
+    }
+
+    /// The index of one disk. It can have five write buffers.
+    pub(crate) fn index_store(self) -> LsmSettings {
+        let usual = LsmSettings::default();
+        let memory = self.share(INDEXES) / self.directories.max(1);
+        LsmSettings {
+            cache_bytes: (memory / 2).min(usual.cache_bytes),
+            write_buffer_bytes: (memory / 10).min(usual.write_buffer_bytes),
+            open_tables: self.cached_files(usual.open_tables),
+            ..usual
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn budget(memory: u64, files: u64, directories: u64) -> ProcessBudget {
+        ProcessBudget {
+            memory,
+            files,
+            directories,
+        }
+    }
+
+    #[test]
+    fn the_default_is_the_limit_of_the_container_or_half_of_the_machine() {
+        assert_eq!(default_memory(Some(6 * GIB), Some(8 * GIB)), 6 * GIB);
+        assert_eq!(default_memory(Some(9 * GIB), Some(8 * GIB)), 4 * GIB);
+        assert_eq!(default_memory(None, Some(8 * GIB)), 4 * GIB);
+        assert_eq!(default_memory(Some(MIB), None), MEMORY_MIN);
+    }
+
+    #[test]
+    fn a_large_machine_gets_the_usual_sizes() {
+        for large in [budget(16 * GIB, 65_536, 4), budget(u64::MAX, u64::MAX, 4)] {
+            assert_eq!(large.index_store(), LsmSettings::default());
+            assert_eq!(large.metadata_store().cache_bytes, 256 * MIB);
+            assert_eq!(large.connections().clients, limits::CONNECTIONS_MAX);
+        }
+    }
+
+    #[test]
+    fn half_a_gibibyte_has_connections_for_a_thousand_downloads_and_the_uploads() {
+        for directories in 0..=16 {
+            let connections = budget(512 * MIB, 4_096, directories).connections();
+            assert!(connections.clients > 1_100, "{directories}");
+        }
+    }
+
+    #[test]
+    fn connections_leave_the_storage_its_files() {
+        for files in [256, 1_024, 4_096, 16_384] {
+            for directories in [1, 3, 6] {
+                let budget = budget(64 * GIB, files, directories);
+                let connections = budget.connections();
+                let cached = budget.cached_files(900) as u64 * (1 + 3 * directories);
+                let storage = cached + directories * FILES_OF_DIRECTORY + FILES_FIXED / 2;
+                let left = (files - storage) as usize;
+                assert!(connections.clients + connections.console < left);
+                assert!(budget.member_connections() < left);
+            }
+        }
+    }
+}
