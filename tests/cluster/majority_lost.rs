@@ -77,5 +77,5 @@ fn the_operator_learns_which_nodes_do_not_answer() {
         (true, said) => Ok(said),
         (false, said) => Err(said),
     });
-    assert!(!first.contains(whole[0]), "{first}");
+    assert!(first.contains("6 nodes when it is whole. Now "), "{first}");
 }

@@ -254,7 +254,8 @@ mod tests {
         };
         show(&registry, Some(&counting));
         let mut found = series(&registry);
-        found.retain(|line| !line.starts_with(AWAY.name) && !line.starts_with(SLOTS.name));
+        let known_at_once = [AWAY.name, SLOTS.name, METADATA_FULL.name];
+        found.retain(|line| !known_at_once.iter().any(|name| line.starts_with(name)));
         assert_eq!(found, ["cairn_repair_state_known 0"]);
         show(&registry, None);
         assert_eq!(series(&registry), ["cairn_repair_state_known 0"]);

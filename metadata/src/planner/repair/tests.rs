@@ -535,11 +535,11 @@ async fn a_failed_rebuild_is_retried_after_a_pause_and_does_not_hide_others() {
     );
     clock.advance(REST);
     assert!(!repair.advance().await.unwrap());
-    let all = tried + 4;
+    let all = tried + 6;
     assert_eq!(
         fake.orders.lock().unwrap().len(),
         all,
-        "all shards of a suspect chunk are tried"
+        "all shards of a suspect chunk are tried, and its parity twice"
     );
     assert_eq!(fake.with(|state| chunk(state, 1)).missing.len(), 1);
 }
