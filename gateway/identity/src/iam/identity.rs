@@ -127,10 +127,10 @@ impl Directory {
             .groups
             .iter()
             .filter(|id| !groups.contains_key(id.as_str()));
-        let lacking = groups
+        groups
             .map(|id| record(GroupDocument::KIND, id))
-            .chain(policies);
-        lacking.take(limits::RECORDS_PER_ANSWER as usize).collect()
+            .chain(policies)
+            .collect()
     }
 
     /// Returns a prepared role, or `None` if there is no such role.
@@ -236,12 +236,16 @@ impl Identities {
         directory: &mut Directory,
     ) -> Result<Option<bytes::Bytes>, S3Error> {
         let mut revision: Option<bytes::Bytes> = None;
+        let mut asked = Vec::new();
         loop {
-            let records = directory.lacking(user);
+            let mut records = directory.lacking(user);
+            // A group or a policy stays missing if another site has deleted it.
+            records.retain(|record| !asked.contains(record));
+            records.truncate(limits::RECORDS_PER_ANSWER as usize);
             if records.is_empty() {
                 return Ok(revision);
             }
-            let wanted = records.len();
+            asked.extend_from_slice(&records);
             let query = wire::GetAccount {
                 account: row.id.clone(),
                 records,
@@ -258,13 +262,6 @@ impl Identities {
             for record in &answer.records {
                 let loaded = directory.load(record);
                 loaded.map_err(|error| unreadable(&record.name, &error))?;
-            }
-            if answer.records.len() < wanted {
-                // Only the user itself can be missing. Whatever it refers to exists in the same revision.
-                return match revision {
-                    None => Ok(Some(answer.revision)),
-                    Some(_) => Err(unreadable(user, &"it refers to a missing record")),
-                };
             }
             revision = Some(answer.revision);
         }

@@ -1,10 +1,14 @@
 //! The access keys of users. A change of an access key and of the record of its user is one command.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use cairn_model::limits;
 use cairn_objects::SecretKey;
+use cairn_wire::metadata::{KeyStatus, ListedAccessKey};
 
 use super::directory::{Directory, Kept as _, KeyChange};
-use super::documents::{KeyDocument, UserDocument};
+use super::documents::{KeyDocument, ROOT_ID, UserDocument};
 use super::error::{IamCode, IamError};
 use super::names::Stamp;
 use super::users::Who;
@@ -116,16 +120,45 @@ impl Directory {
         Ok(())
     }
 
+    /// Replaces the access keys of all users by those that have rows. Sites merge a record and the rows of its keys
+    /// separately, and only the rows decide which keys work.
+    pub(super) fn adopt_keys(&mut self, rows: &[ListedAccessKey]) {
+        let mut by_user: BTreeMap<&str, Vec<&ListedAccessKey>> = BTreeMap::new();
+        for row in rows {
+            by_user.entry(&row.user).or_default().push(row);
+        }
+        if by_user.contains_key(ROOT_ID) {
+            self.edit_root();
+        }
+        for (id, user) in UserDocument::all_mut(self) {
+            let rows = by_user.remove(id.as_str()).unwrap_or_default();
+            let mut keys: Vec<_> = rows.into_iter().map(|row| described(user, row)).collect();
+            keys.sort_by_key(|key| key.created_ms);
+            if user.keys != keys {
+                Arc::make_mut(user).keys = keys;
+            }
+        }
+    }
+
     /// Returns the user of an access key.
     ///
     /// # Errors
     /// `NoSuchEntity`.
     pub fn owner_of_key(&self, access_key: &str) -> Result<&UserDocument, IamError> {
         let mut users = UserDocument::all(self).values();
-        let has_key =
-            |user: &&std::sync::Arc<UserDocument>| user.keys.iter().any(|key| key.id == access_key);
+        let has_key = |user: &&Arc<UserDocument>| user.keys.iter().any(|key| key.id == access_key);
         let found = users.find(has_key).map(AsRef::as_ref);
         found.ok_or_else(|| no_key(access_key))
+    }
+}
+
+/// Describes an access key. Its row does not say when it was created, so the record is asked first.
+fn described(user: &UserDocument, row: &ListedAccessKey) -> KeyDocument {
+    let listed = user.keys.iter().find(|key| key.id == row.access_key);
+    KeyDocument {
+        id: row.access_key.clone(),
+        created_ms: listed.map_or(row.changed_ms, |key| key.created_ms),
+        is_inactive: row.status() == KeyStatus::Inactive,
     }
 }
 

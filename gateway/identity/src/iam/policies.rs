@@ -139,7 +139,7 @@ impl Directory {
     /// # Errors
     /// `ValidationError`, `NoSuchEntity`, `LimitExceeded`.
     pub fn attach<T: Kept + Holder>(&mut self, holder: &str, arn: &str) -> Result<(), IamError> {
-        self.find::<T>(holder)?;
+        let existing = self.attached(self.find::<T>(holder)?.policies()).len();
         let policy = self.find_managed(arn)?.ok_or_else(|| {
             let message = format!("Policy {arn} does not exist or is not attachable.");
             IamError::new(IamCode::NoSuchEntity, message)
@@ -149,7 +149,7 @@ impl Directory {
         if attached.contains(&policy) {
             return Ok(());
         }
-        if attached.len() >= ATTACHED_MAX {
+        if existing >= ATTACHED_MAX {
             let message = format!(
                 "A {} has at most {ATTACHED_MAX} attached policies.",
                 T::NOUN

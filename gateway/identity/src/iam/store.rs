@@ -139,6 +139,7 @@ impl Identities {
         for _ in 0..tuning::ACCOUNT_TRIES {
             let known = self.account(id).await?;
             let known = known.ok_or_else(|| IamError::missing("account", id))?;
+            let known = self.with_stored_keys(id, known).await?;
             self.authorize_iam(origin, account, &asked, &known.directory)?;
             let mut changed = known.directory.clone();
             let outcome = if managed.is_some() {
@@ -218,6 +219,33 @@ impl Identities {
         Err(S3Error::new(Code::ServiceUnavailable))
     }
 
+    /// Gives the users of a site the access keys that have rows. The result is not kept for the revision, because that stays
+    /// the same when another site deletes a key.
+    async fn with_stored_keys(&self, id: &str, known: Arc<Known>) -> Result<Arc<Known>, S3Error> {
+        let mut keys = Vec::new();
+        let mut keys_after = Some(String::new());
+        while keys_after.is_some() {
+            let query = wire::GetAccount {
+                account: id.to_owned(),
+                keys_after,
+                ..wire::GetAccount::default()
+            };
+            let answer = self.metadata.account(query).await;
+            let Some(page) = answer.map_err(error::of_query)?.keys else {
+                return Ok(known);
+            };
+            keys.extend(page.keys);
+            keys_after = page.next;
+        }
+        let mut directory = known.directory.clone();
+        directory.adopt_keys(&keys);
+        Ok(Arc::new(Known {
+            revision: known.revision.clone(),
+            directory,
+            length: known.length,
+        }))
+    }
+
     /// Returns what `account` returns, or `None` if the account has to be read for it.
     async fn recall(&self, id: &str) -> Result<Option<Option<Arc<Known>>>, S3Error> {
         let found = self.ask(id, 0, "").await?;
@@ -236,6 +264,7 @@ impl Identities {
             kind,
             after: after.to_owned(),
             limit: limits::RECORDS_PER_ANSWER,
+            keys_after: None,
         };
         self.metadata.account(query).await.map_err(error::of_query)
     }
@@ -300,8 +329,9 @@ impl Identities {
         });
         let reply = match self.enter().await?.propose(command).await {
             Ok(reply) => reply,
+            // Another site may just have deleted one of the access keys.
             Err(CommitError::Refused {
-                refusal: Refusal::RowChanged,
+                refusal: Refusal::RowChanged | Refusal::NoSuchUser,
                 ..
             }) => return Ok(false),
             Err(CommitError::Refused {

@@ -65,19 +65,20 @@ impl Directory {
     pub fn edit_user(&mut self, who: &Who) -> Result<&mut UserDocument, IamError> {
         match who {
             Who::Named(name) => self.edit(name),
-            Who::Root => {
-                let new = || {
-                    Arc::new(UserDocument {
-                        id: ROOT_ID.to_owned(),
-                        ..UserDocument::default()
-                    })
-                };
-                let all = UserDocument::all_mut(self);
-                Ok(Arc::make_mut(
-                    all.entry(ROOT_ID.to_owned()).or_insert_with(new),
-                ))
-            }
+            Who::Root => Ok(self.edit_root()),
         }
+    }
+
+    /// Returns the record of the root user, and creates it if there is none.
+    pub(super) fn edit_root(&mut self) -> &mut UserDocument {
+        let new = || {
+            Arc::new(UserDocument {
+                id: ROOT_ID.to_owned(),
+                ..UserDocument::default()
+            })
+        };
+        let all = UserDocument::all_mut(self);
+        Arc::make_mut(all.entry(ROOT_ID.to_owned()).or_insert_with(new))
     }
 
     /// Gives the record of the root user a name, so that operations find it like that of any user. Removes the other
@@ -163,10 +164,10 @@ impl Directory {
         let user = Arc::clone(self.find::<UserDocument>(name)?);
         conflict(!user.keys.is_empty(), "must delete access keys first")?;
         conflict(
-            !user.groups.is_empty(),
+            !self.groups_of(&user).is_empty(),
             "must remove users from group first",
         )?;
-        check_unused(user.as_ref())?;
+        check_unused(self, user.as_ref())?;
         self.remove::<UserDocument>(&user.id);
         Ok(())
     }
@@ -179,7 +180,7 @@ impl Directory {
         let group = Arc::clone(self.find::<GroupDocument>(name)?);
         let has_users = !self.members(&group.id).is_empty();
         conflict(has_users, "must remove users from group first")?;
-        check_unused(group.as_ref())?;
+        check_unused(self, group.as_ref())?;
         self.remove::<GroupDocument>(&group.id);
         Ok(())
     }
@@ -190,7 +191,7 @@ impl Directory {
     /// `NoSuchEntity`, `DeleteConflict`.
     pub fn delete_role(&mut self, name: &str) -> Result<(), IamError> {
         let role = Arc::clone(self.find::<RoleDocument>(name)?);
-        check_unused(role.as_ref())?;
+        check_unused(self, role.as_ref())?;
         self.remove::<RoleDocument>(&role.id);
         Ok(())
     }
@@ -219,11 +220,12 @@ impl Directory {
     /// `NoSuchEntity`, `LimitExceeded`.
     pub fn add_to_group(&mut self, user: &str, group: &str) -> Result<(), IamError> {
         let group = self.find::<GroupDocument>(group)?.id.clone();
+        let existing = self.groups_of(self.find(user)?).len();
         let user = self.edit::<UserDocument>(user)?;
         if user.groups.contains(&group) {
             return Ok(());
         }
-        if user.groups.len() >= GROUPS_MAX {
+        if existing >= GROUPS_MAX {
             let message = format!("A user belongs to at most {GROUPS_MAX} groups.");
             return Err(IamError::new(IamCode::LimitExceeded, message));
         }
@@ -284,11 +286,11 @@ fn conflict(is_used: bool, what: &str) -> Result<(), IamError> {
     }
 }
 
-fn check_unused<T: Holder>(record: &T) -> Result<(), IamError> {
+fn check_unused<T: Holder>(directory: &Directory, record: &T) -> Result<(), IamError> {
     let policies = record.policies();
     conflict(!policies.inline.is_empty(), "must delete policies first")?;
     conflict(
-        !policies.attached.is_empty(),
+        !directory.attached(policies).is_empty(),
         "must detach all policies first",
     )
 }

@@ -6,12 +6,15 @@ use std::ops::Bound;
 use bytes::Bytes;
 use cairn_model::limits;
 use cairn_wire::metadata::{
-    AccountAnswer, AccountRecord, GetAccount, GetUser, ListUsers, User, UsersAnswer,
+    AccessKeyPage, AccountAnswer, AccountRecord, GetAccount, GetUser, ListUsers, ListedAccessKey,
+    User, UsersAnswer,
 };
 
 use super::{QueryError, Rows, second};
 use crate::apply::ApplyError;
+use crate::apply::sites::conflicts::stamp_of;
 use crate::keyspace::KeyKind as _;
+use crate::keyspace::site::ProgressKey;
 use crate::keyspace::user::{AccountKey, RecordKey, RecordRow, UserKey};
 
 /// The user with an access key, if there is one.
@@ -93,6 +96,11 @@ pub(super) fn account(rows: &Rows<'_>, query: GetAccount) -> Result<AccountAnswe
         revision: account.revision,
         ..AccountAnswer::default()
     };
+    if let Some(after) = query.keys_after
+        && rows.get(&ProgressKey)?.is_some()
+    {
+        answer.keys = Some(access_keys(rows, &query.account, after)?);
+    }
     for named in query.records {
         let key = record_key(&query.account, named.kind, named.name)?;
         if let Some(row) = rows.get(&key)? {
@@ -119,6 +127,29 @@ pub(super) fn account(rows: &Rows<'_>, query: GetAccount) -> Result<AccountAnswe
         }
     }
     Ok(answer)
+}
+
+/// The access keys of the users of an account among the next rows.
+fn access_keys(rows: &Rows<'_>, account: &str, after: String) -> Result<AccessKeyPage, ApplyError> {
+    let after = UserKey(after).encode();
+    let following =
+        rows.scan_from::<UserKey>(Bound::Excluded(after.as_slice()), &[UserKey::PREFIX]);
+    let mut page = AccessKeyPage::default();
+    for (number, row) in (1..=limits::LIST_KEYS_MAX).zip(following) {
+        let (UserKey(access_key), row) = row?;
+        if number == limits::LIST_KEYS_MAX {
+            page.next = Some(access_key.clone());
+        }
+        if row.id == account && !row.user.is_empty() {
+            page.keys.push(ListedAccessKey {
+                access_key,
+                user: row.user,
+                status: row.status,
+                changed_ms: stamp_of(&row.stamp).time_ms,
+            });
+        }
+    }
+    Ok(page)
 }
 
 fn record_key(account: &str, kind: u32, name: String) -> Result<RecordKey, QueryError> {

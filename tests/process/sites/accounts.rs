@@ -1,0 +1,114 @@
+use cairn_compat_suite::Call;
+use cairn_tests::server::Server;
+use cairn_tests::tools::must_run;
+
+use super::pair::{Pair, Place, wait_until};
+use crate::replication::bucket::{BUCKET, send};
+
+/// Runs `cairn admin` for the account of the root user.
+fn admin(server: &Server<'_>, command: &str) -> String {
+    let words: Vec<&str> = command.split_whitespace().collect();
+    must_run(server.admin(&words).args(["--account", "root"]))
+}
+
+struct AccessKey {
+    id: String,
+    secret: String,
+}
+
+impl AccessKey {
+    fn printed(text: &str) -> Self {
+        let mut values = text
+            .lines()
+            .rev()
+            .filter_map(|line| line.rsplit(' ').next());
+        let secret = values.next().expect(text).to_owned();
+        let id = values.next().expect(text).to_owned();
+        Self { id, secret }
+    }
+
+    /// Waits until both sites answer a listing with this status.
+    fn must_get(&self, pair: &Pair<'_>, status: u16) {
+        for client in [pair.here(), pair.there()] {
+            let client = client.with_credentials(&self.id, &self.secret);
+            wait_until(&format!("the key gets {status}"), || {
+                let answer = send(&client, &Call::new("GET", BUCKET));
+                assert_ne!(answer.status, 500);
+                answer.status == status
+            });
+        }
+    }
+}
+
+fn add_reader(pair: &Pair<'_>) -> AccessKey {
+    let key = AccessKey::printed(&admin(&pair.east, "user add reader"));
+    admin(
+        &pair.east,
+        "policy attach AmazonS3ReadOnlyAccess --user reader",
+    );
+    key
+}
+
+#[test]
+fn every_key_that_works_is_listed_and_can_be_deleted() {
+    let places = Place::two();
+    let pair = Pair::joined(&places);
+    let deleted = add_reader(&pair);
+    pair.settle();
+    pair.set_cut(true);
+    admin(
+        &pair.east,
+        &format!("key remove {} --user reader", deleted.id),
+    );
+    let mut keys = Vec::new();
+    for server in [&pair.east, &pair.west] {
+        for user in ["--user reader", ""] {
+            keys.push((
+                user,
+                AccessKey::printed(&admin(server, &format!("key add {user}"))),
+            ));
+        }
+    }
+    pair.set_cut(false);
+    pair.settle();
+    for (user, key) in &keys {
+        key.must_get(&pair, 200);
+        for server in [&pair.east, &pair.west] {
+            let listed = admin(server, &format!("key list {user}"));
+            assert!(listed.contains(&key.id), "{listed}");
+            assert!(!listed.contains(&deleted.id), "{listed}");
+        }
+        if user.is_empty() {
+            admin(&pair.west, &format!("key remove {}", key.id));
+        }
+    }
+    admin(&pair.west, "user remove reader");
+    keys.iter().for_each(|(_, key)| key.must_get(&pair, 403));
+}
+
+#[test]
+fn a_user_works_without_a_group_and_a_policy_that_another_site_has_deleted() {
+    let places = Place::two();
+    let pair = Pair::joined(&places);
+    let key = add_reader(&pair);
+    let file = places[0].site.home().join("policy.json");
+    let policy =
+        r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"s3:*","Resource":"*"}}"#;
+    std::fs::write(&file, policy).unwrap();
+    admin(&pair.east, &format!("policy add old {}", file.display()));
+    admin(&pair.east, "group add old");
+    admin(&pair.east, "group add empty");
+    pair.settle();
+    pair.set_cut(true);
+    admin(&pair.east, "group remove old");
+    admin(&pair.east, "policy remove old");
+    admin(&pair.west, "group join old reader");
+    admin(&pair.west, "policy attach old --user reader");
+    admin(&pair.west, "policy attach old --group empty");
+    pair.set_cut(false);
+    pair.settle();
+    key.must_get(&pair, 200);
+    admin(&pair.east, "group remove empty");
+    admin(&pair.east, "user remove reader");
+    key.must_get(&pair, 403);
+}
