@@ -2,9 +2,11 @@
 //!
 //! The comments in the tests name public reports of other stores, which the tests are about.
 
+mod accounts;
 mod conflicts;
 mod contents;
 mod joining;
+mod lifecycle;
 mod line;
 mod outages;
 pub(crate) mod pair;

@@ -35,10 +35,11 @@ use site::Site;
 use wan::Wan;
 
 /// The planted bugs that these runs find, each with the event that shows it. `cairn_sites` finds the other ones.
-pub(crate) const BUGS: [(Bug, Event); 12] = [
+pub(crate) const BUGS: [(Bug, Event); 13] = [
     (Bug::ExchangePositionFirst, Event::Restarts),
     (Bug::ExchangeOrderIgnored, Event::Restarts),
     (Bug::ExchangeLifecycleEverywhere, Event::LongCut),
+    (Bug::ExchangeLifecycleAlone, Event::LongCut),
     (Bug::ExchangeKeyVersionLost, Event::Restarts),
     (Bug::SiteTombstonePurgedEarly, Event::LongCut),
     (Bug::SiteTrimmedLogUsed, Event::LongCut),

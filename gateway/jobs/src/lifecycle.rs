@@ -9,7 +9,8 @@
 //! Days end at midnight UTC, so one pass over all buckets follows each midnight. Buckets whose settings have changed
 //! since then are looked at once an hour.
 //!
-//! Time comes from the metadata. The clock of a gateway could be wrong, and objects would be deleted too early.
+//! Time comes from the metadata. The clock of a gateway could be wrong, and objects would be deleted too early. A site
+//! judges by the time up to which it has the changes of all others.
 
 mod conditions;
 mod cursor;
@@ -27,6 +28,8 @@ use super::{Kind, Step, Work};
 const AFTER_MIDNIGHT_MS: u64 = 60_000;
 /// How often changed buckets are looked at.
 const CHANGES_EVERY_MS: u64 = 3_600_000;
+/// How often the job looks whether a site has returned.
+const SITES_EVERY_MS: u64 = 60_000;
 
 /// The lifecycle of objects, a permanent job.
 #[derive(Debug)]
@@ -51,15 +54,21 @@ impl Kind for Lifecycle {
         let mut cursor: Cursor = work.cursor().ok().flatten().unwrap_or_default();
         let after = cursor.pass.as_ref().map_or(0, |pass| pass.after);
         let mut walk = Walk::begin(work, after).await?;
+        let heard = walk.heard;
+        let until = next_pass(heard.now, walk.day());
+        if heard.is_one_away {
+            // A delete marker that is written now would hide what the other site has written since it was heard.
+            let soon = Timestamp::from_millis(heard.now.millis() + SITES_EVERY_MS);
+            return Step::rest(&cursor, until.min(soon), walk.tally);
+        }
         let mut pass = match cursor.pass.take() {
             Some(pass) => pass,
-            None => Pass::begin(&cursor, walk.now, walk.day()),
+            None => Pass::begin(&cursor, heard.until, walk.day()),
         };
         if !walk.complete(&mut pass).await? {
             cursor.pass = Some(pass);
             return Step::onward(&cursor, walk.tally);
         }
-        let until = next_pass(walk.now, walk.day());
         Step::rest(&cursor.after(pass), until, walk.tally)
     }
 }

@@ -46,6 +46,7 @@ pub mod copies;
 pub mod crypto;
 #[cfg(test)]
 mod fixture;
+pub mod heard_sites;
 pub mod inventories;
 mod lifecycle;
 pub mod listings;

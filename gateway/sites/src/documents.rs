@@ -17,7 +17,7 @@ pub(crate) const UNDECIDED: &str = "sites/undecided";
 
 /// The name of the [state](crate::line::LineState) of the line to a peer.
 pub(crate) fn of_line(member: u32) -> String {
-    format!("sites/line/{}", crate::members::id(member))
+    cairn_service::heard_sites::peer_document(member)
 }
 
 async fn row(service: &Service, name: &str) -> Result<wire::ReaderAnswer, S3Error> {

@@ -63,6 +63,8 @@ pub(crate) struct LineState {
     pub(crate) contact_ms: u64,
     /// How far the clock of the peer was ahead then.
     pub(crate) clock_offset_ms: i64,
+    /// All that the peer had at this time is merged. Lifecycle rules read this and `contact_ms`.
+    pub(crate) caught_up_ms: u64,
     pub(crate) received_bytes: u64,
     pub(crate) waiting_versions: u64,
     pub(crate) waiting_bytes: u64,
@@ -119,6 +121,12 @@ impl Line {
             (Some(_), None) => tracing::info!(site, "the changes of a site arrive again"),
             _ => {}
         }
+    }
+
+    /// Notes that all is merged that the peer had when it was asked. The slower of both clocks counts, because one can be wrong.
+    pub(crate) fn note_caught_up(&self, asked_ms: u64) {
+        let mut state = lock(&self.state);
+        state.caught_up_ms = asked_ms.saturating_add_signed(state.clock_offset_ms.min(0));
     }
 
     /// Returns the next deltas, with secrets that this site can decrypt.

@@ -104,12 +104,24 @@ fn show(registry: &Registry, report: &Report) {
     );
 }
 
+fn show_lifecycle_delay(registry: &Registry, seconds: Option<u64>) {
+    let name = "cairn_site_lifecycle_delay_seconds";
+    let help = "How long lifecycle rules have been waiting for the changes of other sites.";
+    match seconds {
+        Some(seconds) => registry.gauge(name, help, &[]).set(seconds.cast_signed()),
+        None => registry.retain(name, &BTreeSet::new()),
+    }
+}
+
 /// Updates the metrics regularly.
 pub(crate) async fn keep(exchange: &Exchange, registry: &Registry) {
     loop {
         match exchange.report().await {
             Ok(report) => show(registry, &report),
             Err(error) => tracing::debug!(?error, "the numbers of sites cannot be read now"),
+        }
+        if let Ok(delay) = exchange.service.lifecycle_delay().await {
+            show_lifecycle_delay(registry, delay);
         }
         exchange.service.clock.sleep(tuning::METRICS_EVERY).await;
     }

@@ -78,12 +78,16 @@ impl Puller {
         } else {
             self.position.add(&progress);
         }
+        let asked_ms = service.clock.wall();
         let mut has_caught_up = true;
         for delta in line.pull(self.position.request()).await? {
             has_caught_up = delta.extent == Some(Extent::Whole(true));
             if !has_caught_up || !self.backlog.is_empty() || !is_known(&delta, &progress) {
                 self.receive(line, delta).await?;
             }
+        }
+        if has_caught_up && self.backlog.is_empty() {
+            line.note_caught_up(asked_ms);
         }
         if has_caught_up {
             service.clock.sleep(tuning::PULL_PAUSE).await;

@@ -230,6 +230,8 @@ bugs! {
     ExchangeOrderIgnored = "exchange-order-ignored",
     /// Every site carries out the lifecycle rules for all versions.
     ExchangeLifecycleEverywhere = "exchange-lifecycle-everywhere",
+    /// Lifecycle rules do not wait for the changes of other sites.
+    ExchangeLifecycleAlone = "exchange-lifecycle-alone",
     /// A site keeps only one of two versions of a KMS key that have the same number.
     ExchangeKeyVersionLost = "exchange-key-version-lost",
 

@@ -12,7 +12,7 @@ use super::World;
 use super::clients::{BUSY, legal_hold, of_version, tags, version_in};
 use super::ledger::{Change, Promise};
 use super::site::{Door, SHORT_LOG};
-use crate::cluster::GATEWAYS;
+use crate::cluster::{GATEWAYS, LIFECYCLE_DAY};
 use crate::machine::End;
 use crate::restore;
 
@@ -98,13 +98,16 @@ impl World {
             let written = other.must(Call::new("PUT", path)).await?;
             tagged.push((path.to_owned(), version_in(&written).unwrap()));
         }
-        // This object expires while both sites have it.
-        let now = self.time.elapsed().as_millis();
-        other
-            .must(Call::new("PUT", &format!("aging/{now}")))
-            .await?;
+        // These objects become due while both sites have them. Each must end with one delete marker.
+        let created = self.time.elapsed();
+        let aging = |name| Call::new("PUT", &format!("aging/{name}-{}", created.as_millis()));
+        other.must(aging("kept")).await?;
+        other.must(aging("renewed")).await?;
         self.settle().await?;
         self.wan.isolate(place);
+        if self.time.elapsed() < created + LIFECYCLE_DAY / 2 {
+            alone.must(aging("renewed")).await?;
+        }
         alone.must(of_version("DELETE", &name)).await?;
         other.must(legal_hold(&name)).await?;
         let receipt = |door: &Door| (door.place, self.time.elapsed());

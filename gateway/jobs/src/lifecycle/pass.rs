@@ -9,6 +9,7 @@ use cairn_model::limits;
 use cairn_objects::lifecycle::{Action, Day, Deed, Rules, State, Subject, Terms, Version};
 use cairn_objects::settings::{Kind, Replication, Tag};
 use cairn_objects::{Code, S3Error, Timestamp, VersionId};
+use cairn_service::heard_sites::HeardSites;
 use cairn_service::{Service, attributes, storage_classes};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -32,8 +33,8 @@ const ENTRY_BYTES: usize = (limits::ENTRY_LEN_MAX - 8 * limits::KIB) as usize;
 /// A step of a pass.
 pub(super) struct Walk<'w> {
     work: &'w Work<'w>,
-    /// State-machine time at the beginning of the step.
-    pub(super) now: Timestamp,
+    /// The times at the beginning of the step.
+    pub(super) heard: HeardSites,
     view: Arc<View>,
     /// The buckets that were read with the time.
     buckets: Option<wire::ConfiguredAnswer>,
@@ -54,7 +55,7 @@ impl<'w> Walk<'w> {
         let buckets = configured(work.service, after).await?;
         Ok(Self {
             work,
-            now: Timestamp::from_millis(buckets.time_ms),
+            heard: work.service.heard_sites(&buckets).await?,
             view: view.map_err(error::of_query)?,
             buckets: Some(buckets),
             tally: Tally::default(),
@@ -67,7 +68,7 @@ impl<'w> Walk<'w> {
 
     fn terms(&self) -> Terms<'_> {
         Terms {
-            now: self.now,
+            now: self.heard.until,
             day: self.view.day,
             own_classes: &self.view.own_classes,
         }

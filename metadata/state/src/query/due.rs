@@ -19,7 +19,7 @@ use cairn_wire::metadata::{
     VersionState,
 };
 
-use super::sites::duties;
+use super::sites::{conflicts, duties};
 use super::{QueryError, Rows, page_size};
 use crate::apply::ApplyError;
 use crate::keyspace::KeyKind as _;
@@ -41,6 +41,7 @@ pub(super) fn find(rows: &Rows<'_>, query: &FindDue) -> Result<DueAnswer, QueryE
         answer
             .versions
             .retain(|due| duties::applies_lifecycle(&progress, &due.version));
+        answer.versions = conflicts::spare_open(rows.0, query.bucket, answer.versions)?;
     }
     Ok(answer)
 }
@@ -377,11 +378,11 @@ pub(super) fn configured(
             buckets.push(bucket);
         }
     }
+    let progress = rows.get(&ProgressKey)?.unwrap_or_default();
     Ok(ConfiguredAnswer {
         buckets,
-        follows_other_site: rows
-            .get(&ProgressKey)?
-            .is_some_and(|progress| !duties::leads(&progress)),
+        follows_other_site: !duties::leads(&progress),
+        peers: progress.peers.iter().map(duties::heard).collect(),
         next: if read >= limits::CONFIGURED_ROWS_MAX {
             next
         } else {

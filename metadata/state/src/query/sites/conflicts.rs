@@ -4,7 +4,8 @@ use std::ops::Bound;
 
 use cairn_store::{View, prefix_end};
 use cairn_wire::metadata::{
-    Bucket, Conflict, ConflictPolicy, ConflictsAnswer, ListConflicts, ListedVersion,
+    Bucket, Conflict, ConflictPolicy, ConflictsAnswer, DueVersion, ListConflicts, ListedVersion,
+    VersionState,
 };
 
 use super::read;
@@ -14,7 +15,7 @@ use crate::apply::{Stop, Transaction};
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::object::ObjectRow;
 use crate::keyspace::site::{ConflictKey, ConflictRow, ShadowedKey, SharedBucketKey};
-use crate::keyspace::{KeyKind as _, rows_of_keys_with};
+use crate::keyspace::{KeyKind as _, rows_of_key, rows_of_keys_with};
 use crate::query::QueryError;
 
 /// The rows that one answer reads.
@@ -54,6 +55,46 @@ pub(in crate::query) fn list(
         }
         Ok(answer)
     })
+}
+
+/// Leaves out the due versions that open conflicts need.
+pub(in crate::query) fn spare_open(
+    view: &dyn View,
+    bucket: u64,
+    versions: Vec<DueVersion>,
+) -> Result<Vec<DueVersion>, QueryError> {
+    read(view, |txn| {
+        let has_conflicts = txn.counters().conflicts > 0;
+        let Some(bucket) = txn.get(&BucketKey(bucket))?.filter(|_| has_conflicts) else {
+            return Ok(versions);
+        };
+        let mut due = Vec::with_capacity(versions.len());
+        for version in versions {
+            if !is_needed(txn, &bucket, &version)? {
+                due.push(version);
+            }
+        }
+        Ok(due)
+    })
+}
+
+/// Whether a version has lost an open conflict. If somebody decides it, the current version is needed too, because its
+/// expiry would count as the decision.
+fn is_needed(txn: &Transaction<'_>, bucket: &Bucket, due: &DueVersion) -> Result<bool, Stop> {
+    let of_key = rows_of_key(ConflictKey::PREFIX, bucket.id, &due.key);
+    for (place, row) in txn.scan::<ConflictKey>(&of_key, PAGE)? {
+        let is_part = if due.state() == VersionState::Current {
+            has_decisions(txn, bucket)?
+        } else {
+            *due.version == place.0.version.to_bytes()
+        };
+        if is_part
+            && describe(txn, bucket.clone(), place, row)?.is_some_and(|conflict| conflict.is_open)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Whether somebody decides the conflicts of a bucket.

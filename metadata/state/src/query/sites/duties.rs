@@ -2,7 +2,7 @@
 
 use cairn_model::planted::{Bug, planted};
 use cairn_sites::Vector;
-use cairn_wire::metadata::SiteProgress;
+use cairn_wire::metadata::{HeardSite, SitePeer, SiteProgress};
 
 use crate::apply::sites::conflicts::stamp_of;
 
@@ -27,4 +27,13 @@ pub(in crate::query) fn applies_lifecycle(progress: &SiteProgress, version: &[u8
                 .iter()
                 .any(|peer| has_written(&peer.positions))
         || planted(Bug::ExchangeLifecycleEverywhere)
+}
+
+/// How far the changes of a peer are merged here. Its later stamps exceed all that it had when it confirmed its vector.
+pub(in crate::query) fn heard(peer: &SitePeer) -> HeardSite {
+    let newest = Vector::from_bytes(&peer.confirmed).and_then(|vector| vector.newest());
+    HeardSite {
+        member: peer.member,
+        until_ms: newest.unwrap_or_default().time_ms,
+    }
 }

@@ -1,0 +1,128 @@
+//! Up to which time this site has the changes of all others. Rules that delete judge by this time.
+
+use cairn_data::error;
+use cairn_model::planted::{Bug, planted};
+use cairn_objects::{S3Error, Timestamp};
+use cairn_wire::metadata as wire;
+use serde::Deserialize;
+
+use crate::Service;
+
+/// A site that has sent nothing for so long is away.
+const SILENT_MS: u64 = 30_000;
+
+/// Returns the name of the document with the state of the exchange with a peer.
+#[must_use]
+pub fn peer_document(member: u32) -> String {
+    format!("sites/line/{member:08x}")
+}
+
+/// The times in that document. Idle sites log no changes, so their vectors do not tell that nothing is missing.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct PeerTimes {
+    contact_ms: u64,
+    caught_up_ms: u64,
+}
+
+/// What this site has heard of the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeardSites {
+    /// State-machine time.
+    pub now: Timestamp,
+    /// No change that this site lacks is older. Without other sites, this is `now`.
+    pub until: Timestamp,
+    /// Whether a site sends nothing.
+    pub is_one_away: bool,
+}
+
+impl HeardSites {
+    fn alone(now_ms: u64) -> Self {
+        let now = Timestamp::from_millis(now_ms);
+        Self {
+            now,
+            until: now,
+            is_one_away: false,
+        }
+    }
+
+    fn add(&mut self, merged_ms: u64, times: &PeerTimes) {
+        let heard = Timestamp::from_millis(merged_ms.max(times.caught_up_ms));
+        self.until = self.until.min(heard);
+        self.is_one_away |= times.contact_ms.saturating_add(SILENT_MS) < self.now.millis();
+    }
+}
+
+impl Service {
+    /// Returns what this site has heard of the peers in an answer.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn heard_sites(
+        &self,
+        answer: &wire::ConfiguredAnswer,
+    ) -> Result<HeardSites, S3Error> {
+        let mut heard = HeardSites::alone(answer.time_ms);
+        if planted(Bug::ExchangeLifecycleAlone) {
+            return Ok(heard);
+        }
+        for peer in &answer.peers {
+            let name = peer_document(peer.member);
+            let row = self.path.metadata.reader(wire::GetReader { name }).await;
+            let times = serde_json::from_slice(&row.map_err(error::of_query)?.document);
+            heard.add(peer.until_ms, &times.unwrap_or_default());
+        }
+        Ok(heard)
+    }
+
+    /// Returns by how many seconds lifecycle rules are late because changes of other sites may be missing, or `None` if a
+    /// site has never been heard completely.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn lifecycle_delay(&self) -> Result<Option<u64>, S3Error> {
+        let no_buckets = wire::ListConfigured {
+            kind: 0,
+            after: u64::MAX,
+        };
+        let answer = self.path.metadata.configured(no_buckets).await;
+        let heard = self.heard_sites(&answer.map_err(error::of_query)?).await?;
+        let until_ms = heard.until.millis();
+        Ok((until_ms > 0).then(|| (heard.now.millis() - until_ms) / 1_000))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW_MS: u64 = 1_000_000;
+
+    fn connected(caught_up_ms: u64) -> PeerTimes {
+        PeerTimes {
+            contact_ms: NOW_MS - 5_000,
+            caught_up_ms,
+        }
+    }
+
+    #[test]
+    fn the_site_that_was_heard_least_decides() {
+        let mut heard = HeardSites::alone(NOW_MS);
+        heard.add(NOW_MS + 9, &connected(0));
+        assert_eq!(heard.until, heard.now, "its clock is ahead");
+        heard.add(1, &connected(900));
+        assert_eq!(heard.until.millis(), 900, "it is idle");
+        heard.add(800, &connected(1));
+        heard.add(NOW_MS, &connected(NOW_MS));
+        assert_eq!(heard.until.millis(), 800, "it always has more to send");
+        assert!(!heard.is_one_away);
+    }
+
+    #[test]
+    fn a_site_without_contact_is_away() {
+        let mut heard = HeardSites::alone(NOW_MS);
+        heard.add(NOW_MS, &PeerTimes::default());
+        heard.add(NOW_MS, &connected(NOW_MS));
+        assert!(heard.is_one_away);
+    }
+}
