@@ -50,6 +50,13 @@ fn a_comment_does_not_become_a_part_of_a_new_key() {
     let commented = format!("CAIRN_ROOT_SECRET_KEY={SECRET}");
     site.set_variables(&[key, &commented]);
     site.refuses("CAIRN_ROOT_SECRET_KEY: the key seems to end with a comment");
+    let file = site.home().join("secret");
+    std::fs::write(&file, "# of root\ncorrect-horse\n").unwrap();
+    site.set_variables(&[
+        key,
+        &format!("CAIRN_ROOT_SECRET_KEY_FILE={}", file.display()),
+    ]);
+    site.refuses("a key has several lines");
     site.set_variables(&[key, &format!("CAIRN_ROOT_SECRET_KEY='{SECRET}'")]);
     site.start().stop();
     // A store that has such a key keeps it.

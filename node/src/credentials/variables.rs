@@ -77,6 +77,13 @@ impl KeyVariables {
         if found.as_ref() == present {
             return Ok(found);
         }
+        let has_lines = |key: &str| key.contains(['\r', '\n']);
+        if let Some(keys) = &found
+            && (has_lines(&keys.access_key) || has_lines(&keys.secret_key))
+        {
+            let why = "a key has several lines. Its variable or file must have nothing else, also no comment";
+            return Err(Fatal::new(self, why));
+        }
         for name in [self.access_key, self.secret_key] {
             if text::variable(name)?.is_some_and(|value| text::before_comment(&value).is_some()) {
                 let why = format!(

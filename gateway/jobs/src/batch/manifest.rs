@@ -106,7 +106,9 @@ pub(super) struct Evidence {
 pub(super) fn begin(text: &[u8]) -> Result<u64, Fault> {
     match text {
         [0xef, 0xbb, 0xbf, ..] => Ok(3),
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => fault(1, "it is UTF-16. Save the file as UTF-8"),
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, ..] | [_, 0, ..] => {
+            fault(1, "it is UTF-16. Save the file as UTF-8")
+        }
         [0x1f, 0x8b, ..] => fault(1, "the file is compressed. Decompress it first"),
         _ => Ok(0),
     }
@@ -276,6 +278,17 @@ fn doubt(line: &CsvLine, columns: Columns) -> Option<&'static str> {
     if exceeds(columns.named?) {
         return Some(
             "it has more columns than the first line names. Put a key with a separator in quotes",
+        );
+    }
+    // If a misspelt column were ignored, the job would work on the newest versions.
+    let mut cells = line.cells.iter().enumerate();
+    let is_ignored = |column| column != columns.key && Some(column) != columns.bucket;
+    let is_version = |text: &str| matches!(VersionId::parse(text.trim()), Ok(VersionId::Id(_)));
+    if columns.version.is_none()
+        && cells.any(|(column, cell)| is_ignored(column) && is_version(&cell.text))
+    {
+        return Some(
+            "a further column seems to have the ID of a version. Name it version_id, or remove it",
         );
     }
     let is_header = is_bare && of_header(line, columns.separator) == Ok(Some(columns));

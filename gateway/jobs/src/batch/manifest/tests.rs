@@ -181,6 +181,8 @@ fn a_line_with_two_readings_is_refused() {
         ("photos,key\nphotos,b\n", 1, "or the columns"),
         ("key\na\nkey\nb\n", 3, "columns again"),
         ("key,Object Key\na,b\n", 1, "two columns"),
+        ("key,vid\na,0000019b5f00000000010001\n", 2, "version_id"),
+        ("a\0\n\0", 1, "UTF-16"),
         ("key,versions\na,null\n", 1, "version_id"),
         ("# old\na\n", 1, "comment"),
     ] {
