@@ -429,6 +429,9 @@ pub(crate) struct ServerArgs {
     /// Do not print the addresses of the server when it is ready
     #[arg(long)]
     pub(crate) quiet: bool,
+    /// Write the log as JSON
+    #[arg(long)]
+    pub(crate) json: bool,
     /// File with users, buckets and settings (TOML), applied at every start
     #[arg(long)]
     pub(crate) bootstrap: Option<PathBuf>,

@@ -1,7 +1,7 @@
 //! Signs requests and sends them to a store.
 
 use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use aws_credential_types::Credentials as SigningCredentials;
@@ -11,31 +11,22 @@ use aws_sigv4::http_request::{
 };
 use aws_sigv4::sign::v4;
 use aws_smithy_runtime_api::client::identity::Identity;
-use cairn_model::typed;
 use cairn_node::credentials::Credentials;
 use cairn_node::endpoint::Endpoint;
-use cairn_node::{certificate, text};
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use ureq::config::ConfigBuilder;
 use ureq::http;
-use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, TlsProvider, parse_pem};
 use ureq::typestate::AgentScope;
 
 use crate::Fatal;
 use crate::args::ConnectArgs;
+use crate::trust::StoreTrust;
 
 /// Timeout of a call.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Files with the trusted certificates of the system: Debian, Red Hat, SUSE, Alpine, and distributions based on them.
-const SYSTEM_ROOTS: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
 
 #[derive(Debug, Deserialize)]
 struct Refusal {
@@ -51,57 +42,12 @@ pub(crate) struct RefusalBody {
     pub(crate) message: String,
 }
 
-/// The trusted certificates for an https endpoint: those of `cacert`, or the self-signed one in the server's directory,
-/// or those of the system.
-pub(crate) fn roots(
-    endpoint: &str,
-    cacert: Option<&Path>,
-    dir: Option<&Path>,
-) -> Result<Vec<Certificate<'static>>, Fatal> {
-    if !endpoint.starts_with("https://") {
-        return Ok(Vec::new());
-    }
-    let named = cacert.map(Path::to_path_buf);
-    let kept = || dir.and_then(certificate::self_signed_below);
-    let path = named.or_else(kept).or_else(system_roots);
-    let missing = "this system has no list of trusted certificates: name a file with --cacert";
-    certificates(&path.ok_or_else(|| Fatal::new(endpoint, missing))?)
-}
-
-fn system_roots() -> Option<PathBuf> {
-    let named = text::variable("SSL_CERT_FILE").ok().flatten();
-    let named = named.map(|path| PathBuf::from(typed::trim(&path)));
-    let usual = || {
-        SYSTEM_ROOTS
-            .iter()
-            .map(PathBuf::from)
-            .find(|path| path.exists())
-    };
-    named.or_else(usual)
-}
-
-/// The certificates in a PEM file.
-fn certificates(path: &Path) -> Result<Vec<Certificate<'static>>, Fatal> {
-    let bytes = text::pem(path)?;
-    let fail = |error: &dyn std::fmt::Display| Fatal::new(path.display(), error);
-    let mut roots = Vec::new();
-    for item in parse_pem(&bytes) {
-        if let PemItem::Certificate(root) = item.map_err(|error| fail(&error))? {
-            roots.push(root);
-        }
-    }
-    match roots.len() {
-        0 => Err(fail(&"no certificate in it")),
-        _ => Ok(roots),
-    }
-}
-
 /// The address of a store, and the credentials for it.
 pub(crate) struct Client {
     pub(crate) endpoint: Endpoint,
     pub(crate) credentials: Credentials,
     /// The trusted certificates for an https endpoint.
-    roots: Vec<Certificate<'static>>,
+    pub(crate) trust: StoreTrust,
 }
 
 impl Client {
@@ -110,11 +56,11 @@ impl Client {
         let missing = "none found: name the data directory of the server with --dir, or set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY";
         let credentials = found.ok_or_else(|| Fatal::new("root credentials", missing))?;
         let endpoint = Endpoint::find(args.endpoint.as_deref(), args.dir.as_deref())?;
-        let roots = roots(&endpoint.url, args.cacert.as_deref(), args.dir.as_deref())?;
+        let trust = StoreTrust::find(&endpoint.url, args.cacert.as_deref(), args.dir.as_deref())?;
         Ok(Self {
             endpoint,
             credentials,
-            roots,
+            trust,
         })
     }
 
@@ -124,7 +70,7 @@ impl Client {
         let endpoint = Endpoint::find(None, Some(dir))?;
         Ok(Self {
             credentials: Credentials::read(dir)?.ok_or_else(missing)?,
-            roots: roots(&endpoint.url, None, Some(dir))?,
+            trust: StoreTrust::find(&endpoint.url, None, Some(dir))?,
             endpoint,
         })
     }
@@ -186,18 +132,15 @@ impl Client {
         request: http::Request<Vec<u8>>,
         whole: Option<Duration>,
     ) -> Result<http::Response<ureq::Body>, Fatal> {
-        let agent = ureq::Agent::from(self.settings(TIMEOUT).timeout_global(whole).build());
+        let agent = self
+            .trust
+            .agent(self.settings(TIMEOUT).timeout_global(whole).build());
         agent.run(request).map_err(|error| self.unreached(&error))
     }
 
     /// Returns the settings of connections that are given up when they are silent for a time.
     pub(crate) fn settings(&self, silence: Duration) -> ConfigBuilder<AgentScope> {
-        let tls = TlsConfig::builder()
-            .provider(TlsProvider::Rustls)
-            .root_certs(RootCerts::new_with_certs(&self.roots))
-            .unversioned_rustls_crypto_provider(cairn_gateway::tls::provider());
         ureq::Agent::config_builder()
-            .tls_config(tls.build())
             .proxy(self.proxy())
             .http_status_as_error(false)
             .timeout_connect(Some(silence))
@@ -232,14 +175,14 @@ impl Client {
             let hint = "trust the certificate with --cacert FILE, or use a name from the certificate in --endpoint";
             return Fatal::new(&self.endpoint.url, format_args!("{why}; {hint}"));
         }
-        match self.proxy() {
-Some(proxy) => self.endpoint.unreached(format_args!(
-                "{why}; the request went to the proxy {}:{} of the environment. To call the store directly, add its host to NO_PROXY",
-                proxy.host(),
-                proxy.port()
-            )),
-None => self.endpoint.unreached(why),
-}
+        let Some(proxy) = self.proxy() else {
+            return self.endpoint.unreached(why);
+        };
+        self.endpoint.unreached(format_args!(
+            "{why}; the request went to the proxy {}:{} of the environment. To call the store directly, add its host to NO_PROXY",
+            proxy.host(),
+            proxy.port()
+        ))
     }
 
     pub(crate) fn sign(

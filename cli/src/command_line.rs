@@ -24,7 +24,7 @@ fn parse() -> Result<Args, clap::Error> {
     let matches = command.try_get_matches_from_mut(&invocation.words);
     let matches = matches.map_err(|error| name_variables(error, &command))?;
     let mut args = Args::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
-    invocation.complete(&mut args);
+    invocation.complete(&mut args).map_err(refusal)?;
     Ok(args)
 }
 

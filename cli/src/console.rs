@@ -81,16 +81,20 @@ impl Write for Errors {
 }
 
 /// Starts logging to standard error. `CAIRN_LOG` sets the filter, by default `info`. `CAIRN_LOG_FORMAT=json` selects
-/// JSON.
+/// JSON, as `is_json` does.
 ///
 /// # Errors
 /// A filter or a format that does not exist.
-pub(crate) fn init_logs() -> Result<(), Fatal> {
+pub(crate) fn init_logs(is_json: bool) -> Result<(), Fatal> {
     let variable = |name| std::env::var(name).unwrap_or_default();
     let builder = tracing_subscriber::fmt()
         .with_env_filter(log_filter::read(&variable(log_filter::VARIABLE))?)
         .with_writer(|| Errors);
-    let format = variable("CAIRN_LOG_FORMAT");
+    let format = if is_json {
+        "json".to_owned()
+    } else {
+        variable("CAIRN_LOG_FORMAT")
+    };
     match typed::unquoted(&format).to_ascii_lowercase().as_str() {
         "json" => {
             let builder = builder.json();

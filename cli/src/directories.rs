@@ -37,8 +37,26 @@ pub(crate) fn check(dirs: &[PathBuf]) -> Result<(), Fatal> {
     Ok(())
 }
 
-fn holds_files(dir: &Path) -> bool {
+pub(crate) fn holds_files(dir: &Path) -> bool {
     std::fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some())
+}
+
+/// Returns the names that a pattern such as `disk{1...4}` stands for, unless they are more than `most`.
+pub(crate) fn expand(name: &str, most: u32) -> Option<Vec<String>> {
+    let (before, rest) = name.split_once('{')?;
+    let (pattern, after) = rest.split_once('}')?;
+    let (first, last) = pattern
+        .split_once("...")
+        .or_else(|| pattern.split_once(".."))?;
+    let numbers = first.parse::<u32>().ok()?..=last.parse::<u32>().ok()?;
+    let length = numbers.end().checked_sub(*numbers.start())?;
+    let width = if first.starts_with('0') {
+        first.len()
+    } else {
+        0
+    };
+    let one = |number| format!("{before}{number:0width$}{after}");
+    (length < most).then(|| numbers.map(one).collect())
 }
 
 /// Returns what to write instead, if a name is probably no single directory.
@@ -59,17 +77,7 @@ fn mistaken(name: &str) -> Option<String> {
     if bounds.is_none() && !pattern.contains(',') {
         return None;
     }
-    let example = bounds.and_then(|(first, last)| {
-        let numbers = first.parse::<u32>().ok()?..=last.parse::<u32>().ok()?;
-        let length = numbers.end().checked_sub(*numbers.start())?;
-        let width = if first.starts_with('0') {
-            first.len()
-        } else {
-            0
-        };
-        let one = |number| format!("{before}{number:0width$}{after}");
-        (length < SHOWN_MAX).then(|| numbers.map(one).collect::<Vec<String>>().join(" "))
-    });
+    let example = expand(name, SHOWN_MAX).map(|names| names.join(" "));
     let written = example.map_or_else(String::new, |dirs| format!(": {dirs}"));
     Some(format!(
         "braces are no part of a name here. Name each directory{written}. A shell expands {before}{{{}}}{after} to this list",

@@ -13,10 +13,11 @@ use cairn_model::NodeId;
 use cairn_node::endpoint::{self, Endpoint};
 use cairn_node::{borrowed_identity, text};
 use cairn_objects::Timestamp;
-use ureq::tls::{RootCerts, TlsConfig, TlsProvider};
+use ureq::tls::{TlsConfig, TlsProvider};
 
 use crate::args::HealthArgs;
-use crate::{Fatal, client, console};
+use crate::trust::StoreTrust;
+use crate::{Fatal, console};
 
 /// Timeout of a check. A gateway needs at most three seconds to check itself.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -89,24 +90,21 @@ pub(crate) fn date(endpoint: &str) -> Result<u64, Fatal> {
 }
 
 fn agent(args: &HealthArgs, dir: Option<&Path>, endpoint: &str) -> Result<ureq::Agent, Fatal> {
-    let roots = if args.insecure {
-        Vec::new()
-    } else {
-        client::roots(endpoint, args.cacert.as_deref(), dir)?
-    };
-    let tls = TlsConfig::builder()
-        .provider(TlsProvider::Rustls)
-        .root_certs(RootCerts::new_with_certs(&roots))
-        .disable_verification(args.insecure)
-        .unversioned_rustls_crypto_provider(cairn_gateway::tls::provider());
     let config = ureq::Agent::config_builder()
-        .tls_config(tls.build())
         .http_status_as_error(false)
         .max_redirects(0)
         // The check must reach the port itself, not a proxy that the environment names.
         .proxy(None)
         .timeout_global(Some(PATIENCE));
-    Ok(config.build().into())
+    if !args.insecure {
+        let trust = StoreTrust::find(endpoint, args.cacert.as_deref(), dir)?;
+        return Ok(trust.agent(config.build()));
+    }
+    let tls = TlsConfig::builder()
+        .provider(TlsProvider::Rustls)
+        .disable_verification(true)
+        .unversioned_rustls_crypto_provider(cairn_gateway::tls::provider());
+    Ok(config.tls_config(tls.build()).build().into())
 }
 
 /// Sends a heartbeat to the storage node whose first data directory is `first`.

@@ -26,6 +26,7 @@ mod repeated_lines;
 mod restore;
 mod systemd;
 mod token;
+mod trust;
 mod variables;
 mod verify;
 mod version;
@@ -44,10 +45,6 @@ use cairn_node::{Fatal, gateway, server, storage_node, witness};
 fn main() -> ExitCode {
     let args = command_line::read();
     if let Err(error) = prepare(&args.command) {
-        console::error(&error);
-        return ExitCode::FAILURE;
-    }
-    if let Err(error) = args.command.install_proxy() {
         console::error(&error);
         return ExitCode::FAILURE;
     }
@@ -102,8 +99,9 @@ fn prepare(command: &Command) -> Result<(), Fatal> {
     {
         console::detach().map_err(|error| Fatal::new("the log", error))?;
     }
-    console::init_logs()?;
-    dev::follow_parent()
+    console::init_logs(matches!(command, Command::Server(server) if server.json))?;
+    dev::follow_parent()?;
+    command.install_proxy()
 }
 
 /// How long the end of a process waits for calls of the operating system that block.

@@ -3,13 +3,13 @@
 //! In the image, `minio` and `mc` are links to this program, because scripts and health checks call them.
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cairn_model::typed;
 use cairn_node::{buckets, text};
 
-use crate::Fatal;
 use crate::args::{Args, Command};
+use crate::{Fatal, directories};
 
 /// The image sets this switch. On other machines MinIO may run too, and its variables must not open ports of Cairn.
 const SWITCH: &str = "CAIRN_MINIO_VARIABLES";
@@ -20,6 +20,11 @@ const OPTIONS: [(&str, &str); 4] = [
     ("MINIO_DEFAULT_BUCKETS", "buckets"),
     ("MINIO_DOMAIN", "domain"),
 ];
+
+/// The variable with the data directories.
+const VOLUMES: &str = "MINIO_VOLUMES";
+/// The directories that one pattern may stand for.
+const PATTERN_DIRS_MAX: u32 = 256;
 
 /// A command line in the words of Cairn.
 #[derive(Debug)]
@@ -45,19 +50,72 @@ impl Invocation {
             }
             words = ["cairn", "health", "--writes"].map(OsString::from).into();
         }
+        if is_minio || reads_variables()? {
+            respell_server(&mut words);
+        }
         Ok(Self { words, is_minio })
     }
 
-    /// Adds the buckets of a script such as `mkdir -p /data/photos && minio server /data`.
-    pub(crate) fn complete(&self, args: &mut Args) {
-        if self.is_minio
-            && let Command::Server(server) = &mut args.command
-        {
+    /// Adds what MinIO finds outside of its command line.
+    pub(crate) fn complete(&self, args: &mut Args) -> Result<(), Fatal> {
+        let Command::Server(server) = &mut args.command else {
+            return Ok(());
+        };
+        if reads_variables()? {
+            if server.dirs.is_empty() {
+                let volumes = text::setting(VOLUMES)?.unwrap_or_default();
+                server.dirs = volumes.split_whitespace().map(PathBuf::from).collect();
+            }
+            server.dirs = server.dirs.iter().flat_map(|dir| expanded(dir)).collect();
+            if server.certs_dir.is_none()
+                && server.serve.tls_cert.is_none()
+                && !server.serve.tls_self_signed
+            {
+                server.certs_dir = usual_certificates();
+            }
+        }
+        if self.is_minio {
+            // Scripts create buckets with `mkdir -p /data/photos && minio server /data`.
             for dir in &server.dirs {
                 server.new_store.add_buckets(buckets::take_folders(dir));
             }
         }
+        Ok(())
     }
+}
+
+/// MinIO also takes options with one hyphen, and switches before the word `server`.
+fn respell_server(words: &mut [OsString]) {
+    let Some((_, words)) = words.split_first_mut() else {
+        return;
+    };
+    let is_switch = |word: &&OsString| *word == "--quiet" || *word == "--json";
+    let switches = words.iter().take_while(is_switch).count();
+    if words.get(switches).is_none_or(|word| word != "server") {
+        return;
+    }
+    words.swap(0, switches);
+    for word in words {
+        let text = word.to_str().unwrap_or_default();
+        if let Some("-address" | "-console-address" | "-certs-dir") = text.split('=').next() {
+            *word = format!("-{text}").into();
+        }
+    }
+}
+
+/// The directories of a pattern. A store that has such a name keeps it.
+fn expanded(dir: &Path) -> Vec<PathBuf> {
+    let pattern = dir.to_str().filter(|_| !directories::holds_files(dir));
+    match pattern.and_then(|name| directories::expand(name, PATTERN_DIRS_MAX)) {
+        Some(names) => names.into_iter().map(PathBuf::from).collect(),
+        None => vec![dir.to_owned()],
+    }
+}
+
+/// The directory from which MinIO serves HTTPS without an option, if it has a certificate.
+fn usual_certificates() -> Option<PathBuf> {
+    let dir = Path::new(&std::env::var_os("HOME")?).join(".minio/certs");
+    dir.join("public.crt").exists().then_some(dir)
 }
 
 fn reads_variables() -> Result<bool, Fatal> {
@@ -70,7 +128,11 @@ pub(crate) fn with_variables(command: clap::Command) -> Result<clap::Command, Fa
     if !reads_variables()? {
         return Ok(command);
     }
+    let has_volumes = text::variable(VOLUMES)?.is_some();
     let replace = |option: clap::Arg| {
+        if option.get_id() == "dirs" {
+            return option.required(!has_volumes);
+        }
         let found = OPTIONS.into_iter().find(|(name, long)| {
             option.get_long() == Some(*long) && !matches!(text::variable(name), Ok(None))
         });
@@ -99,6 +161,7 @@ pub(crate) fn warn_of_unread() {
             continue;
         };
         if value.is_empty()
+            || name == VOLUMES
             || KEYS.contains(&rest.trim_end_matches("_FILE"))
             || crate::variables::is_service_link(&name)
         {

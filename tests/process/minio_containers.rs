@@ -83,6 +83,25 @@ fn scripts_and_health_checks_find_minio_and_mc() {
 }
 
 #[test]
+fn the_image_finds_directories_and_certificates_where_minio_does() {
+    let mut site = Site::new(1);
+    site.directories.clear();
+    let home = site.home().to_owned();
+    site.arguments = vec!["--json".to_owned()];
+    site.set_variables(&[
+        "CAIRN_MINIO_VARIABLES=on",
+        &format!("MINIO_VOLUMES={}/data{{1...2}}", home.display()),
+        &format!("HOME={}", home.display()),
+    ]);
+    site.start().stop();
+    assert!(home.join("data1/shards").exists() && home.join("data2/shards").exists());
+    assert!(site.printed().contains(r#""level":"INFO""#));
+    std::fs::create_dir_all(home.join(".minio/certs")).unwrap();
+    std::fs::write(home.join(".minio/certs/public.crt"), "").unwrap();
+    site.refuses(".minio/certs/");
+}
+
+#[test]
 fn the_python_library_administers_keys_and_policies() {
     let Some(python) = Tool::MinioPython.find() else {
         return skip::missing_tool("minio-py");

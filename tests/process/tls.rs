@@ -298,6 +298,39 @@ fn a_certificate_near_its_end_is_reported_and_its_renewal_needs_no_signal() {
 }
 
 #[test]
+fn commands_accept_the_usual_certificate_of_openssl_only_if_it_is_named_and_fits() {
+    let mut site = Site::new(1);
+    if pairs(site.home()).is_none() {
+        return skip::machine("openssl is not installed");
+    }
+    let create = "for n in 0 1; do openssl req -x509 -key $n.key -subj /CN=store -addext subjectAltName=IP:127.0.0.1 -out $n.pem; done";
+    shell(site.home(), create);
+    use_files(&mut site, "0.pem", "0.key");
+    let server = site.launch();
+    let health = |host: &str, trusted: &str| {
+        let mut command = Command::new(cairn_tests::binary::cairn());
+        let endpoint = server.endpoint.replace("127.0.0.1", host);
+        command.args(["health", "--endpoint", &endpoint, "--cacert"]);
+        command.arg(site.home().join(trusted));
+        command
+    };
+    eventually("the server is ready", Duration::from_secs(60), || {
+        let done = health("127.0.0.1", "0.pem").output().unwrap();
+        done.status
+            .success()
+            .then_some(())
+            .ok_or(format!("{done:?}"))
+    });
+    must_run(
+        server
+            .admin(&["cluster", "--cacert"])
+            .arg(site.home().join("0.pem")),
+    );
+    assert!(must_fail(&mut health("127.0.0.1", "1.pem")).contains("certificate"));
+    assert!(must_fail(&mut health("localhost", "0.pem")).contains("not valid for name"));
+}
+
+#[test]
 fn a_file_in_another_format_is_named_as_such() {
     let site = Site::new(1);
     if pairs(site.home()).is_none() {

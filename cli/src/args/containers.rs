@@ -134,8 +134,7 @@ fn the_image_runs_a_server_that_others_reach() {
 
 #[test]
 fn the_image_takes_the_command_of_minio() {
-    let line =
-        "cairn minio server --console-address :81 /data --address :80 --certs-dir /certs --quiet";
+    let line = "cairn minio --json server --console-address :81 /data -address=:80 --certs-dir /certs --quiet";
     let invocation = crate::minio::Invocation::new(line.split(' ').map(Into::into).collect());
     let Command::Server(server) = Args::try_parse_from(invocation.unwrap().words)
         .unwrap()

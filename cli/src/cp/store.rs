@@ -142,7 +142,7 @@ impl Store {
         let is_aws = text::variable("AWS_ACCESS_KEY_ID")?
             .is_some_and(|key| key.contains(&client.credentials.access_key));
         Ok(Self {
-            agent: settings.build().into(),
+            agent: client.trust.agent(settings.build()),
             client,
             token: text::variable("AWS_SESSION_TOKEN")?
                 .filter(|_| is_aws)

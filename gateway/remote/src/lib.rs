@@ -26,4 +26,5 @@ pub mod witnesses;
 pub use outbound::OutboundProxy;
 pub use secret::Secret;
 pub use trace_collector::{Collector, TraceExporter};
+pub use trust::config_with_authorities;
 pub use vault::{Vault, VaultNamespace, VaultSettings};

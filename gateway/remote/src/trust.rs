@@ -5,7 +5,7 @@
 //! needs a thumbprint: the SHA-1 of a certificate in the chain that it presents.
 //!
 //! `openssl req -x509` creates a certificate that is also that of an authority. The checks of public certificates refuse it
-//! as the one of a server. With its thumbprint it is accepted.
+//! as the one of a server. It is accepted with its thumbprint, or if it is itself among the named authorities.
 
 use std::sync::{Arc, LazyLock};
 
@@ -61,20 +61,12 @@ impl TrustedCertificates {
 
 /// Returns the configuration for a connection to a provider with these thumbprints.
 fn client_config(thumbprints: &[String]) -> Result<ClientConfig, Error> {
-    let crypto = provider();
+    let lower = thumbprints.iter().map(|text| text.to_ascii_lowercase());
     let verifier = Verifier {
-        thumbprints: thumbprints
-            .iter()
-            .map(|text| text.to_ascii_lowercase())
-            .collect(),
-        crypto: Arc::clone(&crypto),
+        thumbprints: lower.collect(),
+        ..Verifier::of(Arc::clone(&PUBLIC))
     };
-    let config = ClientConfig::builder_with_provider(crypto)
-        .with_safe_default_protocol_versions()?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_no_client_auth();
-    Ok(config)
+    verifier.into_config()
 }
 
 /// Returns the configuration for a connection to a server whose certificate is signed by one of these authorities (PEM).
@@ -82,39 +74,54 @@ fn client_config(thumbprints: &[String]) -> Result<ClientConfig, Error> {
 ///
 /// # Errors
 /// What is wrong with the certificates.
-pub(crate) fn config_with_authorities(pem: &[u8]) -> Result<ClientConfig, String> {
-    let roots = if pem.is_empty() {
-        Arc::clone(&PUBLIC)
-    } else {
-        Arc::new(authorities(pem)?)
-    };
-    let builder = ClientConfig::builder_with_provider(provider());
-    let builder = builder.with_safe_default_protocol_versions();
-    let builder = builder.map_err(|error| error.to_string())?;
-    Ok(builder.with_root_certificates(roots).with_no_client_auth())
-}
-
-fn authorities(pem: &[u8]) -> Result<RootCertStore, String> {
+pub fn config_with_authorities(pem: &[u8]) -> Result<ClientConfig, String> {
+    if pem.is_empty() {
+        return client_config(&[]).map_err(|error| error.to_string());
+    }
+    let named: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+    let named = named.map_err(|error| error.to_string())?;
     let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(pem) {
-        let certificate = certificate.map_err(|error| error.to_string())?;
-        roots.add(certificate).map_err(|error| error.to_string())?;
-    }
+    // The lists of operating systems can have ancient certificates that cannot be read.
+    roots.add_parsable_certificates(named.iter().cloned());
     if roots.is_empty() {
-        Err("it contains no certificate".to_owned())
-    } else {
-        Ok(roots)
+        return Err("it contains no certificate".to_owned());
     }
+    let verifier = Verifier {
+        named,
+        ..Verifier::of(Arc::new(roots))
+    };
+    verifier.into_config().map_err(|error| error.to_string())
 }
 
-/// Verifies certificates with the public authorities, and then with the thumbprints.
+/// Verifies certificates with the authorities, and then with the thumbprints.
 #[derive(Debug)]
 struct Verifier {
+    roots: Arc<RootCertStore>,
+    /// The certificates of the authorities, if an operator has named them.
+    named: Vec<CertificateDer<'static>>,
     thumbprints: Vec<String>,
     crypto: Arc<CryptoProvider>,
 }
 
 impl Verifier {
+    fn of(roots: Arc<RootCertStore>) -> Self {
+        Self {
+            roots,
+            named: Vec::new(),
+            thumbprints: Vec::new(),
+            crypto: provider(),
+        }
+    }
+
+    fn into_config(self) -> Result<ClientConfig, Error> {
+        let config = ClientConfig::builder_with_provider(Arc::clone(&self.crypto))
+            .with_safe_default_protocol_versions()?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(self))
+            .with_no_client_auth();
+        Ok(config)
+    }
+
     fn verify(
         &self,
         roots: Arc<RootCertStore>,
@@ -149,19 +156,19 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let chain = (end_entity, intermediates);
-        let by_public = self.verify(Arc::clone(&PUBLIC), chain, server_name, now);
-        if by_public.is_ok() {
-            return by_public;
+        let by_roots = self.verify(Arc::clone(&self.roots), chain, server_name, now);
+        if by_roots.is_ok() {
+            return by_roots;
         }
         let mut pinned = RootCertStore::empty();
         let presented = std::iter::once(end_entity).chain(intermediates);
         let is_pinned = |certificate: &&CertificateDer<'_>| {
             let thumbprint = hex::encode(Sha1::digest(certificate));
-            self.thumbprints.contains(&thumbprint)
+            self.thumbprints.contains(&thumbprint) || self.named.contains(certificate)
         };
         pinned.add_parsable_certificates(presented.filter(is_pinned).cloned());
         if pinned.is_empty() {
-            return by_public;
+            return by_roots;
         }
         match self.verify(Arc::new(pinned), chain, server_name, now) {
             Err(error) if is_of_authority(&error) && is_pinned(&end_entity) => {
@@ -212,7 +219,7 @@ mod tests {
     fn is_accepted(certificate: &CertificateDer<'_>, thumbprint: &str, name: &'static str) -> bool {
         let verifier = Verifier {
             thumbprints: vec![thumbprint.to_owned()],
-            crypto: provider(),
+            ..Verifier::of(Arc::clone(&PUBLIC))
         };
         let name = ServerName::try_from(name).unwrap();
         let now = UnixTime::since_unix_epoch(Duration::from_millis(NOW_MS + 1_000));

@@ -35,7 +35,13 @@ const ONLY: [(&str, &[&str]); 16] = [
     ("hyper", &["cairn-gateway", "cairn-remote"]),
     (
         "rustls",
-        &["cairn-rpc", "cairn-gateway", "cairn-remote", "cairn-tls"],
+        &[
+            "cairn",
+            "cairn-rpc",
+            "cairn-gateway",
+            "cairn-remote",
+            "cairn-tls",
+        ],
     ),
     ("rustls-webpki", &["cairn-rpc", "cairn-remote"]),
     ("sled", &["cairn-store"]),

@@ -39,6 +39,7 @@ const RESERVED: [(&str, &[&str], &str); 5] = [
     (
         "rustls::",
         &[
+            "cli/src/trust.rs",
             "compat-suite/",
             "gateway/remote/src/trust.rs",
             "gateway/src/tls",
