@@ -24,12 +24,12 @@ const MEMORY_OF_LARGE_BUFFERS: u64 = 4 * MIB;
 const HUGE_PAGES_FROM: u64 = 2 * GIB;
 
 // The shares of the remaining memory, in percent.
-const UPLOADS: u64 = 26;
+const UPLOADS: u64 = 32;
 /// Uploads take more than they reserve, because the allocator keeps freed buffers for a while.
-const SLACK: u64 = 13;
+const SLACK: u64 = 10;
 const CONNECTIONS: u64 = 31;
-const LARGE_BUFFERS: u64 = 8;
-const READ_AHEAD: u64 = 5;
+const LARGE_BUFFERS: u64 = 6;
+const READ_AHEAD: u64 = 4;
 const DOCUMENTS: u64 = 3;
 const METADATA: u64 = 10;
 const INDEXES: u64 = 4;
@@ -153,7 +153,7 @@ impl ProcessBudget {
 
     /// The part of the memory for uploads that holds the shards for one disk.
     pub(crate) fn uploads_of_disk(self) -> u64 {
-        self.share(UPLOADS) / 3 / self.directories.max(1)
+        self.share(UPLOADS) / 5 / self.directories.max(1)
     }
 
     /// The ordered store of the metadata. Its two trees can have seven and a half write buffers.

@@ -14,7 +14,7 @@ pub(crate) const RUN_LEN: usize = 256 << 10;
 /// so fewer writes take less processor time.
 pub(crate) const LONG_RUN_LEN: usize = 1 << 20;
 /// Bytes per write while the uploads of a disk have too little memory for [`RUN_LEN`].
-pub(crate) const SHORT_RUN_LEN: usize = RUN_LEN / 2;
+pub(crate) const SHORT_RUN_LEN: usize = RUN_LEN / 4;
 /// Records up to this many units are small: they are written and read in one piece, and compaction
 /// frees their space.
 pub(crate) const SMALL_UNITS: u32 = 32;

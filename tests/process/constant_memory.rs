@@ -75,12 +75,20 @@ fn slow_downloads_and_many_uploads_stay_within_the_bound() {
     };
     let downloads: Vec<_> = (0..1_000).map(begin).collect();
     let put = client.encode(&s3::put("large/new", body.clone()).payload(Payload::Unsigned));
+    // The sockets hold less than the first part, so all uploads are running before the first one ends.
+    let (first, last) = put.body.split_at(put.body.len() - 1);
+    let all_run = std::sync::Barrier::new(64);
     in_parallel(64, |_| {
         let mut upload = client.connect().expect("the port takes the connection");
-        let response = upload.exchange("PUT", &put.head, &put.body);
+        let begun = upload.send(&put.head).and_then(|()| upload.send(first));
+        all_run.wait();
+        begun
+            .and_then(|()| upload.send(last))
+            .expect("the server reads the body");
+        let response = upload.receive("PUT");
         assert_eq!(response.expect("the server answers").status, 200);
     });
-    let every = if skip::long_run() { 4 } else { 50 };
+    let every = if skip::long_run() { 1 } else { 50 };
     for mut download in downloads.into_iter().step_by(every) {
         assert!(download.receive("GET").expect("the download ends").body == body);
     }

@@ -162,12 +162,12 @@ pub(crate) fn stripe_memory(coding: Coding) -> u64 {
     coding.stripe_len().max(limits::DATA_FRAME_LEN)
 }
 
-/// Returns the memory that an upload needs at a high load: three steps, which are read, written and hashed, and two cells
-/// on their way to each disk.
+/// Returns the memory that an upload needs at a high load: three steps, which are read, written and hashed, and a cell
+/// on its way to each disk.
 pub(crate) fn upload_memory(coding: Coding, form: &StoredForm, length: u64) -> u64 {
     let forms = if form.is_plain() { 1 } else { 2 };
     let steps = length.min(3 * stripe_memory(coding));
-    let shard = (length / coding.data() as u64).min(2 * u64::from(limits::CELL_LEN));
+    let shard = (length / coding.data() as u64).min(limits::CELL_LEN.into());
     forms * steps + coding.shards() as u64 * shard
 }
 

@@ -497,7 +497,11 @@ impl BodyTask {
         let mut left = length;
         while left > 0 {
             let place = self.work.reserve().await.map_err(|_| FeedError::Closed)?;
-            let step_len = self.step(stripe_len, length - left);
+            let load = self.load();
+            if load == UploadLoad::High {
+                self.intake.save_memory();
+            }
+            let step_len = step_len(stripe_len, length - left, load);
             let next = left.min(form.body_len(step_len));
             left -= next;
             let step = tokio::select! {
@@ -512,12 +516,10 @@ impl BodyTask {
         Ok(())
     }
 
-    /// Returns the length of the step that follows the first `begun` bytes of a chunk. It is a multiple of the stripe
-    /// length.
-    fn step(&self, stripe_len: u64, begun: u64) -> u64 {
+    fn load(&self) -> UploadLoad {
         // The data path itself holds one reference.
         let running = Arc::strong_count(&self.path.uploading) - 1;
-        step_len(stripe_len, begun, self.path.memory.upload_load(running))
+        self.path.memory.upload_load(running)
     }
 
     async fn send(&self, work: Work) -> Result<(), FeedError> {

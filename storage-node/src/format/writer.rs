@@ -72,9 +72,9 @@ impl RecordWriter {
         self.runs.run_len = if is_long { LONG_RUN_LEN } else { RUN_LEN };
     }
 
-    /// Makes the following runs short, to save memory.
+    /// Makes the runs short, to save memory.
     pub(crate) fn use_short_runs(&mut self) {
-        self.runs.run_len = SHORT_RUN_LEN;
+        self.runs.shorten(SHORT_RUN_LEN);
     }
 
     /// Adds bytes of the cells, split at any position. Returns the runs that became full.
@@ -225,6 +225,18 @@ impl Runs {
             offset: 0,
             buffer: AlignedBuf::unfilled(first),
             filled: 0,
+        }
+    }
+
+    /// Gives the following runs this length, and the present one too if it has not reached it.
+    fn shorten(&mut self, run_len: usize) {
+        self.run_len = run_len;
+        if self.filled < run_len && run_len < self.buffer.len() {
+            let mut long = std::mem::replace(&mut self.buffer, AlignedBuf::unfilled(run_len));
+            self.left += long.len() - run_len;
+            let (begun, _) = long.as_mut_slice().split_at(self.filled);
+            let (start, _) = self.buffer.as_mut_slice().split_at_mut(self.filled);
+            start.copy_from_slice(begun);
         }
     }
 

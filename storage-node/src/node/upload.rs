@@ -38,7 +38,11 @@ impl Upload {
         reservation: Arc<Reservation>,
         client: Option<(OwnedSemaphorePermit, Arc<AtomicU16>)>,
     ) -> Self {
-        let writer = RecordWriter::new(shape, reservation.salt, reservation.place.unit);
+        let mut writer = RecordWriter::new(shape, reservation.salt, reservation.place.unit);
+        if disk.has_many_uploads() {
+            // The first bytes of a slow client can take long.
+            writer.use_short_runs();
+        }
         Self {
             disk,
             shape,

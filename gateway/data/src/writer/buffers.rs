@@ -36,6 +36,11 @@ impl Buffers {
         vec![0; length]
     }
 
+    /// Frees the buffers that are not in use, and lets those in use not come back.
+    pub(super) fn release(&mut self) {
+        self.0 = Arc::default();
+    }
+
     /// Returns the bytes of a buffer. It comes back when all of them are dropped. A buffer with room for padding does
     /// not, because the encoder can only append to a buffer that it owns.
     pub(super) fn lend(&self, buffer: Vec<u8>) -> Bytes {

@@ -82,6 +82,13 @@ impl Intake {
         };
     }
 
+    /// Keeps no buffers of earlier steps, which would lie idle while a slow client sends the next one.
+    pub(super) fn save_memory(&mut self) {
+        if let Some(buffers) = &mut self.buffers {
+            buffers.release();
+        }
+    }
+
     /// Returns whether bytes were added to the current chunk.
     pub(super) fn has_chunk(&self) -> bool {
         self.chunk.length > 0

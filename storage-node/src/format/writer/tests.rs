@@ -241,3 +241,22 @@ fn long_runs_give_the_same_record_and_short_records_have_none() {
         assert!(runs.concat() == record(&shape, SALT, 1, 5));
     }
 }
+
+#[test]
+fn short_runs_give_the_same_record_whenever_they_begin() {
+    let shape = shape(1, 65_536, 700_001, 0);
+    for first in 0..shape.cells() {
+        let mut writer = RecordWriter::new(shape, SALT, 1);
+        let mut runs = Vec::new();
+        for cell in 0..shape.cells() {
+            if cell >= first {
+                writer.use_short_runs();
+            }
+            runs.extend(writer.push(&cell_bytes(&shape, cell)).unwrap());
+        }
+        runs.extend(writer.finish(chunk(), table(&shape)).unwrap().seal(5));
+        let runs: Vec<&[u8]> = runs.iter().map(|run| run.bytes.as_slice()).collect();
+        assert_eq!(runs[0].len() == SHORT_RUN_LEN, first == 0);
+        assert!(runs.concat() == record(&shape, SALT, 1, 5));
+    }
+}
