@@ -240,7 +240,7 @@ impl ClockWatch {
             ""
         };
         let remedy = if !self.is_ahead() {
-            "run `cairn admin clock accept`"
+            "run `cairn admin clock accept`. Objects that were written while the clock was behind then count as old"
         } else if self.refuses_writes() {
             "`cairn admin clock accept` allows writes with the later date of the store"
         } else {

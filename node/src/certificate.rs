@@ -20,7 +20,7 @@ use zeroize::Zeroizing;
 use crate::settings::{CertificateSource, ServeSettings};
 use crate::{Fatal, files, text};
 
-/// Directory of a self-signed certificate in the first data directory.
+/// Directory of a self-signed certificate in a data directory.
 pub(crate) const FOLDER: &str = "tls";
 const CERTIFICATE: &str = "certificate.pem";
 pub(crate) const KEY: &str = "key.pem";
@@ -67,12 +67,12 @@ impl PemFiles {
     }
 }
 
-/// Reads the certificate that the settings name; `None` means plain HTTP. A self-signed certificate is kept in `dir` and
-/// names this machine and `address`, where the server listens.
+/// Reads the certificate that the settings name; `None` means plain HTTP. A self-signed certificate is kept in all of
+/// `dirs`, and names this machine and `address`, where the server listens.
 pub(crate) fn asked(
     settings: &ServeSettings,
     address: SocketAddr,
-    dir: &Path,
+    dirs: &[PathBuf],
     clock: &dyn Clock,
 ) -> Result<Option<Certificate>, Fatal> {
     match &settings.certificate {
@@ -83,7 +83,7 @@ pub(crate) fn asked(
             let gateway = &settings.gateway;
             let domains = gateway.domains.iter().chain(&gateway.website_domains);
             let names = Names::new(address, domains, machine::names());
-            Certificate::self_signed(dir, &names, clock.wall()).map(Some)
+            Certificate::self_signed_in_all(dirs, &names, clock.wall()).map(Some)
         }
         CertificateSource::None => Ok(None),
     }
@@ -103,6 +103,38 @@ impl Certificate {
             first_read: files.digest(),
             is_from_pipe: !certificate.is_file() || !key.is_file(),
         })
+    }
+
+    /// Reads or creates the self-signed certificate, and copies it to all directories. Clients trust only this one, so it must
+    /// outlast the loss of a disk.
+    fn self_signed_in_all(dirs: &[PathBuf], names: &Names, now_ms: u64) -> Result<Self, Fatal> {
+        // A new disk lacks the folder. If only its files are missing, the operator wants new ones.
+        let was_used = |dir: &&PathBuf| dir.join(FOLDER).exists();
+        let source = dirs.iter().find(was_used).or(dirs.first());
+        let source = source.ok_or_else(|| Fatal::new("certificate", "no directory"))?;
+        let certificate = Self::self_signed(source, names, now_ms)?;
+        for dir in dirs.iter().filter(|dir| *dir != source) {
+            if let Err(error) = certificate.copy_to(dir) {
+                tracing::warn!(%error, "a directory has no copy of the self-signed certificate");
+            }
+        }
+        Ok(certificate)
+    }
+
+    fn copy_to(&self, dir: &Path) -> Result<(), Fatal> {
+        let (folder, certificate, key) = places(dir);
+        files::create_dir(&folder)?;
+        for (from, to, mode) in [
+            (&self.key, key, files::SECRET),
+            (&self.certificate, certificate, files::OPEN),
+        ] {
+            let bytes = Zeroizing::new(text::pem(from)?);
+            if text::pem(&to).ok().as_ref() != Some(&*bytes) {
+                files::replace(&to, &bytes, mode)
+                    .map_err(|error| Fatal::new(to.display(), error))?;
+            }
+        }
+        Ok(())
     }
 
     /// Reads the self-signed certificate in a data directory. Creates it if there is none. Creates a new one with the
@@ -288,6 +320,24 @@ mod tests {
 
     fn made(dir: &Path, domains: &[&str]) -> Certificate {
         Certificate::self_signed(dir, &names("127.0.0.1:1", domains, &[]), NOW).unwrap()
+    }
+
+    #[test]
+    fn the_certificate_outlasts_the_first_directory_unless_it_is_deleted_there() {
+        let home = tempfile::tempdir().unwrap();
+        let start = |dirs: &[&str]| {
+            let dirs: Vec<_> = dirs.iter().map(|name| home.path().join(name)).collect();
+            let found =
+                Certificate::self_signed_in_all(&dirs, &names("127.0.0.1:1", &[], &[]), NOW);
+            found.unwrap().tls.fingerprint()
+        };
+        let first = start(&["a", "b"]);
+        assert_eq!(start(&["new", "b"]), first);
+        assert_eq!(start(&["new"]), first);
+        std::fs::remove_file(home.path().join("new/tls/certificate.pem")).unwrap();
+        let second = start(&["new", "b"]);
+        assert_ne!(second, first);
+        assert_eq!(start(&["b"]), second);
     }
 
     #[test]

@@ -39,7 +39,7 @@ pub async fn run(settings: GatewaySettings) -> Result<(), Fatal> {
     let certificate = certificate::asked(
         &settings.serve,
         port.address,
-        &settings.dir,
+        std::slice::from_ref(&settings.dir),
         world.clock.as_ref(),
     )?;
     let members = Arc::new(Members::new(node_dir.profile.node, node_dir.members()?));

@@ -48,9 +48,15 @@ fn add(settings: &mut Settings, lines: &str) -> Result<(), String> {
         else {
             return Err(format!("line {number} is not written NAME=CREDENTIALS"));
         };
+        let name = typed::trim(name);
+        if text::before_comment(credentials).is_some() {
+            tracing::warn!(
+                "the credentials of {name} seem to end with a comment, which is sent with them: put it on a line of its own"
+            );
+        }
         let mut targets = settings.notification_targets.iter_mut();
         match targets.find(|target| target.name() == name) {
-            Some(target) => target.set_credentials(credentials),
+            Some(target) => target.set_credentials(typed::unquoted(credentials)),
             None => {
                 return Err(format!(
                     "line {number} is about {name:?}, and --notify names no such target"
@@ -77,6 +83,8 @@ mod tests {
         add(&mut settings, "# tokens\r\n\r\n b=x=y \r\n").unwrap();
         let mut expected = targets();
         expected[1].set_credentials("x=y");
+        assert_eq!(settings.notification_targets, expected);
+        add(&mut settings, "b = 'x=y'").unwrap();
         assert_eq!(settings.notification_targets, expected);
         for (lines, why) in [
             ("a", "line 1"),

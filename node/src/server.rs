@@ -51,7 +51,8 @@ pub async fn run(settings: ServerSettings) -> Result<(), Fatal> {
     let port = S3Port::bind(&settings.serve).await?;
     let directories = open_directories(&settings, &world)?;
     let dir = directories.first()?;
-    let certificate = certificate::asked(&settings.serve, port.address, dir, world.clock.as_ref())?;
+    let dirs = &directories.paths;
+    let certificate = certificate::asked(&settings.serve, port.address, dirs, &*world.clock)?;
     let master_key = master_key::given(settings.master_key_file.as_deref())?;
     let budget = ProcessBudget::establish(settings.memory, settings.dirs.len());
     budget.limit_gateway(&mut s3);
@@ -75,8 +76,7 @@ pub async fn run(settings: ServerSettings) -> Result<(), Fatal> {
     let process = ("cairn-server", directories.node);
     let traces = Traces::of_gateway(&gateway, &settings.serve, process, &world);
     let url = endpoint::local(port.address, certificate.is_some());
-    let noted = directories.paths.iter();
-    noted.for_each(|dir| endpoint::note(dir, &url));
+    dirs.iter().for_each(|dir| endpoint::note(dir, &url));
     let signals = Signals::listen()?;
     notify(&Notice::ServerReady {
         address: port.address,
