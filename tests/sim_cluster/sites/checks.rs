@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use cairn_compat_suite::Call;
 use cairn_exchange::Comparison;
+use cairn_model::RowVersion;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{GetDigest, ListUsers, ListVersions, ScanVersions};
@@ -244,19 +245,32 @@ fn broken_promises(state: &State, contents: &Contents) -> Vec<String> {
         }
     }
     // A restored site can write a delete marker again that it has lost.
-    let mut markers = BTreeMap::new();
-    for ((path, _), body) in contents
-        .bodies
-        .iter()
-        .filter(|((path, _), _)| path.starts_with("aging/") && state.doubts.is_empty())
-    {
-        *markers.entry(path).or_insert(0) += usize::from(body.is_none());
+    if state.doubts.is_empty() {
+        all.extend(wrong_expiries(contents));
     }
-    all.extend(
-        markers
-            .into_iter()
-            .filter(|(_, count)| *count != 1)
-            .map(|(path, count)| format!("has {count} delete markers of the expired {path}")),
-    );
     all
+}
+
+/// Each expired key must have one delete marker, from the site that has written the version below it.
+fn wrong_expiries(contents: &Contents) -> Vec<String> {
+    let mut wrong = Vec::new();
+    let mut markers = BTreeMap::new();
+    let mut writer = None;
+    let is_aging = |((path, _), _): &(&Name, _)| path.starts_with("aging/");
+    for ((path, version), body) in contents.bodies.iter().filter(is_aging) {
+        let id = RowVersion::from_bytes(&hex::decode(version).unwrap()).unwrap();
+        let site = id.timed().map(|stamp| stamp.site);
+        *markers.entry(path).or_insert(0) += usize::from(body.is_none());
+        if body.is_some() {
+            writer = site;
+        } else if site != writer {
+            wrong.push(format!(
+                "has a delete marker on {path} that another site than its writer has set"
+            ));
+        }
+    }
+    for (path, count) in markers.into_iter().filter(|(_, count)| *count != 1) {
+        wrong.push(format!("has {count} delete markers of the expired {path}"));
+    }
+    wrong
 }
