@@ -24,7 +24,7 @@ mod version;
 pub use bucket::Bucket;
 pub use comparison::{Comparison, Cutter, Range, Span};
 pub use conflict::Written;
-pub use lock::{Lock, Mode, Retention};
+pub use lock::{Lock, MergedRetentions, Mode, Retention};
 pub use progress::{Extent, Head, Member, Peer, Plan, Progress, Refusal, Request};
 pub use row::{Record, Row, Stamped};
 pub use sum::{Sum, SumKey};

@@ -23,6 +23,37 @@ pub struct Retention {
     pub until_ms: u64,
 }
 
+/// The two retentions that a version can have. Each protects it until its own end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MergedRetentions {
+    /// The one that was set last.
+    pub newest: Option<Retention>,
+    /// The latest end that any site has set in compliance mode.
+    pub compliance: Option<Retention>,
+}
+
+impl MergedRetentions {
+    /// Combines the newest retention with an end in compliance mode, or with 0 if no site has set one.
+    #[must_use]
+    pub fn new(newest: Option<Retention>, compliance_until_ms: u64) -> Self {
+        let is_set = compliance_until_ms != 0 && !planted(Bug::SiteComplianceShortened);
+        let compliance = is_set.then_some(Retention {
+            mode: Mode::Compliance,
+            until_ms: compliance_until_ms,
+        });
+        Self { newest, compliance }
+    }
+
+    /// Returns the one that clients see. It lasts longest, and is the newest one if both end together.
+    #[must_use]
+    pub fn shown(self) -> Option<Retention> {
+        self.compliance
+            .into_iter()
+            .chain(self.newest)
+            .max_by_key(|one| one.until_ms)
+    }
+}
+
 /// The changes of the lock of a version after its creation. The site that makes a change decides whether it is allowed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lock {
@@ -56,20 +87,22 @@ impl Lock {
         }
     }
 
+    /// Returns the retentions of the version. `initial` is the one that it was created with.
+    #[must_use]
+    pub fn retentions(&self, initial: Option<Retention>) -> MergedRetentions {
+        let newest = self.retention.map_or(initial, |change| change.value);
+        MergedRetentions::new(newest, self.compliance_until_ms.map_or(0, |end| end.value))
+    }
+
     /// Returns the retention that applies at a time. `initial` is the one that the version was created with.
     ///
     /// A retention in compliance mode applies until its end, even if another site has made a newer change.
     #[must_use]
     pub fn retention_at(&self, now_ms: u64, initial: Option<Retention>) -> Option<Retention> {
-        match self.compliance_until_ms {
-            Some(end) if now_ms < end.value && !planted(Bug::SiteComplianceShortened) => {
-                Some(Retention {
-                    mode: Mode::Compliance,
-                    until_ms: end.value,
-                })
-            }
-            _ => self.retention.map_or(initial, |change| change.value),
-        }
+        let both = self.retentions(initial);
+        both.compliance
+            .filter(|one| now_ms < one.until_ms)
+            .or(both.newest)
     }
 
     /// Returns whether the version has a legal hold. `initial` tells whether it was created with one.

@@ -12,6 +12,7 @@ use cairn_wire::metadata::{
     PutLockConfiguration, PutObjectLock, Refusal, Reply, Retention, RetentionMode, Versioning,
 };
 
+use super::sites::version_row::{retentions, stored_retention};
 use super::stamps::Part;
 use super::versions::Change;
 use super::{Context, Stop, Transaction, buckets, malformed, refuse, settings, versions};
@@ -45,9 +46,7 @@ pub(super) fn check_removal(
 
 /// The latest end that any site has set in compliance mode. It applies even if another site has made a newer change.
 fn compliance(row: &ObjectRow) -> Option<Retention> {
-    let until_ms = row.stamps.as_ref()?.compliance_until_ms;
-    let mode = RetentionMode::Compliance.into();
-    (until_ms != 0).then_some(Retention { mode, until_ms })
+    retentions(row).compliance.map(stored_retention)
 }
 
 /// Refuses unless a retention has ended or can be bypassed.

@@ -8,11 +8,12 @@ use cairn_wire::metadata::part_read::Place as PartPlace;
 use cairn_wire::metadata::{
     Chunk, ChunkKey as ChunkRef, ChunksAnswer, Content, ExtentList, ExtentRead, ExtentWrite,
     FindObject, FoundAnswer, GetChunks, GetObject, GetPages, Object, ObjectAnswer, Page,
-    PagesAnswer, PartRead, Retention, RetentionMode,
+    PagesAnswer, PartRead,
 };
 
 use super::{QueryError, Rows};
 use crate::apply::ApplyError;
+use crate::apply::sites::version_row::{retentions, stored_retention};
 use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
 use crate::keyspace::manifest::{PageKey, PagePart};
 use crate::keyspace::object::{InlineRow, ObjectKey, ObjectRow};
@@ -129,22 +130,10 @@ fn object(key: Vec<u8>, mut row: ObjectRow, bytes: Option<Bytes>) -> Object {
 
 /// Shows the retention in compliance mode that another site has set, if it lasts longer than the newest retention.
 fn show_compliance(row: &mut ObjectRow) {
-    let until_ms = row
-        .stamps
-        .as_ref()
-        .map_or(0, |stamps| stamps.compliance_until_ms);
-    let newest = row
-        .attributes
-        .as_ref()
-        .and_then(|attributes| attributes.lock?.retention);
-    if until_ms > newest.map_or(0, |retention| retention.until_ms) {
-        let lock = row
-            .attributes
-            .get_or_insert_default()
-            .lock
-            .get_or_insert_default();
-        let mode = RetentionMode::Compliance.into();
-        lock.retention = Some(Retention { mode, until_ms });
+    let both = retentions(row);
+    if both.compliance.is_some() {
+        let attributes = row.attributes.get_or_insert_default();
+        attributes.lock.get_or_insert_default().retention = both.shown().map(stored_retention);
     }
 }
 

@@ -287,12 +287,13 @@ impl Past<'_> {
             Effect::Retention(retention) => Some(retention),
             _ => None,
         };
-        self.newest_wins(&lock.retention_at(u64::MAX, None), &None, retention)?;
+        let both = lock.retentions(None);
+        self.newest_wins(&both.newest, &None, retention)?;
         let retentions = self.arrived(|_| true).filter_map(retention).flatten();
         for asked in retentions.filter(|one| one.mode == Mode::Compliance) {
-            let last = lock.retention_at(asked.until_ms - 1, None);
-            let holds =
-                last.is_some_and(|one| one.mode == asked.mode && one.until_ms >= asked.until_ms);
+            let holds = [both.compliance, both.shown()]
+                .iter()
+                .all(|one| one.is_some_and(|one| one.until_ms >= asked.until_ms));
             require!(
                 holds,
                 "a retention of {name:?} in compliance mode ends early"

@@ -1,7 +1,7 @@
 //! Converts between the row of a version and the form in which `cairn_sites` merges it.
 
 use cairn_model::RowVersion;
-use cairn_sites::{Attribute, Lock, Mode, Stamp, Stamped, Version};
+use cairn_sites::{Attribute, Lock, MergedRetentions, Mode, Stamp, Stamped, Version};
 use cairn_wire::metadata::{Attributes, ObjectLock, Retention, RetentionMode, Stamps};
 
 use super::encoding::{optional_stamp, stamp_bytes, vector, vector_bytes};
@@ -67,6 +67,13 @@ fn stamped<T: Clone>(stamp: &[u8], value: T) -> Result<Option<Stamped<T>>, Stop>
     Ok(optional_stamp(stamp)?.map(|stamp| Stamped::new(stamp, value)))
 }
 
+/// The retentions of a row.
+pub(crate) fn retentions(row: &ObjectRow) -> MergedRetentions {
+    let newest = row.attributes.as_ref().and_then(|one| one.lock?.retention);
+    let compliance_until_ms = row.stamps.as_ref().map_or(0, |one| one.compliance_until_ms);
+    MergedRetentions::new(newest.and_then(retention), compliance_until_ms)
+}
+
 fn retention(stored: Retention) -> Option<cairn_sites::Retention> {
     let mode = match stored.mode() {
         RetentionMode::None => return None,
@@ -77,7 +84,7 @@ fn retention(stored: Retention) -> Option<cairn_sites::Retention> {
     Some(cairn_sites::Retention { mode, until_ms })
 }
 
-fn stored_retention(retention: cairn_sites::Retention) -> Retention {
+pub(crate) fn stored_retention(retention: cairn_sites::Retention) -> Retention {
     let mode = match retention.mode {
         Mode::Governance => RetentionMode::Governance,
         Mode::Compliance => RetentionMode::Compliance,
