@@ -1,4 +1,27 @@
-//! Reads details that only some stores tell. None of their texts needs an escape.
+//! Reads details that only some stores tell.
+
+use quick_xml::events::Event;
+use quick_xml::reader::Reader;
+
+use super::listing::resolve;
+
+/// Resolves the escapes in the content of an element. Content with further elements or broken escapes stays as it is.
+pub(super) fn unescaped(content: &str) -> String {
+    let mut reader = Reader::from_str(content);
+    let mut text = String::new();
+    loop {
+        match reader.read_event() {
+            Ok(Event::Text(piece)) => text.push_str(&piece.xml10_content()),
+            Ok(Event::CData(piece)) => text.push_str(&piece.xml10_content()),
+            Ok(Event::GeneralRef(reference)) => match resolve(&reference) {
+                Ok(character) => text.push(character),
+                Err(_) => return content.to_owned(),
+            },
+            Ok(Event::Eof) => return text,
+            _ => return content.to_owned(),
+        }
+    }
+}
 
 /// Returns the contents of all elements with this name, none of which contains another one.
 pub(super) fn contents<'t>(text: &'t str, name: &str) -> impl Iterator<Item = &'t str> {
@@ -18,7 +41,7 @@ pub fn continuation_token(document: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(document);
     contents(&text, "NextContinuationToken")
         .next()
-        .map(str::to_owned)
+        .map(unescaped)
 }
 
 /// Returns the KMS keys of the objects in a listing, each as often as it is named. Returns `None` if the listing does not
@@ -28,7 +51,7 @@ pub fn kms_keys(document: &[u8]) -> Option<Vec<String>> {
     const KEY: &str = "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id";
     let text = String::from_utf8_lossy(document);
     let has_headers = text.contains("<UserMetadata>");
-    has_headers.then(|| contents(&text, KEY).map(str::to_owned).collect())
+    has_headers.then(|| contents(&text, KEY).map(unescaped).collect())
 }
 
 /// Returns the numbers and the lengths of the parts in the answer to a `GetObjectAttributes`.

@@ -82,7 +82,7 @@ fn unreadable(why: impl Display) -> S3Error {
     S3Error::because(Code::ServiceUnavailable, message)
 }
 
-fn resolve(reference: &BytesRef<'_>) -> Result<char, S3Error> {
+pub(super) fn resolve(reference: &BytesRef<'_>) -> Result<char, S3Error> {
     if let Some(character) = reference.resolve_char_ref().map_err(unreadable)? {
         return Ok(character);
     }

@@ -4,7 +4,7 @@ use cairn_objects::lock::Retention;
 use cairn_policy::{Grant, Grantee};
 use http::header::{HeaderMap, HeaderValue};
 
-use super::details::contents;
+use super::details::{contents, unescaped};
 use crate::api::{CompletedPart, acl, object_lock};
 use crate::object_headers::{self, ObjectHeaders, Overrides, encoded_words, tags};
 use crate::xml::write;
@@ -81,13 +81,23 @@ pub fn completion(parts: &[CompletedPart]) -> bytes::Bytes {
     })
 }
 
-/// Returns the text of the first element with this name, which contains no escape.
+/// Returns the text of the first element with this name.
 #[must_use]
 pub fn element(document: &[u8], name: &str) -> Option<String> {
     let text = String::from_utf8_lossy(document);
     contents(&text, name)
         .next()
-        .map(|text| text.trim().to_owned())
+        .map(|text| unescaped(text.trim()))
+}
+
+/// Returns the ETag in the answer to a `CompleteMultipartUpload`, without quotes. A store sends the status 200 before it
+/// knows the outcome, so only a whole result shows that the object exists.
+#[must_use]
+pub fn completed_etag(document: &[u8]) -> Option<String> {
+    let text = String::from_utf8_lossy(document);
+    let (result, _) = text.split_once("</CompleteMultipartUploadResult")?;
+    let etag = element(result.as_bytes(), "ETag")?.replace('"', "");
+    (!etag.is_empty()).then_some(etag)
 }
 
 /// A part that another store has.
@@ -107,7 +117,7 @@ pub fn stored_parts(document: &[u8]) -> Vec<StoredPart> {
     let text = String::from_utf8_lossy(document);
     let part = |part: &str| {
         let field = |name| contents(part, name).next().map(str::trim);
-        let etag = field("ETag")?.replace("&quot;", "").replace("&#34;", "");
+        let etag = unescaped(field("ETag")?);
         Some(StoredPart {
             number: field("PartNumber")?.parse().ok()?,
             length: field("Size")?.parse().ok()?,
@@ -142,6 +152,29 @@ mod tests {
         headers.insert("host", HeaderValue::from_static("localhost"));
         let head = Head::new(http::Method::PUT, &http::Uri::from_static("/b/k"), headers);
         assert_eq!(ObjectHeaders::from_head(&head.unwrap()).unwrap(), stored);
+    }
+
+    #[test]
+    fn the_text_of_an_element_has_no_escapes() {
+        for (content, expected) in [
+            ("&#34;a&#x22; &lt;&amp;lt;", "\"a\" <&lt;"),
+            ("<![CDATA[a<b]]>", "a<b"),
+            ("this & that", "this & that"),
+            ("<ID>&lt;</ID>", "<ID>&lt;</ID>"),
+        ] {
+            let document = format!("<Message>{content}</Message>");
+            assert_eq!(element(document.as_bytes(), "Message").unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn only_a_whole_result_completes_an_upload() {
+        let whole = b"<?xml version=\"1.0\"?> <CompleteMultipartUploadResult xmlns=\"x\">\
+            <ETag>&quot;e-1&quot;</ETag></CompleteMultipartUploadResult>";
+        assert_eq!(completed_etag(whole).unwrap(), "e-1");
+        for length in 0..whole.len() - 1 {
+            assert_eq!(completed_etag(&whole[..length]), None);
+        }
     }
 
     #[test]
