@@ -18,6 +18,8 @@ struct Rule {
     lag_seconds: u64,
     failures: u64,
     copied_versions: u64,
+    #[serde(default)]
+    skipped_versions: u64,
     bytes_per_second: u64,
     problem: Option<String>,
     pass: Option<Pass>,
@@ -123,6 +125,9 @@ impl Rule {
             number.map_or_else(|| "unknown".to_owned(), |one| one.to_string())
         };
         let mut state = vec![if self.enabled { "enabled" } else { "disabled" }.to_owned()];
+        if self.skipped_versions > 0 {
+            state.push(format!("skipped: {}", self.skipped_versions));
+        }
         state.extend(self.pass.as_ref().map(Pass::describe));
         state.extend(
             self.problem

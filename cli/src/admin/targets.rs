@@ -73,7 +73,7 @@ pub(super) fn run(client: &Client, command: &TargetCommand) -> Result<(), Fatal>
 }
 
 fn add(client: &Client, args: &NewTargetArgs) -> Result<Target, Fatal> {
-    let document = json!({
+    let mut document = json!({
         "url": args.url,
         "access_key": key("CAIRN_TARGET_ACCESS_KEY")?,
         "secret_key": key("CAIRN_TARGET_SECRET_KEY")?,
@@ -82,6 +82,12 @@ fn add(client: &Client, args: &NewTargetArgs) -> Result<Target, Fatal> {
         "bandwidth": args.bandwidth,
         "accounts": args.accounts,
     });
+    // Older servers refuse a field that they do not know.
+    if args.omit_tags
+        && let Some(fields) = document.as_object_mut()
+    {
+        fields.insert("omit_tags".to_owned(), true.into());
+    }
     let path = format!("{TARGETS}/{}", encoded(&args.name));
     read(&client.call("PUT", &path, document.to_string().into_bytes())?)
 }

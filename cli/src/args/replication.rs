@@ -33,6 +33,9 @@ pub(crate) struct NewTargetArgs {
     /// Bytes per second that the whole cluster sends to the store, for example 50MB
     #[arg(long, value_name = "SIZE", value_parser = typed::size)]
     pub(crate) bandwidth: Option<u64>,
+    /// Send no tags, for a store that refuses them
+    #[arg(long)]
+    pub(crate) omit_tags: bool,
     /// Id of an account whose users may name the target in rules. Can be given more than once. By default the account of
     /// the operator
     #[arg(long = "account", value_name = "ACCOUNT")]

@@ -45,7 +45,7 @@ const ERROR_LEN_MAX: usize = 64 << 10;
 /// The digits of a SHA-1.
 const THUMBPRINT_LEN: usize = 40;
 
-/// The longest time for which an import waits because the other store asks for it. MinIO asks for a minute.
+/// The longest time for which Cairn waits because the other store asks for it. MinIO asks for a minute.
 const WAIT_MAX: Duration = Duration::from_secs(600);
 
 /// The address of the other store, and the credentials for it.
@@ -406,11 +406,15 @@ fn quota(document: &[u8]) -> Option<u64> {
 
 /// Returns for how long a store that is too busy asks to wait: a number of seconds, or a point in time.
 fn wait_told<B>(answer: &Response<B>, now_ms: u64) -> Option<Duration> {
+    retry_after(answer.status(), answer.headers(), now_ms)
+}
+
+fn retry_after(status: StatusCode, headers: &HeaderMap, now_ms: u64) -> Option<Duration> {
     let is_busy = matches!(
-        answer.status(),
+        status,
         StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS
     );
-    let told = answer.headers().get(RETRY_AFTER).filter(|_| is_busy)?;
+    let told = headers.get(RETRY_AFTER).filter(|_| is_busy)?;
     let told = told.to_str().ok()?.trim();
     let wait = match told.parse() {
         Ok(seconds) => Duration::from_secs(seconds),

@@ -1,17 +1,21 @@
 //! Accepts replication rules. A test object must arrive in each destination first.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_digest::Md5;
 use cairn_model::limits::KEY_LEN_MAX;
-use cairn_objects::settings::{DestinationBucket, Replication, ReplicationRule, Setting};
-use cairn_objects::{BucketName, Code, ObjectKey, S3Error, VersionId};
+use cairn_objects::digest::Algorithm;
+use cairn_objects::object_headers::ObjectHeaders;
+use cairn_objects::settings::{DestinationBucket, Kind, Replication, ReplicationRule, Setting};
+use cairn_objects::{
+    BucketName, Code, ObjectKey, ObjectTags, RequestedEncryption, S3Error, VersionId,
+};
 use cairn_policy::Resource;
 use cairn_remote::s3::{Call, Payload};
-use cairn_s3::client::writes::element;
+use cairn_s3::client::writes::{element, object_headers};
 use cairn_service::BucketAccess;
 use cairn_service::access::{ObjectState, Request};
 use cairn_service::replication::needs_versioning;
@@ -23,16 +27,74 @@ use crate::fault::Fault;
 use crate::key::rule_headers;
 use crate::line::{Line, Loopback};
 use crate::remote::{self, Permit, Remote};
-use crate::{Replicator, tuning};
+use crate::{Replicator, tuning, versioning};
 
 /// The name of the test object, after the prefix of its rule.
 const TEST_NAME: &str = "cairn-replication-test";
 /// Its content.
 const TEST_TEXT: &[u8] =
     b"Cairn has written this object to test a replication rule. It can be deleted.\n";
+/// Its CRC-64/NVME. A version has such a checksum unless its writer chose another one.
+const TEST_CHECKSUM: &str = "EvRKbpPoL+I=";
 /// The destinations that are tested at the same time.
 const TESTS_AT_ONCE: usize = 8;
 const NOT_VERSIONED: &str = "Destination bucket must have versioning enabled.";
+
+/// What a source bucket gives its new objects, so that a destination has to accept it.
+#[derive(Debug)]
+struct SourceDefaults {
+    has_object_lock: bool,
+    encryption: Option<RequestedEncryption>,
+}
+
+/// A test object that looks like the versions which a rule will copy.
+#[derive(Debug)]
+struct TestObject {
+    headers: HeaderMap,
+    /// The step, as an error names it.
+    step: String,
+}
+
+/// Returns a test object for each kind of encryption that a rule will ask for.
+fn test_objects(
+    rule: &ReplicationRule,
+    source: &SourceDefaults,
+    omits_tags: bool,
+) -> Vec<TestObject> {
+    let object = |has_kms_key| {
+        let mut headers = HeaderMap::new();
+        let mut step = "Writing a test object".to_owned();
+        rule_headers(&mut headers, rule, has_kms_key);
+        remote::set_md5(&mut headers, &Md5::of(TEST_TEXT));
+        remote::set(&mut headers, Algorithm::Crc64Nvme.header(), TEST_CHECKSUM);
+        if rule.tags().next().is_some() && !omits_tags {
+            let tagged = ObjectHeaders {
+                tags: ObjectTags::stored(rule.tags().cloned().collect()),
+                ..ObjectHeaders::default()
+            };
+            headers.extend(object_headers(&tagged));
+            step.push_str(" that has tags");
+        }
+        TestObject { headers, step }
+    };
+    let mut objects = Vec::new();
+    if matches!(source.encryption, Some(RequestedEncryption::S3)) {
+        let mut encrypted = object(false);
+        remote::set(
+            &mut encrypted.headers,
+            "x-amz-server-side-encryption",
+            "AES256",
+        );
+        encrypted
+            .step
+            .push_str(" with SSE-S3, the default of the source bucket,");
+        objects.push(encrypted);
+    }
+    if objects.is_empty() || rule.kms_key().is_some() {
+        objects.push(object(true));
+    }
+    objects
+}
 
 /// Returns the key of the test object of a rule. The key of the target may be limited to the prefix.
 pub(crate) fn test_key(rule: &ReplicationRule) -> String {
@@ -51,26 +113,32 @@ fn refused(rule: &ReplicationRule, why: impl std::fmt::Display) -> S3Error {
     S3Error::because(Code::InvalidRequest, message)
 }
 
-/// Checks the settings of a destination, and sends, finds and deletes a test object.
+/// Returns the error for a step of the test.
+fn failed(rule: &ReplicationRule, step: &str, fault: &Fault) -> S3Error {
+    refused(rule, format_args!("{step} has failed with {fault}"))
+}
+
+/// Checks that a rule can copy the new objects of its bucket.
 async fn test(
     remote: &Remote<'_>,
     rule: &ReplicationRule,
-    needs_lock: bool,
+    source: &SourceDefaults,
 ) -> Result<(), S3Error> {
-    let failed = |step: &'static str| {
-        move |fault: Fault| refused(rule, format_args!("{step} has failed with {fault}"))
-    };
-    let versioning = remote
-        .setting("versioning")
-        .await
-        .map_err(failed("Reading its versioning"))?;
-    if element(&versioning, "Status").as_deref() != Some("Enabled") {
+    if matches!(source.encryption, Some(RequestedEncryption::Kms(_))) && rule.kms_key().is_none() {
+        let why = "The source bucket encrypts new objects with SSE-KMS, and the rule would copy none of them. \
+                   It needs SseKmsEncryptedObjects and ReplicaKmsKeyID.";
+        return Err(refused(rule, why));
+    }
+    let is_versioned = versioning::is_enabled(remote).await;
+    if !is_versioned.map_err(|fault| failed(rule, "Reading its versioning", &fault))? {
         return Err(refused(rule, NOT_VERSIONED));
     }
-    if needs_lock {
+    if source.has_object_lock {
         let lock = match remote.setting("object-lock").await {
             Err(fault) if fault.status == 404 => Bytes::new(),
-            read => read.map_err(failed("Reading its object lock configuration"))?,
+            read => {
+                read.map_err(|fault| failed(rule, "Reading its object lock configuration", &fault))?
+            }
         };
         if element(&lock, "ObjectLockEnabled").as_deref() != Some("Enabled") {
             return Err(refused(
@@ -79,15 +147,28 @@ async fn test(
             ));
         }
     }
-    let (key, mut headers) = (test_key(rule), HeaderMap::new());
-    rule_headers(&mut headers, rule, true);
-    remote::set_md5(&mut headers, &Md5::of(TEST_TEXT));
+    for object in test_objects(rule, source, remote.line.omits_tags) {
+        send_test_object(remote, rule, object).await?;
+    }
+    Ok(())
+}
+
+/// Sends, finds and deletes a test object.
+async fn send_test_object(
+    remote: &Remote<'_>,
+    rule: &ReplicationRule,
+    object: TestObject,
+) -> Result<(), S3Error> {
+    let key = test_key(rule);
     let put = remote.send(Call {
-        headers,
+        headers: object.headers,
         payload: Payload::Whole(Bytes::from_static(TEST_TEXT)),
         ..remote::call(Method::PUT, &key, &[])
     });
-    let id = remote::version_id(&put.await.map_err(failed("Writing a test object"))?);
+    let answer = put
+        .await
+        .map_err(|fault| failed(rule, &object.step, &fault))?;
+    let id = remote::version_id(&answer);
     let described = remote.head(&key, Some(&id)).await;
     let listed = remote.versions(&key, None, 1).await;
     let deleted = remote
@@ -101,8 +182,8 @@ async fn test(
             "the test object of a replication rule could not be deleted"
         );
     }
-    let described = described.map_err(failed("Reading the test object"))?;
-    listed.map_err(failed("Listing the versions of the test object"))?;
+    let described = described.map_err(|fault| failed(rule, "Reading the test object", &fault))?;
+    listed.map_err(|fault| failed(rule, "Listing the versions of the test object", &fault))?;
     if described.is_some() && id != VersionId::NULL {
         Ok(())
     } else {
@@ -148,14 +229,15 @@ impl Replicator {
                     rule.kms_key(),
                     rule.account(),
                     rule.changes_owner(),
+                    rule.tags().next().is_some(),
                 );
                 tested.entry(kind).or_insert((rule, line));
             }
         }
-        let needs_lock = access.bucket().object_lock;
+        let source = self.source_defaults(access).await?;
         let tests: Vec<_> = tested
             .into_values()
-            .map(|(rule, line)| self.test_rule(rule, line, needs_lock))
+            .map(|(rule, line)| self.test_rule(rule, line, &source))
             .collect();
         stream::iter(tests)
             .buffered(TESTS_AT_ONCE)
@@ -167,6 +249,19 @@ impl Replicator {
             .await?;
         self.news.send_replace(());
         Ok(())
+    }
+
+    async fn source_defaults(&self, access: &BucketAccess) -> Result<SourceDefaults, S3Error> {
+        // Unlike the stored setting, this one includes the default of the server.
+        let encryption = match self.service.setting(access, Kind::BucketEncryption).await {
+            Ok(Setting::BucketEncryption(encryption)) => encryption.by_default(),
+            Err(error) if error.status() != 404 => return Err(error),
+            _ => None,
+        };
+        Ok(SourceDefaults {
+            has_object_lock: access.bucket().object_lock,
+            encryption,
+        })
     }
 
     /// Checks that the caller may let the root user of the bucket's account work for it. Replication reads all objects, so
@@ -254,14 +349,10 @@ impl Replicator {
         &self,
         rule: &ReplicationRule,
         line: Arc<Line>,
-        needs_lock: bool,
+        source: &SourceDefaults,
     ) -> Result<(), S3Error> {
         let clock = &self.service.clock;
-        let permit = Permit {
-            clock: Arc::clone(clock),
-            until: Mutex::new(Duration::MAX),
-            moved: Arc::default(),
-        };
+        let permit = Permit::new(clock, Duration::MAX);
         let remote = Remote {
             line,
             permit: &permit,
@@ -270,7 +361,7 @@ impl Replicator {
         };
         tokio::select! {
             biased;
-            tested = test(&remote, rule, needs_lock) => tested,
+            tested = test(&remote, rule, source) => tested,
             () = clock.sleep(tuning::TEST_PATIENCE) => Err(refused(rule, "The destination does not answer.")),
         }
     }

@@ -10,6 +10,9 @@ use cairn_s3::client::writes::element;
 /// The maximum number of characters of a code or a message.
 const TEXT_LEN_MAX: usize = 300;
 
+/// The code for a destination that does not keep versions.
+pub(crate) const NOT_VERSIONED: &str = "DestinationNotVersioned";
+
 /// Refusals that another attempt does not get.
 const PASSING: [&str; 7] = [
     "BadDigest",
@@ -65,6 +68,11 @@ impl Fault {
     pub(crate) fn unanswered(why: &str) -> Self {
         let message = format!("The destination cannot be reached: {why}");
         Self::new(Kind::Passing, "ServiceUnavailable", &message)
+    }
+
+    /// Describes a destination that does not keep versions.
+    pub(crate) fn not_versioned(message: &str) -> Self {
+        Self::new(Kind::Refused, NOT_VERSIONED, message)
     }
 
     /// Describes a refusal by the destination.

@@ -19,6 +19,7 @@ mod upload;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_objects::ObjectKey;
@@ -42,6 +43,8 @@ pub(crate) struct Order {
     pub(crate) key: Bytes,
     /// The versions that changes or failures name. If another store has made all of these changes, it is named too.
     pub(crate) named: BTreeMap<Bytes, Option<String>>,
+    /// Those of them that these changes have created.
+    pub(crate) created: BTreeSet<Bytes>,
     /// All versions after this position are copied too.
     pub(crate) after: Option<Bytes>,
     /// Which older ones are.
@@ -50,6 +53,8 @@ pub(crate) struct Order {
     pub(crate) is_thorough: bool,
     /// No newer version may be sent.
     pub(crate) limit: Bytes,
+    /// When the order was given, by the monotonic clock.
+    pub(crate) given_at: Duration,
 }
 
 /// The work on a key.
@@ -87,11 +92,26 @@ pub(crate) async fn update(link: Arc<Link>, order: Order) {
         while let Err(fault) = task.attempt().await {
             link.report(Report::Trouble(name.clone(), fault.to_string()));
             task.interruptions += 1;
-            link.service.clock.sleep(pause).await;
+            let wait = pause.max(link.permit.remaining_pause());
+            link.service.clock.sleep(wait).await;
             pause = (2 * pause).min(tuning::PAUSE_MAX);
         }
     }
     link.report(Report::Done(name));
+}
+
+/// Returns the rule that leaves out a version only because it names no KMS key for the replica.
+pub(crate) fn rule_without_kms_key<'r>(
+    rules: &'r Replication,
+    arn: &str,
+    version: &wire::Object,
+) -> Option<&'r ReplicationRule> {
+    if replication::rule_for(rules, arn, version).is_some() {
+        return None;
+    }
+    let mut unencrypted = version.clone();
+    unencrypted.attributes.as_mut()?.encryption = None;
+    replication::rule_for(rules, arn, &unencrypted)
 }
 
 impl Task<'_> {
@@ -153,6 +173,9 @@ impl Task<'_> {
         };
         let rule = replication::rule_for(rules, &self.link.row.arn, row);
         let Some(rule) = rule.filter(|rule| self.is_wanted(version, rule)) else {
+            if let Some(rule) = rule_without_kms_key(rules, &self.link.row.arn, row) {
+                self.note_skipped(version, rule);
+            }
             self.give_up(version).await;
             return Ok(None);
         };
@@ -184,6 +207,14 @@ impl Task<'_> {
             || order.after.as_ref().is_some_and(|after| version > after)
             || order.existing == Existing::All
             || order.existing == Existing::ByRule && rule.copies_existing()
+    }
+
+    /// Counts a version that is left out, when it is new or a pass reaches it. Its later changes do not count.
+    fn note_skipped(&self, version: &Bytes, rule: &ReplicationRule) {
+        let is_due = self.order.created.contains(version) || self.order.is_thorough;
+        if is_due && self.is_wanted(version, rule) && self.history.replica(version).is_none() {
+            self.link.report(Report::Skipped(rule.id().to_owned()));
+        }
     }
 
     /// Drops the failure and the upload of a version that no rule selects any more, or that was deleted.

@@ -26,6 +26,7 @@ mod rows;
 mod targets;
 mod tuning;
 mod turn;
+mod versioning;
 
 pub use line::Loopback;
 pub use replicator::Replicator;

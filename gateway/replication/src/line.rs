@@ -66,6 +66,8 @@ impl Bandwidth {
 /// The way to a store.
 #[derive(Debug)]
 pub(crate) struct Line {
+    /// Whether the store gets no tags.
+    pub(crate) omits_tags: bool,
     endpoint: Endpoint,
     clock: Arc<dyn Clock>,
     /// The bytes per second of the whole cluster, or 0 without a limit.
@@ -83,6 +85,7 @@ impl Line {
             Semaphore::new(fitting.map_or(most, |limit| (limit / each).clamp(1, most)))
         };
         let line = Self {
+            omits_tags: false,
             endpoint,
             clock: Arc::clone(clock),
             limit: limit.unwrap_or(0),

@@ -24,6 +24,7 @@ use crate::key::rule_headers;
 use crate::line::Line;
 use crate::remote::{Permit, Remote};
 use crate::tuning;
+use crate::versioning::VersioningGuard;
 
 /// What a task tells its turn. The turn stores them in this order.
 #[derive(Debug)]
@@ -32,6 +33,8 @@ pub(crate) enum Report {
     Replica(Box<wire::ReplicaChange>),
     /// An event for the change log.
     Event(Box<wire::ChangeRecord>),
+    /// The rule with this ID has left out a version that its filter selects.
+    Skipped(String),
     /// The key waits for another attempt, for this reason.
     Trouble(Bytes, String),
     /// All reports about the key were sent.
@@ -57,6 +60,7 @@ pub(crate) struct Link {
     /// An earlier turn may have sent versions up to this one without storing their rows.
     pub(crate) doubt: Bytes,
     pub(crate) permit: Permit,
+    versioning: VersioningGuard,
     source: BucketName,
     origin: Origin,
     current: Mutex<(Arc<Replication>, Arc<Line>)>,
@@ -78,11 +82,8 @@ impl Link {
             source: BucketName::parse(&row.bucket_name)?,
             row: row.clone(),
             doubt: doubt.max(&row.id).clone(),
-            permit: Permit {
-                clock: Arc::clone(&service.clock),
-                until: Mutex::default(),
-                moved: Arc::default(),
-            },
+            permit: Permit::new(&service.clock, Duration::ZERO),
+            versioning: VersioningGuard::default(),
             origin: Origin {
                 user: Arc::new(User::cluster()),
                 conditions: Arc::new(NoConditions),
@@ -146,6 +147,17 @@ impl Link {
             .service
             .find_object(&request, version, FoundFor::Bytes)
             .await?)
+    }
+
+    /// Checks that the destination keeps versions. What was learnt before `since` does not count.
+    pub(crate) async fn require_versioning(&self, since: Duration) -> Result<(), Fault> {
+        self.versioning.require(&self.remote(None), since).await
+    }
+
+    /// Checks that the destination keeps versions at this moment.
+    pub(crate) async fn require_versioning_now(&self) -> Result<(), Fault> {
+        self.require_versioning(self.service.clock.monotonic())
+            .await
     }
 
     /// Returns whether the destination accepts uploads. The test leaves nothing behind.

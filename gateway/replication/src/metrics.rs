@@ -33,7 +33,12 @@ const GAUGES: [Series; 4] = [
     ),
 ];
 
-const COUNTERS: [Series; 2] = [
+const COUNTERS: [Series; 3] = [
+    (
+        "cairn_replication_skipped_versions_total",
+        "Versions and delete markers that the replication rule selects and has left out.",
+        |rule| Some(rule.skipped_versions),
+    ),
     (
         "cairn_replication_copied_versions_total",
         "Versions and delete markers that the replication rule has copied.",

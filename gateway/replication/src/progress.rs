@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 use crate::rows::Look;
 use crate::tuning;
 
+/// The room in the document for the counts of skipped versions.
+const SKIPPED_LEN_MAX: usize = 2 << 10;
+
 /// A position in the change log, or a version. The document contains it in hexadecimal.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -107,6 +110,8 @@ pub(crate) struct Progress {
     pub(crate) problem: Option<String>,
     /// The rates of the rules at work, by their IDs.
     pub(crate) rates: BTreeMap<String, Rate>,
+    /// The versions that rules have left out, by their IDs. Rules for which there is no room share the empty ID.
+    pub(crate) skipped: BTreeMap<String, u64>,
 }
 
 /// Identifies the rules of a destination that copy existing objects. Without such rules, the text is empty.
@@ -136,6 +141,21 @@ impl Progress {
 
     pub(crate) fn to_bytes(&self) -> Bytes {
         serde_json::to_vec(self).unwrap_or_default().into()
+    }
+
+    pub(crate) fn count_skipped(&mut self, mut rule: String) {
+        if !self.skipped.contains_key(&rule) {
+            let used = serde_json::to_vec(&self.skipped).unwrap_or_default().len();
+            if used >= SKIPPED_LEN_MAX {
+                rule.clear();
+            }
+        }
+        *self.skipped.entry(rule).or_default() += 1;
+    }
+
+    pub(crate) fn forget_removed_rules(&mut self, rules: &Replication) {
+        let exists = |id: &str| rules.rules().iter().any(|rule| rule.id() == id);
+        self.skipped.retain(|id, _| id.is_empty() || exists(id));
     }
 
     /// Returns the pass that is under way.

@@ -31,6 +31,57 @@ pub(crate) struct Permit {
     pub(crate) until: Mutex<Duration>,
     /// Rises whenever the destination takes data.
     pub(crate) moved: Arc<AtomicU64>,
+    pause: Mutex<Option<Pause>>,
+}
+
+/// A time without requests, which the destination has asked for with `Retry-After`.
+#[derive(Debug)]
+struct Pause {
+    until: Duration,
+    cause: Fault,
+}
+
+impl Permit {
+    pub(crate) fn new(clock: &Arc<dyn Clock>, until: Duration) -> Self {
+        Self {
+            clock: Arc::clone(clock),
+            until: Mutex::new(until),
+            moved: Arc::default(),
+            pause: Mutex::default(),
+        }
+    }
+
+    /// Returns for how much longer the destination wants no requests.
+    pub(crate) fn remaining_pause(&self) -> Duration {
+        let until = lock(&self.pause).as_ref().map(|pause| pause.until);
+        until
+            .unwrap_or_default()
+            .saturating_sub(self.clock.monotonic())
+    }
+
+    fn pause_for(&self, wait: Duration, cause: &Fault) {
+        let until = self.clock.monotonic() + wait;
+        let mut pause = lock(&self.pause);
+        if pause.as_ref().is_none_or(|pause| pause.until < until) {
+            *pause = Some(Pause {
+                until,
+                cause: cause.clone(),
+            });
+        }
+    }
+
+    /// Checks that a request may be sent now.
+    fn check(&self) -> Result<(), Fault> {
+        let now = self.clock.monotonic();
+        if now > *lock(&self.until) {
+            let message = "The gateway has not stored its position for too long.";
+            return Err(Fault::new(Kind::Busy, "ServiceUnavailable", message));
+        }
+        match lock(&self.pause).as_ref() {
+            Some(pause) if now < pause.until => Err(pause.cause.clone()),
+            _ => Ok(()),
+        }
+    }
 }
 
 /// A destination.
@@ -91,15 +142,17 @@ impl Remote<'_> {
         if !wait.is_zero() {
             self.permit.clock.sleep(wait).await;
         }
-        if self.permit.clock.monotonic() > *lock(&self.permit.until) {
-            let message = "The gateway has not stored its position for too long.";
-            return Err(Fault::new(Kind::Busy, "ServiceUnavailable", message));
-        }
+        self.permit.check()?;
         let is_write = call.method == Method::PUT;
         let answer = self.line.call(call, &self.permit.moved).await;
         let answer = answer.map_err(|why| Fault::unanswered(&why))?;
-        if !answer.status.is_success() {
-            return Err(Fault::of_answer(&answer));
+        // A store can fail after it has sent the status 200.
+        if !answer.status.is_success() || element(&answer.body, "Code").is_some() {
+            let fault = Fault::of_answer(&answer);
+            if let Some(wait) = answer.retry_after(self.permit.clock.wall()) {
+                self.permit.pause_for(wait, &fault);
+            }
+            return Err(fault);
         }
         self.permit
             .moved
@@ -175,6 +228,12 @@ impl Remote<'_> {
         }
     }
 
+    /// Returns the ID of the newest version of a key, which can be a delete marker.
+    pub(crate) async fn newest_id(&self, key: &str) -> Result<Option<String>, Fault> {
+        let mut newest = self.versions(key, None, 1).await?;
+        Ok(newest.pop().and_then(|version| version.version_id))
+    }
+
     /// Writes a delete marker if the current object has this ETag. Returns its ID, or `None` if there is another object.
     pub(crate) async fn mark_deleted(
         &self,
@@ -224,6 +283,28 @@ impl Remote<'_> {
         let id = element(&created.await?.body, "UploadId");
         let id = id.filter(|id| (1..=cairn_model::limits::KEY_LEN_MAX).contains(&id.len()));
         id.ok_or_else(|| Fault::unanswered("its answer has no upload ID"))
+    }
+
+    /// Sends the completion of an upload. Returns an answer that names the new version, if the store gives it an ID.
+    pub(crate) async fn complete_upload(
+        &self,
+        key: &str,
+        completion: Call,
+    ) -> Result<Answer, Fault> {
+        let answer = self.send(completion).await?;
+        let Some(completed) = writes::completed_etag(&answer.body) else {
+            let message =
+                "The destination has answered the completion of the upload without a result.";
+            return Err(Fault::new(Kind::Passing, "IncompleteAnswer", message));
+        };
+        if version_id(&answer) != VersionId::NULL {
+            return Ok(answer);
+        }
+        // A store that sends its headers early may not know the ID yet.
+        let current = self.head(key, None).await?;
+        Ok(current
+            .filter(|current| etag(current) == completed)
+            .unwrap_or(answer))
     }
 
     /// Lists the parts of an upload.

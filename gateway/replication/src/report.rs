@@ -44,6 +44,8 @@ pub struct RuleReport {
     pub copied_versions: u64,
     /// Their length.
     pub copied_bytes: u64,
+    /// The versions and delete markers that the filter selects and that were left out.
+    pub skipped_versions: u64,
     /// The versions that are copied in a second now.
     pub versions_per_second: u64,
     /// Their length.
@@ -265,6 +267,7 @@ impl Replicator {
                 failures: counts.failures,
                 copied_versions: counts.versions,
                 copied_bytes: counts.bytes,
+                skipped_versions: progress.skipped.get(rule.id()).copied().unwrap_or(0),
                 versions_per_second: rate.versions,
                 bytes_per_second: rate.bytes,
                 problem: progress.problem.clone(),
@@ -280,6 +283,7 @@ impl Replicator {
         let of_others = look.failures() - reports.iter().map(|report| report.failures).sum::<u64>();
         if let Some(first) = reports.first_mut() {
             first.failures += of_others;
+            first.skipped_versions += progress.skipped.get("").copied().unwrap_or(0);
         }
         Ok(reports)
     }

@@ -44,6 +44,8 @@ pub struct TargetInfo {
     pub thumbprints: Vec<String>,
     /// The most bytes per second that the cluster sends there.
     pub bandwidth: Option<u64>,
+    /// Whether replicas get no tags, because the store refuses them.
+    pub omit_tags: bool,
     /// The accounts whose users may name the target in rules.
     pub accounts: Vec<String>,
     /// The number of destinations there.
@@ -171,11 +173,9 @@ impl Replicator {
         };
         let clock = &self.service.clock;
         let store = Store::new(address, secret, self.allows_private, Arc::clone(clock))?;
-        Ok(Line::new(
-            Endpoint::Target(Box::new(store)),
-            target.bandwidth,
-            clock,
-        ))
+        let mut line = Line::new(Endpoint::Target(Box::new(store)), target.bandwidth, clock);
+        line.omits_tags = target.omit_tags;
+        Ok(line)
     }
 
     /// Returns the way to a target, and its description. All destinations there share the line.

@@ -72,7 +72,7 @@ pub(crate) const PAUSE: Duration = Duration::from_secs(1);
 pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(8);
 /// How often a version may fail while the destination works, before it is listed as failed.
 pub(crate) const STRIKES: u32 = 5;
-/// How long it is known whether a destination works.
+/// How long it is known whether a destination works, and whether it keeps versions.
 pub(crate) const HEALTH_KNOWN: Duration = Duration::from_secs(1);
 /// The time after which failures are repeated without being asked for.
 pub(crate) const RETRY_EVERY_MS: u64 = 3_600 * 1_000;

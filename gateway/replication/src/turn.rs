@@ -200,7 +200,9 @@ impl<'a> Turn<'a> {
     /// Returns why the turn ends now, if it does.
     fn end(&mut self) -> Option<End> {
         let moved = self.link.permit.moved.load(Ordering::Relaxed);
-        if moved != self.moved.1 || !self.window.has_trouble() {
+        // A successor would not know that the destination has asked for a pause.
+        let is_paused = !self.link.permit.remaining_pause().is_zero();
+        if moved != self.moved.1 || !self.window.has_trouble() || is_paused {
             self.moved = (self.now(), moved);
         }
         let (looked, Look { end, .. }) = &self.look;
@@ -250,6 +252,7 @@ impl<'a> Turn<'a> {
 
     /// Begins a pass or a repetition of the failures, if one is due.
     fn plan(&mut self) {
+        self.progress.forget_removed_rules(&self.link.rules());
         let (look, now_ms) = (&self.look.1, self.link.service.clock.wall());
         if self
             .progress
@@ -318,6 +321,7 @@ impl<'a> Turn<'a> {
                     length += event.encoded_len() + 4;
                     step.events.push(*event);
                 }
+                Report::Skipped(rule) => self.progress.count_skipped(rule),
                 Report::Trouble(key, why) => self.note_trouble(key, why),
                 Report::Done(key) => self.finish(&key),
             }
@@ -432,6 +436,8 @@ impl<'a> Turn<'a> {
         Order {
             key,
             named: work.named,
+            created: work.created,
+            given_at: self.now(),
             after: after.into_iter().flatten().min().cloned(),
             existing: pass.map_or(Existing::No, |pass| pass.existing),
             is_thorough: work.is_walked,

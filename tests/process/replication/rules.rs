@@ -134,6 +134,30 @@ fn replicas_get_the_kms_key_of_the_rule_which_the_target_must_have() {
     assert_eq!(replica.text(), "text");
 }
 
+#[test]
+fn a_target_can_do_without_tags() {
+    let sites = [site(), site()];
+    let pair = Pair::with_buckets(&sites);
+    must_run(pair.add_target().arg("--omit-tags"));
+    must(pair.here(), &rule(""));
+    must(
+        pair.here(),
+        &object("PUT", "k")
+            .header("x-amz-tagging", "a=b")
+            .body("text"),
+    );
+    caught_up(pair.here());
+    let tags = "<Tagging><TagSet><Tag><Key>c</Key><Value>d</Value></Tag></TagSet></Tagging>";
+    must(
+        pair.here(),
+        &bucket::with_body(object("PUT", "k").query("tagging", ""), tags),
+    );
+    pair.assert_all_arrives();
+    let there = must(pair.there(), &object("GET", "k").query("tagging", "")).text();
+    assert!(!there.contains("<Key>"), "{there}");
+    assert_eq!(status(pair.here(), "k"), "COMPLETED");
+}
+
 /// minio#16858, rustfs#1723: the bandwidth limit has no effect.
 #[test]
 fn the_bytes_on_the_line_keep_to_the_bandwidth_limit() {
@@ -245,4 +269,10 @@ fn two_stores_that_replicate_to_each_other_do_not_loop() {
     settle();
     assert_eq!(assert_equal(one, other), 4);
     assert_eq!([one, other].map(|one| numbers(one).copied_versions), [3, 1]);
+
+    // Each object is deleted at the store that has not written it.
+    delete(other, "first");
+    delete(one, "second");
+    settle();
+    assert_eq!(assert_equal(one, other), 6);
 }

@@ -30,6 +30,7 @@ const card = (rule) => {
     ['Failures', number(rule.failures)],
     ['Throughput', `${plural(rule.versions_per_second, 'version')} and ${bytes(rule.bytes_per_second)} per second`],
     ['Copied', `${plural(rule.copied_versions, 'version')}, ${bytes(rule.copied_bytes)}`],
+    rule.skipped_versions > 0 && ['Skipped', plural(rule.skipped_versions, 'version')],
     rule.pass && [PASSES[rule.pass.purpose] ?? rule.pass.purpose, progress(rule.pass)],
   ]
   return h('div', { class: 'card rule' },

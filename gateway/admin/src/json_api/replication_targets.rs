@@ -32,6 +32,8 @@ struct TargetDocument {
     #[serde(default, deserialize_with = "typed::size")]
     bandwidth: Option<u64>,
     #[serde(default)]
+    omit_tags: bool,
+    #[serde(default)]
     accounts: Vec<String>,
 }
 
@@ -99,6 +101,7 @@ pub(crate) async fn put(
             access_key: document.access_key,
             thumbprints: document.thumbprints,
             bandwidth: document.bandwidth,
+            omit_tags: document.omit_tags,
             accounts,
             destinations: 0,
         },

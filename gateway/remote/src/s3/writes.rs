@@ -4,6 +4,7 @@
 //! still moves.
 
 use std::fmt;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_s3::{Timestamp, client};
@@ -140,6 +141,12 @@ impl Answer {
             headers: parts.headers,
             body: body.to_bytes(),
         })
+    }
+
+    /// Returns for how long a store that is too busy asks to wait.
+    #[must_use]
+    pub fn retry_after(&self, now_ms: u64) -> Option<Duration> {
+        super::retry_after(self.status, &self.headers, now_ms)
     }
 
     /// Returns the value of a header.

@@ -3,18 +3,19 @@
 use bytes::Bytes;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_model::planted::{Bug, planted};
+use cairn_objects::VersionId;
 use cairn_objects::settings::Replication;
 use cairn_remote::s3::Answer;
 use cairn_s3::client::{StoredVersion, writes};
 use cairn_service::attributes;
 use cairn_service::replication::{self, replica_of};
-use cairn_wire::metadata::{Encryption, EncryptionMode, ReplicaDetails};
+use cairn_wire::metadata::{Encryption, EncryptionMode, Object, ReplicaDetails};
 use http::HeaderName;
 
 use super::matching::{self, Outline};
 use super::source::Source;
 use super::{Task, details};
-use crate::fault::{Fault, Kind};
+use crate::fault::{Fault, Kind, NOT_VERSIONED};
 use crate::remote;
 
 /// The versions of the destination that are described in the search for the original of a replica.
@@ -43,8 +44,8 @@ fn listed(version: &StoredVersion) -> Outline<'_> {
 
 /// Returns whether an object has the bytes and the metadata of a source, or `None` if neither an ETag nor a checksum tells
 /// about the bytes.
-fn is_same(source: &Source<'_>, there: &Answer) -> Option<bool> {
-    let row = source.row.attributes.as_ref()?;
+fn is_same(source: &Object, there: &Answer) -> Option<bool> {
+    let row = source.attributes.as_ref()?;
     let stored = attributes::to_headers(row);
     let is_kept = |name: &str| {
         name.starts_with("x-amz-meta-") || name == "content-type" && stored.content_type.is_some()
@@ -70,6 +71,24 @@ fn is_same(source: &Source<'_>, there: &Answer) -> Option<bool> {
 /// `AES256` for every ordinary object of AWS.
 fn is_md5(etag: &str, encryption: Option<&str>) -> bool {
     !etag.contains('-') && encryption.is_none_or(|mode| mode == "AES256")
+}
+
+/// Returns whether an object in the destination equals a version in all that its description tells.
+pub(crate) fn is_copy(source: &Object, described: &Answer) -> bool {
+    let Some(row) = source.attributes.as_ref() else {
+        return false;
+    };
+    let length = described.header("content-length");
+    if source.delete_marker || length.is_some_and(|length| length.parse() != Ok(source.length)) {
+        return false;
+    }
+    // With ETags that are the MD5 on both sides, another ETag means other bytes.
+    let encryption = described.header("x-amz-server-side-encryption");
+    let has_key = |one: &Encryption| one.mode() != EncryptionMode::S3;
+    let may_differ = row.encryption.as_ref().is_some_and(has_key)
+        || !is_md5(&row.etag, None)
+        || !is_md5(remote::etag(described), encryption);
+    is_same(source, described).unwrap_or(may_differ)
 }
 
 impl Task<'_> {
@@ -184,11 +203,14 @@ impl Task<'_> {
             let (Some(source), Some(id)) = (sources.get(source), id) else {
                 break;
             };
+            if id == VersionId::NULL && !self.may_adopt_null(source).await? {
+                break;
+            }
             let details = if source.row.delete_marker {
                 ReplicaDetails::default()
             } else {
                 match remote.head(key, Some(id)).await? {
-                    Some(described) if is_same(source, &described) == Some(true) => {
+                    Some(described) if is_same(&source.row, &described) == Some(true) => {
                         details::without_foreign_lock(details::of_answer(&described), source)
                     }
                     _ => break,
@@ -197,6 +219,15 @@ impl Task<'_> {
             found.push((*source, id.clone(), details));
         }
         Ok(found)
+    }
+
+    /// Returns whether the version `null` can stand for a source. One from before the versioning of the destination can,
+    /// because nothing replaces it any more.
+    async fn may_adopt_null(&self, source: &Source<'_>) -> Result<bool, Fault> {
+        self.link.require_versioning(self.order.given_at).await?;
+        let row = self.history.row(source.version());
+        let failure = row.and_then(|row| row.failure.as_ref());
+        Ok(failure.is_none_or(|failure| failure.code != NOT_VERSIONED))
     }
 
     /// Looks for a version in the destination that a replica can have come from. Sending it there again could begin a loop.
@@ -225,13 +256,7 @@ impl Task<'_> {
                 let Some(described) = remote.head(key, Some(&id)).await? else {
                     continue;
                 };
-                // With ETags that are the MD5 on both sides, another ETag means other bytes.
-                let encryption = described.header("x-amz-server-side-encryption");
-                let has_key = |one: &Encryption| one.mode() != EncryptionMode::S3;
-                let may_differ = source.encryption().is_some_and(has_key)
-                    || !is_md5(own.etag, None)
-                    || !is_md5(remote::etag(&described), encryption);
-                if !is_same(source, &described).unwrap_or(may_differ) {
+                if !is_copy(&source.row, &described) {
                     continue;
                 }
                 details = details::of_answer(&described);

@@ -1,6 +1,6 @@
 //! Sends the tags, the lock and the access control list of a version to its replica when they change.
 
-use cairn_objects::{ObjectLock, Timestamp};
+use cairn_objects::{ObjectLock, Timestamp, VersionId};
 use cairn_policy::{Grant, Grantee};
 use cairn_remote::s3::Answer;
 use cairn_s3::api::{object_lock, object_tagging};
@@ -12,8 +12,9 @@ use cairn_wire::metadata::{ReplicaDetails, RetentionMode};
 use http::{HeaderMap, Method};
 
 use super::Task;
+use super::adopt::is_copy;
 use super::source::Source;
-use crate::fault::Fault;
+use crate::fault::{Fault, Kind};
 use crate::remote::{self, Remote};
 
 /// Stands for tags that are not known. No tags of a source have this digest.
@@ -181,9 +182,23 @@ impl Task<'_> {
             remote: self.link.remote(Some(source.rule)),
             name: (self.key.as_str(), version),
         };
+        if version == VersionId::NULL {
+            // This ID may name the object of somebody else by now.
+            let described = replica
+                .remote
+                .head(self.key.as_str(), Some(version))
+                .await?;
+            if !described.is_some_and(|described| is_copy(&source.row, &described)) {
+                return Err(Fault::new(
+                    Kind::Refused,
+                    "NoSuchVersion",
+                    "The replica was replaced.",
+                ));
+            }
+        }
         let stored = source.row.attributes.as_ref().map(attributes::to_headers);
         let stored = stored.unwrap_or_default();
-        if had.tags != has.tags {
+        if had.tags != has.tags && !replica.remote.line.omits_tags {
             replica
                 .put("tagging", object_tagging::render(&stored.tags).into_body())
                 .await?;

@@ -1,50 +1,151 @@
-//! Sends delete markers. A marker must never hide an object that somebody else has written to the destination.
+//! Sends delete markers. A marker may hide in the destination only what it hides in the source: the replica that was
+//! written last, or the original of a replica that has come from there.
 
+use bytes::Bytes;
 use cairn_model::planted::{Bug, planted};
-use cairn_wire::metadata::ReplicaDetails;
+use cairn_objects::VersionId;
+use cairn_remote::s3::Answer;
+use cairn_s3::client::StoredVersion;
+use cairn_service::replication::replica_of;
+use cairn_wire::metadata::{ListVersions, ListedVersion, Replica, ReplicaDetails};
 
 use super::Task;
+use super::adopt::is_copy;
 use super::source::Source;
 use crate::fault::Fault;
 use crate::remote;
 
+/// The versions below a marker among which a replica is looked for. Both sides can have them in another order.
+const VERSIONS_BELOW_MAX: u32 = 16;
+
+/// Returns whether the first version of `there` can be a later write of the bytes of a replica, which has not arrived here.
+/// The clocks of two stores need not agree, so they decide only if the destination has more such versions than the source.
+fn is_written_again(
+    replica: &ListedVersion,
+    here: &[ListedVersion],
+    there: &[StoredVersion],
+) -> bool {
+    let Some(current) = there.first() else {
+        return true;
+    };
+    let is_alike = |length: u64, etag: &str| {
+        length == replica.length && (etag == replica.etag || current.etag != replica.etag)
+    };
+    let alike_here = here.iter().filter(|one| is_alike(one.length, &one.etag));
+    let alike_there = there.iter().filter(|one| is_alike(one.length, &one.etag));
+    alike_there.count() > alike_here.count() && current.modified.millis() > replica.modified_ms
+}
+
 impl Task<'_> {
-    /// Sends a delete marker if the current version in the destination is the replica that was written last.
+    /// Sends a delete marker, unless it would hide an object that the source does not know.
     pub(super) async fn send_marker(&mut self, source: &Source<'_>) -> Result<(), Fault> {
         match self.mark(source).await? {
+            Some(id) if id == VersionId::NULL => {
+                return Err(Fault::not_versioned(
+                    "The destination has given the delete marker no version ID.",
+                ));
+            }
             Some(id) => self.note_arrival(source, id, ReplicaDetails::default()),
             None => self.history.give_up(source.version()),
         }
         Ok(())
     }
 
+    /// Returns the ID of the marker, if one was sent.
     async fn mark(&self, source: &Source<'_>) -> Result<Option<String>, Fault> {
         let own = self.history.written_last();
-        let Some(own) = own.filter(|own| own.version < source.version()) else {
+        if own.is_some_and(|own| own.version >= source.version()) {
             return Ok(None);
+        }
+        let remote = self.link.remote(Some(source.rule));
+        let key = self.key.as_str();
+        let current = remote.head(key, None).await?;
+        let may_send = match &current {
+            Some(object) => self.may_hide(source, object).await?,
+            None => self.is_current_marker(own).await?,
         };
-        let (remote, key) = (self.link.remote(Some(source.rule)), self.key.as_str());
-        let described = remote.head(key, None).await?;
-        let current = match &described {
-            Some(object) => Some(remote::version_id(object)),
-            // Not every store names the delete marker in its refusal.
-            None => remote
-                .versions(key, None, 1)
-                .await?
-                .pop()
-                .and_then(|one| one.version_id),
-        };
-        if current.as_ref() != Some(&own.target_version) && !planted(Bug::MarkerOverForeignObject) {
+        let mut id = None;
+        if may_send || planted(Bug::MarkerOverForeignObject) {
+            self.link.require_versioning_now().await?;
+            id = remote
+                .mark_deleted(key, current.as_ref().map(remote::etag))
+                .await?;
+        }
+        if id.is_none() && current.is_some() {
             let destination = self.link.row.arn.as_str();
             tracing::debug!(
                 destination,
                 key,
                 "a delete marker is not sent over a version of somebody else"
             );
-            return Ok(None);
+            self.note_skipped(source.version(), source.rule);
         }
-        remote
-            .mark_deleted(key, described.as_ref().map(remote::etag))
-            .await
+        Ok(id)
+    }
+
+    /// Returns whether a replica is the newest version of a key without an object. Not every store names a delete marker
+    /// in its refusal, so this takes a listing.
+    async fn is_current_marker(&self, own: Option<&Replica>) -> Result<bool, Fault> {
+        let Some(own) = own.filter(|own| own.target_version != VersionId::NULL) else {
+            return Ok(false);
+        };
+        let newest = self.link.remote(None).newest_id(self.key.as_str()).await?;
+        Ok(newest.as_ref() == Some(&own.target_version))
+    }
+
+    /// Returns whether a marker may hide the current object of the destination.
+    async fn may_hide(&self, marker: &Source<'_>, current: &Answer) -> Result<bool, Fault> {
+        let id = remote::version_id(current);
+        // MinIO would delete a folder for good.
+        if id == VersionId::NULL && self.key.as_str().ends_with('/') {
+            return Ok(false);
+        }
+        let own = self.history.written_last();
+        let Some(own) = own.filter(|own| own.target_version == id) else {
+            return self.is_original_below(marker.version(), current).await;
+        };
+        if id != VersionId::NULL {
+            return Ok(true);
+        }
+        // Every writer gets this ID while versioning is off, so only the content tells whose object it is.
+        let (_, found) = self.link.find(&self.key, &own.version).await?;
+        Ok(found.row().is_some_and(|row| is_copy(row, current)))
+    }
+
+    /// Returns whether the current object of the destination was replicated to the source before the marker was written.
+    async fn is_original_below(&self, marker: &Bytes, current: &Answer) -> Result<bool, Fault> {
+        let query = ListVersions {
+            bucket: self.link.row.bucket,
+            prefix: self.order.key.clone(),
+            after_key: self.order.key.clone(),
+            after_version: Some(marker.clone()),
+            limit: VERSIONS_BELOW_MAX,
+            ..ListVersions::default()
+        };
+        let mut below = self
+            .link
+            .service
+            .path
+            .metadata
+            .versions(query)
+            .await?
+            .versions;
+        below.retain(|listed| listed.key == self.order.key);
+        // With three stores, both sides can have the object from the third.
+        let is_replica_there = current.header("x-amz-replication-status") == Some("REPLICA");
+        let is_known_there =
+            |origin: &str| origin.is_empty() || self.link.is_origin(origin) || is_replica_there;
+        for listed in &below {
+            let (_, found) = self.link.find(&self.key, &listed.version).await?;
+            let is_shared =
+                |row| replica_of(row).is_some_and(is_known_there) && is_copy(row, current);
+            if found.row().is_some_and(is_shared) {
+                let remote = self.link.remote(None);
+                let most = VERSIONS_BELOW_MAX as usize + 1;
+                let there = remote.versions(self.key.as_str(), None, most).await?;
+                return Ok(!is_written_again(listed, &below, &there));
+            }
+        }
+        Ok(false)
     }
 }

@@ -12,7 +12,7 @@ use cairn_objects::range::ByteRange;
 use cairn_objects::settings::ReplicationRule;
 use cairn_objects::{Code, S3Error, VersionId};
 use cairn_remote::s3::{Answer, Call, Payload};
-use cairn_s3::client::writes::{self, StoredPart, element};
+use cairn_s3::client::writes::{self, StoredPart};
 use cairn_service::objects::{Found, PartRange, ReadAttributes, ReadObject, Version};
 use cairn_service::{BucketAccess, attributes};
 use cairn_wire::metadata::EncryptionMode;
@@ -124,7 +124,11 @@ impl Task<'_> {
         &mut self,
         source: &mut Source<'_>,
     ) -> Result<Option<String>, Fault> {
+        self.link.require_versioning(self.order.given_at).await?;
         let mut headers = headers(source, self.link.service.clock.wall());
+        if self.link.line().omits_tags {
+            headers.remove("x-amz-tagging");
+        }
         let mut sent = self.upload_with(source, headers.clone()).await;
         let lacks_class = sent
             .as_ref()
@@ -136,12 +140,28 @@ impl Task<'_> {
             sent = self.upload_with(source, headers).await;
         }
         match sent {
-            Ok(answer) => Ok(Some(remote::version_id(&answer))),
+            Ok(answer) => self.replica_id(source, &answer).await.map(Some),
             Err(fault) if fault.status == 0 && fault.code == Code::NoSuchVersion.as_str() => {
                 Ok(None)
             }
             Err(fault) => Err(fault),
         }
+    }
+
+    /// Returns the ID that an upload has got. `null` is none, because the next upload would replace that version.
+    async fn replica_id(&self, source: &Source<'_>, answer: &Answer) -> Result<String, Fault> {
+        let id = remote::version_id(answer);
+        if id != VersionId::NULL {
+            return Ok(id);
+        }
+        self.link.require_versioning_now().await?;
+        // MinIO keeps no versions of folders. An empty one has no bytes that the next one could destroy.
+        if self.key.as_str().ends_with('/') && source.row.length == 0 {
+            return Ok(id);
+        }
+        Err(Fault::not_versioned(
+            "The destination has given the replica no version ID.",
+        ))
     }
 
     async fn upload_with(
@@ -263,6 +283,10 @@ impl Task<'_> {
             }
             set_md5(&mut call.headers, &md5.finish());
         }
+        if is_long {
+            // The wait for a place and the digest can have taken long.
+            self.link.require_versioning(self.order.given_at).await?;
+        }
         let body = self.read(source, found, &range).await?;
         call.payload = if is_long {
             Payload::Stream(length, body)
@@ -374,9 +398,9 @@ impl Task<'_> {
         completion.payload = Payload::Whole(writes::completion(&sent));
         completion.headers = completion_headers(checksum, has_checksums);
         let remote = self.link.remote(Some(source.rule));
-        let fault = match remote.send(completion).await {
-            Ok(answer) if element(&answer.body, "Code").is_none() => return Ok(answer),
-            Ok(answer) => Fault::of_answer(&answer),
+        self.link.require_versioning_now().await?;
+        let fault = match remote.complete_upload(self.key.as_str(), completion).await {
+            Ok(answer) => return Ok(answer),
             Err(fault) => fault,
         };
         if fault.status == 400 {

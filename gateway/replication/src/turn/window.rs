@@ -55,6 +55,8 @@ pub(super) struct Work {
     pub(super) changes: Vec<Bytes>,
     /// The versions that changes or failures name, with the store that has made all of these changes.
     pub(super) named: BTreeMap<Bytes, Option<String>>,
+    /// Those of them that these changes have created.
+    pub(super) created: BTreeSet<Bytes>,
     /// Whether a pass has reached the key.
     pub(super) is_walked: bool,
     /// Whether a failure of the key is repeated.
@@ -143,6 +145,9 @@ impl Window {
         if is_deletion || is_selected && is_sent(&change) {
             let work = self.work(&change.key);
             work.changes.push(change.position.clone());
+            if is_write(&change) || change.event() == ChangeEvent::MarkerCreated {
+                work.created.insert(change.version.clone());
+            }
             work.name(&change.version, change.replica_of.as_ref());
             self.open.insert(change.position.clone(), (before, change));
         }

@@ -1,0 +1,63 @@
+//! Makes sure that a destination keeps versions before anything is written there.
+//!
+//! While versioning is suspended, an upload or a deletion replaces the version `null`, which can belong to somebody else.
+
+use std::time::Duration;
+
+use cairn_s3::client::writes::element;
+use tokio::sync::Mutex;
+
+use crate::fault::Fault;
+use crate::remote::Remote;
+use crate::tuning;
+
+/// One request for the versioning. The times are monotonic.
+#[derive(Debug)]
+struct Check {
+    sent_at: Duration,
+    answered_at: Duration,
+    outcome: Result<(), Fault>,
+}
+
+/// The last check of a destination, which the tasks of all keys share.
+#[derive(Debug, Default)]
+pub(crate) struct VersioningGuard {
+    last: Mutex<Option<Check>>,
+}
+
+impl VersioningGuard {
+    /// Checks that versioning is enabled, by a recent request that was not sent before `since`.
+    pub(crate) async fn require(&self, remote: &Remote<'_>, since: Duration) -> Result<(), Fault> {
+        let clock = &remote.permit.clock;
+        let mut last = self.last.lock().await;
+        let now = clock.monotonic();
+        if let Some(check) = last.as_ref()
+            && check.sent_at >= since
+            && now.saturating_sub(check.answered_at) < tuning::HEALTH_KNOWN
+        {
+            return check.outcome.clone();
+        }
+        let outcome = match is_enabled(remote).await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(Fault::not_versioned(
+                "Versioning is not enabled in the destination.",
+            )),
+            Err(mut fault) => {
+                fault.message.push_str(" (GetBucketVersioning)");
+                Err(fault)
+            }
+        };
+        *last = Some(Check {
+            sent_at: now,
+            answered_at: clock.monotonic(),
+            outcome: outcome.clone(),
+        });
+        outcome
+    }
+}
+
+/// Asks a destination whether its versioning is enabled.
+pub(crate) async fn is_enabled(remote: &Remote<'_>) -> Result<bool, Fault> {
+    let document = remote.setting("versioning").await?;
+    Ok(element(&document, "Status").as_deref() == Some("Enabled"))
+}
