@@ -24,6 +24,8 @@ mod replicator;
 mod report;
 mod rows;
 mod targets;
+#[cfg(test)]
+mod tests;
 mod tuning;
 mod turn;
 mod versioning;

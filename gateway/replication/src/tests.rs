@@ -1,0 +1,7 @@
+//! The rules of replication, with a source on `cairn_fakes` and a destination in memory that can misbehave.
+
+mod copies;
+mod destination;
+mod fixture;
+mod markers;
+mod rules;
