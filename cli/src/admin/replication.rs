@@ -1,5 +1,7 @@
 //! `cairn admin replication`.
 
+mod verify;
+
 use serde::Deserialize;
 
 use super::usage::{encoded, read};
@@ -76,6 +78,12 @@ pub(super) fn run(client: &Client, command: Option<ReplicationCommand>) -> Resul
         ReplicationCommand::CopyExisting { bucket } => {
             ask(&bucket, "/existing", "The existing objects are copied.")
         }
+        ReplicationCommand::Verify {
+            bucket,
+            repair,
+            destination,
+            after,
+        } => verify::run(client, &bucket, repair, destination, after),
         ReplicationCommand::Key(command) => targets::keys(client, &command),
     }
 }
@@ -105,6 +113,7 @@ impl Pass {
     fn describe(&self) -> String {
         let what = match self.purpose.as_str() {
             "existing" => "existing objects",
+            "repair" => "repair",
             _ => "comparison",
         };
         let end = match (&self.ended, &self.estimated_end) {

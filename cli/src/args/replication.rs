@@ -71,6 +71,25 @@ pub(crate) enum ReplicationCommand {
         /// Name of the source bucket
         bucket: String,
     },
+    /// Compare a bucket with its destinations, and list the versions that differ. Fails if there are any
+    Verify {
+        /// Name of the source bucket
+        bucket: String,
+        /// First send the missing versions, as far as that hides nothing in the destination. Nothing is deleted
+        #[arg(long)]
+        repair: bool,
+        /// Only the destination with this ARN
+        #[arg(long, value_name = "ARN")]
+        destination: Option<String>,
+        /// Continue an interrupted comparison at the place that it has named
+        #[arg(
+            long,
+            value_name = "TOKEN",
+            requires = "destination",
+            conflicts_with = "repair"
+        )]
+        after: Option<String>,
+    },
     /// Mark the access keys with which other stores replicate to this one. What they write is stored as a replica
     #[command(subcommand)]
     Key(ReplicatingKeyCommand),

@@ -10,6 +10,8 @@ use cairn_s3::client::writes::element;
 /// The maximum number of characters of a code or a message.
 const TEXT_LEN_MAX: usize = 300;
 
+/// The code for a version that the destination has lost.
+pub(crate) const REPLICA_MISSING: &str = "ReplicaMissing";
 /// The code for a destination that does not keep versions.
 pub(crate) const NOT_VERSIONED: &str = "DestinationNotVersioned";
 

@@ -14,6 +14,7 @@ mod details;
 mod history;
 mod markers;
 mod matching;
+mod repair;
 mod source;
 mod upload;
 
@@ -29,12 +30,14 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::{ChangeEvent, EncryptionMode};
 
 use self::history::History;
+use self::repair::KeyRepair;
 use self::source::Source;
 use crate::fault::{Fault, Kind};
 use crate::link::{Link, Report};
 use crate::progress::Existing;
 use crate::tuning;
 
+pub(crate) use self::adopt::is_copy;
 pub(crate) use self::upload::rule_headers;
 
 /// What is to be done for a key.
@@ -51,6 +54,8 @@ pub(crate) struct Order {
     pub(crate) existing: Existing,
     /// Whether versions that have a replica are compared with it even if nothing names them.
     pub(crate) is_thorough: bool,
+    /// If the key is repaired first: the position at which the repair has begun.
+    pub(crate) repair_until: Option<Bytes>,
     /// No newer version may be sent.
     pub(crate) limit: Bytes,
     /// When the order was given, by the monotonic clock.
@@ -63,6 +68,8 @@ struct Task<'a> {
     key: ObjectKey,
     order: Order,
     history: History,
+    /// Is set while the key is repaired.
+    repair: Option<KeyRepair>,
     /// The versions that are not dealt with yet, once they are known.
     open: Option<BTreeSet<Bytes>>,
     /// The number of attempts that have failed.
@@ -82,19 +89,18 @@ pub(crate) async fn update(link: Arc<Link>, order: Order) {
             link: &link,
             key,
             history: History::new(name.clone()),
+            repair: order.repair_until.clone().map(KeyRepair::new),
             order,
             open: None,
             interruptions: 0,
             strikes: 0,
             parts: 0,
         };
-        let mut pause = tuning::PAUSE;
-        while let Err(fault) = task.attempt().await {
-            link.report(Report::Trouble(name.clone(), fault.to_string()));
-            task.interruptions += 1;
-            let wait = pause.max(link.permit.remaining_pause());
-            link.service.clock.sleep(wait).await;
-            pause = (2 * pause).min(tuning::PAUSE_MAX);
+        task.run().await;
+        let has_other_work = task.order.is_thorough || !task.order.named.is_empty();
+        if task.repair.take().is_some() && has_other_work {
+            task.open = None;
+            task.run().await;
         }
     }
     link.report(Report::Done(name));
@@ -115,12 +121,30 @@ pub(crate) fn rule_without_kms_key<'r>(
 }
 
 impl Task<'_> {
+    /// Makes attempts until one succeeds.
+    async fn run(&mut self) {
+        let mut pause = tuning::PAUSE;
+        while let Err(fault) = self.attempt().await {
+            self.link
+                .report(Report::Trouble(self.order.key.clone(), fault.to_string()));
+            self.interruptions += 1;
+            let wait = pause.max(self.link.permit.remaining_pause());
+            self.link.service.clock.sleep(wait).await;
+            pause = (2 * pause).min(tuning::PAUSE_MAX);
+        }
+    }
+
     async fn attempt(&mut self) -> Result<(), Fault> {
         let line = self.link.line();
         let _lane = line.lane().await;
         let rules = self.link.rules();
         if self.open.is_none() {
-            self.open = Some(self.load().await?);
+            let open = if self.repair.is_some() {
+                self.load_for_repair(&rules).await?
+            } else {
+                self.load().await?
+            };
+            self.open = Some(open);
         }
         let mut missing = Vec::new();
         for version in self.open.clone().unwrap_or_default() {
@@ -134,9 +158,13 @@ impl Task<'_> {
         for mut source in missing {
             let sent = match self.history.replica(source.version()) {
                 Some(_) => self.follow(&source).await,
+                None if self.repair.is_some() => self.send_if_harmless(&mut source).await,
                 None => self.send(&mut source).await,
             };
             self.settle(&source, sent).await?;
+        }
+        if self.repair.is_some() {
+            self.history.accept_order();
         }
         self.restore_current(&rules).await?;
         self.publish();
@@ -179,6 +207,11 @@ impl Task<'_> {
             self.give_up(version).await;
             return Ok(None);
         };
+        // Only an operator decides that a lost replica is sent again.
+        let sends_lost = self.repair.is_some() || self.order.existing == Existing::All;
+        if self.history.is_lost(version) && !sends_lost {
+            return Ok(None);
+        }
         let mut source = Source::new(row, rule);
         if self.history.replica(version).is_some() {
             let followed = self.follow(&source).await;
@@ -205,6 +238,7 @@ impl Task<'_> {
         self.history.row(version).is_some()
             || order.named.contains_key(version) && *version > self.link.row.id
             || order.after.as_ref().is_some_and(|after| version > after)
+            || self.repair.is_some() && (*version > self.link.row.id || rule.copies_existing())
             || order.existing == Existing::All
             || order.existing == Existing::ByRule && rule.copies_existing()
     }
@@ -274,16 +308,7 @@ impl Task<'_> {
         outcome: Result<(), Fault>,
     ) -> Result<(), Fault> {
         if let Err(fault) = outcome {
-            let is_final = match fault.kind {
-                Kind::Busy => false,
-                Kind::Permanent => true,
-                Kind::Refused => self.link.works(source.rule).await,
-                Kind::Passing => {
-                    self.strikes += u32::from(self.link.works(source.rule).await);
-                    self.strikes >= tuning::STRIKES
-                }
-            };
-            if !is_final {
+            if !self.is_final(source.rule, &fault).await {
                 return Err(fault);
             }
             self.fail(source, &fault);
@@ -293,7 +318,32 @@ impl Task<'_> {
         Ok(())
     }
 
+    /// Counts a fault, and returns whether further attempts are pointless.
+    async fn is_final(&mut self, rule: &ReplicationRule, fault: &Fault) -> bool {
+        match fault.kind {
+            Kind::Busy => false,
+            Kind::Permanent => true,
+            Kind::Refused => self.link.works(rule).await,
+            Kind::Passing => {
+                self.strikes += u32::from(self.link.works(rule).await);
+                self.strikes >= tuning::STRIKES
+            }
+        }
+    }
+
     fn fail(&mut self, source: &Source<'_>, fault: &Fault) {
+        let version = source.version();
+        let row = self.history.row(version);
+        let is_untried =
+            row.is_none_or(|row| row.failure.is_none() && row.target_version.is_empty());
+        if self.repair.is_some() && (is_untried || self.history.is_lost(version)) {
+            self.note_loss(
+                version,
+                source.rule,
+                &format!("The repair has failed with {fault}"),
+            );
+            return;
+        }
         let failure = wire::ReplicaFailure {
             rule: source.rule.id().to_owned(),
             code: fault.code.clone(),

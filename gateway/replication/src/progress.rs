@@ -45,7 +45,7 @@ pub(crate) enum Existing {
     All,
 }
 
-/// A walk over all keys of the bucket, which copies existing objects or replaces a lost part of the change log.
+/// A walk over all keys of the bucket, which copies existing objects, replaces a lost part of the change log, or repairs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Pass {
@@ -55,6 +55,8 @@ pub(crate) struct Pass {
     pub(crate) existing: Existing,
     /// Whether the changes after `since` are missing in the log.
     pub(crate) is_comparison: bool,
+    /// Whether the destination is asked for each replica, and gets those that it lacks.
+    pub(crate) is_repair: bool,
     /// The versions up to this position count as progress.
     pub(crate) until: Position,
     /// All keys up to this one are done.
@@ -72,6 +74,11 @@ pub(crate) struct Pass {
 }
 
 impl Pass {
+    /// Returns whether the pass has a purpose besides a repair.
+    pub(crate) fn copies(&self) -> bool {
+        self.is_comparison || self.existing != Existing::No
+    }
+
     /// Returns how long the rest takes at the speed so far, by versions or by bytes, whichever is longer.
     pub(crate) fn remaining_ms(&self) -> Option<u64> {
         let by = |done: u64, total: u64| {
@@ -184,8 +191,21 @@ impl Progress {
             pass.since = pass.since.min(open.since.clone());
             pass.existing = pass.existing.max(open.existing);
             pass.is_comparison |= open.is_comparison;
+            pass.is_repair |= open.is_repair;
         }
         self.pass = Some(pass);
+    }
+
+    /// Begins a pass that repairs, unless one is under way. Returns whether it has.
+    pub(crate) fn begin_repair(&mut self, look: &Look) -> bool {
+        if self.open_pass().is_some_and(|pass| pass.is_repair) {
+            return false;
+        }
+        self.begin_pass(look, &look.reading.position, Existing::No, false);
+        if let Some(pass) = &mut self.pass {
+            pass.is_repair = true;
+        }
+        true
     }
 
     /// Begins a pass if the rules or an operator ask for existing objects that no pass has looked for. Returns whether it

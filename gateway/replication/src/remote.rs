@@ -11,7 +11,7 @@ use cairn_digest::Md5;
 use cairn_objects::VersionId;
 use cairn_remote::s3::{Answer, Call, Payload};
 use cairn_s3::client::writes::{self, StoredPart, element};
-use cairn_s3::client::{StoredVersion, parse_page};
+use cairn_s3::client::{Page, StoredVersion, parse_page};
 use cairn_world::{Clock, lock};
 use http::{HeaderMap, HeaderValue, Method};
 
@@ -185,6 +185,40 @@ impl Remote<'_> {
         }
     }
 
+    async fn list(
+        &self,
+        prefix: &str,
+        length: usize,
+        markers: Vec<(&'static str, String)>,
+    ) -> Result<Page, Fault> {
+        let mut query = vec![
+            ("versions", String::new()),
+            ("prefix", prefix.to_owned()),
+            ("encoding-type", "url".to_owned()),
+            ("max-keys", length.to_string()),
+        ];
+        query.extend(markers);
+        let listed = self.send(Call {
+            query,
+            ..Call::default()
+        });
+        parse_page(&listed.await?.body).map_err(|error| Fault::unanswered(error.message()))
+    }
+
+    /// Lists one page of the versions with a prefix, from the key that follows `after` on.
+    pub(crate) async fn page_after(
+        &self,
+        prefix: &str,
+        after: &str,
+    ) -> Result<Vec<StoredVersion>, Fault> {
+        let mut markers = Vec::new();
+        // MinIO refuses a marker without the prefix.
+        if !after.is_empty() && after.starts_with(prefix) {
+            markers.push(("key-marker", after.to_owned()));
+        }
+        Ok(self.list(prefix, PAGE, markers).await?.versions)
+    }
+
     /// Lists the versions of a key from the newest on: at most `most`, and only those that are newer than `until`.
     pub(crate) async fn versions(
         &self,
@@ -196,21 +230,11 @@ impl Remote<'_> {
         loop {
             let after = versions.last().and_then(|last| last.version_id.clone());
             let length = if after.is_some() { PAGE } else { FIRST_PAGE };
-            let mut query = vec![
-                ("versions", String::new()),
-                ("prefix", key.to_owned()),
-                ("encoding-type", "url".to_owned()),
-                ("max-keys", length.to_string()),
-            ];
+            let mut markers = Vec::new();
             if let Some(after) = after {
-                query.extend([("key-marker", key.to_owned()), ("version-id-marker", after)]);
+                markers.extend([("key-marker", key.to_owned()), ("version-id-marker", after)]);
             }
-            let listed = self.send(Call {
-                query,
-                ..Call::default()
-            });
-            let page = parse_page(&listed.await?.body);
-            let page = page.map_err(|error| Fault::unanswered(error.message()))?;
+            let page = self.list(key, length, markers).await?;
             let goes_on =
                 page.is_truncated && page.versions.last().is_some_and(|last| last.key == key);
             for mut version in page.versions.into_iter().filter(|one| one.key == key) {

@@ -1,7 +1,7 @@
 //! Finds the destinations of all buckets, and gives each a follower.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -29,6 +29,8 @@ pub struct Replicator {
     pub(crate) lines: Mutex<BTreeMap<String, (wire::Target, Arc<Line>)>>,
     /// Changes when this gateway has stored rules or a request.
     pub(crate) news: watch::Sender<()>,
+    /// The runner while the gateway replicates.
+    pub(crate) runner: Mutex<Weak<Runner>>,
     /// Becomes true when the gateway stops.
     stop: watch::Sender<bool>,
     /// Held while the gateway replicates.
@@ -61,6 +63,7 @@ impl Replicator {
             service,
             allows_private,
             lines: Mutex::default(),
+            runner: Mutex::default(),
             news: watch::Sender::new(()),
             stop: watch::Sender::new(false),
             running: tokio::sync::Mutex::default(),
@@ -75,6 +78,7 @@ impl Replicator {
             gateway,
             held: Mutex::default(),
         });
+        *lock(&self.runner) = Arc::downgrade(&runner);
         let mut followers = JoinSet::new();
         let mut stop = self.stop.subscribe();
         let working =

@@ -59,7 +59,8 @@ pub struct RuleReport {
 /// A pass over all objects of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct PassReport {
-    /// `existing` if it copies existing objects, `comparison` if it replaces a lost part of the change log.
+    /// `existing` if it copies existing objects, `comparison` if it replaces a lost part of the change log, `repair` if
+    /// it sends what the destination lacks.
     pub purpose: &'static str,
     /// The versions and delete markers that it has dealt with.
     pub versions: u64,
@@ -122,6 +123,8 @@ fn pass_report(pass: &Pass, now_ms: u64) -> PassReport {
     PassReport {
         purpose: if pass.is_comparison {
             "comparison"
+        } else if pass.is_repair {
+            "repair"
         } else {
             "existing"
         },
@@ -193,7 +196,7 @@ impl Replicator {
     }
 
     /// Returns the destinations that the rules of a bucket name.
-    async fn named(&self, bucket: u64) -> Result<Vec<Look>, S3Error> {
+    pub(crate) async fn named(&self, bucket: u64) -> Result<Vec<Look>, S3Error> {
         if !self
             .service
             .path

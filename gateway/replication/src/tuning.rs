@@ -62,6 +62,13 @@ pub(crate) const PIECE_LEN: usize = 32 << 10;
 /// What a request counts towards a bandwidth limit besides its body.
 pub(crate) const HEAD_LEN: u64 = 600;
 
+/// The versions in a page of a verification. A listing of the destination has room for as many others.
+pub(crate) const VERIFIED_PER_PAGE: u32 = 500;
+/// The time after which such a page ends early. Commands wait for 30 seconds.
+pub(crate) const VERIFY_PATIENCE: Duration = Duration::from_secs(20);
+/// How often the beginning of a repair competes with the entries of the gateway at work.
+pub(crate) const REPAIR_ATTEMPTS: u32 = 100;
+
 /// How long a request may be without progress.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 /// The maximum time for the test of a target or a rule.

@@ -429,6 +429,8 @@ impl<'a> Turn<'a> {
             .progress
             .open_pass()
             .filter(|pass| key > pass.after.as_bytes());
+        let repair = pass.filter(|pass| pass.is_repair && work.is_walked);
+        let pass = pass.filter(|pass| pass.copies());
         let after = [
             is_doubtful.then_some(&self.begin),
             pass.map(|pass| &pass.since.0),
@@ -440,7 +442,8 @@ impl<'a> Turn<'a> {
             given_at: self.now(),
             after: after.into_iter().flatten().min().cloned(),
             existing: pass.map_or(Existing::No, |pass| pass.existing),
-            is_thorough: work.is_walked,
+            is_thorough: work.is_walked && pass.is_some(),
+            repair_until: repair.map(|pass| pass.since.0.clone()),
             limit: self.stored.1.attempted.clone(),
         }
     }

@@ -7,7 +7,7 @@ import { bytes, duration, moment, number, plural } from '../format.js'
 const EVERY = 2_000
 // The failures name keys and versions.
 const LIST = 's3:ListBucketVersions'
-const PASSES = { existing: 'Existing objects', comparison: 'Comparison' }
+const PASSES = { repair: 'Repair', existing: 'Existing objects', comparison: 'Comparison' }
 
 const state = ({ enabled, problem, failures }) => {
   const [kind, text] = !enabled ? ['', 'disabled'] : problem ? ['warn', 'waiting'] : failures > 0 ? ['bad', 'with failures'] : ['good', 'enabled']

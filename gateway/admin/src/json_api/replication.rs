@@ -88,6 +88,35 @@ pub(crate) async fn failures(
     Ok(json::answer(StatusCode::OK, &json!(page)))
 }
 
+/// `GET /v1/buckets/{bucket}/replication/differences`
+pub(crate) async fn differences(
+    State(gateway): State<Arc<AdminState>>,
+    Path(bucket): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let query = Query::parse(request.uri().query().unwrap_or_default())?;
+    let bucket = admit_to(&gateway, &bucket, LIST, request).await?;
+    let destination = query.non_empty("destination");
+    let page = gateway
+        .replicator
+        .verify(bucket, destination, query.non_empty("after"))
+        .await?;
+    Ok(json::answer(StatusCode::OK, &json!(page)))
+}
+
+/// `POST /v1/buckets/{bucket}/replication/repair`
+pub(crate) async fn repair(
+    State(gateway): State<Arc<AdminState>>,
+    Path(bucket): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let query = Query::parse(request.uri().query().unwrap_or_default())?;
+    let bucket = admit_to(&gateway, &bucket, CHANGE, request).await?;
+    let destination = query.non_empty("destination");
+    gateway.replicator.repair(bucket, destination).await?;
+    Ok(json::answer(StatusCode::ACCEPTED, &json!({})))
+}
+
 async fn ask(
     gateway: &Arc<AdminState>,
     bucket: &str,

@@ -57,6 +57,8 @@ routes! {
     post "/v1/buckets/{bucket}/restore" restore::restore;
     get "/v1/buckets/{bucket}/replication" replication::bucket;
     get "/v1/buckets/{bucket}/replication/failures" replication::failures;
+    get "/v1/buckets/{bucket}/replication/differences" replication::differences;
+    post "/v1/buckets/{bucket}/replication/repair" replication::repair;
     post "/v1/buckets/{bucket}/replication/retry" replication::retry;
     post "/v1/buckets/{bucket}/replication/existing" replication::copy_existing;
     get "/v1/replication" replication::all;

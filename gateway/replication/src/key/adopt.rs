@@ -102,6 +102,7 @@ impl Task<'_> {
         let mut sources: Vec<&Source<'_>> = own.collect();
         let is_doubtful = |one: &&Source<'_>| {
             self.interruptions > 0
+                || self.repair.is_some()
                 || *one.version() <= self.link.doubt
                 || self.history.row(one.version()).is_some()
         };

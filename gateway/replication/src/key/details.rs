@@ -13,6 +13,7 @@ use http::{HeaderMap, Method};
 
 use super::Task;
 use super::adopt::is_copy;
+use super::repair::LOST;
 use super::source::Source;
 use crate::fault::{Fault, Kind};
 use crate::remote::{self, Remote};
@@ -163,7 +164,12 @@ impl Task<'_> {
                 .await
             {
                 // Somebody has deleted the replica.
-                Err(fault) if matches!(fault.code.as_str(), "NoSuchKey" | "NoSuchVersion") => {}
+                Err(fault) if matches!(fault.code.as_str(), "NoSuchKey" | "NoSuchVersion") => {
+                    if !row.is_original {
+                        self.note_loss(source.version(), source.rule, LOST);
+                        return Ok(());
+                    }
+                }
                 sent => sent?,
             }
         }

@@ -8,6 +8,8 @@ use cairn_wire::metadata::{
     Replica, ReplicaChange, ReplicaDetails, ReplicaFailure, ReplicasAnswer,
 };
 
+use crate::fault::REPLICA_MISSING;
+
 /// What a destination has of a key.
 #[derive(Debug, Default)]
 pub(super) struct History {
@@ -117,7 +119,7 @@ impl History {
         })
     }
 
-    fn remove(&mut self, version: &Bytes) {
+    pub(super) fn remove(&mut self, version: &Bytes) {
         if self.rows.remove(version).is_some() {
             self.changed.entry(version.clone()).or_default();
         }
@@ -187,6 +189,24 @@ impl History {
             self.change(version).failure = Some(failure);
         }
         is_new
+    }
+
+    /// Notes that the destination lacks a version.
+    pub(super) fn lost(&mut self, version: &Bytes, failure: ReplicaFailure) {
+        let row = self.change(version);
+        row.target_version.clear();
+        row.details = None;
+        row.failure = Some(failure);
+    }
+
+    pub(super) fn is_lost(&self, version: &Bytes) -> bool {
+        let failure = self.row(version).and_then(|row| row.failure.as_ref());
+        failure.is_some_and(|failure| failure.code == REPLICA_MISSING)
+    }
+
+    /// Accepts the order that the versions have in the destination.
+    pub(super) fn accept_order(&mut self) {
+        self.written = None;
     }
 
     /// Drops everything about a version but its replica.

@@ -9,6 +9,7 @@ use cairn_service::BucketAccess;
 use cairn_service::objects::Found;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
+use http::HeaderMap;
 
 use super::Task;
 use crate::fault::Fault;
@@ -28,6 +29,8 @@ pub(super) struct Source<'r> {
     pub(super) rule: &'r ReplicationRule,
     /// What is needed to read it, if that was kept.
     pub(super) found: Option<(BucketAccess, Found)>,
+    /// The conditions of the request that makes its replica current.
+    pub(super) conditions: HeaderMap,
 }
 
 impl<'r> Source<'r> {
@@ -39,6 +42,7 @@ impl<'r> Source<'r> {
             },
             rule,
             found: None,
+            conditions: HeaderMap::new(),
         }
     }
 
@@ -127,7 +131,7 @@ impl Task<'_> {
     }
 
     /// Lists the versions in the source that are newer than a position and may be sent.
-    async fn versions_after(&self, position: &Bytes) -> Result<Vec<Bytes>, Fault> {
+    pub(super) async fn versions_after(&self, position: &Bytes) -> Result<Vec<Bytes>, Fault> {
         let key = &self.order.key;
         let mut query = wire::ListVersions {
             bucket: self.link.row.bucket,

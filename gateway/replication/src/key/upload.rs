@@ -216,6 +216,7 @@ impl Task<'_> {
         {
             set_md5(&mut headers, &md5);
         }
+        headers.extend(source.conditions.clone());
         let put = Call {
             headers,
             ..remote::call(Method::PUT, self.key.as_str(), &[])
@@ -397,13 +398,14 @@ impl Task<'_> {
             remote::call(Method::POST, self.key.as_str(), &[("uploadId", &upload)]);
         completion.payload = Payload::Whole(writes::completion(&sent));
         completion.headers = completion_headers(checksum, has_checksums);
+        completion.headers.extend(source.conditions.clone());
         let remote = self.link.remote(Some(source.rule));
         self.link.require_versioning_now().await?;
         let fault = match remote.complete_upload(self.key.as_str(), completion).await {
             Ok(answer) => return Ok(answer),
             Err(fault) => fault,
         };
-        if fault.status == 400 {
+        if matches!(fault.status, 400 | 412) {
             // These parts will never be accepted.
             remote.abort(self.key.as_str(), &upload).await;
             self.note_upload(source, "");

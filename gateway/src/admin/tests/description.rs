@@ -96,6 +96,7 @@ fn expected(operation: &Value) -> u16 {
         "otherBuckets" | "putReplicationTarget" => 400,
         // Therefore there is no target, and the bucket has no rules.
         "removeReplicationTarget" | "retryReplication" | "replicateExisting" => 404,
+        "replicationDifferences" | "repairReplication" => 404,
         // Nothing was restored, no job writes the logs, and the witness has signed nothing.
         "resumeReceipts" | "resumeReceiptsOfCluster" | "receipt" => 409,
         "addCheckpoint" => 400,

@@ -258,6 +258,8 @@ async fn only_the_owner_sees_the_numbers_and_only_the_operator_manages_targets()
         (Method::GET, "/v1/buckets/from/replication"),
         (Method::GET, "/v1/buckets/from/replication/failures"),
         (Method::POST, "/v1/buckets/from/replication/retry"),
+        (Method::GET, "/v1/buckets/from/replication/differences"),
+        (Method::POST, "/v1/buckets/from/replication/repair"),
         (Method::GET, "/v1/replication"),
         (Method::GET, "/v1/replication/targets"),
         (Method::PUT, "/v1/replication/keys/bobkey"),

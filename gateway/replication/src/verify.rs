@@ -1,0 +1,243 @@
+//! Compares a bucket with its destinations page by page, and begins repairs.
+//!
+//! A verification only reads, and its whole state is the token of the next page. A repair is a pass, because only the
+//! gateway at work may write to a destination.
+
+mod comparison;
+
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_data::error;
+use cairn_data::metadata::CommitError;
+use cairn_model::RowVersion;
+use cairn_model::limits::KEY_LEN_MAX;
+use cairn_objects::settings::DestinationBucket;
+use cairn_objects::{Code, S3Error};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::Refusal;
+use cairn_wire::metadata::entry::Command;
+use cairn_world::lock;
+use futures_util::{StreamExt as _, stream};
+use serde::Serialize;
+
+use self::comparison::{Finding, PageComparison};
+use crate::presence::KnownVersions;
+use crate::progress::Progress;
+use crate::remote::{Permit, Remote};
+use crate::{Replicator, rows, tuning};
+
+/// How a destination differs from its source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DifferenceKind {
+    /// It lacks the version.
+    Missing,
+    /// It has the current version of the source, but shows something else.
+    NotCurrent,
+    /// It refuses to describe the version.
+    Unreadable,
+}
+
+/// A version in which a destination differs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct ReplicaDifference {
+    /// The key.
+    pub key: String,
+    /// The ID of the version in the source.
+    pub version_id: String,
+    /// How the destination differs.
+    pub kind: DifferenceKind,
+    /// What is known about the reason.
+    pub message: String,
+}
+
+/// The result of comparing some versions with a destination. Delete markers count as versions.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct VerifiedPage {
+    /// The versions that the destination has.
+    pub equal: u64,
+    /// The versions that wait for their turn.
+    pub pending: u64,
+    /// The versions that no rule copies.
+    pub not_selected: u64,
+    /// All others.
+    pub differences: Vec<ReplicaDifference>,
+    /// Where the next page begins, if there is one.
+    pub next: Option<String>,
+}
+
+impl VerifiedPage {
+    fn add(&mut self, finding: Finding) {
+        match finding {
+            Finding::Equal => self.equal += 1,
+            Finding::Pending => self.pending += 1,
+            Finding::NotSelected => self.not_selected += 1,
+            Finding::Different(difference) => self.differences.push(difference),
+        }
+    }
+}
+
+/// Returns the query for the versions after a token, which consists of a version and its key.
+fn page_query(bucket: u64, after: Option<&str>) -> Result<wire::ListVersions, S3Error> {
+    let mut query = wire::ListVersions {
+        bucket,
+        limit: tuning::VERIFIED_PER_PAGE,
+        ..wire::ListVersions::default()
+    };
+    if let Some(token) = after {
+        let mut token = Bytes::from(hex::decode(token).unwrap_or_default());
+        if !(1..=KEY_LEN_MAX).contains(&token.len().saturating_sub(RowVersion::LEN)) {
+            let message = "after: this is not the `next` of a page of a verification";
+            return Err(S3Error::because(Code::InvalidArgument, message));
+        }
+        query.after_version = Some(token.split_to(RowVersion::LEN));
+        query.after_key = token;
+    }
+    Ok(query)
+}
+
+fn no_rules() -> S3Error {
+    S3Error::new(Code::ReplicationConfigurationNotFoundError)
+}
+
+fn not_compared(arn: &str, why: impl std::fmt::Display) -> S3Error {
+    S3Error::because(
+        Code::ServiceUnavailable,
+        format!("{arn} cannot be compared. {why}"),
+    )
+}
+
+/// Compares as many versions as there is time for.
+async fn compare_page(
+    mut comparison: PageComparison<'_>,
+    after_key: &[u8],
+    listed: &wire::VersionsAnswer,
+) -> Result<VerifiedPage, S3Error> {
+    const SILENT: &str = "It does not answer.";
+    let arn = comparison.destination.arn.as_str();
+    let mut deadline = comparison.service.clock.sleep(tuning::VERIFY_PATIENCE);
+    tokio::select! {
+        biased;
+        read = comparison.read_ahead(after_key, &listed.versions) => read.map_err(|fault| not_compared(arn, fault))?,
+        () = &mut deadline => return Err(not_compared(arn, SILENT)),
+    }
+    let findings: Vec<_> = listed
+        .versions
+        .iter()
+        .map(|version| comparison.compare(version))
+        .collect();
+    let findings = stream::iter(findings).buffered(tuning::WALK_LANES);
+    let mut findings = pin!(findings.take_until(deadline));
+    let mut page = VerifiedPage::default();
+    for version in &listed.versions {
+        match findings.next().await {
+            Some(Ok(finding)) => page.add(finding),
+            Some(Err(fault)) => return Err(not_compared(arn, fault)),
+            None if page.next.is_some() => return Ok(page),
+            None => return Err(not_compared(arn, SILENT)),
+        }
+        page.next = Some(hex::encode([&version.version[..], &version.key].concat()));
+    }
+    if !listed.truncated {
+        page.next = None;
+    }
+    Ok(page)
+}
+
+impl Replicator {
+    /// Returns a destination of a bucket. The only one needs no ARN.
+    async fn destination(&self, bucket: u64, arn: Option<&str>) -> Result<rows::Look, S3Error> {
+        let mut all = self.named(bucket).await?;
+        if all.is_empty() {
+            return Err(no_rules());
+        }
+        all.retain(|one| arn.is_none_or(|arn| one.row.arn == arn));
+        match all.pop() {
+            Some(only) if all.is_empty() => Ok(only),
+            _ => Err(S3Error::because(
+                Code::InvalidArgument,
+                "destination: it must be one of the ARNs in the rules of the bucket",
+            )),
+        }
+    }
+
+    /// Compares a page of the versions of the bucket with this ID with a destination, and changes nothing. `after` is the
+    /// `next` of the previous page.
+    ///
+    /// # Errors
+    /// `ReplicationConfigurationNotFoundError` for a bucket without rules, `InvalidArgument` for another destination or
+    /// token, and `ServiceUnavailable` with the reason.
+    pub async fn verify(
+        &self,
+        bucket: u64,
+        arn: Option<&str>,
+        after: Option<&str>,
+    ) -> Result<VerifiedPage, S3Error> {
+        let query = page_query(bucket, after)?;
+        let destination = self.destination(bucket, arn).await?.row;
+        let (source, rules) = rows::rules(&self.service, &destination)
+            .await?
+            .ok_or_else(no_rules)?;
+        let runner = lock(&self.runner).upgrade();
+        let runner = runner.ok_or_else(|| {
+            not_compared(&destination.arn, "The gateway is starting or stopping.")
+        })?;
+        let permit = Permit::new(&self.service.clock, Duration::MAX);
+        let comparison = PageComparison {
+            service: &self.service,
+            destination: &destination,
+            rules: &rules,
+            remote: Remote {
+                line: runner.line(&source, &destination.target).await?,
+                permit: &permit,
+                bucket: DestinationBucket::parse(&destination.arn).map_or("", |named| named.bucket),
+                account: None,
+            },
+            known: KnownVersions::default(),
+        };
+        let listed = self.service.path.metadata.versions(query.clone()).await;
+        let listed = listed.map_err(error::of_query)?;
+        compare_page(comparison, &query.after_key, &listed).await
+    }
+
+    /// Begins a pass that sends what a destination of the bucket with this ID lacks, unless one is under way.
+    ///
+    /// # Errors
+    /// As [`Replicator::verify`].
+    pub async fn repair(&self, bucket: u64, arn: Option<&str>) -> Result<(), S3Error> {
+        for _ in 0..tuning::REPAIR_ATTEMPTS {
+            let look = self.destination(bucket, arn).await?;
+            let mut progress = Progress::of(&look);
+            if !progress.begin_repair(&look) {
+                return Ok(());
+            }
+            let command = Command::StepReplication(wire::StepReplication {
+                bucket,
+                destination: look.row.id,
+                revision: look.row.revision,
+                reading: Some(wire::Reading {
+                    progress: progress.to_bytes(),
+                    ..look.reading
+                }),
+                // This ends the turn of a gateway at work. The others must wait until it has noticed that.
+                held: look.row.session != 0,
+                ..wire::StepReplication::default()
+            });
+            match self.service.enter().await?.propose(command).await {
+                Ok(_) => {
+                    self.news.send_replace(());
+                    return Ok(());
+                }
+                Err(CommitError::Refused {
+                    refusal: Refusal::RowChanged | Refusal::NoSuchKey,
+                    ..
+                }) => {}
+                Err(refused) => return Err(error::of_commit(refused)),
+            }
+        }
+        let message = "Replication is too busy to begin a repair. Please try again.";
+        Err(S3Error::because(Code::ServiceUnavailable, message))
+    }
+}

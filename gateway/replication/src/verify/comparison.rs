@@ -1,0 +1,214 @@
+//! Compares single versions with a destination.
+
+use cairn_model::limits::LIST_KEYS_MAX;
+use cairn_objects::VersionId;
+use cairn_objects::settings::Replication;
+use cairn_s3::client::StoredVersion;
+use cairn_service::Service;
+use cairn_service::replication::{replica_of, rule_for};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::ListedVersion;
+use cairn_wire::metadata::find_version::Which;
+
+use super::{DifferenceKind, ReplicaDifference};
+use crate::fault::{Fault, Kind};
+use crate::key::rule_without_kms_key;
+use crate::presence::{self, KnownVersions};
+use crate::remote::Remote;
+
+/// What the comparison of a version shows.
+#[derive(Debug)]
+pub(super) enum Finding {
+    Equal,
+    Pending,
+    NotSelected,
+    Different(ReplicaDifference),
+}
+
+fn different(version: &ListedVersion, kind: DifferenceKind, message: &str) -> Finding {
+    Finding::Different(ReplicaDifference {
+        key: String::from_utf8_lossy(&version.key).into_owned(),
+        version_id: VersionId::of_row(version.versioned, &version.version).to_string(),
+        kind,
+        message: message.to_owned(),
+    })
+}
+
+/// Returns whether a reader gets the same from both.
+fn looks_alike(version: &ListedVersion, there: &StoredVersion) -> bool {
+    if version.delete_marker {
+        return there.is_delete_marker;
+    }
+    !there.is_delete_marker && version.length == there.length && version.etag == there.etag
+}
+
+/// What the versions of a page share.
+pub(super) struct PageComparison<'a> {
+    pub(super) service: &'a Service,
+    pub(super) destination: &'a wire::Destination,
+    pub(super) rules: &'a Replication,
+    pub(super) remote: Remote<'a>,
+    pub(super) known: KnownVersions,
+}
+
+impl PageComparison<'_> {
+    /// Lists the part of the destination that should have the replicas of these versions.
+    pub(super) async fn read_ahead(
+        &mut self,
+        after_key: &[u8],
+        versions: &[ListedVersion],
+    ) -> Result<(), Fault> {
+        let arn = &self.destination.arn;
+        let first_rule = versions
+            .iter()
+            .find_map(|one| self.rules.rule_for_key(arn, &one.key));
+        if let Some(rule) = first_rule {
+            // The key of the target may be limited to the prefix.
+            let after = String::from_utf8_lossy(after_key);
+            self.known = KnownVersions::new(self.remote.page_after(rule.prefix(), &after).await?);
+        }
+        Ok(())
+    }
+
+    pub(super) async fn compare(&self, version: &ListedVersion) -> Result<Finding, Fault> {
+        if self
+            .rules
+            .rule_for_key(&self.destination.arn, &version.key)
+            .is_none()
+        {
+            return Ok(Finding::NotSelected);
+        }
+        // Boxed, so that the versions that wait take little memory.
+        match Box::pin(self.look_for(version)).await {
+            Err(fault) if fault.kind == Kind::Refused => Ok(different(
+                version,
+                DifferenceKind::Unreadable,
+                &fault.to_string(),
+            )),
+            finding => finding,
+        }
+    }
+
+    async fn look_for(&self, version: &ListedVersion) -> Result<Finding, Fault> {
+        let key = String::from_utf8_lossy(&version.key);
+        let record = self.record(version).await?;
+        let row = record.replica.unwrap_or_default();
+        let id = row.target_version.as_str();
+        if !id.is_empty() && self.known.proves(&key, id) {
+            return self.compare_current(version, id).await;
+        }
+        let which = Which::Version(version.version.clone());
+        let Some(source) = self.find(version, Some(which)).await? else {
+            return Ok(Finding::NotSelected);
+        };
+        let missing = |message: &str| Ok(different(version, DifferenceKind::Missing, message));
+        if !id.is_empty() {
+            if presence::has_replica(&self.remote, &key, id, Some(&source)).await? {
+                return self.compare_current(version, id).await;
+            }
+            return missing("The destination no longer has the replica.");
+        }
+        if let Some(failure) = row.failure {
+            return missing(&format!("{}: {}", failure.code, failure.message));
+        }
+        self.compare_without_row(version, &source, record.is_ahead)
+            .await
+    }
+
+    /// Compares a version that no replica is known of. An earlier rule or another tool may have copied it.
+    async fn compare_without_row(
+        &self,
+        version: &ListedVersion,
+        source: &wire::Object,
+        is_ahead: bool,
+    ) -> Result<Finding, Fault> {
+        let wire::Destination {
+            arn, target, id, ..
+        } = self.destination;
+        let without_key = rule_without_kms_key(self.rules, arn, source);
+        let rule = rule_for(self.rules, arn, source).or(without_key);
+        let is_selected = rule.is_some_and(|rule| version.version > id || rule.copies_existing());
+        let is_from_there = replica_of(source)
+            .is_some_and(|origin| !origin.is_empty() && (origin == arn || origin == target));
+        // A marker is not sent if there is nothing to hide, so only the current one matters.
+        if !is_selected || is_from_there || version.delete_marker && !version.latest {
+            return Ok(Finding::NotSelected);
+        }
+        if is_ahead {
+            return Ok(Finding::Pending);
+        }
+        let key = String::from_utf8_lossy(&version.key);
+        let there = self
+            .remote
+            .versions(&key, None, LIST_KEYS_MAX as usize)
+            .await?;
+        if version.delete_marker {
+            if there.first().is_none_or(|newest| newest.is_delete_marker) {
+                return Ok(Finding::Equal);
+            }
+        } else if let Some(copy) = there.iter().find(|one| looks_alike(version, one)) {
+            let id = copy.version_id.as_deref().unwrap_or_default();
+            return self.compare_current(version, id).await;
+        }
+        let message = match without_key {
+            Some(_) => "The version has a KMS key, and the rule names none for its replica.",
+            None if version.delete_marker => {
+                "The delete marker was not sent, and the destination shows an object."
+            }
+            None => "The version was not copied.",
+        };
+        Ok(different(version, DifferenceKind::Missing, message))
+    }
+
+    /// Checks that the replica with this ID is current if its source is.
+    async fn compare_current(&self, version: &ListedVersion, id: &str) -> Result<Finding, Fault> {
+        let key = String::from_utf8_lossy(&version.key);
+        let is_shown = |newest: &StoredVersion| {
+            newest.version_id.as_deref() == Some(id) || looks_alike(version, newest)
+        };
+        if !version.latest || self.known.of_key(&key).first().is_some_and(is_shown) {
+            return Ok(Finding::Equal);
+        }
+        let newest = self.remote.versions(&key, None, 1).await?;
+        if newest.first().is_some_and(is_shown) {
+            return Ok(Finding::Equal);
+        }
+        // A client may have written the key since it was listed.
+        let current = self.find(version, None).await?;
+        if current.is_none_or(|current| current.version != version.version) {
+            return Ok(Finding::Equal);
+        }
+        let message = "Another version or a delete marker lies on top of the replica.";
+        Ok(different(version, DifferenceKind::NotCurrent, message))
+    }
+
+    /// Returns what the metadata knows about the replica of a version.
+    async fn record(&self, version: &ListedVersion) -> Result<wire::FoundReplica, Fault> {
+        let query = wire::FindReplicas {
+            bucket: self.destination.bucket,
+            key: version.key.clone(),
+            version: version.version.clone(),
+        };
+        let found = self.service.path.metadata.find_replicas(query).await?;
+        let mut records = found.destinations.into_iter();
+        Ok(records
+            .find(|one| one.arn == self.destination.arn)
+            .unwrap_or_default())
+    }
+
+    /// Reads a version of the same key in the source, by default the newest one.
+    async fn find(
+        &self,
+        listed: &ListedVersion,
+        which: Option<Which>,
+    ) -> Result<Option<Box<wire::Object>>, Fault> {
+        let query = wire::FindVersion {
+            bucket: self.destination.bucket_name.clone(),
+            key: listed.key.clone(),
+            bare: true,
+            which,
+            ..wire::FindVersion::default()
+        };
+        Ok(self.service.path.metadata.find_version(query).await?.object)
+    }
+}
