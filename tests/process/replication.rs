@@ -16,3 +16,4 @@ mod outages;
 mod pair;
 mod relay;
 mod rules;
+mod verify;

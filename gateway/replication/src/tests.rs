@@ -5,3 +5,4 @@ mod destination;
 mod fixture;
 mod markers;
 mod rules;
+mod verify;
