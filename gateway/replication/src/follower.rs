@@ -20,7 +20,8 @@ use crate::turn::{End, Mark, Turn};
 struct Follower<'a> {
     runner: &'a Runner,
     /// The revision of the row, and when it was first seen.
-    seen: (Bytes, Duration),
+    revision: Bytes,
+    revision_seen_at: Duration,
     /// The end of the log when the destination last had nothing to do.
     quiet: Mark,
     /// The session of the last turn. One that has ended with an error has not released the destination.
@@ -31,7 +32,8 @@ struct Follower<'a> {
 pub(crate) async fn follow(runner: Arc<Runner>, row: wire::Destination) {
     let mut follower = Follower {
         runner: &runner,
-        seen: Default::default(),
+        revision: Bytes::new(),
+        revision_seen_at: Duration::ZERO,
         quiet: Mark::default(),
         session: 0,
     };
@@ -40,7 +42,8 @@ pub(crate) async fn follow(runner: Arc<Runner>, row: wire::Destination) {
             Ok(true) => {}
             Ok(false) => return,
             Err(error) => {
-                let (bucket, destination) = (row.bucket_name.as_str(), row.arn.as_str());
+                let bucket = row.bucket_name.as_str();
+                let destination = row.arn.as_str();
                 tracing::warn!(bucket, destination, %error, "replication was interrupted and begins again");
                 runner.rest(tuning::RENEW).await;
             }
@@ -51,20 +54,24 @@ pub(crate) async fn follow(runner: Arc<Runner>, row: wire::Destination) {
 impl Follower<'_> {
     /// Does a turn, or waits. Returns whether the destination still exists.
     async fn step(&mut self, row: &wire::Destination) -> Result<bool, S3Error> {
-        let (runner, service) = (self.runner, &self.runner.replicator.service);
+        let runner = self.runner;
+        let service = &self.runner.replicator.service;
         let mut news = runner.replicator.news.subscribe();
         let Some(look) = rows::one(service, row.bucket, &row.id).await? else {
             return Ok(false);
         };
         if look.row.removed {
-            return rows::forget(service, row).await.map(|()| false);
+            rows::forget(service, row).await?;
+            return Ok(false);
         }
         let now = service.clock.monotonic();
-        if look.row.revision != self.seen.0 {
-            self.seen = (look.row.revision.clone(), now);
+        if look.row.revision != self.revision {
+            self.revision = look.row.revision.clone();
+            self.revision_seen_at = now;
         }
-        let unchanged = now.saturating_sub(self.seen.1);
-        if ![0, self.session].contains(&look.row.session) && unchanged < tuning::LAPSE {
+        let unchanged = now.saturating_sub(self.revision_seen_at);
+        let is_held_by_another = look.row.session != 0 && look.row.session != self.session;
+        if is_held_by_another && unchanged < tuning::LAPSE {
             runner.rest(tuning::RENEW).await;
             return Ok(true);
         }

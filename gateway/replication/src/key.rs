@@ -125,8 +125,10 @@ impl Task<'_> {
     async fn run(&mut self) {
         let mut pause = tuning::PAUSE;
         while let Err(fault) = self.attempt().await {
-            self.link
-                .report(Report::Trouble(self.order.key.clone(), fault.to_string()));
+            self.link.report(Report::Trouble {
+                key: self.order.key.clone(),
+                why: fault.to_string(),
+            });
             self.interruptions += 1;
             let wait = pause.max(self.link.permit.remaining_pause());
             self.link.service.clock.sleep(wait).await;
@@ -215,7 +217,8 @@ impl Task<'_> {
         let mut source = Source::new(row, rule);
         if self.history.replica(version).is_some() {
             let followed = self.follow(&source).await;
-            return self.settle(&source, followed).await.map(|()| None);
+            self.settle(&source, followed).await?;
+            return Ok(None);
         }
         if source
             .encryption()
@@ -286,8 +289,13 @@ impl Task<'_> {
 
     /// Notes that a replica is the current version in the destination now.
     fn note_arrival(&mut self, source: &Source<'_>, id: String, details: wire::ReplicaDetails) {
-        let copied = (source.rule.id(), source.row.length);
-        let is_first = self.history.arrived(source.version(), id, details, copied);
+        let is_first = self.history.arrived(
+            source.version(),
+            id,
+            details,
+            source.rule.id(),
+            source.row.length,
+        );
         let waited = self
             .link
             .service

@@ -183,12 +183,14 @@ impl Line {
                 Err(error) => vec![Err(error)],
             })
         });
-        let (bandwidth, clock) = (Arc::clone(&self.bandwidth), Arc::clone(&self.clock));
+        let bandwidth = Arc::clone(&self.bandwidth);
+        let clock = Arc::clone(&self.clock);
         let paced = cut.then(move |piece| {
             for counter in &counters {
                 counter.fetch_add(1, Ordering::Relaxed);
             }
-            let (bandwidth, clock) = (Arc::clone(&bandwidth), Arc::clone(&clock));
+            let bandwidth = Arc::clone(&bandwidth);
+            let clock = Arc::clone(&clock);
             let length = piece.as_ref().map_or(0, Bytes::len) as u64;
             async move {
                 bandwidth.wait(length, clock.as_ref()).await;

@@ -36,7 +36,7 @@ pub(crate) enum Report {
     /// The rule with this ID has left out a version that its filter selects.
     Skipped(String),
     /// The key waits for another attempt, for this reason.
-    Trouble(Bytes, String),
+    Trouble { key: Bytes, why: String },
     /// All reports about the key were sent.
     Done(Bytes),
 }
@@ -51,6 +51,13 @@ impl Context for NoConditions {
     }
 }
 
+/// The last test of whether the destination accepts uploads.
+#[derive(Clone, Copy, Debug)]
+struct HealthTest {
+    ended_at: Duration,
+    has_passed: bool,
+}
+
 /// A destination while this gateway works on it.
 #[derive(Debug)]
 pub(crate) struct Link {
@@ -63,10 +70,10 @@ pub(crate) struct Link {
     versioning: VersioningGuard,
     source: BucketName,
     origin: Origin,
-    current: Mutex<(Arc<Replication>, Arc<Line>)>,
+    rules: Mutex<Arc<Replication>>,
+    line: Mutex<Arc<Line>>,
     reports: mpsc::UnboundedSender<Report>,
-    /// When it was last tested whether the destination works, and the result.
-    health: tokio::sync::Mutex<Option<(Duration, bool)>>,
+    health: tokio::sync::Mutex<Option<HealthTest>>,
 }
 
 impl Link {
@@ -74,7 +81,8 @@ impl Link {
         service: &Arc<Service>,
         row: &wire::Destination,
         doubt: &Bytes,
-        current: (Arc<Replication>, Arc<Line>),
+        rules: Arc<Replication>,
+        line: Arc<Line>,
         reports: mpsc::UnboundedSender<Report>,
     ) -> Result<Self, S3Error> {
         Ok(Self {
@@ -88,23 +96,25 @@ impl Link {
                 user: Arc::new(User::cluster()),
                 conditions: Arc::new(NoConditions),
             },
-            current: Mutex::new(current),
+            rules: Mutex::new(rules),
+            line: Mutex::new(line),
             reports,
             health: tokio::sync::Mutex::default(),
         })
     }
 
     pub(crate) fn rules(&self) -> Arc<Replication> {
-        Arc::clone(&lock(&self.current).0)
+        Arc::clone(&lock(&self.rules))
     }
 
     pub(crate) fn line(&self) -> Arc<Line> {
-        Arc::clone(&lock(&self.current).1)
+        Arc::clone(&lock(&self.line))
     }
 
     /// Replaces the rules and the line for all attempts that begin from now on.
     pub(crate) fn update(&self, rules: Arc<Replication>, line: Arc<Line>) {
-        *lock(&self.current) = (rules, line);
+        *lock(&self.rules) = rules;
+        *lock(&self.line) = line;
     }
 
     /// Returns the destination as a rule addresses it.
@@ -164,19 +174,23 @@ impl Link {
     pub(crate) async fn works(&self, rule: &ReplicationRule) -> bool {
         let mut health = self.health.lock().await;
         let clock = &self.service.clock;
-        if let Some((tested, works)) = *health
-            && clock.monotonic().saturating_sub(tested) < tuning::HEALTH_KNOWN
+        if let Some(test) = *health
+            && clock.monotonic().saturating_sub(test.ended_at) < tuning::HEALTH_KNOWN
         {
-            return works;
+            return test.has_passed;
         }
-        let (remote, key) = (self.remote(Some(rule)), test_key(rule));
+        let remote = self.remote(Some(rule));
+        let key = test_key(rule);
         let mut headers = HeaderMap::new();
         rule_headers(&mut headers, rule, true);
         let created = remote.create_upload(&key, headers).await;
         if let Ok(upload) = &created {
             remote.abort(&key, upload).await;
         }
-        *health = Some((clock.monotonic(), created.is_ok()));
+        *health = Some(HealthTest {
+            ended_at: clock.monotonic(),
+            has_passed: created.is_ok(),
+        });
         created.is_ok()
     }
 }

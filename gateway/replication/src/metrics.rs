@@ -7,48 +7,53 @@ use cairn_telemetry::Registry;
 use crate::report::RuleReport;
 use crate::{Replicator, tuning};
 
-/// The name and the help text of a metric, and how to read its value. Without a value there is no series.
-type Series = (&'static str, &'static str, fn(&RuleReport) -> Option<u64>);
+/// A metric of each rule.
+struct Series {
+    name: &'static str,
+    help: &'static str,
+    /// Without a value there is no series.
+    value: fn(&RuleReport) -> Option<u64>,
+}
 
 const GAUGES: [Series; 4] = [
-    (
-        "cairn_replication_pending_changes",
-        "Changes that wait for the replication rule. There is no series while this is not known.",
-        |rule| rule.pending_changes,
-    ),
-    (
-        "cairn_replication_pending_bytes",
-        "Bytes that wait for the replication rule.",
-        |rule| rule.pending_bytes,
-    ),
-    (
-        "cairn_replication_lag_seconds",
-        "Age of the oldest change that waits for the replication rule, or 0.",
-        |rule| Some(rule.lag_seconds),
-    ),
-    (
-        "cairn_replication_failures",
-        "Versions that the replication rule could not copy.",
-        |rule| Some(rule.failures),
-    ),
+    Series {
+        name: "cairn_replication_pending_changes",
+        help: "Changes that wait for the replication rule. There is no series while this is not known.",
+        value: |rule| rule.pending_changes,
+    },
+    Series {
+        name: "cairn_replication_pending_bytes",
+        help: "Bytes that wait for the replication rule.",
+        value: |rule| rule.pending_bytes,
+    },
+    Series {
+        name: "cairn_replication_lag_seconds",
+        help: "Age of the oldest change that waits for the replication rule, or 0.",
+        value: |rule| Some(rule.lag_seconds),
+    },
+    Series {
+        name: "cairn_replication_failures",
+        help: "Versions that the replication rule could not copy.",
+        value: |rule| Some(rule.failures),
+    },
 ];
 
 const COUNTERS: [Series; 3] = [
-    (
-        "cairn_replication_skipped_versions_total",
-        "Versions and delete markers that the replication rule selects and has left out.",
-        |rule| Some(rule.skipped_versions),
-    ),
-    (
-        "cairn_replication_copied_versions_total",
-        "Versions and delete markers that the replication rule has copied.",
-        |rule| Some(rule.copied_versions),
-    ),
-    (
-        "cairn_replication_copied_bytes_total",
-        "Bytes that the replication rule has copied.",
-        |rule| Some(rule.copied_bytes),
-    ),
+    Series {
+        name: "cairn_replication_skipped_versions_total",
+        help: "Versions and delete markers that the replication rule selects and has left out.",
+        value: |rule| Some(rule.skipped_versions),
+    },
+    Series {
+        name: "cairn_replication_copied_versions_total",
+        help: "Versions and delete markers that the replication rule has copied.",
+        value: |rule| Some(rule.copied_versions),
+    },
+    Series {
+        name: "cairn_replication_copied_bytes_total",
+        help: "Bytes that the replication rule has copied.",
+        value: |rule| Some(rule.copied_bytes),
+    },
 ];
 
 fn signed(value: u64) -> i64 {
@@ -58,10 +63,8 @@ fn signed(value: u64) -> i64 {
 /// Replaces the series of the rules.
 fn show(registry: &Registry, rules: &[RuleReport]) {
     // These have no names of buckets, so every client of the metrics sees them.
-    let (lags, failures) = (
-        rules.iter().map(|one| one.lag_seconds),
-        rules.iter().map(|one| one.failures),
-    );
+    let lags = rules.iter().map(|one| one.lag_seconds);
+    let failures = rules.iter().map(|one| one.failures);
     let help = "Age of the oldest change that waits for any replication rule, or 0.";
     registry
         .gauge("cairn_replication_highest_lag_seconds", help, &[])
@@ -71,7 +74,7 @@ fn show(registry: &Registry, rules: &[RuleReport]) {
         .gauge("cairn_replication_all_failures", help, &[])
         .set(signed(failures.sum()));
     let gauges = GAUGES.iter().map(|series| (series, false));
-    for ((name, help, value), is_counter) in
+    for (Series { name, help, value }, is_counter) in
         gauges.chain(COUNTERS.iter().map(|series| (series, true)))
     {
         let mut shown = BTreeSet::new();
@@ -100,7 +103,7 @@ fn show(registry: &Registry, rules: &[RuleReport]) {
 }
 
 /// Updates the metrics regularly.
-pub(crate) async fn keep(replicator: &Replicator, registry: &Registry) {
+pub(crate) async fn run(replicator: &Replicator, registry: &Registry) {
     show(registry, &[]);
     loop {
         replicator.service.clock.sleep(tuning::METRICS_EVERY).await;

@@ -16,19 +16,23 @@ const SKIPPED_LEN_MAX: usize = 2 << 10;
 /// A position in the change log, or a version. The document contains it in hexadecimal.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub(crate) struct Position(pub(crate) Bytes);
+pub(crate) struct Position {
+    pub(crate) bytes: Bytes,
+}
 
 impl TryFrom<String> for Position {
     type Error = hex::FromHexError;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        hex::decode(text).map(|bytes| Self(bytes.into()))
+        hex::decode(text).map(|bytes| Self {
+            bytes: bytes.into(),
+        })
     }
 }
 
 impl From<Position> for String {
     fn from(position: Position) -> Self {
-        hex::encode(position.0)
+        hex::encode(position.bytes)
     }
 }
 
@@ -179,10 +183,14 @@ impl Progress {
         is_comparison: bool,
     ) {
         let mut pass = Pass {
-            since: Position(since.clone()),
+            since: Position {
+                bytes: since.clone(),
+            },
             existing,
             is_comparison,
-            until: Position(look.end.position.clone()),
+            until: Position {
+                bytes: look.end.position.clone(),
+            },
             total_versions: look.usage.versions + look.usage.delete_markers,
             total_bytes: look.usage.bytes,
             ..Pass::default()
@@ -219,7 +227,8 @@ impl Progress {
         } else {
             Existing::No
         };
-        (self.existing_rules, self.copies) = (wanted, look.row.copies);
+        self.existing_rules = wanted;
+        self.copies = look.row.copies;
         if existing != Existing::No {
             self.begin_pass(look, position, existing, false);
         }
@@ -247,7 +256,8 @@ mod tests {
 
     #[test]
     fn existing_objects_are_copied_once_for_each_filter_and_request() {
-        let (mut progress, mut look) = (Progress::default(), Look::default());
+        let mut progress = Progress::default();
+        let mut look = Look::default();
         let at = Bytes::from_static(b"5");
         assert!(!progress.plan_pass(&look, &rules("a", "Disabled"), &at));
         assert!(progress.plan_pass(&look, &rules("a", "Enabled"), &at));
@@ -262,12 +272,13 @@ mod tests {
 
     #[test]
     fn a_new_pass_takes_over_the_work_of_an_open_one() {
-        let (mut progress, look) = (Progress::default(), Look::default());
+        let mut progress = Progress::default();
+        let look = Look::default();
         progress.begin_pass(&look, &Bytes::from_static(b"3"), Existing::No, true);
         progress.begin_pass(&look, &Bytes::from_static(b"7"), Existing::ByRule, false);
         let pass = progress.open_pass().unwrap();
         assert_eq!(
-            (&pass.since.0[..], pass.existing, pass.is_comparison),
+            (&pass.since.bytes[..], pass.existing, pass.is_comparison),
             (&b"3"[..], Existing::ByRule, true)
         );
     }
@@ -281,7 +292,8 @@ mod tests {
             ..Pass::default()
         };
         assert_eq!(pass.remaining_ms(), None);
-        (pass.versions, pass.bytes) = (50, 100);
+        pass.versions = 50;
+        pass.bytes = 100;
         assert_eq!(pass.remaining_ms(), Some(90));
         pass.bytes = 900;
         assert_eq!(pass.remaining_ms(), Some(10));

@@ -280,7 +280,8 @@ impl Remote<'_> {
     /// Replaces the tags, the lock or the access control list of a version.
     pub(crate) async fn put_document(
         &self,
-        (key, version): (&str, &str),
+        key: &str,
+        version: &str,
         parameter: &'static str,
         document: Bytes,
         mut headers: HeaderMap,

@@ -25,8 +25,8 @@ pub struct Replicator {
     pub(crate) service: Arc<Service>,
     /// Whether targets may have private addresses, or addresses of this machine.
     pub(crate) allows_private: bool,
-    /// The lines to targets by name, each with the row that it was made of.
-    pub(crate) lines: Mutex<BTreeMap<String, (wire::Target, Arc<Line>)>>,
+    /// The lines to targets by name.
+    pub(crate) lines: Mutex<BTreeMap<String, CachedLine>>,
     /// Changes when this gateway has stored rules or a request.
     pub(crate) news: watch::Sender<()>,
     /// The runner while the gateway replicates.
@@ -35,6 +35,13 @@ pub struct Replicator {
     stop: watch::Sender<bool>,
     /// Held while the gateway replicates.
     running: tokio::sync::Mutex<()>,
+}
+
+/// The line to a target, with the row that it was made of.
+#[derive(Debug)]
+pub(crate) struct CachedLine {
+    pub(crate) row: wire::Target,
+    pub(crate) line: Arc<Line>,
 }
 
 /// What the followers of a gateway share.
@@ -47,11 +54,14 @@ pub(crate) struct Runner {
 }
 
 /// Counts a destination as one of this gateway until it is dropped.
-pub(crate) struct Held<'a>(&'a Runner, Bytes);
+pub(crate) struct Held<'a> {
+    runner: &'a Runner,
+    id: Bytes,
+}
 
 impl Drop for Held<'_> {
     fn drop(&mut self) {
-        lock(&self.0.held).remove(&self.1);
+        lock(&self.runner.held).remove(&self.id);
     }
 }
 
@@ -82,7 +92,7 @@ impl Replicator {
         let mut followers = JoinSet::new();
         let mut stop = self.stop.subscribe();
         let working =
-            async { tokio::join!(runner.find(&mut followers), metrics::keep(self, registry)) };
+            async { tokio::join!(runner.find(&mut followers), metrics::run(self, registry)) };
         tokio::select! {
             biased;
             _ = stop.wait_for(|stops| *stops) => {}
@@ -154,7 +164,10 @@ impl Runner {
 
     pub(crate) fn hold(&self, id: &Bytes) -> Held<'_> {
         lock(&self.held).insert(id.clone());
-        Held(self, id.clone())
+        Held {
+            runner: self,
+            id: id.clone(),
+        }
     }
 
     /// Returns the way from a bucket to a target. Without a name, it leads into the same cluster.
@@ -163,10 +176,11 @@ impl Runner {
         source: &wire::Bucket,
         target: &str,
     ) -> Result<Arc<Line>, S3Error> {
-        match target {
-            "" => self.replicator.line_within(&self.gateway, source).await,
-            _ => self.replicator.line_to(target).await.map(|(line, _)| line),
+        if target.is_empty() {
+            return self.replicator.line_within(&self.gateway, source).await;
         }
+        let (line, _) = self.replicator.line_to(target).await?;
+        Ok(line)
     }
 
     /// Starts a follower for each new destination.
@@ -206,13 +220,13 @@ impl Runner {
     /// Gives this gateway its part of each bandwidth limit, by the destinations on which gateways work.
     fn share_bandwidth(&self, all: &[wire::Destination]) {
         let held = lock(&self.held).clone();
-        for (name, (_, line)) in lock(&self.replicator.lines).iter() {
+        for (name, cached) in lock(&self.replicator.lines).iter() {
             let at_work = || {
                 all.iter()
                     .filter(|row| row.target == *name && row.session != 0)
             };
             let own = at_work().filter(|row| held.contains(&row.id)).count();
-            line.share(own as u64, at_work().count() as u64);
+            cached.line.share(own as u64, at_work().count() as u64);
         }
     }
 }

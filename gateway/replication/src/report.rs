@@ -17,7 +17,7 @@ use cairn_wire::metadata::entry::Command;
 use serde::Serialize;
 
 use crate::Replicator;
-use crate::progress::{Pass, Progress};
+use crate::progress::{Pass, Progress, Rate};
 use crate::rows::{self, Look};
 use crate::turn::is_sent;
 
@@ -119,7 +119,7 @@ fn time(millis: u64) -> String {
 
 fn pass_report(pass: &Pass, now_ms: u64) -> PassReport {
     let is_open = pass.ended_ms == 0;
-    let remaining_ms = pass.remaining_ms().filter(|_| is_open);
+    let remaining_ms = if is_open { pass.remaining_ms() } else { None };
     PassReport {
         purpose: if pass.is_comparison {
             "comparison"
@@ -156,7 +156,9 @@ fn pending<'r>(
     let mut written = look.reading.written;
     for change in next {
         let rule = rules.rule_for_key(&look.row.arn, &change.key);
-        if let Some(rule) = rule.filter(|_| is_sent(change)) {
+        if is_sent(change)
+            && let Some(rule) = rule
+        {
             let pending = pending.entry(rule.id()).or_default();
             pending.changes += 1;
             pending.bytes += change.written.saturating_sub(written);
@@ -242,7 +244,8 @@ impl Replicator {
             missed = next.is_gap.then_some(&look.reading.position);
             waiting = pending(look, rules, &next.changes);
         }
-        let (progress, now_ms) = (Progress::of(look), self.service.clock.wall());
+        let progress = Progress::of(look);
+        let now_ms = self.service.clock.wall();
         let report = |rule: &ReplicationRule| {
             let pending = waiting.get(rule.id()).copied().unwrap_or_default();
             let oldest_ms = missed
@@ -254,11 +257,10 @@ impl Replicator {
                 .iter()
                 .find(|counts| counts.rule == rule.id());
             let counts = counts.cloned().unwrap_or_default();
-            let rate = progress
-                .rates
-                .get(rule.id())
-                .filter(|_| look.row.session != 0);
-            let rate = rate.copied().unwrap_or_default();
+            let rate = match progress.rates.get(rule.id()) {
+                Some(rate) if look.row.session != 0 => *rate,
+                _ => Rate::default(),
+            };
             RuleReport {
                 bucket: look.row.bucket_name.clone(),
                 rule: rule.id().to_owned(),
@@ -296,7 +298,11 @@ impl Replicator {
     /// # Errors
     /// `InvalidArgument` for any other text, and `ServiceUnavailable`.
     pub async fn failures(&self, bucket: u64, after: Option<&str>) -> Result<FailurePage, S3Error> {
-        let (destination, version, key) = after
+        let FailureToken {
+            destination,
+            version,
+            key,
+        } = after
             .map_or(Some(Default::default()), read_token)
             .ok_or_else(|| {
                 S3Error::because(
@@ -328,7 +334,7 @@ impl Replicator {
             page.failures
                 .extend(answer.replicas.iter().map(|row| failed(&look.row.arn, row)));
             let is_full = answer.truncated || page.failures.len() >= limits::LIST_KEYS_MAX as usize;
-            if let Some(last) = answer.replicas.last().filter(|_| is_full) {
+            if is_full && let Some(last) = answer.replicas.last() {
                 page.next = Some(hex::encode(
                     [&look.row.id[..], &last.version, &last.key].concat(),
                 ));
@@ -357,11 +363,22 @@ impl Replicator {
     }
 }
 
-/// Reads the destination, the version and the key in the token of a page.
-fn read_token(token: &str) -> Option<(Bytes, Bytes, Bytes)> {
+/// The last failure of a page.
+#[derive(Default)]
+struct FailureToken {
+    destination: Bytes,
+    version: Bytes,
+    key: Bytes,
+}
+
+fn read_token(token: &str) -> Option<FailureToken> {
     const LEN: usize = cairn_model::RowVersion::LEN;
     let mut bytes = Bytes::from(hex::decode(token).ok()?);
-    (bytes.len() > 2 * LEN).then(|| (bytes.split_to(LEN), bytes.split_to(LEN), bytes))
+    (bytes.len() > 2 * LEN).then(|| FailureToken {
+        destination: bytes.split_to(LEN),
+        version: bytes.split_to(LEN),
+        key: bytes,
+    })
 }
 
 fn failed(destination: &str, row: &wire::Replica) -> FailedVersion {
@@ -400,14 +417,16 @@ mod tests {
         };
         let next = [change(1, "other"), change(2, "a1"), change(3, "a2")];
         let mut look = Look::default();
-        (look.end.changes, look.end.written) = (3, 30);
+        look.end.changes = 3;
+        look.end.written = 30;
         let of = |changes, bytes, oldest| Pending {
             changes,
             bytes,
             oldest_ms: Some(oldest),
         };
         assert_eq!(pending(&look, &rules, &next), [("a", of(2, 20, 2))].into());
-        (look.end.changes, look.end.written) = (8, 80);
+        look.end.changes = 8;
+        look.end.written = 80;
         let expected = [("a", of(7, 70, 2)), ("b", of(5, 50, 3))];
         assert_eq!(pending(&look, &rules, &next), expected.into());
     }

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fault::Fault;
 use crate::line::{Endpoint, Line};
+use crate::replicator::CachedLine;
 use crate::{Replicator, tuning};
 
 /// The lowest bandwidth limit. Stores close the connections of slower senders.
@@ -109,7 +110,8 @@ impl NewTarget {
     fn check(&mut self) -> Result<(), TargetError> {
         let invalid = |message: String| Err(TargetError::Invalid(message));
         check_name(&self.info.name)?;
-        let (least, most) = (limits::SECRET_KEY_LEN_MIN, limits::SECRET_KEY_LEN_MAX);
+        let least = limits::SECRET_KEY_LEN_MIN;
+        let most = limits::SECRET_KEY_LEN_MAX;
         if !(least..=most).contains(&self.secret_key.len()) {
             return invalid(format!(
                 "the secret key of a target has {least} to {most} bytes"
@@ -188,10 +190,10 @@ impl Replicator {
             return Err(S3Error::because(Code::InvalidRequest, message));
         };
         let target = info(&row)?;
-        let known = |known: &(wire::Target, Arc<Line>)| {
+        let known = |known: &CachedLine| {
             let is_same =
-                known.0.document == row.document && known.0.sealed_secret == row.sealed_secret;
-            is_same.then(|| Arc::clone(&known.1))
+                known.row.document == row.document && known.row.sealed_secret == row.sealed_secret;
+            is_same.then(|| Arc::clone(&known.line))
         };
         if let Some(line) = lock(&self.lines).get(name).and_then(known) {
             return Ok((line, target));
@@ -203,7 +205,13 @@ impl Replicator {
         let made = Arc::new(self.connect(&target, secret.await?)?);
         let mut lines = lock(&self.lines);
         let line = lines.get(name).and_then(known).unwrap_or(made);
-        lines.insert(name.to_owned(), (row, Arc::clone(&line)));
+        lines.insert(
+            name.to_owned(),
+            CachedLine {
+                row,
+                line: Arc::clone(&line),
+            },
+        );
         Ok((line, target))
     }
 
@@ -258,7 +266,8 @@ impl Replicator {
             destinations: 0,
         };
         self.change_target(target).await?;
-        Ok(self.line_to(&new.info.name).await?.1)
+        let (_, stored) = self.line_to(&new.info.name).await?;
+        Ok(stored)
     }
 
     /// Removes a target that no rule names.

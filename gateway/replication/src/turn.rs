@@ -60,12 +60,14 @@ pub(crate) struct Turn<'a> {
     runner: &'a Runner,
     link: Arc<Link>,
     /// What was last read of the destination, and when.
-    look: (Duration, Look),
+    look: Look,
+    snapshot_read_at: Duration,
     /// The position at which the turn began.
     begin: Bytes,
     revision: Bytes,
     /// What was last stored, and when.
-    stored: (Duration, wire::Reading),
+    stored: wire::Reading,
+    stored_at: Duration,
     /// Keeps the session of the last entry open. If it ends, another gateway takes over at once.
     session: Option<Entered>,
     progress: Progress,
@@ -73,16 +75,21 @@ pub(crate) struct Turn<'a> {
     walk: Option<Walk>,
     retry: Option<Retry>,
     pages: mpsc::Receiver<ChangePage>,
+    /// A key keeps its place in the window until its reports are taken, so the window limits this queue.
     reports: mpsc::UnboundedReceiver<Report>,
     /// The reports that are not stored yet.
     unsaved: VecDeque<Report>,
     /// The reader of the log and the tasks of keys. They are aborted with the turn.
     tasks: JoinSet<()>,
-    /// The places for keys, and those that passes and repetitions need in addition.
-    lanes: [Arc<Semaphore>; 2],
-    /// When there last was work, and when work last got on.
-    busy: Duration,
-    moved: (Duration, u64),
+    /// The places for keys.
+    lanes: Arc<Semaphore>,
+    /// The places that passes and repetitions need in addition.
+    walk_lanes: Arc<Semaphore>,
+    /// When there last was work.
+    busy_at: Duration,
+    /// When work last got on, and how often the destination had taken data by then.
+    moved_at: Duration,
+    moved: u64,
 }
 
 impl<'a> Turn<'a> {
@@ -102,34 +109,39 @@ impl<'a> Turn<'a> {
             service,
             &look.row,
             &look.reading.attempted,
-            (rules, line),
+            rules,
+            line,
             sender,
         )?;
         let (sender, pages) = mpsc::channel(2);
         let reader = ChangeReader::of_bucket(bucket.id, begin.position.clone());
         let mut tasks = JoinSet::new();
         tasks.spawn(feed::read_log(Arc::clone(service), reader, sender));
-        let (now, progress) = (service.clock.monotonic(), Progress::of(&look));
+        let now = service.clock.monotonic();
+        let progress = Progress::of(&look);
         Ok(Some(Self {
             runner,
             link: Arc::new(link),
             begin: begin.position.clone(),
             revision: look.row.revision.clone(),
-            stored: (now, look.reading.clone()),
+            stored: look.reading.clone(),
+            stored_at: now,
             session: None,
             walk: progress.open_pass().map(|pass| Walk::new(bucket.id, pass)),
             progress,
             window: Window::at(begin),
             retry: None,
-            look: (now, look),
+            look,
+            snapshot_read_at: now,
             pages,
             reports,
             unsaved: VecDeque::new(),
             tasks,
-            lanes: [tuning::LANES, tuning::WALK_LANES]
-                .map(|places| Arc::new(Semaphore::new(places))),
-            busy: now,
-            moved: (now, 0),
+            lanes: Arc::new(Semaphore::new(tuning::LANES)),
+            walk_lanes: Arc::new(Semaphore::new(tuning::WALK_LANES)),
+            busy_at: now,
+            moved_at: now,
+            moved: 0,
         }))
     }
 
@@ -148,10 +160,10 @@ impl<'a> Turn<'a> {
 
     /// Takes the destination, works, and releases it.
     pub(crate) async fn run(&mut self) -> Result<End, S3Error> {
-        let reading = &self.look.1.reading;
+        let reading = &self.look.reading;
         let is_interrupted = reading.attempted > reading.position
             || self.walk.is_some()
-            || self.look.1.row.session != 0;
+            || self.look.row.session != 0;
         self.plan();
         if !self.store(true).await? {
             return Ok(End::Lost);
@@ -164,16 +176,21 @@ impl<'a> Turn<'a> {
         self.tasks.shutdown().await;
         self.progress.rates.clear();
         self.collect();
-        while end != End::Lost && !self.unsaved.is_empty() && self.store(true).await? {}
-        if end != End::Lost {
-            self.store(false).await?;
+        if end == End::Lost {
+            return Ok(end);
         }
+        while !self.unsaved.is_empty() {
+            if !self.store(true).await? {
+                break;
+            }
+        }
+        self.store(false).await?;
         Ok(end)
     }
 
     async fn work(&mut self) -> Result<End, S3Error> {
         while !self.runner.is_stopping() {
-            if self.since(self.look.0) >= tuning::RENEW {
+            if self.since(self.snapshot_read_at) >= tuning::RENEW {
                 self.refresh().await?;
             }
             if self.feed_changes().await? {
@@ -202,16 +219,17 @@ impl<'a> Turn<'a> {
         let moved = self.link.permit.moved.load(Ordering::Relaxed);
         // A successor would not know that the destination has asked for a pause.
         let is_paused = !self.link.permit.remaining_pause().is_zero();
-        if moved != self.moved.1 || !self.window.has_trouble() || is_paused {
-            self.moved = (self.now(), moved);
+        if moved != self.moved || !self.window.has_trouble() || is_paused {
+            self.moved = moved;
+            self.moved_at = self.now();
         }
-        let (looked, Look { end, .. }) = &self.look;
+        let end = &self.look.end;
         let has_read_all = end.changes <= self.window.read().changes;
         if !self.window.is_empty() || self.walk.is_some() || self.retry.is_some() || !has_read_all {
-            self.busy = self.now();
+            self.busy_at = self.now();
         }
-        if self.since(self.busy) < tuning::LINGER || *looked < self.busy {
-            return (self.since(self.moved.0) >= tuning::STUCK).then_some(End::Stuck);
+        if self.since(self.busy_at) < tuning::LINGER || self.snapshot_read_at < self.busy_at {
+            return (self.since(self.moved_at) >= tuning::STUCK).then_some(End::Stuck);
         }
         if end.changes == self.window.read().changes && end.position > self.window.read().position {
             self.window = Window::at(Mark::of(end));
@@ -222,7 +240,8 @@ impl<'a> Turn<'a> {
 
     /// Reads the destination, its rules and its target again.
     async fn refresh(&mut self) -> Result<(), S3Error> {
-        let (service, row) = (&self.link.service, &self.link.row);
+        let service = &self.link.service;
+        let row = &self.link.row;
         if let Some((bucket, rules)) = rows::rules(service, row).await? {
             self.link
                 .update(rules, self.runner.line(&bucket, &row.target).await?);
@@ -232,10 +251,10 @@ impl<'a> Turn<'a> {
         let Some(look) = look.filter(|look| !look.row.removed) else {
             return Ok(());
         };
-        let passed = self.since(self.look.0);
+        let passed = self.since(self.snapshot_read_at);
         let passed_ms = u64::try_from(passed.as_millis()).unwrap_or(u64::MAX);
         if passed >= tuning::RENEW {
-            self.progress.rates = rates(&self.look.1.row.rules, &look.row.rules, passed_ms);
+            self.progress.rates = rates(&self.look.row.rules, &look.row.rules, passed_ms);
         }
         if let Some(pass) = self
             .progress
@@ -245,7 +264,8 @@ impl<'a> Turn<'a> {
         {
             pass.worked_ms += passed_ms;
         }
-        self.look = (self.now(), look);
+        self.look = look;
+        self.snapshot_read_at = self.now();
         self.plan();
         Ok(())
     }
@@ -253,7 +273,8 @@ impl<'a> Turn<'a> {
     /// Begins a pass or a repetition of the failures, if one is due.
     fn plan(&mut self) {
         self.progress.forget_removed_rules(&self.link.rules());
-        let (look, now_ms) = (&self.look.1, self.link.service.clock.wall());
+        let look = &self.look;
+        let now_ms = self.link.service.clock.wall();
         if self
             .progress
             .plan_pass(look, &self.link.rules(), &self.window.done().position)
@@ -279,8 +300,9 @@ impl<'a> Turn<'a> {
     async fn begin_comparison(&mut self) -> Result<End, S3Error> {
         self.tasks.shutdown().await;
         self.refresh().await?;
-        let look = &self.look.1;
-        let (bucket, destination) = (look.row.bucket_name.as_str(), look.row.arn.as_str());
+        let look = &self.look;
+        let bucket = look.row.bucket_name.as_str();
+        let destination = look.row.arn.as_str();
         tracing::warn!(
             bucket,
             destination,
@@ -307,7 +329,8 @@ impl<'a> Turn<'a> {
 
     /// Moves as many reports into a command as an entry has room for.
     fn pack(&mut self) -> wire::StepReplication {
-        let (mut step, mut length) = (wire::StepReplication::default(), 0);
+        let mut step = wire::StepReplication::default();
+        let mut length = 0;
         while length < tuning::ENTRY_LEN
             && step.replicas.len() + step.events.len() < limits::REPLICAS_PER_ENTRY
             && let Some(report) = self.unsaved.pop_front()
@@ -322,7 +345,7 @@ impl<'a> Turn<'a> {
                     step.events.push(*event);
                 }
                 Report::Skipped(rule) => self.progress.count_skipped(rule),
-                Report::Trouble(key, why) => self.note_trouble(key, why),
+                Report::Trouble { key, why } => self.note_trouble(key, why),
                 Report::Done(key) => self.finish(&key),
             }
         }
@@ -331,10 +354,8 @@ impl<'a> Turn<'a> {
 
     fn note_trouble(&mut self, key: Bytes, why: String) {
         if self.progress.problem.is_none() {
-            let (bucket, destination) = (
-                self.link.row.bucket_name.as_str(),
-                self.link.row.arn.as_str(),
-            );
+            let bucket = self.link.row.bucket_name.as_str();
+            let destination = self.link.row.arn.as_str();
             tracing::warn!(
                 bucket,
                 destination,
@@ -348,8 +369,9 @@ impl<'a> Turn<'a> {
 
     fn finish(&mut self, key: &Bytes) {
         let work = self.window.finish(key);
-        if let (true, Some(walk), Some(pass)) =
-            (work.is_walked, &mut self.walk, &mut self.progress.pass)
+        if work.is_walked
+            && let Some(walk) = &mut self.walk
+            && let Some(pass) = &mut self.progress.pass
         {
             walk.finish(key, pass);
         }
@@ -368,15 +390,15 @@ impl<'a> Turn<'a> {
             changes: done.changes,
             written: done.written,
             attempted: (&self.window.read().position)
-                .max(&self.stored.1.attempted)
+                .max(&self.stored.attempted)
                 .clone(),
             compared_after: comparison
-                .map(|pass| pass.since.0.clone())
+                .map(|pass| pass.since.bytes.clone())
                 .unwrap_or_default(),
             progress: self.progress.to_bytes(),
         };
-        let is_same = reading == self.stored.1 && step == wire::StepReplication::default();
-        if is_same && held && self.session.is_some() && self.since(self.stored.0) < tuning::RENEW {
+        let is_same = reading == self.stored && step == wire::StepReplication::default();
+        if is_same && held && self.session.is_some() && self.since(self.stored_at) < tuning::RENEW {
             return Ok(true);
         }
         let command = Command::StepReplication(wire::StepReplication {
@@ -387,7 +409,8 @@ impl<'a> Turn<'a> {
             held,
             ..step
         });
-        let (begun, session) = (self.now(), self.link.service.enter().await?);
+        let begun = self.now();
+        let session = self.link.service.enter().await?;
         self.revision = match session.persist(command).await {
             Ok(reply) => reply.version,
             Err(CommitError::Refused {
@@ -396,16 +419,22 @@ impl<'a> Turn<'a> {
             }) => return Ok(false),
             Err(refused) => return Err(error::of_commit(refused)),
         };
-        (self.stored, self.session) = ((begun, reading), Some(session));
+        self.stored = reading;
+        self.stored_at = begun;
+        self.session = Some(session);
         *lock(&self.link.permit.until) = begun + tuning::HOLDS;
         Ok(true)
     }
 
     fn start_tasks(&mut self) {
         for (key, work) in self.window.start() {
-            let [lanes, walk_lanes] = self.lanes.clone();
-            let walk_lanes = work.changes.is_empty().then_some(walk_lanes);
-            let (link, order) = (Arc::clone(&self.link), self.order(key, work));
+            let lanes = Arc::clone(&self.lanes);
+            let walk_lanes = work
+                .changes
+                .is_empty()
+                .then(|| Arc::clone(&self.walk_lanes));
+            let link = Arc::clone(&self.link);
+            let order = self.order(key, work);
             self.tasks.spawn(async move {
                 let _walks = match &walk_lanes {
                     Some(places) => places.acquire().await.ok(),
@@ -433,7 +462,7 @@ impl<'a> Turn<'a> {
         let pass = pass.filter(|pass| pass.copies());
         let after = [
             is_doubtful.then_some(&self.begin),
-            pass.map(|pass| &pass.since.0),
+            pass.map(|pass| &pass.since.bytes),
         ];
         Order {
             key,
@@ -443,8 +472,8 @@ impl<'a> Turn<'a> {
             after: after.into_iter().flatten().min().cloned(),
             existing: pass.map_or(Existing::No, |pass| pass.existing),
             is_thorough: work.is_walked && pass.is_some(),
-            repair_until: repair.map(|pass| pass.since.0.clone()),
-            limit: self.stored.1.attempted.clone(),
+            repair_until: repair.map(|pass| pass.since.bytes.clone()),
+            limit: self.stored.attempted.clone(),
         }
     }
 }
@@ -457,11 +486,11 @@ fn rates(
 ) -> BTreeMap<String, Rate> {
     let rate = |counts: &wire::RuleCounts| {
         let earlier = before.iter().find(|earlier| earlier.rule == counts.rule);
-        let (versions, bytes) = earlier.map_or((0, 0), |earlier| (earlier.versions, earlier.bytes));
+        let earlier = earlier.cloned().unwrap_or_default();
         let per_second = |more: u64| more.saturating_mul(1_000).div_ceil(passed_ms.max(1));
         let rate = Rate {
-            versions: per_second(counts.versions.saturating_sub(versions)),
-            bytes: per_second(counts.bytes.saturating_sub(bytes)),
+            versions: per_second(counts.versions.saturating_sub(earlier.versions)),
+            bytes: per_second(counts.bytes.saturating_sub(earlier.bytes)),
         };
         (rate != Rate::default()).then(|| (counts.rule.clone(), rate))
     };

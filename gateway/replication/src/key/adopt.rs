@@ -24,6 +24,13 @@ const ORIGINALS_TRIED: usize = 8;
 /// The versions of other writers below which replicas are still looked for.
 const FOREIGN_VERSIONS_MAX: usize = 16;
 
+/// A version in the destination that is the replica of a source without a row.
+struct FoundReplica<'s, 'r> {
+    source: &'s Source<'r>,
+    id: String,
+    details: ReplicaDetails,
+}
+
 fn outline<'a>(source: &'a Source<'_>) -> Outline<'a> {
     Outline {
         is_delete_marker: source.row.delete_marker,
@@ -125,7 +132,12 @@ impl Task<'_> {
             Err(fault) if fault.kind == Kind::Refused => Vec::new(),
             Err(fault) => return self.settle_first(&sources, fault).await,
         };
-        for (source, id, details) in found.into_iter().rev() {
+        for FoundReplica {
+            source,
+            id,
+            details,
+        } in found.into_iter().rev()
+        {
             self.note_arrival(source, id, details);
         }
         Ok(())
@@ -133,7 +145,9 @@ impl Task<'_> {
 
     /// Returns the fault of a search, unless it has occurred so often that the versions are sent without one.
     async fn settle_first(&mut self, sources: &[&Source<'_>], fault: Fault) -> Result<(), Fault> {
-        if let Some(first) = sources.first().filter(|_| fault.kind == Kind::Passing) {
+        if fault.kind == Kind::Passing
+            && let Some(first) = sources.first()
+        {
             self.strikes += u32::from(self.link.works(first.rule).await);
         }
         if self.strikes >= crate::tuning::STRIKES {
@@ -162,8 +176,9 @@ impl Task<'_> {
     async fn newest_replicas<'s, 'r>(
         &self,
         sources: &[&'s Source<'r>],
-    ) -> Result<Vec<(&'s Source<'r>, String, ReplicaDetails)>, Fault> {
-        let (remote, key) = (self.link.remote(None), self.key.as_str());
+    ) -> Result<Vec<FoundReplica<'s, 'r>>, Fault> {
+        let remote = self.link.remote(None);
+        let key = self.key.as_str();
         let known = self
             .history
             .written_last()
@@ -196,8 +211,9 @@ impl Task<'_> {
         sources: &[&'s Source<'r>],
         there: &[StoredVersion],
         places: Vec<(usize, usize)>,
-    ) -> Result<Vec<(&'s Source<'r>, String, ReplicaDetails)>, Fault> {
-        let (remote, key) = (self.link.remote(None), self.key.as_str());
+    ) -> Result<Vec<FoundReplica<'s, 'r>>, Fault> {
+        let remote = self.link.remote(None);
+        let key = self.key.as_str();
         let mut found = Vec::new();
         for (source, replica) in places {
             let id = there.get(replica).and_then(|one| one.version_id.as_ref());
@@ -217,7 +233,11 @@ impl Task<'_> {
                     _ => break,
                 }
             };
-            found.push((*source, id.clone(), details));
+            found.push(FoundReplica {
+                source,
+                id: id.clone(),
+                details,
+            });
         }
         Ok(found)
     }
@@ -235,7 +255,8 @@ impl Task<'_> {
     /// Returns whether there is one.
     pub(super) async fn adopt_original(&mut self, source: &Source<'_>) -> Result<bool, Fault> {
         self.load_rows(&Bytes::new()).await?;
-        let (remote, key) = (self.link.remote(Some(source.rule)), self.key.as_str());
+        let remote = self.link.remote(Some(source.rule));
+        let key = self.key.as_str();
         let mut there = remote.versions(key, None, LIST_KEYS_MAX as usize).await?;
         let own = outline(source);
         there.retain(|version| {

@@ -76,14 +76,20 @@ fn grants(source: &wire::Object, owner: &str, is_same_cluster: bool) -> Vec<Gran
 /// A replica in the destination.
 struct Replica<'a> {
     remote: Remote<'a>,
-    /// Its key and its version ID.
-    name: (&'a str, &'a str),
+    key: &'a str,
+    version: &'a str,
 }
 
 impl Replica<'_> {
     async fn put(&self, parameter: &'static str, document: bytes::Bytes) -> Result<(), Fault> {
         self.remote
-            .put_document(self.name, parameter, document, HeaderMap::new())
+            .put_document(
+                self.key,
+                self.version,
+                parameter,
+                document,
+                HeaderMap::new(),
+            )
             .await
     }
 
@@ -106,7 +112,7 @@ impl Replica<'_> {
             }
             let document = writes::retention(running(has).and(lock.retention));
             self.remote
-                .put_document(self.name, "retention", document, headers)
+                .put_document(self.key, self.version, "retention", document, headers)
                 .await?;
         }
         if had.legal_hold != has.legal_hold {
@@ -118,9 +124,12 @@ impl Replica<'_> {
 
     /// Gives the replica the access control list of its source, unless the destination has no such lists.
     async fn put_list(&self, source: &wire::Object, is_same_cluster: bool) -> Result<(), Fault> {
-        let (key, version) = self.name;
         let put = async {
-            let read = remote::call(Method::GET, key, &[("acl", ""), ("versionId", version)]);
+            let read = remote::call(
+                Method::GET,
+                self.key,
+                &[("acl", ""), ("versionId", self.version)],
+            );
             let list = self.remote.send(read).await?.body;
             let owner = element(&list, "Owner").and_then(|owner| element(owner.as_bytes(), "ID"));
             let owner = owner.unwrap_or_default();
@@ -154,10 +163,8 @@ impl Task<'_> {
         let Some(row) = self.history.replica(source.version()) else {
             return Ok(());
         };
-        let (had, has) = (
-            row.details.unwrap_or_default(),
-            replication::details(&source.row),
-        );
+        let had = row.details.unwrap_or_default();
+        let has = replication::details(&source.row);
         if had != has && !self.is_echo(source, row) {
             match self
                 .send_details(source, &row.target_version, had, has)
@@ -186,7 +193,8 @@ impl Task<'_> {
     ) -> Result<(), Fault> {
         let replica = Replica {
             remote: self.link.remote(Some(source.rule)),
-            name: (self.key.as_str(), version),
+            key: self.key.as_str(),
+            version,
         };
         if version == VersionId::NULL {
             // This ID may name the object of somebody else by now.
@@ -210,7 +218,8 @@ impl Task<'_> {
                 .await?;
         }
         let now_ms = self.link.service.clock.wall();
-        let (old, new) = (had.lock.unwrap_or_default(), has.lock.unwrap_or_default());
+        let old = had.lock.unwrap_or_default();
+        let new = has.lock.unwrap_or_default();
         replica.put_lock(stored.lock, old, new, now_ms).await?;
         if had.acl != has.acl && !source.rule.changes_owner() {
             replica

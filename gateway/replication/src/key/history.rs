@@ -10,6 +10,13 @@ use cairn_wire::metadata::{
 
 use crate::fault::REPLICA_MISSING;
 
+/// What a new replica adds to the numbers of its rule.
+#[derive(Debug, Default)]
+struct CountedCopy {
+    rule: String,
+    length: u64,
+}
+
 /// What a destination has of a key.
 #[derive(Debug, Default)]
 pub(super) struct History {
@@ -23,7 +30,7 @@ pub(super) struct History {
     /// The version that this task has made the current one in the destination.
     written: Option<Bytes>,
     /// The rows to store. A version that was copied now has its rule and its length.
-    changed: BTreeMap<Bytes, Option<(String, u64)>>,
+    changed: BTreeMap<Bytes, Option<CountedCopy>>,
     /// The versions that are sent for the second time.
     repeated: BTreeSet<Bytes>,
 }
@@ -131,7 +138,8 @@ impl History {
         version: &Bytes,
         id: String,
         details: ReplicaDetails,
-        (rule, length): (&str, u64),
+        rule: &str,
+        length: u64,
     ) -> bool {
         let is_first = self.replica(version).is_none() && !self.repeated.contains(version);
         let stale = self.last().filter(|last| last.is_source_deleted);
@@ -142,11 +150,19 @@ impl History {
             self.remove(&stale);
         }
         let row = self.change(version);
-        (row.target_version, row.details) = (id, Some(details));
-        (row.upload, row.failure, row.is_original) = (String::new(), None, false);
+        row.target_version = id;
+        row.details = Some(details);
+        row.upload = String::new();
+        row.failure = None;
+        row.is_original = false;
         if is_first {
-            self.changed
-                .insert(version.clone(), Some((rule.to_owned(), length)));
+            self.changed.insert(
+                version.clone(),
+                Some(CountedCopy {
+                    rule: rule.to_owned(),
+                    length,
+                }),
+            );
         }
         self.written = Some(version.clone());
         is_first
@@ -155,8 +171,10 @@ impl History {
     /// Notes that a version is itself the replica of a version in the destination.
     pub(super) fn found_original(&mut self, version: &Bytes, id: String, details: ReplicaDetails) {
         let row = self.change(version);
-        (row.target_version, row.details) = (id, Some(details));
-        (row.failure, row.is_original) = (None, true);
+        row.target_version = id;
+        row.details = Some(details);
+        row.failure = None;
+        row.is_original = true;
         // The order of the two stores can differ. Sending the replica back would not mend that.
         self.written = None;
     }
@@ -167,7 +185,8 @@ impl History {
             |row: &Replica| row.details.unwrap_or_default() == details && row.failure.is_none();
         if !self.row(version).is_some_and(is_same) {
             let row = self.change(version);
-            (row.details, row.failure) = (Some(details), None);
+            row.details = Some(details);
+            row.failure = None;
         }
     }
 
@@ -238,11 +257,10 @@ impl History {
 
     /// Returns the newest version if an older one hides it in the destination. It counts as missing from now on.
     pub(super) fn take_hidden(&mut self) -> Option<Bytes> {
-        let hidden = self
-            .last()
-            .filter(|_| self.is_out_of_order())?
-            .version
-            .clone();
+        if !self.is_out_of_order() {
+            return None;
+        }
+        let hidden = self.last()?.version.clone();
         self.change(&hidden).target_version.clear();
         self.repeated.insert(hidden.clone());
         Some(hidden)
@@ -250,8 +268,8 @@ impl History {
 
     /// Returns the rows that have changed since the last call, from the oldest version on.
     pub(super) fn take_changes(&mut self) -> Vec<ReplicaChange> {
-        let change = |(version, copied): (Bytes, Option<(String, u64)>)| {
-            let (rule, length) = copied.unwrap_or_default();
+        let change = |(version, copied): (Bytes, Option<CountedCopy>)| {
+            let CountedCopy { rule, length } = copied.unwrap_or_default();
             let row = self.rows.get(&version).cloned();
             ReplicaChange {
                 removed: row.is_none(),
@@ -286,7 +304,8 @@ mod tests {
             &version(number),
             format!("id{number}"),
             ReplicaDetails::default(),
-            ("rule", 7),
+            "rule",
+            7,
         )
     }
 

@@ -102,10 +102,12 @@ impl Task<'_> {
             {
                 continue;
             }
-            let source = found.row().filter(|_| !replica.is_original);
-            match source.and_then(|row| replication::rule_for(rules, &self.link.row.arn, row)) {
-                Some(rule) => self.note_loss(&version, rule, LOST),
-                None => self.history.remove(&version),
+            match found
+                .row()
+                .and_then(|row| replication::rule_for(rules, &self.link.row.arn, row))
+            {
+                Some(rule) if !replica.is_original => self.note_loss(&version, rule, LOST),
+                _ => self.history.remove(&version),
             }
         }
         Ok(())

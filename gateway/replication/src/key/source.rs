@@ -159,7 +159,8 @@ impl Task<'_> {
             if !page.truncated {
                 return Ok(versions);
             }
-            (query.after_key, query.after_version) = (page.next_key, Some(page.next_version));
+            query.after_key = page.next_key;
+            query.after_version = Some(page.next_version);
             query.limit = LIST_KEYS_MAX;
         }
     }

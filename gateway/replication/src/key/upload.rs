@@ -57,7 +57,7 @@ pub(crate) fn rule_headers(headers: &mut HeaderMap, rule: &ReplicationRule, has_
     if let Some(class) = rule.storage_class() {
         set(headers, STORAGE_CLASS, class);
     }
-    if let Some(key) = rule.kms_key().filter(|_| has_kms_key) {
+    if has_kms_key && let Some(key) = rule.kms_key() {
         set(headers, ENCRYPTION, "aws:kms");
         set(headers, "x-amz-server-side-encryption-aws-kms-key-id", key);
     }
@@ -222,10 +222,10 @@ impl Task<'_> {
             ..remote::call(Method::PUT, self.key.as_str(), &[])
         };
         // What was found holds a session, which must not wait for a place.
-        let found = source
-            .found
-            .take()
-            .filter(|_| source.row.length <= tuning::WHOLE_LEN_MAX);
+        if source.row.length > tuning::WHOLE_LEN_MAX {
+            source.found = None;
+        }
+        let found = source.found.take();
         self.send_range(source, found, 0..source.row.length, put)
             .await
     }
@@ -265,7 +265,8 @@ impl Task<'_> {
         range: Range<u64>,
         mut call: Call,
     ) -> Result<Answer, Fault> {
-        let (remote, length) = (self.link.remote(Some(source.rule)), range.end - range.start);
+        let remote = self.link.remote(Some(source.rule));
+        let length = range.end - range.start;
         let is_long = length > tuning::WHOLE_LEN_MAX;
         let _place = if is_long {
             remote.line.stream().await
@@ -278,7 +279,8 @@ impl Task<'_> {
             |name: &str| name == "content-md5" || Algorithm::from_header(name).is_some();
         // Each body gets a digest: the signature does not protect a long one, and stores demand one for locked objects.
         if !call.headers.keys().any(|name| is_digest(name.as_str())) {
-            let (mut body, mut md5) = (self.read(source, None, &range).await?, Md5::new());
+            let mut body = self.read(source, None, &range).await?;
+            let mut md5 = Md5::new();
             while let Some(piece) = body.try_next().await.map_err(unread)? {
                 md5.update(&piece);
             }
@@ -347,7 +349,8 @@ impl Task<'_> {
         source: &Source<'_>,
         headers: HeaderMap,
     ) -> Result<(String, Vec<StoredPart>), Fault> {
-        let (remote, key) = (self.link.remote(Some(source.rule)), self.key.as_str());
+        let remote = self.link.remote(Some(source.rule));
+        let key = self.key.as_str();
         let begun = self
             .history
             .row(source.version())
@@ -373,7 +376,7 @@ impl Task<'_> {
         // An upload without an algorithm gets a CRC-64/NVME of the whole object.
         let is_usual = |one: &ObjectChecksum| one.checksum.algorithm() == Algorithm::Crc64Nvme;
         let checksum = checksum(source).filter(|one| has_checksums || is_usual(one));
-        if let Some(checksum) = checksum.as_ref().filter(|_| has_checksums) {
+        if has_checksums && let Some(checksum) = checksum.as_ref() {
             set(
                 &mut headers,
                 "x-amz-checksum-algorithm",
@@ -383,9 +386,10 @@ impl Task<'_> {
         }
         let (upload, there) = self.begin_upload(source, headers).await?;
         // An upload that gets on between its interruptions has not failed.
-        if there.len() > std::mem::replace(&mut self.parts, there.len()) {
+        if there.len() > self.parts {
             self.strikes = 0;
         }
+        self.parts = there.len();
         let sent: Vec<_> = parts
             .iter()
             .map(|part| self.upload_part(source, &upload, part, &there))

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::S3Error;
@@ -23,8 +22,8 @@ use crate::tuning;
 pub(super) struct Retry {
     /// The requests that it serves.
     pub(super) serves: u64,
-    /// The key and the version after which the next page begins, unless the last one was read.
-    pub(super) next: Option<(Bytes, Bytes)>,
+    /// The failure after which the next page begins, unless the last one was read.
+    pub(super) next: Option<wire::Replica>,
 }
 
 /// Reads the changes of a bucket until there is a gap, or nobody wants them any more.
@@ -97,7 +96,8 @@ impl Turn<'_> {
         }
         if walk.is_done() {
             // Clients may have deleted versions since the pass began.
-            (pass.total_versions, pass.total_bytes) = (pass.versions, pass.bytes);
+            pass.total_versions = pass.versions;
+            pass.total_bytes = pass.bytes;
             pass.ended_ms = service.clock.wall();
             self.walk = None;
         }
@@ -111,18 +111,21 @@ impl Turn<'_> {
         };
         let open = self.window.retries();
         match retry.next.clone() {
-            Some((key, after)) if open < tuning::WALKED => {
+            Some(last) if open < tuning::WALKED => {
                 let query = wire::ListReplicas {
                     destination: self.link.row.id.clone(),
-                    key,
-                    after,
+                    key: last.key,
+                    after: last.version,
                     failed: true,
                     limit: limits::LIST_KEYS_MAX,
                 };
                 let page = self.link.service.path.metadata.replicas(query).await;
                 let page = page.map_err(error::of_query)?;
-                let last = page.replicas.last().filter(|_| page.truncated);
-                retry.next = last.map(|last| (last.key.clone(), last.version.clone()));
+                retry.next = if page.truncated {
+                    page.replicas.last().cloned()
+                } else {
+                    None
+                };
                 for failed in &page.replicas {
                     self.window.retry(&failed.key, &failed.version);
                 }
@@ -145,11 +148,12 @@ impl Turn<'_> {
             .clock
             .wall()
             .saturating_sub(tuning::THRESHOLD_MS);
-        let (rules, reported) = (self.link.rules(), self.progress.reported.0.clone());
+        let rules = self.link.rules();
+        let reported = self.progress.reported.bytes.clone();
         for change in self.window.overdue(&reported, before_ms) {
             let rule = rules.rule_for_key(&self.link.row.arn, &change.key);
-            let rule = rule.filter(|_| is_write(change) && change.replica_of.is_none());
-            if let Some(rule) = rule.filter(|rule| rule.reports_delays()) {
+            let is_own_write = is_write(change) && change.replica_of.is_none();
+            if is_own_write && let Some(rule) = rule.filter(|rule| rule.reports_delays()) {
                 self.unsaved
                     .push_back(Report::Event(Box::new(wire::ChangeRecord {
                         event: ChangeEvent::ReplicationMissedThreshold.into(),
@@ -157,7 +161,9 @@ impl Turn<'_> {
                         ..change.clone()
                     })));
             }
-            self.progress.reported = Position(change.position.clone());
+            self.progress.reported = Position {
+                bytes: change.position.clone(),
+            };
         }
     }
 }

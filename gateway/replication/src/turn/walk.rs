@@ -42,9 +42,10 @@ impl Walk {
 
     /// Returns the query for the next page, if there is room for it.
     pub(super) fn next_page(&self) -> Option<ListVersions> {
-        self.next
-            .clone()
-            .filter(|_| self.open.len() < tuning::WALKED)
+        if self.open.len() >= tuning::WALKED {
+            return None;
+        }
+        self.next.clone()
     }
 
     /// Adds a page. Returns the keys whose versions are all listed now.
@@ -53,21 +54,19 @@ impl Walk {
         for version in page.versions {
             complete.extend(self.begun.take_if(|(key, _)| *key != version.key));
             let (_, listed) = self.begun.get_or_insert((version.key, Listed::default()));
-            if version.version <= pass.until.0 {
+            if version.version <= pass.until.bytes {
                 listed.versions += 1;
                 listed.bytes += version.length;
             }
         }
-        self.next = self
-            .next
-            .take()
-            .filter(|_| page.truncated)
-            .map(|query| ListVersions {
-                after_key: page.next_key,
-                after_version: Some(page.next_version),
-                ..query
-            });
-        complete.extend(self.begun.take_if(|_| !page.truncated));
+        if !page.truncated {
+            self.next = None;
+            complete.extend(self.begun.take());
+        }
+        if let Some(query) = &mut self.next {
+            query.after_key = page.next_key;
+            query.after_version = Some(page.next_version);
+        }
         let keys = complete.iter().map(|(key, _)| key.clone()).collect();
         self.open.extend(complete);
         keys
@@ -115,7 +114,9 @@ mod tests {
     #[test]
     fn each_version_from_before_the_pass_is_counted_once_when_all_keys_up_to_its_own_are_done() {
         let mut pass = Pass {
-            until: Position(vec![5].into()),
+            until: Position {
+                bytes: vec![5].into(),
+            },
             ..Pass::default()
         };
         let mut walk = Walk::new(1, &pass);

@@ -75,12 +75,19 @@ impl Work {
     }
 }
 
+/// A change that is not dealt with, and the place before it.
+#[derive(Debug)]
+struct OpenChange {
+    before: Mark,
+    change: Arc<ChangeRecord>,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Window {
     /// The place after the last change that was read.
     read: Mark,
-    /// The open changes by their positions, each with the place before it.
-    open: BTreeMap<Bytes, (Mark, Arc<ChangeRecord>)>,
+    /// The open changes by their positions.
+    open: BTreeMap<Bytes, OpenChange>,
     waiting: BTreeMap<Bytes, Work>,
     running: BTreeMap<Bytes, Work>,
     /// The keys that have begun to wait and do not run, in this order.
@@ -103,9 +110,10 @@ impl Window {
 
     /// Returns the place up to which all changes are dealt with.
     pub(super) fn done(&self) -> &Mark {
-        let oldest = self.open.values().next();
-        let oldest = oldest.filter(|_| !planted(Bug::PositionBeforeReplica));
-        oldest.map_or(&self.read, |(before, _)| before)
+        match self.open.values().next() {
+            Some(oldest) if !planted(Bug::PositionBeforeReplica) => &oldest.before,
+            _ => &self.read,
+        }
     }
 
     pub(super) fn open_changes(&self) -> usize {
@@ -149,7 +157,8 @@ impl Window {
                 work.created.insert(change.version.clone());
             }
             work.name(&change.version, change.replica_of.as_ref());
-            self.open.insert(change.position.clone(), (before, change));
+            self.open
+                .insert(change.position.clone(), OpenChange { before, change });
         }
     }
 
@@ -214,7 +223,7 @@ impl Window {
         let later = self
             .open
             .range::<Bytes, _>((Bound::Excluded(after), Bound::Unbounded));
-        let later = later.map(|(_, (_, change))| change.as_ref());
+        let later = later.map(|(_, open)| open.change.as_ref());
         later.take_while(move |change| change.time_ms < before_ms)
     }
 }
@@ -280,7 +289,8 @@ mod tests {
     #[test]
     fn a_change_of_a_client_among_those_of_another_store_is_not_an_echo() {
         let mut work = Work::default();
-        let (version, far) = (Bytes::from_static(b"1"), "far".to_owned());
+        let version = Bytes::from_static(b"1");
+        let far = "far".to_owned();
         work.name(&version, Some(&far));
         assert_eq!(work.named[&version].as_ref(), Some(&far));
         work.name(&version, None);
