@@ -23,10 +23,10 @@ use cairn_wire::metadata::Versioning;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http::{HeaderMap, Method};
 
-use crate::fault::Fault;
+use crate::fault::CopyFault;
 use crate::key::rule_headers;
-use crate::line::{Line, Loopback};
-use crate::remote::{self, Permit, Remote};
+use crate::line::{Loopback, StoreLine};
+use crate::remote::{self, RemoteBucket, SendPermit};
 use crate::{Replicator, tuning, versioning};
 
 /// The name of the test object, after the prefix of its rule.
@@ -114,13 +114,13 @@ fn refused(rule: &ReplicationRule, why: impl std::fmt::Display) -> S3Error {
 }
 
 /// Returns the error for a step of the test.
-fn failed(rule: &ReplicationRule, step: &str, fault: &Fault) -> S3Error {
+fn failed(rule: &ReplicationRule, step: &str, fault: &CopyFault) -> S3Error {
     refused(rule, format_args!("{step} has failed with {fault}"))
 }
 
 /// Checks that a rule can copy the new objects of its bucket.
 async fn test(
-    remote: &Remote<'_>,
+    remote: &RemoteBucket<'_>,
     rule: &ReplicationRule,
     source: &SourceDefaults,
 ) -> Result<(), S3Error> {
@@ -155,7 +155,7 @@ async fn test(
 
 /// Sends, finds and deletes a test object.
 async fn send_test_object(
-    remote: &Remote<'_>,
+    remote: &RemoteBucket<'_>,
     rule: &ReplicationRule,
     object: TestObject,
 ) -> Result<(), S3Error> {
@@ -324,7 +324,7 @@ impl Replicator {
         gateway: &Arc<dyn Loopback>,
         access: &BucketAccess,
         rule: &ReplicationRule,
-    ) -> Result<Arc<Line>, S3Error> {
+    ) -> Result<Arc<StoreLine>, S3Error> {
         let Some(name) = DestinationBucket::parse(rule.arn()).and_then(|named| named.target) else {
             if rule.arn() == DestinationBucket::arn_of(&access.bucket().name) {
                 return Err(refused(
@@ -348,12 +348,12 @@ impl Replicator {
     async fn test_rule(
         &self,
         rule: &ReplicationRule,
-        line: Arc<Line>,
+        line: Arc<StoreLine>,
         source: &SourceDefaults,
     ) -> Result<(), S3Error> {
         let clock = &self.service.clock;
-        let permit = Permit::new(clock, Duration::MAX);
-        let remote = Remote {
+        let permit = SendPermit::new(clock, Duration::MAX);
+        let remote = RemoteBucket {
             line,
             permit: &permit,
             bucket: DestinationBucket::parse(rule.arn()).map_or("", |named| named.bucket),

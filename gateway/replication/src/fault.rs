@@ -28,7 +28,7 @@ const PASSING: [&str; 7] = [
 
 /// What follows from a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum FaultKind {
     /// A store is busy or full. The version waits for as long as this takes.
     Busy,
     /// The version is tried again, and listed as failed if other requests succeed in the meantime.
@@ -41,8 +41,8 @@ pub(crate) enum Kind {
 
 /// Why a version was not copied.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Fault {
-    pub(crate) kind: Kind,
+pub(crate) struct CopyFault {
+    pub(crate) kind: FaultKind,
     /// The code of S3.
     pub(crate) code: String,
     pub(crate) message: String,
@@ -50,8 +50,8 @@ pub(crate) struct Fault {
     pub(crate) status: u16,
 }
 
-impl Fault {
-    pub(crate) fn new(kind: Kind, code: &str, message: &str) -> Self {
+impl CopyFault {
+    pub(crate) fn new(kind: FaultKind, code: &str, message: &str) -> Self {
         let cut = |text: &str| {
             let printable = text
                 .chars()
@@ -69,12 +69,12 @@ impl Fault {
     /// Describes a request without an answer.
     pub(crate) fn unanswered(why: &str) -> Self {
         let message = format!("The destination cannot be reached: {why}");
-        Self::new(Kind::Passing, "ServiceUnavailable", &message)
+        Self::new(FaultKind::Passing, "ServiceUnavailable", &message)
     }
 
     /// Describes a destination that does not keep versions.
     pub(crate) fn not_versioned(message: &str) -> Self {
-        Self::new(Kind::Refused, NOT_VERSIONED, message)
+        Self::new(FaultKind::Refused, NOT_VERSIONED, message)
     }
 
     /// Describes a refusal by the destination.
@@ -90,13 +90,13 @@ impl Fault {
         let code = element(&answer.body, "Code").unwrap_or_else(reason);
         let told = element(&answer.body, "Message").unwrap_or_default();
         let kind = match status {
-            429 | 503 | 507 => Kind::Busy,
-            _ if code.contains("Quota") || code.contains("StorageFull") => Kind::Busy,
-            501 => Kind::Refused,
+            429 | 503 | 507 => FaultKind::Busy,
+            _ if code.contains("Quota") || code.contains("StorageFull") => FaultKind::Busy,
+            501 => FaultKind::Refused,
             // The completion of an upload can fail after its status was sent.
-            200..300 | 408 | 500.. => Kind::Passing,
-            _ if PASSING.contains(&code.as_str()) => Kind::Passing,
-            _ => Kind::Refused,
+            200..300 | 408 | 500.. => FaultKind::Passing,
+            _ if PASSING.contains(&code.as_str()) => FaultKind::Passing,
+            _ => FaultKind::Refused,
         };
         let message = format!("The destination answered with the status {status}. {told}");
         Self {
@@ -106,27 +106,27 @@ impl Fault {
     }
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for CopyFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.code, self.message)
     }
 }
 
-impl From<S3Error> for Fault {
+impl From<S3Error> for CopyFault {
     /// Describes a version that cannot be read.
     fn from(error: S3Error) -> Self {
         let kind = match error.status() {
-            500.. => Kind::Passing,
-            _ => Kind::Refused,
+            500.. => FaultKind::Passing,
+            _ => FaultKind::Refused,
         };
         let message = format!("The source cannot be read. {}", error.message());
         Self::new(kind, error.code().as_str(), &message)
     }
 }
 
-impl From<QueryError> for Fault {
+impl From<QueryError> for CopyFault {
     fn from(error: QueryError) -> Self {
-        Self::new(Kind::Busy, "ServiceUnavailable", &error.to_string())
+        Self::new(FaultKind::Busy, "ServiceUnavailable", &error.to_string())
     }
 }
 
@@ -137,19 +137,19 @@ mod tests {
     #[test]
     fn only_a_refusal_of_the_version_itself_is_final() {
         for (status, code, expected) in [
-            (503, "SlowDown", Kind::Busy),
-            (507, "XMinioStorageFull", Kind::Busy),
-            (403, "QuotaExceeded", Kind::Busy),
-            (400, "XMinioAdminBucketQuotaExceeded", Kind::Busy),
-            (500, "InternalError", Kind::Passing),
-            (200, "InternalError", Kind::Passing),
-            (400, "RequestTimeout", Kind::Passing),
-            (404, "NoSuchUpload", Kind::Passing),
-            (403, "AccessDenied", Kind::Refused),
-            (501, "NotImplemented", Kind::Refused),
-            (301, "PermanentRedirect", Kind::Refused),
+            (503, "SlowDown", FaultKind::Busy),
+            (507, "XMinioStorageFull", FaultKind::Busy),
+            (403, "QuotaExceeded", FaultKind::Busy),
+            (400, "XMinioAdminBucketQuotaExceeded", FaultKind::Busy),
+            (500, "InternalError", FaultKind::Passing),
+            (200, "InternalError", FaultKind::Passing),
+            (400, "RequestTimeout", FaultKind::Passing),
+            (404, "NoSuchUpload", FaultKind::Passing),
+            (403, "AccessDenied", FaultKind::Refused),
+            (501, "NotImplemented", FaultKind::Refused),
+            (301, "PermanentRedirect", FaultKind::Refused),
         ] {
-            let fault = Fault::of_answer(&Answer {
+            let fault = CopyFault::of_answer(&Answer {
                 status: status.try_into().unwrap(),
                 body: format!("<Error><Code>{code}</Code><Message>a\nb</Message></Error>").into(),
                 ..Answer::default()

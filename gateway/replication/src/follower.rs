@@ -11,30 +11,30 @@ use cairn_objects::S3Error;
 use cairn_service::changes::ChangeReader;
 use cairn_wire::metadata as wire;
 
-use crate::progress::Progress;
-use crate::replicator::Runner;
-use crate::rows::{self, Look};
+use crate::progress::StoredProgress;
+use crate::replicator::GatewayRunner;
+use crate::rows::{self, DestinationSnapshot};
 use crate::tuning;
-use crate::turn::{End, Mark, Turn};
+use crate::turn::{DestinationTurn, LogMark, TurnEnd};
 
 struct Follower<'a> {
-    runner: &'a Runner,
+    runner: &'a GatewayRunner,
     /// The revision of the row, and when it was first seen.
     revision: Bytes,
     revision_seen_at: Duration,
     /// The end of the log when the destination last had nothing to do.
-    quiet: Mark,
+    quiet: LogMark,
     /// The session of the last turn. One that has ended with an error has not released the destination.
     session: u64,
 }
 
 /// Follows a destination until its rows are gone or the gateway stops.
-pub(crate) async fn follow(runner: Arc<Runner>, row: wire::Destination) {
+pub(crate) async fn follow(runner: Arc<GatewayRunner>, row: wire::Destination) {
     let mut follower = Follower {
         runner: &runner,
         revision: Bytes::new(),
         revision_seen_at: Duration::ZERO,
-        quiet: Mark::default(),
+        quiet: LogMark::default(),
         session: 0,
     };
     while !runner.is_stopping() {
@@ -57,29 +57,29 @@ impl Follower<'_> {
         let runner = self.runner;
         let service = &self.runner.replicator.service;
         let mut news = runner.replicator.news.subscribe();
-        let Some(look) = rows::one(service, row.bucket, &row.id).await? else {
+        let Some(snapshot) = rows::one(service, row.bucket, &row.id).await? else {
             return Ok(false);
         };
-        if look.row.removed {
+        if snapshot.row.removed {
             rows::forget(service, row).await?;
             return Ok(false);
         }
         let now = service.clock.monotonic();
-        if look.row.revision != self.revision {
-            self.revision = look.row.revision.clone();
+        if snapshot.row.revision != self.revision {
+            self.revision = snapshot.row.revision.clone();
             self.revision_seen_at = now;
         }
         let unchanged = now.saturating_sub(self.revision_seen_at);
-        let is_held_by_another = look.row.session != 0 && look.row.session != self.session;
+        let is_held_by_another = snapshot.row.session != 0 && snapshot.row.session != self.session;
         if is_held_by_another && unchanged < tuning::LAPSE {
             runner.rest(tuning::RENEW).await;
             return Ok(true);
         }
-        if look.end.changes == look.reading.changes {
-            self.quiet = Mark::of(&look.end);
+        if snapshot.end.changes == snapshot.reading.changes {
+            self.quiet = LogMark::of(&snapshot.end);
         }
-        if !self.has_work(&look, unchanged).await? {
-            let mut reader = ChangeReader::of_bucket(row.bucket, look.end.position);
+        if !self.has_work(&snapshot, unchanged).await? {
+            let mut reader = ChangeReader::of_bucket(row.bucket, snapshot.end.position);
             tokio::select! {
                 biased;
                 () = runner.rest(tuning::IDLE) => {}
@@ -88,47 +88,50 @@ impl Follower<'_> {
             }
             return Ok(true);
         }
-        let begin = self.begin(&look);
-        let end = match Turn::new(runner, look, begin).await? {
+        let begin = self.begin(&snapshot);
+        let end = match DestinationTurn::new(runner, snapshot, begin).await? {
             Some(mut turn) => {
                 let end = turn.run().await;
                 self.session = turn.session();
                 end?
             }
-            None => End::Lost,
+            None => TurnEnd::Lost,
         };
         match end {
-            End::Idle => {}
-            End::Stuck => runner.rest(tuning::YIELD).await,
-            End::Lost => runner.rest(tuning::PAUSE).await,
+            TurnEnd::Idle => {}
+            TurnEnd::Stuck => runner.rest(tuning::YIELD).await,
+            TurnEnd::Lost => runner.rest(tuning::PAUSE).await,
         }
         Ok(true)
     }
 
-    async fn has_work(&self, look: &Look, unchanged: Duration) -> Result<bool, S3Error> {
+    async fn has_work(
+        &self,
+        snapshot: &DestinationSnapshot,
+        unchanged: Duration,
+    ) -> Result<bool, S3Error> {
         let service = &self.runner.replicator.service;
-        let mut progress = Progress::of(look);
+        let mut progress = StoredProgress::of(snapshot);
         let is_stale =
-            unchanged >= tuning::STORE_EVERY && look.end.position != look.reading.position;
-        if look.end.changes != look.reading.changes
-            || look.row.session != 0
+            unchanged >= tuning::STORE_EVERY && snapshot.end.position != snapshot.reading.position;
+        if snapshot.end.changes != snapshot.reading.changes
+            || snapshot.row.session != 0
             || is_stale
             || progress.open_pass().is_some()
-            || progress.wants_retry(look, service.clock.wall())
+            || progress.wants_retry(snapshot, service.clock.wall())
         {
             return Ok(true);
         }
-        let rules = rows::rules(service, &look.row).await?;
-        Ok(
-            rules
-                .is_some_and(|(_, rules)| progress.plan_pass(look, &rules, &look.reading.position)),
-        )
+        let rules = rows::rules(service, &snapshot.row).await?;
+        Ok(rules.is_some_and(|(_, rules)| {
+            progress.plan_pass(snapshot, &rules, &snapshot.reading.position)
+        }))
     }
 
     /// Returns where a turn begins to read. It need not read the changes of other buckets that it has seen go by.
-    fn begin(&self, look: &Look) -> Mark {
-        let stored = Mark::of(&look.reading);
-        let is_later = (&stored.position..=&look.end.position).contains(&&self.quiet.position);
+    fn begin(&self, snapshot: &DestinationSnapshot) -> LogMark {
+        let stored = LogMark::of(&snapshot.reading);
+        let is_later = (&stored.position..=&snapshot.end.position).contains(&&self.quiet.position);
         if is_later && self.quiet.changes == stored.changes {
             self.quiet.clone()
         } else {

@@ -29,12 +29,12 @@ use cairn_service::replication::{self, replica_of};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::{ChangeEvent, EncryptionMode};
 
-use self::history::History;
+use self::history::KeyHistory;
 use self::repair::KeyRepair;
-use self::source::Source;
-use crate::fault::{Fault, Kind};
-use crate::link::{Link, Report};
-use crate::progress::Existing;
+use self::source::SourceVersion;
+use crate::fault::{CopyFault, FaultKind};
+use crate::link::{DestinationLink, TaskReport};
+use crate::progress::ExistingVersions;
 use crate::tuning;
 
 pub(crate) use self::adopt::is_copy;
@@ -42,7 +42,7 @@ pub(crate) use self::upload::rule_headers;
 
 /// What is to be done for a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Order {
+pub(crate) struct KeyOrder {
     pub(crate) key: Bytes,
     /// The versions that changes or failures name. If another store has made all of these changes, it is named too.
     pub(crate) named: BTreeMap<Bytes, Option<String>>,
@@ -51,7 +51,7 @@ pub(crate) struct Order {
     /// All versions after this position are copied too.
     pub(crate) after: Option<Bytes>,
     /// Which older ones are.
-    pub(crate) existing: Existing,
+    pub(crate) existing: ExistingVersions,
     /// Whether versions that have a replica are compared with it even if nothing names them.
     pub(crate) is_thorough: bool,
     /// If the key is repaired first: the position at which the repair has begun.
@@ -63,11 +63,11 @@ pub(crate) struct Order {
 }
 
 /// The work on a key.
-struct Task<'a> {
-    link: &'a Link,
+struct KeyTask<'a> {
+    link: &'a DestinationLink,
     key: ObjectKey,
-    order: Order,
-    history: History,
+    order: KeyOrder,
+    history: KeyHistory,
     /// Is set while the key is repaired.
     repair: Option<KeyRepair>,
     /// The versions that are not dealt with yet, once they are known.
@@ -81,14 +81,14 @@ struct Task<'a> {
 }
 
 /// Works on a key until each version has arrived or is listed as failed.
-pub(crate) async fn update(link: Arc<Link>, order: Order) {
+pub(crate) async fn update(link: Arc<DestinationLink>, order: KeyOrder) {
     let name = order.key.clone();
     let key = String::from_utf8(name.to_vec()).ok();
     if let Some(key) = key.and_then(|key| ObjectKey::parse(key).ok()) {
-        let mut task = Task {
+        let mut task = KeyTask {
             link: &link,
             key,
-            history: History::new(name.clone()),
+            history: KeyHistory::new(name.clone()),
             repair: order.repair_until.clone().map(KeyRepair::new),
             order,
             open: None,
@@ -103,7 +103,7 @@ pub(crate) async fn update(link: Arc<Link>, order: Order) {
             task.run().await;
         }
     }
-    link.report(Report::Done(name));
+    link.report(TaskReport::Done(name));
 }
 
 /// Returns the rule that leaves out a version only because it names no KMS key for the replica.
@@ -120,12 +120,12 @@ pub(crate) fn rule_without_kms_key<'r>(
     replication::rule_for(rules, arn, &unencrypted)
 }
 
-impl Task<'_> {
+impl KeyTask<'_> {
     /// Makes attempts until one succeeds.
     async fn run(&mut self) {
         let mut pause = tuning::PAUSE;
         while let Err(fault) = self.attempt().await {
-            self.link.report(Report::Trouble {
+            self.link.report(TaskReport::Trouble {
                 key: self.order.key.clone(),
                 why: fault.to_string(),
             });
@@ -136,7 +136,7 @@ impl Task<'_> {
         }
     }
 
-    async fn attempt(&mut self) -> Result<(), Fault> {
+    async fn attempt(&mut self) -> Result<(), CopyFault> {
         let line = self.link.line();
         let _lane = line.lane().await;
         let rules = self.link.rules();
@@ -185,7 +185,7 @@ impl Task<'_> {
     /// successor would finish the work.
     fn publish(&mut self) {
         for change in self.history.take_changes() {
-            self.link.report(Report::Replica(Box::new(change)));
+            self.link.report(TaskReport::Replica(Box::new(change)));
         }
     }
 
@@ -195,7 +195,7 @@ impl Task<'_> {
         rules: &'r Replication,
         version: &Bytes,
         keeps: bool,
-    ) -> Result<Option<Source<'r>>, Fault> {
+    ) -> Result<Option<SourceVersion<'r>>, CopyFault> {
         let (access, found) = self.link.find(&self.key, version).await?;
         let Some(row) = found.row() else {
             self.forget(version).await?;
@@ -210,11 +210,11 @@ impl Task<'_> {
             return Ok(None);
         };
         // Only an operator decides that a lost replica is sent again.
-        let sends_lost = self.repair.is_some() || self.order.existing == Existing::All;
+        let sends_lost = self.repair.is_some() || self.order.existing == ExistingVersions::All;
         if self.history.is_lost(version) && !sends_lost {
             return Ok(None);
         }
-        let mut source = Source::new(row, rule);
+        let mut source = SourceVersion::new(row, rule);
         if self.history.replica(version).is_some() {
             let followed = self.follow(&source).await;
             self.settle(&source, followed).await?;
@@ -227,7 +227,7 @@ impl Task<'_> {
             let message = "The version is encrypted with a key of the client (SSE-C), which Cairn does not have.";
             self.fail(
                 &source,
-                &Fault::new(Kind::Permanent, "SSECNotReplicable", message),
+                &CopyFault::new(FaultKind::Permanent, "SSECNotReplicable", message),
             );
             return Ok(None);
         }
@@ -242,15 +242,15 @@ impl Task<'_> {
             || order.named.contains_key(version) && *version > self.link.row.id
             || order.after.as_ref().is_some_and(|after| version > after)
             || self.repair.is_some() && (*version > self.link.row.id || rule.copies_existing())
-            || order.existing == Existing::All
-            || order.existing == Existing::ByRule && rule.copies_existing()
+            || order.existing == ExistingVersions::All
+            || order.existing == ExistingVersions::ByRule && rule.copies_existing()
     }
 
     /// Counts a version that is left out, when it is new or a pass reaches it. Its later changes do not count.
     fn note_skipped(&self, version: &Bytes, rule: &ReplicationRule) {
         let is_due = self.order.created.contains(version) || self.order.is_thorough;
         if is_due && self.is_wanted(version, rule) && self.history.replica(version).is_none() {
-            self.link.report(Report::Skipped(rule.id().to_owned()));
+            self.link.report(TaskReport::Skipped(rule.id().to_owned()));
         }
     }
 
@@ -266,7 +266,7 @@ impl Task<'_> {
         self.history.give_up(version);
     }
 
-    async fn send(&mut self, source: &mut Source<'_>) -> Result<(), Fault> {
+    async fn send(&mut self, source: &mut SourceVersion<'_>) -> Result<(), CopyFault> {
         if let Some(origin) = replica_of(&source.row) {
             let is_origin = self.link.is_origin(origin);
             if self.adopt_original(source).await? {
@@ -288,7 +288,12 @@ impl Task<'_> {
     }
 
     /// Notes that a replica is the current version in the destination now.
-    fn note_arrival(&mut self, source: &Source<'_>, id: String, details: wire::ReplicaDetails) {
+    fn note_arrival(
+        &mut self,
+        source: &SourceVersion<'_>,
+        id: String,
+        details: wire::ReplicaDetails,
+    ) {
         let is_first = self.history.arrived(
             source.version(),
             id,
@@ -312,9 +317,9 @@ impl Task<'_> {
     /// Closes a version, after listing it if it has failed. Returns the fault if the version has to be tried again.
     async fn settle(
         &mut self,
-        source: &Source<'_>,
-        outcome: Result<(), Fault>,
-    ) -> Result<(), Fault> {
+        source: &SourceVersion<'_>,
+        outcome: Result<(), CopyFault>,
+    ) -> Result<(), CopyFault> {
         if let Err(fault) = outcome {
             if !self.is_final(source.rule, &fault).await {
                 return Err(fault);
@@ -327,19 +332,19 @@ impl Task<'_> {
     }
 
     /// Counts a fault, and returns whether further attempts are pointless.
-    async fn is_final(&mut self, rule: &ReplicationRule, fault: &Fault) -> bool {
+    async fn is_final(&mut self, rule: &ReplicationRule, fault: &CopyFault) -> bool {
         match fault.kind {
-            Kind::Busy => false,
-            Kind::Permanent => true,
-            Kind::Refused => self.link.works(rule).await,
-            Kind::Passing => {
+            FaultKind::Busy => false,
+            FaultKind::Permanent => true,
+            FaultKind::Refused => self.link.works(rule).await,
+            FaultKind::Passing => {
                 self.strikes += u32::from(self.link.works(rule).await);
                 self.strikes >= tuning::STRIKES
             }
         }
     }
 
-    fn fail(&mut self, source: &Source<'_>, fault: &Fault) {
+    fn fail(&mut self, source: &SourceVersion<'_>, fault: &CopyFault) {
         let version = source.version();
         let row = self.history.row(version);
         let is_untried =
@@ -357,7 +362,7 @@ impl Task<'_> {
             code: fault.code.clone(),
             message: fault.message.clone(),
             time_ms: self.link.service.clock.wall(),
-            is_permanent: fault.kind == Kind::Permanent,
+            is_permanent: fault.kind == FaultKind::Permanent,
         };
         if self.history.fail(source.version(), failure) && source.rule.reports_failures() {
             self.link
@@ -366,7 +371,7 @@ impl Task<'_> {
     }
 
     /// Sends the newest version once more if an older one was sent after it. S3 cannot put a version below another one.
-    async fn restore_current(&mut self, rules: &Replication) -> Result<(), Fault> {
+    async fn restore_current(&mut self, rules: &Replication) -> Result<(), CopyFault> {
         while let Some(version) = self.history.take_hidden() {
             self.open.get_or_insert_default().insert(version.clone());
             match self.look_at(rules, &version, true).await? {

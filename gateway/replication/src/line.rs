@@ -27,7 +27,7 @@ pub trait Loopback: Debug + Send + Sync {
 
 /// Who answers the requests.
 #[derive(Debug)]
-pub(crate) enum Endpoint {
+pub(crate) enum StoreEndpoint {
     Target(Box<Store>),
     Cluster(Arc<dyn Loopback>, Arc<User>),
 }
@@ -65,10 +65,10 @@ impl Bandwidth {
 
 /// The way to a store.
 #[derive(Debug)]
-pub(crate) struct Line {
+pub(crate) struct StoreLine {
     /// Whether the store gets no tags.
     pub(crate) omits_tags: bool,
-    endpoint: Endpoint,
+    endpoint: StoreEndpoint,
     clock: Arc<dyn Clock>,
     /// The bytes per second of the whole cluster, or 0 without a limit.
     limit: u64,
@@ -77,8 +77,8 @@ pub(crate) struct Line {
     streams: Semaphore,
 }
 
-impl Line {
-    pub(crate) fn new(endpoint: Endpoint, limit: Option<u64>, clock: &Arc<dyn Clock>) -> Self {
+impl StoreLine {
+    pub(crate) fn new(endpoint: StoreEndpoint, limit: Option<u64>, clock: &Arc<dyn Clock>) -> Self {
         // Stores close the connections of slow senders, so a narrow line is shared by fewer of them.
         let places = |most: usize, each: usize| {
             let fitting = limit.and_then(|limit| usize::try_from(limit).ok());
@@ -143,8 +143,8 @@ impl Line {
         }
         let answer = async {
             match &self.endpoint {
-                Endpoint::Target(store) => store.call(call).await,
-                Endpoint::Cluster(gateway, user) => gateway.call(user, call).await,
+                StoreEndpoint::Target(store) => store.call(call).await,
+                StoreEndpoint::Cluster(gateway, user) => gateway.call(user, call).await,
             }
         };
         tokio::select! {

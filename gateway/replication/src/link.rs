@@ -19,16 +19,16 @@ use http::HeaderMap;
 use tokio::sync::mpsc;
 
 use crate::configure::test_key;
-use crate::fault::Fault;
+use crate::fault::CopyFault;
 use crate::key::rule_headers;
-use crate::line::Line;
-use crate::remote::{Permit, Remote};
+use crate::line::StoreLine;
+use crate::remote::{RemoteBucket, SendPermit};
 use crate::tuning;
 use crate::versioning::VersioningGuard;
 
 /// What a task tells its turn. The turn stores them in this order.
 #[derive(Debug)]
-pub(crate) enum Report {
+pub(crate) enum TaskReport {
     /// A replica row has changed.
     Replica(Box<wire::ReplicaChange>),
     /// An event for the change log.
@@ -60,37 +60,37 @@ struct HealthTest {
 
 /// A destination while this gateway works on it.
 #[derive(Debug)]
-pub(crate) struct Link {
+pub(crate) struct DestinationLink {
     pub(crate) service: Arc<Service>,
     /// The row of the destination when the turn began.
     pub(crate) row: wire::Destination,
     /// An earlier turn may have sent versions up to this one without storing their rows.
     pub(crate) doubt: Bytes,
-    pub(crate) permit: Permit,
+    pub(crate) permit: SendPermit,
     versioning: VersioningGuard,
     source: BucketName,
     origin: Origin,
     rules: Mutex<Arc<Replication>>,
-    line: Mutex<Arc<Line>>,
-    reports: mpsc::UnboundedSender<Report>,
+    line: Mutex<Arc<StoreLine>>,
+    reports: mpsc::UnboundedSender<TaskReport>,
     health: tokio::sync::Mutex<Option<HealthTest>>,
 }
 
-impl Link {
+impl DestinationLink {
     pub(crate) fn new(
         service: &Arc<Service>,
         row: &wire::Destination,
         doubt: &Bytes,
         rules: Arc<Replication>,
-        line: Arc<Line>,
-        reports: mpsc::UnboundedSender<Report>,
+        line: Arc<StoreLine>,
+        reports: mpsc::UnboundedSender<TaskReport>,
     ) -> Result<Self, S3Error> {
         Ok(Self {
             service: Arc::clone(service),
             source: BucketName::parse(&row.bucket_name)?,
             row: row.clone(),
             doubt: doubt.max(&row.id).clone(),
-            permit: Permit::new(&service.clock, Duration::ZERO),
+            permit: SendPermit::new(&service.clock, Duration::ZERO),
             versioning: VersioningGuard::default(),
             origin: Origin {
                 user: Arc::new(User::cluster()),
@@ -107,19 +107,19 @@ impl Link {
         Arc::clone(&lock(&self.rules))
     }
 
-    pub(crate) fn line(&self) -> Arc<Line> {
+    pub(crate) fn line(&self) -> Arc<StoreLine> {
         Arc::clone(&lock(&self.line))
     }
 
     /// Replaces the rules and the line for all attempts that begin from now on.
-    pub(crate) fn update(&self, rules: Arc<Replication>, line: Arc<Line>) {
+    pub(crate) fn update(&self, rules: Arc<Replication>, line: Arc<StoreLine>) {
         *lock(&self.rules) = rules;
         *lock(&self.line) = line;
     }
 
     /// Returns the destination as a rule addresses it.
-    pub(crate) fn remote<'a>(&'a self, rule: Option<&'a ReplicationRule>) -> Remote<'a> {
-        Remote {
+    pub(crate) fn remote<'a>(&'a self, rule: Option<&'a ReplicationRule>) -> RemoteBucket<'a> {
+        RemoteBucket {
             line: self.line(),
             permit: &self.permit,
             bucket: DestinationBucket::parse(&self.row.arn).map_or("", |named| named.bucket),
@@ -132,7 +132,7 @@ impl Link {
         !origin.is_empty() && (origin == self.row.target || origin == self.row.arn)
     }
 
-    pub(crate) fn report(&self, report: Report) {
+    pub(crate) fn report(&self, report: TaskReport) {
         // Without a receiver the turn has ended, and this task is about to be aborted.
         self.reports.send(report).ok();
     }
@@ -142,7 +142,7 @@ impl Link {
         &self,
         key: &ObjectKey,
         version: &[u8],
-    ) -> Result<(BucketAccess, Found), Fault> {
+    ) -> Result<(BucketAccess, Found), CopyFault> {
         let version = RowVersion::from_bytes(version);
         let version = version.ok_or_else(|| S3Error::new(Code::InternalError))?;
         let request = Request {
@@ -160,12 +160,12 @@ impl Link {
     }
 
     /// Checks that the destination keeps versions. What was learnt before `since` does not count.
-    pub(crate) async fn require_versioning(&self, since: Duration) -> Result<(), Fault> {
+    pub(crate) async fn require_versioning(&self, since: Duration) -> Result<(), CopyFault> {
         self.versioning.require(&self.remote(None), since).await
     }
 
     /// Checks that the destination keeps versions at this moment.
-    pub(crate) async fn require_versioning_now(&self) -> Result<(), Fault> {
+    pub(crate) async fn require_versioning_now(&self) -> Result<(), CopyFault> {
         self.require_versioning(self.service.clock.monotonic())
             .await
     }

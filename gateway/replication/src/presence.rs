@@ -7,9 +7,9 @@ use cairn_s3::client::StoredVersion;
 use cairn_wire::metadata::Object;
 use http::Method;
 
-use crate::fault::Fault;
+use crate::fault::CopyFault;
 use crate::key::is_copy;
-use crate::remote::{self, Remote};
+use crate::remote::{self, RemoteBucket};
 
 /// A page of the versions in a destination, which saves a request for each of them. Stores sort keys differently and can
 /// have any number of other objects, so it proves nothing about a version that it lacks.
@@ -46,11 +46,11 @@ impl KnownVersions {
 /// Asks for the replica with this ID. `source` is `None` if it was deleted. The caller has listed the bucket, so a refusal
 /// is about the version.
 pub(crate) async fn has_replica(
-    remote: &Remote<'_>,
+    remote: &RemoteBucket<'_>,
     key: &str,
     id: &str,
     source: Option<&Object>,
-) -> Result<bool, Fault> {
+) -> Result<bool, CopyFault> {
     let mut head = remote::call(Method::HEAD, key, &[("versionId", id)]);
     remote::set(&mut head.headers, "x-amz-checksum-mode", "ENABLED");
     match remote.send(head).await {

@@ -7,7 +7,7 @@ use cairn_digest::Sha256;
 use cairn_objects::settings::Replication;
 use serde::{Deserialize, Serialize};
 
-use crate::rows::Look;
+use crate::rows::DestinationSnapshot;
 use crate::tuning;
 
 /// The room in the document for the counts of skipped versions.
@@ -16,11 +16,11 @@ const SKIPPED_LEN_MAX: usize = 2 << 10;
 /// A position in the change log, or a version. The document contains it in hexadecimal.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub(crate) struct Position {
+pub(crate) struct LogPosition {
     pub(crate) bytes: Bytes,
 }
 
-impl TryFrom<String> for Position {
+impl TryFrom<String> for LogPosition {
     type Error = hex::FromHexError;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
@@ -30,8 +30,8 @@ impl TryFrom<String> for Position {
     }
 }
 
-impl From<Position> for String {
-    fn from(position: Position) -> Self {
+impl From<LogPosition> for String {
+    fn from(position: LogPosition) -> Self {
         hex::encode(position.bytes)
     }
 }
@@ -39,7 +39,7 @@ impl From<Position> for String {
 /// Which of the versions from before a pass it copies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Existing {
+pub(crate) enum ExistingVersions {
     /// None of them.
     #[default]
     No,
@@ -52,17 +52,17 @@ pub(crate) enum Existing {
 /// A walk over all keys of the bucket, which copies existing objects, replaces a lost part of the change log, or repairs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Pass {
+pub(crate) struct BucketPass {
     /// All versions after this position are copied.
-    pub(crate) since: Position,
+    pub(crate) since: LogPosition,
     /// Which older ones are.
-    pub(crate) existing: Existing,
+    pub(crate) existing: ExistingVersions,
     /// Whether the changes after `since` are missing in the log.
     pub(crate) is_comparison: bool,
     /// Whether the destination is asked for each replica, and gets those that it lacks.
     pub(crate) is_repair: bool,
     /// The versions up to this position count as progress.
-    pub(crate) until: Position,
+    pub(crate) until: LogPosition,
     /// All keys up to this one are done.
     pub(crate) after: String,
     /// The versions that are done, with delete markers, and their length.
@@ -77,10 +77,10 @@ pub(crate) struct Pass {
     pub(crate) ended_ms: u64,
 }
 
-impl Pass {
+impl BucketPass {
     /// Returns whether the pass has a purpose besides a repair.
     pub(crate) fn copies(&self) -> bool {
-        self.is_comparison || self.existing != Existing::No
+        self.is_comparison || self.existing != ExistingVersions::No
     }
 
     /// Returns how long the rest takes at the speed so far, by versions or by bytes, whichever is longer.
@@ -96,7 +96,7 @@ impl Pass {
 
 /// What a rule copies in a second.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Rate {
+pub(crate) struct CopyRate {
     pub(crate) versions: u64,
     pub(crate) bytes: u64,
 }
@@ -104,9 +104,9 @@ pub(crate) struct Rate {
 /// The document.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Progress {
+pub(crate) struct StoredProgress {
     /// The last pass.
-    pub(crate) pass: Option<Pass>,
+    pub(crate) pass: Option<BucketPass>,
     /// Identifies the rules with `ExistingObjectReplication` for which a pass was begun.
     existing_rules: String,
     /// The requests to copy existing objects for which a pass was begun.
@@ -116,11 +116,11 @@ pub(crate) struct Progress {
     /// When the failures were last repeated, or when there were none.
     pub(crate) retried_ms: u64,
     /// Changes up to this position have had their event if they waited for too long.
-    pub(crate) reported: Position,
+    pub(crate) reported: LogPosition,
     /// Why versions wait.
     pub(crate) problem: Option<String>,
     /// The rates of the rules at work, by their IDs.
-    pub(crate) rates: BTreeMap<String, Rate>,
+    pub(crate) rates: BTreeMap<String, CopyRate>,
     /// The versions that rules have left out, by their IDs. Rules for which there is no room share the empty ID.
     pub(crate) skipped: BTreeMap<String, u64>,
 }
@@ -144,10 +144,10 @@ fn existing_rules(rules: &Replication, arn: &str) -> String {
     }
 }
 
-impl Progress {
+impl StoredProgress {
     /// Reads the document of a destination. A new one has none.
-    pub(crate) fn of(look: &Look) -> Self {
-        serde_json::from_slice(&look.reading.progress).unwrap_or_default()
+    pub(crate) fn of(snapshot: &DestinationSnapshot) -> Self {
+        serde_json::from_slice(&snapshot.reading.progress).unwrap_or_default()
     }
 
     pub(crate) fn to_bytes(&self) -> Bytes {
@@ -170,30 +170,30 @@ impl Progress {
     }
 
     /// Returns the pass that is under way.
-    pub(crate) fn open_pass(&self) -> Option<&Pass> {
+    pub(crate) fn open_pass(&self) -> Option<&BucketPass> {
         self.pass.as_ref().filter(|pass| pass.ended_ms == 0)
     }
 
     /// Begins a pass. It takes over the work of one that is under way.
     pub(crate) fn begin_pass(
         &mut self,
-        look: &Look,
+        snapshot: &DestinationSnapshot,
         since: &Bytes,
-        existing: Existing,
+        existing: ExistingVersions,
         is_comparison: bool,
     ) {
-        let mut pass = Pass {
-            since: Position {
+        let mut pass = BucketPass {
+            since: LogPosition {
                 bytes: since.clone(),
             },
             existing,
             is_comparison,
-            until: Position {
-                bytes: look.end.position.clone(),
+            until: LogPosition {
+                bytes: snapshot.end.position.clone(),
             },
-            total_versions: look.usage.versions + look.usage.delete_markers,
-            total_bytes: look.usage.bytes,
-            ..Pass::default()
+            total_versions: snapshot.usage.versions + snapshot.usage.delete_markers,
+            total_bytes: snapshot.usage.bytes,
+            ..BucketPass::default()
         };
         if let Some(open) = self.open_pass() {
             pass.since = pass.since.min(open.since.clone());
@@ -205,11 +205,16 @@ impl Progress {
     }
 
     /// Begins a pass that repairs, unless one is under way. Returns whether it has.
-    pub(crate) fn begin_repair(&mut self, look: &Look) -> bool {
+    pub(crate) fn begin_repair(&mut self, snapshot: &DestinationSnapshot) -> bool {
         if self.open_pass().is_some_and(|pass| pass.is_repair) {
             return false;
         }
-        self.begin_pass(look, &look.reading.position, Existing::No, false);
+        self.begin_pass(
+            snapshot,
+            &snapshot.reading.position,
+            ExistingVersions::No,
+            false,
+        );
         if let Some(pass) = &mut self.pass {
             pass.is_repair = true;
         }
@@ -218,27 +223,32 @@ impl Progress {
 
     /// Begins a pass if the rules or an operator ask for existing objects that no pass has looked for. Returns whether it
     /// has.
-    pub(crate) fn plan_pass(&mut self, look: &Look, rules: &Replication, position: &Bytes) -> bool {
-        let wanted = existing_rules(rules, &look.row.arn);
-        let existing = if look.row.copies > self.copies {
-            Existing::All
+    pub(crate) fn plan_pass(
+        &mut self,
+        snapshot: &DestinationSnapshot,
+        rules: &Replication,
+        position: &Bytes,
+    ) -> bool {
+        let wanted = existing_rules(rules, &snapshot.row.arn);
+        let existing = if snapshot.row.copies > self.copies {
+            ExistingVersions::All
         } else if !wanted.is_empty() && wanted != self.existing_rules {
-            Existing::ByRule
+            ExistingVersions::ByRule
         } else {
-            Existing::No
+            ExistingVersions::No
         };
         self.existing_rules = wanted;
-        self.copies = look.row.copies;
-        if existing != Existing::No {
-            self.begin_pass(look, position, existing, false);
+        self.copies = snapshot.row.copies;
+        if existing != ExistingVersions::No {
+            self.begin_pass(snapshot, position, existing, false);
         }
-        existing != Existing::No
+        existing != ExistingVersions::No
     }
 
     /// Returns whether the failures are to be repeated now.
-    pub(crate) fn wants_retry(&self, look: &Look, now_ms: u64) -> bool {
+    pub(crate) fn wants_retry(&self, snapshot: &DestinationSnapshot, now_ms: u64) -> bool {
         let is_due = now_ms >= self.retried_ms.saturating_add(tuning::RETRY_EVERY_MS);
-        look.row.retries > self.retries || is_due && look.failures() != 0
+        snapshot.row.retries > self.retries || is_due && snapshot.failures() != 0
     }
 }
 
@@ -256,40 +266,53 @@ mod tests {
 
     #[test]
     fn existing_objects_are_copied_once_for_each_filter_and_request() {
-        let mut progress = Progress::default();
-        let mut look = Look::default();
+        let mut progress = StoredProgress::default();
+        let mut snapshot = DestinationSnapshot::default();
         let at = Bytes::from_static(b"5");
-        assert!(!progress.plan_pass(&look, &rules("a", "Disabled"), &at));
-        assert!(progress.plan_pass(&look, &rules("a", "Enabled"), &at));
-        look.reading.progress = progress.to_bytes();
-        let mut progress = Progress::of(&look);
-        assert!(!progress.plan_pass(&look, &rules("a", "Enabled"), &at));
-        assert!(progress.plan_pass(&look, &rules("b", "Enabled"), &at));
-        look.row.copies = 1;
-        assert!(progress.plan_pass(&look, &rules("b", "Enabled"), &at));
-        assert_eq!(progress.open_pass().unwrap().existing, Existing::All);
+        assert!(!progress.plan_pass(&snapshot, &rules("a", "Disabled"), &at));
+        assert!(progress.plan_pass(&snapshot, &rules("a", "Enabled"), &at));
+        snapshot.reading.progress = progress.to_bytes();
+        let mut progress = StoredProgress::of(&snapshot);
+        assert!(!progress.plan_pass(&snapshot, &rules("a", "Enabled"), &at));
+        assert!(progress.plan_pass(&snapshot, &rules("b", "Enabled"), &at));
+        snapshot.row.copies = 1;
+        assert!(progress.plan_pass(&snapshot, &rules("b", "Enabled"), &at));
+        assert_eq!(
+            progress.open_pass().unwrap().existing,
+            ExistingVersions::All
+        );
     }
 
     #[test]
     fn a_new_pass_takes_over_the_work_of_an_open_one() {
-        let mut progress = Progress::default();
-        let look = Look::default();
-        progress.begin_pass(&look, &Bytes::from_static(b"3"), Existing::No, true);
-        progress.begin_pass(&look, &Bytes::from_static(b"7"), Existing::ByRule, false);
+        let mut progress = StoredProgress::default();
+        let snapshot = DestinationSnapshot::default();
+        progress.begin_pass(
+            &snapshot,
+            &Bytes::from_static(b"3"),
+            ExistingVersions::No,
+            true,
+        );
+        progress.begin_pass(
+            &snapshot,
+            &Bytes::from_static(b"7"),
+            ExistingVersions::ByRule,
+            false,
+        );
         let pass = progress.open_pass().unwrap();
         assert_eq!(
             (&pass.since.bytes[..], pass.existing, pass.is_comparison),
-            (&b"3"[..], Existing::ByRule, true)
+            (&b"3"[..], ExistingVersions::ByRule, true)
         );
     }
 
     #[test]
     fn the_end_is_estimated_by_versions_or_bytes_whichever_is_later() {
-        let mut pass = Pass {
+        let mut pass = BucketPass {
             total_versions: 100,
             total_bytes: 1_000,
             worked_ms: 10,
-            ..Pass::default()
+            ..BucketPass::default()
         };
         assert_eq!(pass.remaining_ms(), None);
         pass.versions = 50;

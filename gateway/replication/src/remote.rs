@@ -15,8 +15,8 @@ use cairn_s3::client::{Page, StoredVersion, parse_page};
 use cairn_world::{Clock, lock};
 use http::{HeaderMap, HeaderValue, Method};
 
-use crate::fault::{Fault, Kind};
-use crate::line::Line;
+use crate::fault::{CopyFault, FaultKind};
+use crate::line::StoreLine;
 
 /// The versions in the first page of a listing. Most keys have fewer, and the rest of a page belongs to other keys.
 const FIRST_PAGE: usize = 8;
@@ -25,7 +25,7 @@ const PAGE: usize = 1_000;
 
 /// What the requests for a destination have in common.
 #[derive(Debug)]
-pub(crate) struct Permit {
+pub(crate) struct SendPermit {
     pub(crate) clock: Arc<dyn Clock>,
     /// Until when requests may be sent, by the monotonic clock.
     pub(crate) until: Mutex<Duration>,
@@ -38,10 +38,10 @@ pub(crate) struct Permit {
 #[derive(Debug)]
 struct Pause {
     until: Duration,
-    cause: Fault,
+    cause: CopyFault,
 }
 
-impl Permit {
+impl SendPermit {
     pub(crate) fn new(clock: &Arc<dyn Clock>, until: Duration) -> Self {
         Self {
             clock: Arc::clone(clock),
@@ -59,7 +59,7 @@ impl Permit {
             .saturating_sub(self.clock.monotonic())
     }
 
-    fn pause_for(&self, wait: Duration, cause: &Fault) {
+    fn pause_for(&self, wait: Duration, cause: &CopyFault) {
         let until = self.clock.monotonic() + wait;
         let mut pause = lock(&self.pause);
         if pause.as_ref().is_none_or(|pause| pause.until < until) {
@@ -71,11 +71,15 @@ impl Permit {
     }
 
     /// Checks that a request may be sent now.
-    fn check(&self) -> Result<(), Fault> {
+    fn check(&self) -> Result<(), CopyFault> {
         let now = self.clock.monotonic();
         if now > *lock(&self.until) {
             let message = "The gateway has not stored its position for too long.";
-            return Err(Fault::new(Kind::Busy, "ServiceUnavailable", message));
+            return Err(CopyFault::new(
+                FaultKind::Busy,
+                "ServiceUnavailable",
+                message,
+            ));
         }
         match lock(&self.pause).as_ref() {
             Some(pause) if now < pause.until => Err(pause.cause.clone()),
@@ -86,9 +90,9 @@ impl Permit {
 
 /// A destination.
 #[derive(Clone, Debug)]
-pub(crate) struct Remote<'a> {
-    pub(crate) line: Arc<Line>,
-    pub(crate) permit: &'a Permit,
+pub(crate) struct RemoteBucket<'a> {
+    pub(crate) line: Arc<StoreLine>,
+    pub(crate) permit: &'a SendPermit,
     pub(crate) bucket: &'a str,
     /// The account that must own the bucket.
     pub(crate) account: Option<&'a str>,
@@ -131,9 +135,9 @@ pub(crate) fn call(method: Method, key: &str, query: &[(&'static str, &str)]) ->
     }
 }
 
-impl Remote<'_> {
+impl RemoteBucket<'_> {
     /// Sends a request. A refusal is an error.
-    pub(crate) async fn send(&self, mut call: Call) -> Result<Answer, Fault> {
+    pub(crate) async fn send(&self, mut call: Call) -> Result<Answer, CopyFault> {
         self.bucket.clone_into(&mut call.bucket);
         if let Some(account) = self.account {
             set(&mut call.headers, "x-amz-expected-bucket-owner", account);
@@ -145,10 +149,10 @@ impl Remote<'_> {
         self.permit.check()?;
         let is_write = call.method == Method::PUT;
         let answer = self.line.call(call, &self.permit.moved).await;
-        let answer = answer.map_err(|why| Fault::unanswered(&why))?;
+        let answer = answer.map_err(|why| CopyFault::unanswered(&why))?;
         // A store can fail after it has sent the status 200.
         if !answer.status.is_success() || element(&answer.body, "Code").is_some() {
-            let fault = Fault::of_answer(&answer);
+            let fault = CopyFault::of_answer(&answer);
             if let Some(wait) = answer.retry_after(self.permit.clock.wall()) {
                 self.permit.pause_for(wait, &fault);
             }
@@ -161,7 +165,7 @@ impl Remote<'_> {
     }
 
     /// Reads a setting of the bucket.
-    pub(crate) async fn setting(&self, parameter: &'static str) -> Result<Bytes, Fault> {
+    pub(crate) async fn setting(&self, parameter: &'static str) -> Result<Bytes, CopyFault> {
         let read = self.send(Call {
             query: vec![(parameter, String::new())],
             ..Call::default()
@@ -174,7 +178,7 @@ impl Remote<'_> {
         &self,
         key: &str,
         version: Option<&str>,
-    ) -> Result<Option<Answer>, Fault> {
+    ) -> Result<Option<Answer>, CopyFault> {
         let version = version.map(|id| ("versionId", id));
         let mut head = call(Method::HEAD, key, version.as_slice());
         set(&mut head.headers, "x-amz-checksum-mode", "ENABLED");
@@ -190,7 +194,7 @@ impl Remote<'_> {
         prefix: &str,
         length: usize,
         markers: Vec<(&'static str, String)>,
-    ) -> Result<Page, Fault> {
+    ) -> Result<Page, CopyFault> {
         let mut query = vec![
             ("versions", String::new()),
             ("prefix", prefix.to_owned()),
@@ -202,7 +206,7 @@ impl Remote<'_> {
             query,
             ..Call::default()
         });
-        parse_page(&listed.await?.body).map_err(|error| Fault::unanswered(error.message()))
+        parse_page(&listed.await?.body).map_err(|error| CopyFault::unanswered(error.message()))
     }
 
     /// Lists one page of the versions with a prefix, from the key that follows `after` on.
@@ -210,7 +214,7 @@ impl Remote<'_> {
         &self,
         prefix: &str,
         after: &str,
-    ) -> Result<Vec<StoredVersion>, Fault> {
+    ) -> Result<Vec<StoredVersion>, CopyFault> {
         let mut markers = Vec::new();
         // MinIO refuses a marker without the prefix.
         if !after.is_empty() && after.starts_with(prefix) {
@@ -225,7 +229,7 @@ impl Remote<'_> {
         key: &str,
         until: Option<&str>,
         most: usize,
-    ) -> Result<Vec<StoredVersion>, Fault> {
+    ) -> Result<Vec<StoredVersion>, CopyFault> {
         let mut versions: Vec<StoredVersion> = Vec::new();
         loop {
             let after = versions.last().and_then(|last| last.version_id.clone());
@@ -253,7 +257,7 @@ impl Remote<'_> {
     }
 
     /// Returns the ID of the newest version of a key, which can be a delete marker.
-    pub(crate) async fn newest_id(&self, key: &str) -> Result<Option<String>, Fault> {
+    pub(crate) async fn newest_id(&self, key: &str) -> Result<Option<String>, CopyFault> {
         let mut newest = self.versions(key, None, 1).await?;
         Ok(newest.pop().and_then(|version| version.version_id))
     }
@@ -263,7 +267,7 @@ impl Remote<'_> {
         &self,
         key: &str,
         etag: Option<&str>,
-    ) -> Result<Option<String>, Fault> {
+    ) -> Result<Option<String>, CopyFault> {
         let mut deletion = call(Method::DELETE, key, &[]);
         if let Some(etag) = etag {
             set(&mut deletion.headers, "if-match", &format!("\"{etag}\""));
@@ -285,7 +289,7 @@ impl Remote<'_> {
         parameter: &'static str,
         document: Bytes,
         mut headers: HeaderMap,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), CopyFault> {
         set_md5(&mut headers, &Md5::of(&document));
         let put = self.send(Call {
             headers,
@@ -300,14 +304,14 @@ impl Remote<'_> {
         &self,
         key: &str,
         headers: HeaderMap,
-    ) -> Result<String, Fault> {
+    ) -> Result<String, CopyFault> {
         let created = self.send(Call {
             headers,
             ..call(Method::POST, key, &[("uploads", "")])
         });
         let id = element(&created.await?.body, "UploadId");
         let id = id.filter(|id| (1..=cairn_model::limits::KEY_LEN_MAX).contains(&id.len()));
-        id.ok_or_else(|| Fault::unanswered("its answer has no upload ID"))
+        id.ok_or_else(|| CopyFault::unanswered("its answer has no upload ID"))
     }
 
     /// Sends the completion of an upload. Returns an answer that names the new version, if the store gives it an ID.
@@ -315,12 +319,16 @@ impl Remote<'_> {
         &self,
         key: &str,
         completion: Call,
-    ) -> Result<Answer, Fault> {
+    ) -> Result<Answer, CopyFault> {
         let answer = self.send(completion).await?;
         let Some(completed) = writes::completed_etag(&answer.body) else {
             let message =
                 "The destination has answered the completion of the upload without a result.";
-            return Err(Fault::new(Kind::Passing, "IncompleteAnswer", message));
+            return Err(CopyFault::new(
+                FaultKind::Passing,
+                "IncompleteAnswer",
+                message,
+            ));
         };
         if version_id(&answer) != VersionId::NULL {
             return Ok(answer);
@@ -333,7 +341,11 @@ impl Remote<'_> {
     }
 
     /// Lists the parts of an upload.
-    pub(crate) async fn parts(&self, key: &str, upload: &str) -> Result<Vec<StoredPart>, Fault> {
+    pub(crate) async fn parts(
+        &self,
+        key: &str,
+        upload: &str,
+    ) -> Result<Vec<StoredPart>, CopyFault> {
         let mut parts: Vec<StoredPart> = Vec::new();
         loop {
             let after = parts.last().map_or(0, |last| last.number);

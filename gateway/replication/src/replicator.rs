@@ -16,7 +16,7 @@ use cairn_world::lock;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::line::{Endpoint, Line, Loopback};
+use crate::line::{Loopback, StoreEndpoint, StoreLine};
 use crate::{follower, metrics, rows, tuning};
 
 /// The replication of a gateway.
@@ -30,7 +30,7 @@ pub struct Replicator {
     /// Changes when this gateway has stored rules or a request.
     pub(crate) news: watch::Sender<()>,
     /// The runner while the gateway replicates.
-    pub(crate) runner: Mutex<Weak<Runner>>,
+    pub(crate) runner: Mutex<Weak<GatewayRunner>>,
     /// Becomes true when the gateway stops.
     stop: watch::Sender<bool>,
     /// Held while the gateway replicates.
@@ -41,12 +41,12 @@ pub struct Replicator {
 #[derive(Debug)]
 pub(crate) struct CachedLine {
     pub(crate) row: wire::Target,
-    pub(crate) line: Arc<Line>,
+    pub(crate) line: Arc<StoreLine>,
 }
 
 /// What the followers of a gateway share.
 #[derive(Debug)]
-pub(crate) struct Runner {
+pub(crate) struct GatewayRunner {
     pub(crate) replicator: Arc<Replicator>,
     gateway: Arc<dyn Loopback>,
     /// The IDs of the destinations on which this gateway works.
@@ -54,12 +54,12 @@ pub(crate) struct Runner {
 }
 
 /// Counts a destination as one of this gateway until it is dropped.
-pub(crate) struct Held<'a> {
-    runner: &'a Runner,
+pub(crate) struct HeldDestination<'a> {
+    runner: &'a GatewayRunner,
     id: Bytes,
 }
 
-impl Drop for Held<'_> {
+impl Drop for HeldDestination<'_> {
     fn drop(&mut self) {
         lock(&self.runner.held).remove(&self.id);
     }
@@ -83,7 +83,7 @@ impl Replicator {
     /// Replicates and updates the metrics until [`Replicator::stop`] is called.
     pub async fn keep(self: &Arc<Self>, gateway: Arc<dyn Loopback>, registry: &Registry) {
         let _running = self.running.lock().await;
-        let runner = Arc::new(Runner {
+        let runner = Arc::new(GatewayRunner {
             replicator: Arc::clone(self),
             gateway,
             held: Mutex::default(),
@@ -126,7 +126,7 @@ impl Replicator {
         &self,
         gateway: &Arc<dyn Loopback>,
         source: &wire::Bucket,
-    ) -> Result<Arc<Line>, S3Error> {
+    ) -> Result<Arc<StoreLine>, S3Error> {
         let owner = self
             .service
             .identities
@@ -142,12 +142,16 @@ impl Replicator {
             replica_of: Some(DestinationBucket::arn_of(&source.name)),
             ..owner.ok_or_else(closed)?
         };
-        let endpoint = Endpoint::Cluster(Arc::clone(gateway), Arc::new(user));
-        Ok(Arc::new(Line::new(endpoint, None, &self.service.clock)))
+        let endpoint = StoreEndpoint::Cluster(Arc::clone(gateway), Arc::new(user));
+        Ok(Arc::new(StoreLine::new(
+            endpoint,
+            None,
+            &self.service.clock,
+        )))
     }
 }
 
-impl Runner {
+impl GatewayRunner {
     pub(crate) fn is_stopping(&self) -> bool {
         *self.replicator.stop.borrow()
     }
@@ -162,9 +166,9 @@ impl Runner {
         }
     }
 
-    pub(crate) fn hold(&self, id: &Bytes) -> Held<'_> {
+    pub(crate) fn hold(&self, id: &Bytes) -> HeldDestination<'_> {
         lock(&self.held).insert(id.clone());
-        Held {
+        HeldDestination {
             runner: self,
             id: id.clone(),
         }
@@ -175,7 +179,7 @@ impl Runner {
         &self,
         source: &wire::Bucket,
         target: &str,
-    ) -> Result<Arc<Line>, S3Error> {
+    ) -> Result<Arc<StoreLine>, S3Error> {
         if target.is_empty() {
             return self.replicator.line_within(&self.gateway, source).await;
         }

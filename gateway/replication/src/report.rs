@@ -17,8 +17,8 @@ use cairn_wire::metadata::entry::Command;
 use serde::Serialize;
 
 use crate::Replicator;
-use crate::progress::{Pass, Progress, Rate};
-use crate::rows::{self, Look};
+use crate::progress::{BucketPass, CopyRate, StoredProgress};
+use crate::rows::{self, DestinationSnapshot};
 use crate::turn::is_sent;
 
 /// The numbers of a rule.
@@ -117,7 +117,7 @@ fn time(millis: u64) -> String {
     Timestamp::from_millis(millis).to_iso8601()
 }
 
-fn pass_report(pass: &Pass, now_ms: u64) -> PassReport {
+fn pass_report(pass: &BucketPass, now_ms: u64) -> PassReport {
     let is_open = pass.ended_ms == 0;
     let remaining_ms = if is_open { pass.remaining_ms() } else { None };
     PassReport {
@@ -148,14 +148,14 @@ struct Pending {
 /// Returns what waits for each rule, by its ID. `next` are the first changes after the position. Those beyond them count for
 /// every rule.
 fn pending<'r>(
-    look: &Look,
+    snapshot: &DestinationSnapshot,
     rules: &'r Replication,
     next: &[Arc<wire::ChangeRecord>],
 ) -> BTreeMap<&'r str, Pending> {
     let mut pending: BTreeMap<&str, Pending> = BTreeMap::new();
-    let mut written = look.reading.written;
+    let mut written = snapshot.reading.written;
     for change in next {
-        let rule = rules.rule_for_key(&look.row.arn, &change.key);
+        let rule = rules.rule_for_key(&snapshot.row.arn, &change.key);
         if is_sent(change)
             && let Some(rule) = rule
         {
@@ -166,11 +166,14 @@ fn pending<'r>(
         }
         written = change.written;
     }
-    if let Some(last) = next.last().filter(|last| last.changes < look.end.changes) {
-        for rule in rules.enabled(&look.row.arn) {
+    if let Some(last) = next
+        .last()
+        .filter(|last| last.changes < snapshot.end.changes)
+    {
+        for rule in rules.enabled(&snapshot.row.arn) {
             let pending = pending.entry(rule.id()).or_default();
-            pending.changes += look.end.changes - last.changes;
-            pending.bytes += look.end.written.saturating_sub(last.written);
+            pending.changes += snapshot.end.changes - last.changes;
+            pending.bytes += snapshot.end.written.saturating_sub(last.written);
             pending.oldest_ms.get_or_insert(last.time_ms);
         }
     }
@@ -198,7 +201,7 @@ impl Replicator {
     }
 
     /// Returns the destinations that the rules of a bucket name.
-    pub(crate) async fn named(&self, bucket: u64) -> Result<Vec<Look>, S3Error> {
+    pub(crate) async fn named(&self, bucket: u64) -> Result<Vec<DestinationSnapshot>, S3Error> {
         if !self
             .service
             .path
@@ -208,9 +211,9 @@ impl Replicator {
         {
             return Ok(Vec::new());
         }
-        let mut looks = rows::of_bucket(&self.service, bucket).await?;
-        looks.retain(|look| !look.row.removed);
-        Ok(looks)
+        let mut snapshots = rows::of_bucket(&self.service, bucket).await?;
+        snapshots.retain(|snapshot| !snapshot.row.removed);
+        Ok(snapshots)
     }
 
     /// Returns the numbers of the rules of the bucket with this ID.
@@ -219,9 +222,9 @@ impl Replicator {
     /// `ServiceUnavailable`.
     pub async fn report(&self, bucket: u64) -> Result<Vec<RuleReport>, S3Error> {
         let mut reports = Vec::new();
-        for look in self.named(bucket).await? {
-            if let Some((_, rules)) = rows::rules(&self.service, &look.row).await? {
-                reports.extend(self.report_destination(&look, &rules).await?);
+        for snapshot in self.named(bucket).await? {
+            if let Some((_, rules)) = rows::rules(&self.service, &snapshot.row).await? {
+                reports.extend(self.report_destination(&snapshot, &rules).await?);
             }
         }
         Ok(reports)
@@ -229,42 +232,42 @@ impl Replicator {
 
     async fn report_destination(
         &self,
-        look: &Look,
+        snapshot: &DestinationSnapshot,
         rules: &Replication,
     ) -> Result<Vec<RuleReport>, S3Error> {
-        let mut missed = Some(&look.reading.compared_after).filter(|after| !after.is_empty());
+        let mut missed = Some(&snapshot.reading.compared_after).filter(|after| !after.is_empty());
         let mut waiting = BTreeMap::new();
-        if missed.is_none() && look.end.changes != look.reading.changes {
+        if missed.is_none() && snapshot.end.changes != snapshot.reading.changes {
             let mut reader =
-                ChangeReader::of_bucket(look.row.bucket, look.reading.position.clone());
+                ChangeReader::of_bucket(snapshot.row.bucket, snapshot.reading.position.clone());
             let next = self
                 .service
                 .read_changes(&mut reader, limits::CHANGES_PER_ANSWER)
                 .await?;
-            missed = next.is_gap.then_some(&look.reading.position);
-            waiting = pending(look, rules, &next.changes);
+            missed = next.is_gap.then_some(&snapshot.reading.position);
+            waiting = pending(snapshot, rules, &next.changes);
         }
-        let progress = Progress::of(look);
+        let progress = StoredProgress::of(snapshot);
         let now_ms = self.service.clock.wall();
         let report = |rule: &ReplicationRule| {
             let pending = waiting.get(rule.id()).copied().unwrap_or_default();
             let oldest_ms = missed
                 .map(|position| rows::time_ms(position))
                 .or(pending.oldest_ms);
-            let counts = look
+            let counts = snapshot
                 .row
                 .rules
                 .iter()
                 .find(|counts| counts.rule == rule.id());
             let counts = counts.cloned().unwrap_or_default();
             let rate = match progress.rates.get(rule.id()) {
-                Some(rate) if look.row.session != 0 => *rate,
-                _ => Rate::default(),
+                Some(rate) if snapshot.row.session != 0 => *rate,
+                _ => CopyRate::default(),
             };
             RuleReport {
-                bucket: look.row.bucket_name.clone(),
+                bucket: snapshot.row.bucket_name.clone(),
                 rule: rule.id().to_owned(),
-                destination: look.row.arn.clone(),
+                destination: snapshot.row.arn.clone(),
                 enabled: rule.is_enabled(),
                 pending_changes: missed.is_none().then_some(pending.changes),
                 pending_bytes: missed.is_none().then_some(pending.bytes),
@@ -282,10 +285,11 @@ impl Replicator {
         let own = rules
             .rules()
             .iter()
-            .filter(|rule| rule.arn() == look.row.arn);
+            .filter(|rule| rule.arn() == snapshot.row.arn);
         let mut reports: Vec<RuleReport> = own.map(report).collect();
         // The failures of a rule that was replaced stay until they are repeated.
-        let of_others = look.failures() - reports.iter().map(|report| report.failures).sum::<u64>();
+        let of_others =
+            snapshot.failures() - reports.iter().map(|report| report.failures).sum::<u64>();
         if let Some(first) = reports.first_mut() {
             first.failures += of_others;
             first.skipped_versions += progress.skipped.get("").copied().unwrap_or(0);
@@ -311,15 +315,15 @@ impl Replicator {
                 )
             })?;
         let mut page = FailurePage::default();
-        for look in self
+        for snapshot in self
             .named(bucket)
             .await?
             .iter()
-            .filter(|look| look.row.id >= destination)
+            .filter(|snapshot| snapshot.row.id >= destination)
         {
-            let goes_on = look.row.id == destination;
+            let goes_on = snapshot.row.id == destination;
             let query = wire::ListReplicas {
-                destination: look.row.id.clone(),
+                destination: snapshot.row.id.clone(),
                 key: key.clone(),
                 after: if goes_on {
                     version.clone()
@@ -331,12 +335,16 @@ impl Replicator {
             };
             let answer = self.service.path.metadata.replicas(query).await;
             let answer = answer.map_err(error::of_query)?;
-            page.failures
-                .extend(answer.replicas.iter().map(|row| failed(&look.row.arn, row)));
+            page.failures.extend(
+                answer
+                    .replicas
+                    .iter()
+                    .map(|row| failed(&snapshot.row.arn, row)),
+            );
             let is_full = answer.truncated || page.failures.len() >= limits::LIST_KEYS_MAX as usize;
             if is_full && let Some(last) = answer.replicas.last() {
                 page.next = Some(hex::encode(
-                    [&look.row.id[..], &last.version, &last.key].concat(),
+                    [&snapshot.row.id[..], &last.version, &last.key].concat(),
                 ));
                 break;
             }
@@ -416,18 +424,21 @@ mod tests {
             })
         };
         let next = [change(1, "other"), change(2, "a1"), change(3, "a2")];
-        let mut look = Look::default();
-        look.end.changes = 3;
-        look.end.written = 30;
+        let mut snapshot = DestinationSnapshot::default();
+        snapshot.end.changes = 3;
+        snapshot.end.written = 30;
         let of = |changes, bytes, oldest| Pending {
             changes,
             bytes,
             oldest_ms: Some(oldest),
         };
-        assert_eq!(pending(&look, &rules, &next), [("a", of(2, 20, 2))].into());
-        look.end.changes = 8;
-        look.end.written = 80;
+        assert_eq!(
+            pending(&snapshot, &rules, &next),
+            [("a", of(2, 20, 2))].into()
+        );
+        snapshot.end.changes = 8;
+        snapshot.end.written = 80;
         let expected = [("a", of(7, 70, 2)), ("b", of(5, 50, 3))];
-        assert_eq!(pending(&look, &rules, &next), expected.into());
+        assert_eq!(pending(&snapshot, &rules, &next), expected.into());
     }
 }

@@ -13,7 +13,7 @@ use cairn_wire::metadata::entry::Command;
 
 /// A destination and its bucket at one moment.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Look {
+pub(crate) struct DestinationSnapshot {
     pub(crate) row: wire::Destination,
     /// Where the reader of the destination is.
     pub(crate) reading: wire::Reading,
@@ -23,7 +23,7 @@ pub(crate) struct Look {
     pub(crate) usage: wire::Usage,
 }
 
-impl Look {
+impl DestinationSnapshot {
     /// Returns the number of versions that are listed as failed.
     pub(crate) fn failures(&self) -> u64 {
         self.row.rules.iter().map(|counts| counts.failures).sum()
@@ -31,17 +31,20 @@ impl Look {
 }
 
 /// Returns the destinations of a bucket, including removed ones.
-pub(crate) async fn of_bucket(service: &Service, bucket: u64) -> Result<Vec<Look>, S3Error> {
+pub(crate) async fn of_bucket(
+    service: &Service,
+    bucket: u64,
+) -> Result<Vec<DestinationSnapshot>, S3Error> {
     let query = wire::ListDestinations { bucket, after: 0 };
     let answer = service.path.metadata.destinations(query).await;
     let answer = answer.map_err(error::of_query)?;
-    let look = |mut row: wire::Destination| Look {
+    let snapshot = |mut row: wire::Destination| DestinationSnapshot {
         reading: row.reading.take().unwrap_or_default(),
         row,
         end: answer.end.clone().unwrap_or_default(),
         usage: answer.usage.unwrap_or_default(),
     };
-    Ok(answer.destinations.iter().cloned().map(look).collect())
+    Ok(answer.destinations.iter().cloned().map(snapshot).collect())
 }
 
 /// Returns a destination, unless its rows are gone.
@@ -49,9 +52,9 @@ pub(crate) async fn one(
     service: &Service,
     bucket: u64,
     id: &Bytes,
-) -> Result<Option<Look>, S3Error> {
+) -> Result<Option<DestinationSnapshot>, S3Error> {
     let all = of_bucket(service, bucket).await?;
-    Ok(all.into_iter().find(|look| look.row.id == id))
+    Ok(all.into_iter().find(|snapshot| snapshot.row.id == id))
 }
 
 /// Returns the destinations of all buckets, without their progress.

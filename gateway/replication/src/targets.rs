@@ -14,8 +14,8 @@ use cairn_wire::metadata::entry::Command;
 use cairn_world::lock;
 use serde::{Deserialize, Serialize};
 
-use crate::fault::Fault;
-use crate::line::{Endpoint, Line};
+use crate::fault::CopyFault;
+use crate::line::{StoreEndpoint, StoreLine};
 use crate::replicator::CachedLine;
 use crate::{Replicator, tuning};
 
@@ -166,7 +166,7 @@ impl Replicator {
         answer.await.map_err(error::of_query)
     }
 
-    fn connect(&self, target: &TargetInfo, secret: SecretKey) -> Result<Line, S3Error> {
+    fn connect(&self, target: &TargetInfo, secret: SecretKey) -> Result<StoreLine, S3Error> {
         let address = Address {
             url: &target.url,
             region: &target.region,
@@ -175,13 +175,20 @@ impl Replicator {
         };
         let clock = &self.service.clock;
         let store = Store::new(address, secret, self.allows_private, Arc::clone(clock))?;
-        let mut line = Line::new(Endpoint::Target(Box::new(store)), target.bandwidth, clock);
+        let mut line = StoreLine::new(
+            StoreEndpoint::Target(Box::new(store)),
+            target.bandwidth,
+            clock,
+        );
         line.omits_tags = target.omit_tags;
         Ok(line)
     }
 
     /// Returns the way to a target, and its description. All destinations there share the line.
-    pub(crate) async fn line_to(&self, name: &str) -> Result<(Arc<Line>, TargetInfo), S3Error> {
+    pub(crate) async fn line_to(
+        &self,
+        name: &str,
+    ) -> Result<(Arc<StoreLine>, TargetInfo), S3Error> {
         let rows = self.target_rows(false).await?.targets;
         let Some(row) = rows.into_iter().find(|row| row.name == name) else {
             let message = format!(
@@ -249,7 +256,7 @@ impl Replicator {
         };
         let answer = answer
             .map_err(|why| TargetError::Invalid(format!("the store cannot be reached: {why}")))?;
-        let refusal = Fault::of_answer(&answer);
+        let refusal = CopyFault::of_answer(&answer);
         if WRONG_KEYS.contains(&refusal.code.as_str()) {
             return Err(TargetError::Invalid(format!(
                 "the store does not accept the keys. {refusal}"

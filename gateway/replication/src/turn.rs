@@ -30,24 +30,24 @@ use prost::Message as _;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
-use self::feed::Retry;
-use self::walk::Walk;
-use self::window::{Window, Work};
-use crate::key::{self, Order};
-use crate::link::{Link, Report};
-use crate::progress::{Existing, Progress, Rate};
-use crate::replicator::Runner;
-use crate::rows::{self, Look};
+use self::feed::FailureRetry;
+use self::walk::PassCursor;
+use self::window::{ChangeWindow, KeyWork};
+use crate::key::{self, KeyOrder};
+use crate::link::{DestinationLink, TaskReport};
+use crate::progress::{CopyRate, ExistingVersions, StoredProgress};
+use crate::replicator::GatewayRunner;
+use crate::rows::{self, DestinationSnapshot};
 use crate::tuning;
 
-pub(crate) use self::window::{Mark, is_sent};
+pub(crate) use self::window::{LogMark, is_sent};
 
 /// The rules whose rates are stored.
 const RATES_MAX: usize = 16;
 
 /// Why a turn has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum TurnEnd {
     /// There is nothing to do, or the gateway stops.
     Idle,
     /// Nothing has arrived in the destination for a long time.
@@ -56,11 +56,11 @@ pub(crate) enum End {
     Lost,
 }
 
-pub(crate) struct Turn<'a> {
-    runner: &'a Runner,
-    link: Arc<Link>,
+pub(crate) struct DestinationTurn<'a> {
+    runner: &'a GatewayRunner,
+    link: Arc<DestinationLink>,
     /// What was last read of the destination, and when.
-    look: Look,
+    snapshot: DestinationSnapshot,
     snapshot_read_at: Duration,
     /// The position at which the turn began.
     begin: Bytes,
@@ -70,15 +70,15 @@ pub(crate) struct Turn<'a> {
     stored_at: Duration,
     /// Keeps the session of the last entry open. If it ends, another gateway takes over at once.
     session: Option<Entered>,
-    progress: Progress,
-    window: Window,
-    walk: Option<Walk>,
-    retry: Option<Retry>,
+    progress: StoredProgress,
+    window: ChangeWindow,
+    walk: Option<PassCursor>,
+    retry: Option<FailureRetry>,
     pages: mpsc::Receiver<ChangePage>,
     /// A key keeps its place in the window until its reports are taken, so the window limits this queue.
-    reports: mpsc::UnboundedReceiver<Report>,
+    reports: mpsc::UnboundedReceiver<TaskReport>,
     /// The reports that are not stored yet.
-    unsaved: VecDeque<Report>,
+    unsaved: VecDeque<TaskReport>,
     /// The reader of the log and the tasks of keys. They are aborted with the turn.
     tasks: JoinSet<()>,
     /// The places for keys.
@@ -92,23 +92,23 @@ pub(crate) struct Turn<'a> {
     moved: u64,
 }
 
-impl<'a> Turn<'a> {
+impl<'a> DestinationTurn<'a> {
     /// Prepares a turn that reads the log after `begin`. Returns `None` if the bucket has no rules any more.
     pub(crate) async fn new(
-        runner: &'a Runner,
-        look: Look,
-        begin: Mark,
+        runner: &'a GatewayRunner,
+        snapshot: DestinationSnapshot,
+        begin: LogMark,
     ) -> Result<Option<Self>, S3Error> {
         let service = &runner.replicator.service;
-        let Some((bucket, rules)) = rows::rules(service, &look.row).await? else {
+        let Some((bucket, rules)) = rows::rules(service, &snapshot.row).await? else {
             return Ok(None);
         };
-        let line = runner.line(&bucket, &look.row.target).await?;
+        let line = runner.line(&bucket, &snapshot.row.target).await?;
         let (sender, reports) = mpsc::unbounded_channel();
-        let link = Link::new(
+        let link = DestinationLink::new(
             service,
-            &look.row,
-            &look.reading.attempted,
+            &snapshot.row,
+            &snapshot.reading.attempted,
             rules,
             line,
             sender,
@@ -118,20 +118,22 @@ impl<'a> Turn<'a> {
         let mut tasks = JoinSet::new();
         tasks.spawn(feed::read_log(Arc::clone(service), reader, sender));
         let now = service.clock.monotonic();
-        let progress = Progress::of(&look);
+        let progress = StoredProgress::of(&snapshot);
         Ok(Some(Self {
             runner,
             link: Arc::new(link),
             begin: begin.position.clone(),
-            revision: look.row.revision.clone(),
-            stored: look.reading.clone(),
+            revision: snapshot.row.revision.clone(),
+            stored: snapshot.reading.clone(),
             stored_at: now,
             session: None,
-            walk: progress.open_pass().map(|pass| Walk::new(bucket.id, pass)),
+            walk: progress
+                .open_pass()
+                .map(|pass| PassCursor::new(bucket.id, pass)),
             progress,
-            window: Window::at(begin),
+            window: ChangeWindow::at(begin),
             retry: None,
-            look,
+            snapshot,
             snapshot_read_at: now,
             pages,
             reports,
@@ -159,14 +161,14 @@ impl<'a> Turn<'a> {
     }
 
     /// Takes the destination, works, and releases it.
-    pub(crate) async fn run(&mut self) -> Result<End, S3Error> {
-        let reading = &self.look.reading;
+    pub(crate) async fn run(&mut self) -> Result<TurnEnd, S3Error> {
+        let reading = &self.snapshot.reading;
         let is_interrupted = reading.attempted > reading.position
             || self.walk.is_some()
-            || self.look.row.session != 0;
+            || self.snapshot.row.session != 0;
         self.plan();
         if !self.store(true).await? {
-            return Ok(End::Lost);
+            return Ok(TurnEnd::Lost);
         }
         let _held = self.runner.hold(&self.link.row.id);
         if is_interrupted {
@@ -176,7 +178,7 @@ impl<'a> Turn<'a> {
         self.tasks.shutdown().await;
         self.progress.rates.clear();
         self.collect();
-        if end == End::Lost {
+        if end == TurnEnd::Lost {
             return Ok(end);
         }
         while !self.unsaved.is_empty() {
@@ -188,7 +190,7 @@ impl<'a> Turn<'a> {
         Ok(end)
     }
 
-    async fn work(&mut self) -> Result<End, S3Error> {
+    async fn work(&mut self) -> Result<TurnEnd, S3Error> {
         while !self.runner.is_stopping() {
             if self.since(self.snapshot_read_at) >= tuning::RENEW {
                 self.refresh().await?;
@@ -201,7 +203,7 @@ impl<'a> Turn<'a> {
             self.report_delays();
             self.collect();
             if !self.store(true).await? {
-                return Ok(End::Lost);
+                return Ok(TurnEnd::Lost);
             }
             self.start_tasks();
             if let Some(end) = self.end() {
@@ -211,11 +213,11 @@ impl<'a> Turn<'a> {
                 self.runner.rest(tuning::TICK).await;
             }
         }
-        Ok(End::Idle)
+        Ok(TurnEnd::Idle)
     }
 
     /// Returns why the turn ends now, if it does.
-    fn end(&mut self) -> Option<End> {
+    fn end(&mut self) -> Option<TurnEnd> {
         let moved = self.link.permit.moved.load(Ordering::Relaxed);
         // A successor would not know that the destination has asked for a pause.
         let is_paused = !self.link.permit.remaining_pause().is_zero();
@@ -223,19 +225,19 @@ impl<'a> Turn<'a> {
             self.moved = moved;
             self.moved_at = self.now();
         }
-        let end = &self.look.end;
+        let end = &self.snapshot.end;
         let has_read_all = end.changes <= self.window.read().changes;
         if !self.window.is_empty() || self.walk.is_some() || self.retry.is_some() || !has_read_all {
             self.busy_at = self.now();
         }
         if self.since(self.busy_at) < tuning::LINGER || self.snapshot_read_at < self.busy_at {
-            return (self.since(self.moved_at) >= tuning::STUCK).then_some(End::Stuck);
+            return (self.since(self.moved_at) >= tuning::STUCK).then_some(TurnEnd::Stuck);
         }
         if end.changes == self.window.read().changes && end.position > self.window.read().position {
-            self.window = Window::at(Mark::of(end));
+            self.window = ChangeWindow::at(LogMark::of(end));
         }
         self.progress.problem = None;
-        Some(End::Idle)
+        Some(TurnEnd::Idle)
     }
 
     /// Reads the destination, its rules and its target again.
@@ -247,14 +249,14 @@ impl<'a> Turn<'a> {
                 .update(rules, self.runner.line(&bucket, &row.target).await?);
         }
         // If the destination is gone, the next entry is refused.
-        let look = rows::one(service, row.bucket, &row.id).await?;
-        let Some(look) = look.filter(|look| !look.row.removed) else {
+        let snapshot = rows::one(service, row.bucket, &row.id).await?;
+        let Some(snapshot) = snapshot.filter(|snapshot| !snapshot.row.removed) else {
             return Ok(());
         };
         let passed = self.since(self.snapshot_read_at);
         let passed_ms = u64::try_from(passed.as_millis()).unwrap_or(u64::MAX);
         if passed >= tuning::RENEW {
-            self.progress.rates = rates(&self.look.row.rules, &look.row.rules, passed_ms);
+            self.progress.rates = rates(&self.snapshot.row.rules, &snapshot.row.rules, passed_ms);
         }
         if let Some(pass) = self
             .progress
@@ -264,7 +266,7 @@ impl<'a> Turn<'a> {
         {
             pass.worked_ms += passed_ms;
         }
-        self.look = look;
+        self.snapshot = snapshot;
         self.snapshot_read_at = self.now();
         self.plan();
         Ok(())
@@ -273,46 +275,50 @@ impl<'a> Turn<'a> {
     /// Begins a pass or a repetition of the failures, if one is due.
     fn plan(&mut self) {
         self.progress.forget_removed_rules(&self.link.rules());
-        let look = &self.look;
+        let snapshot = &self.snapshot;
         let now_ms = self.link.service.clock.wall();
         if self
             .progress
-            .plan_pass(look, &self.link.rules(), &self.window.done().position)
+            .plan_pass(snapshot, &self.link.rules(), &self.window.done().position)
         {
             self.walk = self
                 .progress
                 .open_pass()
-                .map(|pass| Walk::new(look.row.bucket, pass));
+                .map(|pass| PassCursor::new(snapshot.row.bucket, pass));
             // Tasks of an earlier pass have other orders, so they do not count for this one.
             self.window.forget_walk();
         }
-        if self.retry.is_none() && self.progress.wants_retry(look, now_ms) {
-            self.retry = Some(Retry {
-                serves: look.row.retries,
+        if self.retry.is_none() && self.progress.wants_retry(snapshot, now_ms) {
+            self.retry = Some(FailureRetry {
+                serves: snapshot.row.retries,
                 next: Some(Default::default()),
             });
-        } else if look.failures() == 0 {
+        } else if snapshot.failures() == 0 {
             self.progress.retried_ms = now_ms;
         }
     }
 
     /// Continues at the end of the log, and begins a pass for what was missed. The next turn does the work.
-    async fn begin_comparison(&mut self) -> Result<End, S3Error> {
+    async fn begin_comparison(&mut self) -> Result<TurnEnd, S3Error> {
         self.tasks.shutdown().await;
         self.refresh().await?;
-        let look = &self.look;
-        let bucket = look.row.bucket_name.as_str();
-        let destination = look.row.arn.as_str();
+        let snapshot = &self.snapshot;
+        let bucket = snapshot.row.bucket_name.as_str();
+        let destination = snapshot.row.arn.as_str();
         tracing::warn!(
             bucket,
             destination,
             "the change log no longer reaches back, so the whole bucket is compared"
         );
-        self.progress
-            .begin_pass(look, &self.window.done().position, Existing::No, true);
-        self.window = Window::at(Mark::of(&look.end));
+        self.progress.begin_pass(
+            snapshot,
+            &self.window.done().position,
+            ExistingVersions::No,
+            true,
+        );
+        self.window = ChangeWindow::at(LogMark::of(&snapshot.end));
         self.walk = None;
-        Ok(End::Idle)
+        Ok(TurnEnd::Idle)
     }
 
     /// Takes the reports of the tasks.
@@ -336,17 +342,17 @@ impl<'a> Turn<'a> {
             && let Some(report) = self.unsaved.pop_front()
         {
             match report {
-                Report::Replica(change) => {
+                TaskReport::Replica(change) => {
                     length += change.encoded_len() + 4;
                     step.replicas.push(*change);
                 }
-                Report::Event(event) => {
+                TaskReport::Event(event) => {
                     length += event.encoded_len() + 4;
                     step.events.push(*event);
                 }
-                Report::Skipped(rule) => self.progress.count_skipped(rule),
-                Report::Trouble { key, why } => self.note_trouble(key, why),
-                Report::Done(key) => self.finish(&key),
+                TaskReport::Skipped(rule) => self.progress.count_skipped(rule),
+                TaskReport::Trouble { key, why } => self.note_trouble(key, why),
+                TaskReport::Done(key) => self.finish(&key),
             }
         }
         step
@@ -447,7 +453,7 @@ impl<'a> Turn<'a> {
         }
     }
 
-    fn order(&self, key: Bytes, work: Work) -> Order {
+    fn order(&self, key: Bytes, work: KeyWork) -> KeyOrder {
         // An earlier turn may have sent versions that follow those which these changes name.
         let is_doubtful = work
             .changes
@@ -464,13 +470,13 @@ impl<'a> Turn<'a> {
             is_doubtful.then_some(&self.begin),
             pass.map(|pass| &pass.since.bytes),
         ];
-        Order {
+        KeyOrder {
             key,
             named: work.named,
             created: work.created,
             given_at: self.now(),
             after: after.into_iter().flatten().min().cloned(),
-            existing: pass.map_or(Existing::No, |pass| pass.existing),
+            existing: pass.map_or(ExistingVersions::No, |pass| pass.existing),
             is_thorough: work.is_walked && pass.is_some(),
             repair_until: repair.map(|pass| pass.since.bytes.clone()),
             limit: self.stored.attempted.clone(),
@@ -483,16 +489,16 @@ fn rates(
     before: &[wire::RuleCounts],
     now: &[wire::RuleCounts],
     passed_ms: u64,
-) -> BTreeMap<String, Rate> {
+) -> BTreeMap<String, CopyRate> {
     let rate = |counts: &wire::RuleCounts| {
         let earlier = before.iter().find(|earlier| earlier.rule == counts.rule);
         let earlier = earlier.cloned().unwrap_or_default();
         let per_second = |more: u64| more.saturating_mul(1_000).div_ceil(passed_ms.max(1));
-        let rate = Rate {
+        let rate = CopyRate {
             versions: per_second(counts.versions.saturating_sub(earlier.versions)),
             bytes: per_second(counts.bytes.saturating_sub(earlier.bytes)),
         };
-        (rate != Rate::default()).then(|| (counts.rule.clone(), rate))
+        (rate != CopyRate::default()).then(|| (counts.rule.clone(), rate))
     };
     now.iter().filter_map(rate).take(RATES_MAX).collect()
 }

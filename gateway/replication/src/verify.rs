@@ -24,8 +24,8 @@ use serde::Serialize;
 
 use self::comparison::{Finding, PageComparison};
 use crate::presence::KnownVersions;
-use crate::progress::Progress;
-use crate::remote::{Permit, Remote};
+use crate::progress::StoredProgress;
+use crate::remote::{RemoteBucket, SendPermit};
 use crate::{Replicator, rows, tuning};
 
 /// How a destination differs from its source.
@@ -148,7 +148,11 @@ async fn compare_page(
 
 impl Replicator {
     /// Returns a destination of a bucket. The only one needs no ARN.
-    async fn destination(&self, bucket: u64, arn: Option<&str>) -> Result<rows::Look, S3Error> {
+    async fn destination(
+        &self,
+        bucket: u64,
+        arn: Option<&str>,
+    ) -> Result<rows::DestinationSnapshot, S3Error> {
         let mut all = self.named(bucket).await?;
         if all.is_empty() {
             return Err(no_rules());
@@ -184,12 +188,12 @@ impl Replicator {
         let runner = runner.ok_or_else(|| {
             not_compared(&destination.arn, "The gateway is starting or stopping.")
         })?;
-        let permit = Permit::new(&self.service.clock, Duration::MAX);
+        let permit = SendPermit::new(&self.service.clock, Duration::MAX);
         let comparison = PageComparison {
             service: &self.service,
             destination: &destination,
             rules: &rules,
-            remote: Remote {
+            remote: RemoteBucket {
                 line: runner.line(&source, &destination.target).await?,
                 permit: &permit,
                 bucket: DestinationBucket::parse(&destination.arn).map_or("", |named| named.bucket),
@@ -208,21 +212,21 @@ impl Replicator {
     /// As [`Replicator::verify`].
     pub async fn repair(&self, bucket: u64, arn: Option<&str>) -> Result<(), S3Error> {
         for _ in 0..tuning::REPAIR_ATTEMPTS {
-            let look = self.destination(bucket, arn).await?;
-            let mut progress = Progress::of(&look);
-            if !progress.begin_repair(&look) {
+            let snapshot = self.destination(bucket, arn).await?;
+            let mut progress = StoredProgress::of(&snapshot);
+            if !progress.begin_repair(&snapshot) {
                 return Ok(());
             }
             let command = Command::StepReplication(wire::StepReplication {
                 bucket,
-                destination: look.row.id,
-                revision: look.row.revision,
+                destination: snapshot.row.id,
+                revision: snapshot.row.revision,
                 reading: Some(wire::Reading {
                     progress: progress.to_bytes(),
-                    ..look.reading
+                    ..snapshot.reading
                 }),
                 // This ends the turn of a gateway at work. The others must wait until it has noticed that.
-                held: look.row.session != 0,
+                held: snapshot.row.session != 0,
                 ..wire::StepReplication::default()
             });
             match self.service.enter().await?.propose(command).await {

@@ -7,8 +7,8 @@ use std::time::Duration;
 use cairn_s3::client::writes::element;
 use tokio::sync::Mutex;
 
-use crate::fault::Fault;
-use crate::remote::Remote;
+use crate::fault::CopyFault;
+use crate::remote::RemoteBucket;
 use crate::tuning;
 
 /// One request for the versioning. The times are monotonic.
@@ -16,7 +16,7 @@ use crate::tuning;
 struct Check {
     sent_at: Duration,
     answered_at: Duration,
-    outcome: Result<(), Fault>,
+    outcome: Result<(), CopyFault>,
 }
 
 /// The last check of a destination, which the tasks of all keys share.
@@ -27,7 +27,11 @@ pub(crate) struct VersioningGuard {
 
 impl VersioningGuard {
     /// Checks that versioning is enabled, by a recent request that was not sent before `since`.
-    pub(crate) async fn require(&self, remote: &Remote<'_>, since: Duration) -> Result<(), Fault> {
+    pub(crate) async fn require(
+        &self,
+        remote: &RemoteBucket<'_>,
+        since: Duration,
+    ) -> Result<(), CopyFault> {
         let clock = &remote.permit.clock;
         let mut last = self.last.lock().await;
         let now = clock.monotonic();
@@ -39,7 +43,7 @@ impl VersioningGuard {
         }
         let outcome = match is_enabled(remote).await {
             Ok(true) => Ok(()),
-            Ok(false) => Err(Fault::not_versioned(
+            Ok(false) => Err(CopyFault::not_versioned(
                 "Versioning is not enabled in the destination.",
             )),
             Err(mut fault) => {
@@ -57,7 +61,7 @@ impl VersioningGuard {
 }
 
 /// Asks a destination whether its versioning is enabled.
-pub(crate) async fn is_enabled(remote: &Remote<'_>) -> Result<bool, Fault> {
+pub(crate) async fn is_enabled(remote: &RemoteBucket<'_>) -> Result<bool, CopyFault> {
     let document = remote.setting("versioning").await?;
     Ok(element(&document, "Status").as_deref() == Some("Enabled"))
 }

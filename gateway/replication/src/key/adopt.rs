@@ -12,10 +12,10 @@ use cairn_service::replication::{self, replica_of};
 use cairn_wire::metadata::{Encryption, EncryptionMode, Object, ReplicaDetails};
 use http::HeaderName;
 
-use super::matching::{self, Outline};
-use super::source::Source;
-use super::{Task, details};
-use crate::fault::{Fault, Kind, NOT_VERSIONED};
+use super::matching::{self, VersionOutline};
+use super::source::SourceVersion;
+use super::{KeyTask, details};
+use crate::fault::{CopyFault, FaultKind, NOT_VERSIONED};
 use crate::remote;
 
 /// The versions of the destination that are described in the search for the original of a replica.
@@ -26,13 +26,13 @@ const FOREIGN_VERSIONS_MAX: usize = 16;
 
 /// A version in the destination that is the replica of a source without a row.
 struct FoundReplica<'s, 'r> {
-    source: &'s Source<'r>,
+    source: &'s SourceVersion<'r>,
     id: String,
     details: ReplicaDetails,
 }
 
-fn outline<'a>(source: &'a Source<'_>) -> Outline<'a> {
-    Outline {
+fn outline<'a>(source: &'a SourceVersion<'_>) -> VersionOutline<'a> {
+    VersionOutline {
         is_delete_marker: source.row.delete_marker,
         length: source.row.length,
         etag: source.etag(),
@@ -40,8 +40,8 @@ fn outline<'a>(source: &'a Source<'_>) -> Outline<'a> {
     }
 }
 
-fn listed(version: &StoredVersion) -> Outline<'_> {
-    Outline {
+fn listed(version: &StoredVersion) -> VersionOutline<'_> {
+    VersionOutline {
         is_delete_marker: version.is_delete_marker,
         length: version.length,
         etag: &version.etag,
@@ -98,16 +98,16 @@ pub(crate) fn is_copy(source: &Object, described: &Answer) -> bool {
     is_same(source, described).unwrap_or(may_differ)
 }
 
-impl Task<'_> {
+impl KeyTask<'_> {
     /// Gives rows to the missing versions that the destination has already.
     pub(super) async fn adopt(
         &mut self,
         rules: &Replication,
-        missing: &[Source<'_>],
-    ) -> Result<(), Fault> {
+        missing: &[SourceVersion<'_>],
+    ) -> Result<(), CopyFault> {
         let own = missing.iter().filter(|one| replica_of(&one.row).is_none());
-        let mut sources: Vec<&Source<'_>> = own.collect();
-        let is_doubtful = |one: &&Source<'_>| {
+        let mut sources: Vec<&SourceVersion<'_>> = own.collect();
+        let is_doubtful = |one: &&SourceVersion<'_>| {
             self.interruptions > 0
                 || self.repair.is_some()
                 || *one.version() <= self.link.doubt
@@ -129,7 +129,7 @@ impl Task<'_> {
         let found = match self.newest_replicas(&sources).await {
             Ok(found) => found,
             // The upload will be refused too, and listed with its own reason.
-            Err(fault) if fault.kind == Kind::Refused => Vec::new(),
+            Err(fault) if fault.kind == FaultKind::Refused => Vec::new(),
             Err(fault) => return self.settle_first(&sources, fault).await,
         };
         for FoundReplica {
@@ -144,8 +144,12 @@ impl Task<'_> {
     }
 
     /// Returns the fault of a search, unless it has occurred so often that the versions are sent without one.
-    async fn settle_first(&mut self, sources: &[&Source<'_>], fault: Fault) -> Result<(), Fault> {
-        if fault.kind == Kind::Passing
+    async fn settle_first(
+        &mut self,
+        sources: &[&SourceVersion<'_>],
+        fault: CopyFault,
+    ) -> Result<(), CopyFault> {
+        if fault.kind == FaultKind::Passing
             && let Some(first) = sources.first()
         {
             self.strikes += u32::from(self.link.works(first.rule).await);
@@ -161,10 +165,10 @@ impl Task<'_> {
         &self,
         rules: &'r Replication,
         version: &Bytes,
-    ) -> Result<Option<Source<'r>>, Fault> {
+    ) -> Result<Option<SourceVersion<'r>>, CopyFault> {
         let (_, found) = self.link.find(&self.key, version).await?;
         let source = |row| {
-            Some(Source::new(
+            Some(SourceVersion::new(
                 row,
                 replication::rule_for(rules, &self.link.row.arn, row)?,
             ))
@@ -175,8 +179,8 @@ impl Task<'_> {
     /// Returns the sources that the destination has, with their IDs and details, the newest first.
     async fn newest_replicas<'s, 'r>(
         &self,
-        sources: &[&'s Source<'r>],
-    ) -> Result<Vec<FoundReplica<'s, 'r>>, Fault> {
+        sources: &[&'s SourceVersion<'r>],
+    ) -> Result<Vec<FoundReplica<'s, 'r>>, CopyFault> {
         let remote = self.link.remote(None);
         let key = self.key.as_str();
         let known = self
@@ -208,10 +212,10 @@ impl Task<'_> {
     /// Describes the versions that can be replicas, and returns them up to the first one that differs from its source.
     async fn confirm<'s, 'r>(
         &self,
-        sources: &[&'s Source<'r>],
+        sources: &[&'s SourceVersion<'r>],
         there: &[StoredVersion],
         places: Vec<(usize, usize)>,
-    ) -> Result<Vec<FoundReplica<'s, 'r>>, Fault> {
+    ) -> Result<Vec<FoundReplica<'s, 'r>>, CopyFault> {
         let remote = self.link.remote(None);
         let key = self.key.as_str();
         let mut found = Vec::new();
@@ -244,7 +248,7 @@ impl Task<'_> {
 
     /// Returns whether the version `null` can stand for a source. One from before the versioning of the destination can,
     /// because nothing replaces it any more.
-    async fn may_adopt_null(&self, source: &Source<'_>) -> Result<bool, Fault> {
+    async fn may_adopt_null(&self, source: &SourceVersion<'_>) -> Result<bool, CopyFault> {
         self.link.require_versioning(self.order.given_at).await?;
         let row = self.history.row(source.version());
         let failure = row.and_then(|row| row.failure.as_ref());
@@ -253,7 +257,10 @@ impl Task<'_> {
 
     /// Looks for a version in the destination that a replica can have come from. Sending it there again could begin a loop.
     /// Returns whether there is one.
-    pub(super) async fn adopt_original(&mut self, source: &Source<'_>) -> Result<bool, Fault> {
+    pub(super) async fn adopt_original(
+        &mut self,
+        source: &SourceVersion<'_>,
+    ) -> Result<bool, CopyFault> {
         self.load_rows(&Bytes::new()).await?;
         let remote = self.link.remote(Some(source.rule));
         let key = self.key.as_str();

@@ -11,18 +11,18 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::{ReplicaDetails, RetentionMode};
 use http::{HeaderMap, Method};
 
-use super::Task;
+use super::KeyTask;
 use super::adopt::is_copy;
 use super::repair::LOST;
-use super::source::Source;
-use crate::fault::{Fault, Kind};
-use crate::remote::{self, Remote};
+use super::source::SourceVersion;
+use crate::fault::{CopyFault, FaultKind};
+use crate::remote::{self, RemoteBucket};
 
 /// Stands for tags that are not known. No tags of a source have this digest.
 const UNKNOWN: u64 = u64::MAX;
 
 /// Returns the details that an upload gives a replica. The access control list follows in a request of its own.
-pub(super) fn of_upload(source: &Source<'_>) -> ReplicaDetails {
+pub(super) fn of_upload(source: &SourceVersion<'_>) -> ReplicaDetails {
     ReplicaDetails {
         acl: 0,
         ..replication::details(&source.row)
@@ -75,13 +75,13 @@ fn grants(source: &wire::Object, owner: &str, is_same_cluster: bool) -> Vec<Gran
 
 /// A replica in the destination.
 struct Replica<'a> {
-    remote: Remote<'a>,
+    remote: RemoteBucket<'a>,
     key: &'a str,
     version: &'a str,
 }
 
 impl Replica<'_> {
-    async fn put(&self, parameter: &'static str, document: bytes::Bytes) -> Result<(), Fault> {
+    async fn put(&self, parameter: &'static str, document: bytes::Bytes) -> Result<(), CopyFault> {
         self.remote
             .put_document(
                 self.key,
@@ -100,7 +100,7 @@ impl Replica<'_> {
         had: wire::ObjectLock,
         has: wire::ObjectLock,
         now_ms: u64,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), CopyFault> {
         let running = |lock: wire::ObjectLock| lock.retention.filter(|one| one.until_ms > now_ms);
         if running(had) != running(has) {
             let is_weaker = running(had).is_some_and(|had| {
@@ -123,7 +123,11 @@ impl Replica<'_> {
     }
 
     /// Gives the replica the access control list of its source, unless the destination has no such lists.
-    async fn put_list(&self, source: &wire::Object, is_same_cluster: bool) -> Result<(), Fault> {
+    async fn put_list(
+        &self,
+        source: &wire::Object,
+        is_same_cluster: bool,
+    ) -> Result<(), CopyFault> {
         let put = async {
             let read = remote::call(
                 Method::GET,
@@ -146,9 +150,9 @@ impl Replica<'_> {
     }
 }
 
-impl Task<'_> {
+impl KeyTask<'_> {
     /// Returns whether the changes of a version have come from the destination. Sending them back could undo newer ones.
-    fn is_echo(&self, source: &Source<'_>, row: &wire::Replica) -> bool {
+    fn is_echo(&self, source: &SourceVersion<'_>, row: &wire::Replica) -> bool {
         let is_passed_on = replica_of(&source.row).is_some() && !row.is_original;
         match self.order.named.get(source.version()) {
             Some(Some(origin)) if origin.is_empty() => !is_passed_on,
@@ -159,7 +163,7 @@ impl Task<'_> {
     }
 
     /// Sends the details of a version that its replica does not have.
-    pub(super) async fn follow(&mut self, source: &Source<'_>) -> Result<(), Fault> {
+    pub(super) async fn follow(&mut self, source: &SourceVersion<'_>) -> Result<(), CopyFault> {
         let Some(row) = self.history.replica(source.version()) else {
             return Ok(());
         };
@@ -186,11 +190,11 @@ impl Task<'_> {
 
     async fn send_details(
         &self,
-        source: &Source<'_>,
+        source: &SourceVersion<'_>,
         version: &str,
         had: ReplicaDetails,
         has: ReplicaDetails,
-    ) -> Result<(), Fault> {
+    ) -> Result<(), CopyFault> {
         let replica = Replica {
             remote: self.link.remote(Some(source.rule)),
             key: self.key.as_str(),
@@ -203,8 +207,8 @@ impl Task<'_> {
                 .head(self.key.as_str(), Some(version))
                 .await?;
             if !described.is_some_and(|described| is_copy(&source.row, &described)) {
-                return Err(Fault::new(
-                    Kind::Refused,
+                return Err(CopyFault::new(
+                    FaultKind::Refused,
                     "NoSuchVersion",
                     "The replica was replaced.",
                 ));
@@ -234,7 +238,7 @@ impl Task<'_> {
 /// that, and replication must not take it away.
 pub(super) fn without_foreign_lock(
     mut there: ReplicaDetails,
-    source: &Source<'_>,
+    source: &SourceVersion<'_>,
 ) -> ReplicaDetails {
     let own = replication::details(&source.row).lock.unwrap_or_default();
     if let Some(lock) = &mut there.lock {

@@ -19,7 +19,7 @@ struct CountedCopy {
 
 /// What a destination has of a key.
 #[derive(Debug, Default)]
-pub(super) struct History {
+pub(super) struct KeyHistory {
     key: Bytes,
     /// The newest rows, by their versions.
     rows: BTreeMap<Bytes, Replica>,
@@ -39,7 +39,7 @@ fn is_copied(row: &Replica) -> bool {
     !row.target_version.is_empty()
 }
 
-impl History {
+impl KeyHistory {
     pub(super) fn new(key: Bytes) -> Self {
         Self {
             key,
@@ -299,7 +299,7 @@ mod tests {
         vec![number].into()
     }
 
-    fn arrive(history: &mut History, number: u8) -> bool {
+    fn arrive(history: &mut KeyHistory, number: u8) -> bool {
         history.arrived(
             &version(number),
             format!("id{number}"),
@@ -309,7 +309,7 @@ mod tests {
         )
     }
 
-    fn fail(history: &mut History, number: u8, is_permanent: bool) -> bool {
+    fn fail(history: &mut KeyHistory, number: u8, is_permanent: bool) -> bool {
         let failure = ReplicaFailure {
             is_permanent,
             ..ReplicaFailure::default()
@@ -319,7 +319,7 @@ mod tests {
 
     #[test]
     fn a_version_that_arrives_late_hides_the_newest_one_until_that_is_sent_again() {
-        let mut history = History::default();
+        let mut history = KeyHistory::default();
         assert!(arrive(&mut history, 3));
         assert_eq!(history.take_hidden(), None);
         history.take_changes();
@@ -339,7 +339,7 @@ mod tests {
 
     #[test]
     fn the_row_of_the_last_replica_outlives_its_source_until_another_one_arrives() {
-        let mut history = History::default();
+        let mut history = KeyHistory::default();
         for number in [1, 2] {
             arrive(&mut history, number);
         }
@@ -358,7 +358,7 @@ mod tests {
 
     #[test]
     fn failures_after_the_last_replica_are_repeated_before_a_newer_version() {
-        let mut history = History::default();
+        let mut history = KeyHistory::default();
         assert!(fail(&mut history, 1, false));
         assert!(!fail(&mut history, 1, false), "it is listed already");
         arrive(&mut history, 2);

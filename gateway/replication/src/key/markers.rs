@@ -9,10 +9,10 @@ use cairn_s3::client::StoredVersion;
 use cairn_service::replication::replica_of;
 use cairn_wire::metadata::{ListVersions, ListedVersion, Replica, ReplicaDetails};
 
-use super::Task;
+use super::KeyTask;
 use super::adopt::is_copy;
-use super::source::Source;
-use crate::fault::Fault;
+use super::source::SourceVersion;
+use crate::fault::CopyFault;
 use crate::remote;
 
 /// The versions below a marker among which a replica is looked for. Both sides can have them in another order.
@@ -36,12 +36,15 @@ fn is_written_again(
     alike_there.count() > alike_here.count() && current.modified.millis() > replica.modified_ms
 }
 
-impl Task<'_> {
+impl KeyTask<'_> {
     /// Sends a delete marker, unless it would hide an object that the source does not know.
-    pub(super) async fn send_marker(&mut self, source: &Source<'_>) -> Result<(), Fault> {
+    pub(super) async fn send_marker(
+        &mut self,
+        source: &SourceVersion<'_>,
+    ) -> Result<(), CopyFault> {
         match self.mark(source).await? {
             Some(id) if id == VersionId::NULL => {
-                return Err(Fault::not_versioned(
+                return Err(CopyFault::not_versioned(
                     "The destination has given the delete marker no version ID.",
                 ));
             }
@@ -52,7 +55,7 @@ impl Task<'_> {
     }
 
     /// Returns the ID of the marker, if one was sent.
-    async fn mark(&self, source: &Source<'_>) -> Result<Option<String>, Fault> {
+    async fn mark(&self, source: &SourceVersion<'_>) -> Result<Option<String>, CopyFault> {
         let own = self.history.written_last();
         if own.is_some_and(|own| own.version >= source.version()) {
             return Ok(None);
@@ -85,7 +88,7 @@ impl Task<'_> {
 
     /// Returns whether a replica is the newest version of a key without an object. Not every store names a delete marker
     /// in its refusal, so this takes a listing.
-    async fn is_current_marker(&self, own: Option<&Replica>) -> Result<bool, Fault> {
+    async fn is_current_marker(&self, own: Option<&Replica>) -> Result<bool, CopyFault> {
         let Some(own) = own.filter(|own| own.target_version != VersionId::NULL) else {
             return Ok(false);
         };
@@ -94,7 +97,11 @@ impl Task<'_> {
     }
 
     /// Returns whether a marker may hide the current object of the destination.
-    async fn may_hide(&self, marker: &Source<'_>, current: &Answer) -> Result<bool, Fault> {
+    async fn may_hide(
+        &self,
+        marker: &SourceVersion<'_>,
+        current: &Answer,
+    ) -> Result<bool, CopyFault> {
         let id = remote::version_id(current);
         // MinIO would delete a folder for good.
         if id == VersionId::NULL && self.key.as_str().ends_with('/') {
@@ -113,7 +120,7 @@ impl Task<'_> {
     }
 
     /// Returns whether the current object of the destination was replicated to the source before the marker was written.
-    async fn is_original_below(&self, marker: &Bytes, current: &Answer) -> Result<bool, Fault> {
+    async fn is_original_below(&self, marker: &Bytes, current: &Answer) -> Result<bool, CopyFault> {
         let query = ListVersions {
             bucket: self.link.row.bucket,
             prefix: self.order.key.clone(),

@@ -9,14 +9,14 @@ const CLOCK_ERROR_MS: u64 = 2_000;
 
 /// What a listing tells about a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Outline<'a> {
+pub(super) struct VersionOutline<'a> {
     pub(super) is_delete_marker: bool,
     pub(super) length: u64,
     pub(super) etag: &'a str,
     pub(super) modified_ms: u64,
 }
 
-impl Outline<'_> {
+impl VersionOutline<'_> {
     /// Returns whether a version in the destination can be the replica of this one. An ETag that none of the sources has
     /// tells nothing, because the destination may compute its ETags in another way.
     pub(super) fn may_be(&self, there: &Self, sources: &[Self]) -> bool {
@@ -35,8 +35,8 @@ impl Outline<'_> {
 /// A version below that of somebody else counts only if it was written after its source. An older one with the same bytes is
 /// no replica, and the source still has to become the current version.
 pub(super) fn replicas(
-    sources: &[Outline<'_>],
-    there: &[Outline<'_>],
+    sources: &[VersionOutline<'_>],
+    there: &[VersionOutline<'_>],
     foreign: usize,
 ) -> Vec<(usize, usize)> {
     let is_later = |(source, replica): &(usize, usize)| {
@@ -53,7 +53,7 @@ pub(super) fn replicas(
 }
 
 /// Returns the places of the sources that the first versions of `there` can be.
-fn newest(sources: &[Outline<'_>], there: &[Outline<'_>]) -> Vec<usize> {
+fn newest(sources: &[VersionOutline<'_>], there: &[VersionOutline<'_>]) -> Vec<usize> {
     let mut from_newest = sources.iter().rev();
     let fitting = there
         .iter()
@@ -61,7 +61,7 @@ fn newest(sources: &[Outline<'_>], there: &[Outline<'_>]) -> Vec<usize> {
     let fitting: Vec<_> = fitting.collect();
     // Versions are sent from the oldest on, so the oldest sources that fit are the probable ones.
     let mut from_oldest = sources.iter().enumerate();
-    let place = |one: &&Outline<'_>| {
+    let place = |one: &&VersionOutline<'_>| {
         let found = from_oldest.find(|(_, source)| source.may_be(one, sources));
         found.map(|(place, _)| place)
     };
@@ -76,8 +76,8 @@ mod tests {
 
     /// Each word is an ETag, whose length is that of the version. `-` is a delete marker, and `o` is an old version
     /// with the bytes of `a`.
-    fn outlines(text: &str) -> Vec<Outline<'_>> {
-        let outline = |etag| Outline {
+    fn outlines(text: &str) -> Vec<VersionOutline<'_>> {
+        let outline = |etag| VersionOutline {
             is_delete_marker: etag == "-",
             length: str::len(etag) as u64,
             etag: if etag == "o" { "a" } else { etag },

@@ -11,9 +11,9 @@ use cairn_objects::settings::{Replication, ReplicationRule};
 use cairn_service::replication;
 use cairn_wire::metadata::ReplicaFailure;
 
-use super::Task;
-use super::source::Source;
-use crate::fault::{Fault, REPLICA_MISSING};
+use super::KeyTask;
+use super::source::SourceVersion;
+use crate::fault::{CopyFault, REPLICA_MISSING};
 use crate::presence::{self, KnownVersions};
 use crate::remote;
 
@@ -43,12 +43,12 @@ impl KeyRepair {
     }
 }
 
-impl Task<'_> {
+impl KeyTask<'_> {
     /// Returns the versions that the destination lacks. A key that it refuses to describe must not hold up the pass.
     pub(super) async fn load_for_repair(
         &mut self,
         rules: &Replication,
-    ) -> Result<BTreeSet<Bytes>, Fault> {
+    ) -> Result<BTreeSet<Bytes>, CopyFault> {
         let Some(rule) = rules.rule_for_key(&self.link.row.arn, &self.order.key) else {
             return Ok(BTreeSet::new());
         };
@@ -78,7 +78,7 @@ impl Task<'_> {
     }
 
     /// Takes the replicas that the destination no longer has out of their rows.
-    async fn find_losses(&mut self, rules: &Replication) -> Result<(), Fault> {
+    async fn find_losses(&mut self, rules: &Replication) -> Result<(), CopyFault> {
         self.load_rows(&Bytes::new()).await?;
         let remote = self.link.remote(None);
         let key = self.key.clone();
@@ -126,7 +126,10 @@ impl Task<'_> {
     }
 
     /// Sends a missing version, unless it would hide something.
-    pub(super) async fn send_if_harmless(&mut self, source: &mut Source<'_>) -> Result<(), Fault> {
+    pub(super) async fn send_if_harmless(
+        &mut self,
+        source: &mut SourceVersion<'_>,
+    ) -> Result<(), CopyFault> {
         let remote = self.link.remote(Some(source.rule));
         let newest = remote.versions(self.key.as_str(), None, 1).await?.pop();
         let last = self.history.last();

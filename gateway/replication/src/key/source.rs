@@ -11,10 +11,10 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
 use http::HeaderMap;
 
-use super::Task;
-use crate::fault::Fault;
-use crate::link::Report;
-use crate::progress::Existing;
+use super::KeyTask;
+use crate::fault::CopyFault;
+use crate::link::TaskReport;
+use crate::progress::ExistingVersions;
 
 /// The rows in the first page. A new version needs only the newest one.
 const FIRST_PAGE: u32 = 2;
@@ -23,7 +23,7 @@ const FIRST_LISTING: u32 = 8;
 
 /// A version that a rule selects.
 #[derive(Debug)]
-pub(super) struct Source<'r> {
+pub(super) struct SourceVersion<'r> {
     /// Its row, without the place of its bytes.
     pub(super) row: wire::Object,
     pub(super) rule: &'r ReplicationRule,
@@ -33,7 +33,7 @@ pub(super) struct Source<'r> {
     pub(super) conditions: HeaderMap,
 }
 
-impl<'r> Source<'r> {
+impl<'r> SourceVersion<'r> {
     pub(super) fn new(row: &wire::Object, rule: &'r ReplicationRule) -> Self {
         Self {
             row: wire::Object {
@@ -59,8 +59,8 @@ impl<'r> Source<'r> {
     }
 
     /// Returns an event about this version.
-    pub(super) fn event(&self, event: ChangeEvent) -> Report {
-        Report::Event(Box::new(wire::ChangeRecord {
+    pub(super) fn event(&self, event: ChangeEvent) -> TaskReport {
+        TaskReport::Event(Box::new(wire::ChangeRecord {
             event: event.into(),
             key: self.row.key.clone(),
             version: self.row.version.clone(),
@@ -73,9 +73,9 @@ impl<'r> Source<'r> {
     }
 }
 
-impl Task<'_> {
+impl KeyTask<'_> {
     /// Reads the replica rows that the order needs, and returns the versions to look at.
-    pub(super) async fn load(&mut self) -> Result<BTreeSet<Bytes>, Fault> {
+    pub(super) async fn load(&mut self) -> Result<BTreeSet<Bytes>, CopyFault> {
         let oldest_named = self.order.named.keys().next();
         let oldest = self
             .listed_after()
@@ -103,7 +103,7 @@ impl Task<'_> {
 
     /// Returns the position after which all versions are looked at.
     fn listed_after(&self) -> Option<Bytes> {
-        if self.order.existing == Existing::No && !self.order.is_thorough {
+        if self.order.existing == ExistingVersions::No && !self.order.is_thorough {
             self.order.after.clone()
         } else {
             Some(Bytes::new())
@@ -111,7 +111,7 @@ impl Task<'_> {
     }
 
     /// Reads the rows from the newest on, until those from `oldest` on and the last replica are known.
-    pub(super) async fn load_rows(&mut self, oldest: &Bytes) -> Result<(), Fault> {
+    pub(super) async fn load_rows(&mut self, oldest: &Bytes) -> Result<(), CopyFault> {
         while let Some(after) = self.history.next_page(oldest) {
             let query = wire::ListReplicas {
                 destination: self.link.row.id.clone(),
@@ -131,7 +131,7 @@ impl Task<'_> {
     }
 
     /// Lists the versions in the source that are newer than a position and may be sent.
-    pub(super) async fn versions_after(&self, position: &Bytes) -> Result<Vec<Bytes>, Fault> {
+    pub(super) async fn versions_after(&self, position: &Bytes) -> Result<Vec<Bytes>, CopyFault> {
         let key = &self.order.key;
         let mut query = wire::ListVersions {
             bucket: self.link.row.bucket,
@@ -166,7 +166,7 @@ impl Task<'_> {
     }
 
     /// Drops the row of a version that was deleted by its ID. Its replica stays in the destination, as on AWS.
-    pub(super) async fn forget(&mut self, version: &Bytes) -> Result<(), Fault> {
+    pub(super) async fn forget(&mut self, version: &Bytes) -> Result<(), CopyFault> {
         self.give_up(version).await;
         if self.history.last().is_none() {
             return Ok(());

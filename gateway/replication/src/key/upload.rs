@@ -20,10 +20,10 @@ use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http::{HeaderMap, Method};
 
-use super::Task;
-use super::source::Source;
-use crate::fault::{Fault, Kind};
-use crate::link::Report;
+use super::KeyTask;
+use super::source::SourceVersion;
+use crate::fault::{CopyFault, FaultKind};
+use crate::link::TaskReport;
 use crate::remote::{self, set, set_md5};
 use crate::tuning;
 
@@ -67,7 +67,7 @@ pub(crate) fn rule_headers(headers: &mut HeaderMap, rule: &ReplicationRule, has_
 }
 
 /// Returns the headers that describe the replica of a source.
-fn headers(source: &Source<'_>, now_ms: u64) -> HeaderMap {
+fn headers(source: &SourceVersion<'_>, now_ms: u64) -> HeaderMap {
     let stored = source.row.attributes.as_ref().map(attributes::to_headers);
     let mut stored = stored.unwrap_or_default();
     // A retention that has ended protects nothing, and no new object can have it.
@@ -114,16 +114,16 @@ fn completion_headers(checksum: Option<ObjectChecksum>, has_type: bool) -> Heade
     headers
 }
 
-fn checksum(source: &Source<'_>) -> Option<ObjectChecksum> {
+fn checksum(source: &SourceVersion<'_>) -> Option<ObjectChecksum> {
     source.row.attributes.as_ref().and_then(attributes::shown)
 }
 
-impl Task<'_> {
+impl KeyTask<'_> {
     /// Sends a version. Returns the ID of its replica, or `None` if it was deleted in the meantime.
     pub(super) async fn upload(
         &mut self,
-        source: &mut Source<'_>,
-    ) -> Result<Option<String>, Fault> {
+        source: &mut SourceVersion<'_>,
+    ) -> Result<Option<String>, CopyFault> {
         self.link.require_versioning(self.order.given_at).await?;
         let mut headers = headers(source, self.link.service.clock.wall());
         if self.link.line().omits_tags {
@@ -149,7 +149,11 @@ impl Task<'_> {
     }
 
     /// Returns the ID that an upload has got. `null` is none, because the next upload would replace that version.
-    async fn replica_id(&self, source: &Source<'_>, answer: &Answer) -> Result<String, Fault> {
+    async fn replica_id(
+        &self,
+        source: &SourceVersion<'_>,
+        answer: &Answer,
+    ) -> Result<String, CopyFault> {
         let id = remote::version_id(answer);
         if id != VersionId::NULL {
             return Ok(id);
@@ -159,16 +163,16 @@ impl Task<'_> {
         if self.key.as_str().ends_with('/') && source.row.length == 0 {
             return Ok(id);
         }
-        Err(Fault::not_versioned(
+        Err(CopyFault::not_versioned(
             "The destination has given the replica no version ID.",
         ))
     }
 
     async fn upload_with(
         &mut self,
-        source: &mut Source<'_>,
+        source: &mut SourceVersion<'_>,
         headers: HeaderMap,
-    ) -> Result<Answer, Fault> {
+    ) -> Result<Answer, CopyFault> {
         let length = source.row.length;
         let is_begun = self
             .history
@@ -199,9 +203,9 @@ impl Task<'_> {
 
     async fn upload_whole(
         &self,
-        source: &mut Source<'_>,
+        source: &mut SourceVersion<'_>,
         mut headers: HeaderMap,
-    ) -> Result<Answer, Fault> {
+    ) -> Result<Answer, CopyFault> {
         let checksum = checksum(source).filter(|one| one.kind == ChecksumType::FullObject);
         if let Some(checksum) = checksum {
             set_checksum(&mut headers, &checksum.checksum);
@@ -233,10 +237,10 @@ impl Task<'_> {
     /// Begins to read some bytes of a version.
     async fn read(
         &self,
-        source: &Source<'_>,
+        source: &SourceVersion<'_>,
         found: Option<(BucketAccess, Found)>,
         range: &Range<u64>,
-    ) -> Result<BoxStream<'static, std::io::Result<Bytes>>, Fault> {
+    ) -> Result<BoxStream<'static, std::io::Result<Bytes>>, CopyFault> {
         if range.is_empty() {
             return Ok(stream::empty().boxed());
         }
@@ -260,11 +264,11 @@ impl Task<'_> {
     /// Sends a request with some bytes of a version as its body.
     async fn send_range(
         &self,
-        source: &Source<'_>,
+        source: &SourceVersion<'_>,
         found: Option<(BucketAccess, Found)>,
         range: Range<u64>,
         mut call: Call,
-    ) -> Result<Answer, Fault> {
+    ) -> Result<Answer, CopyFault> {
         let remote = self.link.remote(Some(source.rule));
         let length = range.end - range.start;
         let is_long = length > tuning::WHOLE_LEN_MAX;
@@ -273,8 +277,9 @@ impl Task<'_> {
         } else {
             None
         };
-        let unread =
-            |why: std::io::Error| Fault::new(Kind::Passing, "InternalError", &why.to_string());
+        let unread = |why: std::io::Error| {
+            CopyFault::new(FaultKind::Passing, "InternalError", &why.to_string())
+        };
         let is_digest =
             |name: &str| name == "content-md5" || Algorithm::from_header(name).is_some();
         // Each body gets a digest: the signature does not protect a long one, and stores demand one for locked objects.
@@ -301,7 +306,7 @@ impl Task<'_> {
     }
 
     /// Returns the parts that a version was uploaded in.
-    async fn parts_of(&self, source: &Source<'_>) -> Result<Vec<Part>, Fault> {
+    async fn parts_of(&self, source: &SourceVersion<'_>) -> Result<Vec<Part>, CopyFault> {
         let (access, _) = self.link.find(&self.key, source.version()).await?;
         let mut parts: Vec<Part> = Vec::new();
         loop {
@@ -338,17 +343,17 @@ impl Task<'_> {
     }
 
     /// Stores the ID of the upload of a version, or that it has none.
-    fn note_upload(&mut self, source: &Source<'_>, upload: &str) {
+    fn note_upload(&mut self, source: &SourceVersion<'_>, upload: &str) {
         let change = self.history.uploads(source.version(), upload);
-        self.link.report(Report::Replica(Box::new(change)));
+        self.link.report(TaskReport::Replica(Box::new(change)));
     }
 
     /// Returns the ID of the upload of a version, and the parts that it has. It is created unless an earlier attempt has one.
     async fn begin_upload(
         &mut self,
-        source: &Source<'_>,
+        source: &SourceVersion<'_>,
         headers: HeaderMap,
-    ) -> Result<(String, Vec<StoredPart>), Fault> {
+    ) -> Result<(String, Vec<StoredPart>), CopyFault> {
         let remote = self.link.remote(Some(source.rule));
         let key = self.key.as_str();
         let begun = self
@@ -368,10 +373,10 @@ impl Task<'_> {
 
     async fn upload_parts(
         &mut self,
-        source: &Source<'_>,
+        source: &SourceVersion<'_>,
         mut headers: HeaderMap,
         parts: &[Part],
-    ) -> Result<Answer, Fault> {
+    ) -> Result<Answer, CopyFault> {
         let has_checksums = parts.iter().all(|part| part.checksum.is_some());
         // An upload without an algorithm gets a CRC-64/NVME of the whole object.
         let is_usual = |one: &ObjectChecksum| one.checksum.algorithm() == Algorithm::Crc64Nvme;
@@ -420,11 +425,11 @@ impl Task<'_> {
     /// Sends a part unless the upload has it.
     async fn upload_part(
         &self,
-        source: &Source<'_>,
+        source: &SourceVersion<'_>,
         upload: &str,
         part: &Part,
         there: &[StoredPart],
-    ) -> Result<CompletedPart, Fault> {
+    ) -> Result<CompletedPart, CopyFault> {
         let length = part.range.end - part.range.start;
         let stored = there
             .iter()

@@ -10,9 +10,9 @@ use serde_json::json;
 use super::destination::answer;
 use super::fixture::Fixture;
 use crate::Ask;
-use crate::fault::{Kind, NOT_VERSIONED};
-use crate::line::{Endpoint, Line};
-use crate::remote::{self, Permit, Remote};
+use crate::fault::{FaultKind, NOT_VERSIONED};
+use crate::line::{StoreEndpoint, StoreLine};
+use crate::remote::{self, RemoteBucket, SendPermit};
 
 #[tokio::test]
 async fn versions_wait_for_a_busy_destination_and_arrive_in_their_order() {
@@ -68,10 +68,10 @@ async fn an_upload_without_a_version_id_has_failed() {
 async fn a_completion_without_a_result_is_repeated() {
     let fixture = Fixture::new().await;
     let clock = &fixture.service.clock;
-    let endpoint = Endpoint::Cluster(fixture.store.clone(), Arc::new(User::cluster()));
-    let remote = Remote {
-        line: Arc::new(Line::new(endpoint, None, clock)),
-        permit: &Permit::new(clock, Duration::MAX),
+    let endpoint = StoreEndpoint::Cluster(fixture.store.clone(), Arc::new(User::cluster()));
+    let remote = RemoteBucket {
+        line: Arc::new(StoreLine::new(endpoint, None, clock)),
+        permit: &SendPermit::new(clock, Duration::MAX),
         bucket: "copy",
         account: None,
     };
@@ -82,7 +82,7 @@ async fn a_completion_without_a_result_is_repeated() {
     });
     let completion = remote::call(Method::POST, "k", &[("uploadId", "1")]);
     let fault = remote.complete_upload("k", completion).await.unwrap_err();
-    assert_eq!(fault.kind, Kind::Passing);
+    assert_eq!(fault.kind, FaultKind::Passing);
 }
 
 #[tokio::test]

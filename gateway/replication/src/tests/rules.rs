@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::destination::answer;
 use super::fixture::Fixture;
-use crate::progress::Progress;
+use crate::progress::StoredProgress;
 
 async fn assert_refused(fixture: &Fixture, rule: Value, reason: &str) {
     let refusal = fixture.put_rule(rule).await.unwrap_err();
@@ -47,7 +47,7 @@ async fn versions_with_a_kms_key_are_counted_as_skipped_until_the_rule_names_a_k
 
 #[test]
 fn the_counts_of_any_number_of_rules_fit_into_the_document() {
-    let mut progress = Progress::default();
+    let mut progress = StoredProgress::default();
     for rule in 0..1_000 {
         progress.count_skipped(format!("{rule:255}"));
     }

@@ -11,15 +11,15 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
 use tokio::sync::mpsc;
 
-use super::Turn;
+use super::DestinationTurn;
 use super::window::is_write;
-use crate::link::Report;
-use crate::progress::Position;
+use crate::link::TaskReport;
+use crate::progress::LogPosition;
 use crate::tuning;
 
 /// A repetition of all failures.
 #[derive(Debug)]
-pub(super) struct Retry {
+pub(super) struct FailureRetry {
     /// The requests that it serves.
     pub(super) serves: u64,
     /// The failure after which the next page begins, unless the last one was read.
@@ -51,7 +51,7 @@ pub(super) async fn read_log(
     }
 }
 
-impl Turn<'_> {
+impl DestinationTurn<'_> {
     /// Adds the changes that were read. Returns whether the log has a gap.
     pub(super) async fn feed_changes(&mut self) -> Result<bool, S3Error> {
         while self.window.open_changes() < tuning::WINDOW
@@ -155,13 +155,13 @@ impl Turn<'_> {
             let is_own_write = is_write(change) && change.replica_of.is_none();
             if is_own_write && let Some(rule) = rule.filter(|rule| rule.reports_delays()) {
                 self.unsaved
-                    .push_back(Report::Event(Box::new(wire::ChangeRecord {
+                    .push_back(TaskReport::Event(Box::new(wire::ChangeRecord {
                         event: ChangeEvent::ReplicationMissedThreshold.into(),
                         name: rule.id().to_owned(),
                         ..change.clone()
                     })));
             }
-            self.progress.reported = Position {
+            self.progress.reported = LogPosition {
                 bytes: change.position.clone(),
             };
         }

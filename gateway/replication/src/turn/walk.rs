@@ -6,7 +6,7 @@ use bytes::Bytes;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_wire::metadata::{ListVersions, VersionsAnswer};
 
-use crate::progress::Pass;
+use crate::progress::BucketPass;
 use crate::tuning;
 
 /// What a key adds to the progress.
@@ -18,7 +18,7 @@ struct Listed {
 }
 
 #[derive(Debug)]
-pub(super) struct Walk {
+pub(super) struct PassCursor {
     /// The query for the next page, unless the last one was read.
     next: Option<ListVersions>,
     /// A key whose versions may go on in the next page.
@@ -26,8 +26,8 @@ pub(super) struct Walk {
     open: BTreeMap<Bytes, Listed>,
 }
 
-impl Walk {
-    pub(super) fn new(bucket: u64, pass: &Pass) -> Self {
+impl PassCursor {
+    pub(super) fn new(bucket: u64, pass: &BucketPass) -> Self {
         Self {
             next: Some(ListVersions {
                 bucket,
@@ -49,7 +49,7 @@ impl Walk {
     }
 
     /// Adds a page. Returns the keys whose versions are all listed now.
-    pub(super) fn add_page(&mut self, page: VersionsAnswer, pass: &Pass) -> Vec<Bytes> {
+    pub(super) fn add_page(&mut self, page: VersionsAnswer, pass: &BucketPass) -> Vec<Bytes> {
         let mut complete = Vec::new();
         for version in page.versions {
             complete.extend(self.begun.take_if(|(key, _)| *key != version.key));
@@ -73,7 +73,7 @@ impl Walk {
     }
 
     /// Notes that a key is done, and moves the pass over all keys that are done without a gap.
-    pub(super) fn finish(&mut self, key: &Bytes, pass: &mut Pass) {
+    pub(super) fn finish(&mut self, key: &Bytes, pass: &mut BucketPass) {
         if let Some(listed) = self.open.get_mut(key) {
             listed.is_done = true;
         }
@@ -95,7 +95,7 @@ mod tests {
     use cairn_wire::metadata::ListedVersion;
 
     use super::*;
-    use crate::progress::Position;
+    use crate::progress::LogPosition;
 
     fn page(versions: &[(&'static str, u8)], truncated: bool) -> VersionsAnswer {
         let listed = |(key, version): &(&'static str, u8)| ListedVersion {
@@ -113,13 +113,13 @@ mod tests {
 
     #[test]
     fn each_version_from_before_the_pass_is_counted_once_when_all_keys_up_to_its_own_are_done() {
-        let mut pass = Pass {
-            until: Position {
+        let mut pass = BucketPass {
+            until: LogPosition {
                 bytes: vec![5].into(),
             },
-            ..Pass::default()
+            ..BucketPass::default()
         };
-        let mut walk = Walk::new(1, &pass);
+        let mut walk = PassCursor::new(1, &pass);
         assert_eq!(
             walk.add_page(page(&[("a", 1), ("b", 9), ("b", 3)], true), &pass),
             ["a"]

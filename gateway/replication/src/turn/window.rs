@@ -13,13 +13,13 @@ use cairn_wire::metadata::{ChangeEvent, ChangeRecord, Reading};
 
 /// A position in the change log, with the totals of the bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Mark {
+pub(crate) struct LogMark {
     pub(crate) position: Bytes,
     pub(crate) changes: u64,
     pub(crate) written: u64,
 }
 
-impl Mark {
+impl LogMark {
     pub(crate) fn of(reading: &Reading) -> Self {
         Self {
             position: reading.position.clone(),
@@ -50,7 +50,7 @@ pub(crate) fn is_sent(change: &ChangeRecord) -> bool {
 
 /// Why a key has to be looked at.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Work {
+pub(super) struct KeyWork {
     /// The positions of its changes, from the oldest on.
     pub(super) changes: Vec<Bytes>,
     /// The versions that changes or failures name, with the store that has made all of these changes.
@@ -63,7 +63,7 @@ pub(super) struct Work {
     pub(super) is_retried: bool,
 }
 
-impl Work {
+impl KeyWork {
     fn name(&mut self, version: &Bytes, origin: Option<&String>) {
         let known = self
             .named
@@ -78,38 +78,38 @@ impl Work {
 /// A change that is not dealt with, and the place before it.
 #[derive(Debug)]
 struct OpenChange {
-    before: Mark,
+    before: LogMark,
     change: Arc<ChangeRecord>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Window {
+pub(super) struct ChangeWindow {
     /// The place after the last change that was read.
-    read: Mark,
+    read: LogMark,
     /// The open changes by their positions.
     open: BTreeMap<Bytes, OpenChange>,
-    waiting: BTreeMap<Bytes, Work>,
-    running: BTreeMap<Bytes, Work>,
+    waiting: BTreeMap<Bytes, KeyWork>,
+    running: BTreeMap<Bytes, KeyWork>,
     /// The keys that have begun to wait and do not run, in this order.
     ready: Vec<Bytes>,
     /// The keys that wait for another attempt.
     troubled: BTreeSet<Bytes>,
 }
 
-impl Window {
-    pub(super) fn at(read: Mark) -> Self {
+impl ChangeWindow {
+    pub(super) fn at(read: LogMark) -> Self {
         Self {
             read,
             ..Self::default()
         }
     }
 
-    pub(super) fn read(&self) -> &Mark {
+    pub(super) fn read(&self) -> &LogMark {
         &self.read
     }
 
     /// Returns the place up to which all changes are dealt with.
-    pub(super) fn done(&self) -> &Mark {
+    pub(super) fn done(&self) -> &LogMark {
         match self.open.values().next() {
             Some(oldest) if !planted(Bug::PositionBeforeReplica) => &oldest.before,
             _ => &self.read,
@@ -130,7 +130,7 @@ impl Window {
         all.filter(|work| work.is_retried).count()
     }
 
-    fn work(&mut self, key: &Bytes) -> &mut Work {
+    fn work(&mut self, key: &Bytes) -> &mut KeyWork {
         if !self.waiting.contains_key(key) && !self.running.contains_key(key) {
             self.ready.push(key.clone());
         }
@@ -139,7 +139,7 @@ impl Window {
 
     /// Adds the next change of the bucket. `is_selected` tells whether a rule may be about its key.
     pub(super) fn add(&mut self, change: Arc<ChangeRecord>, is_selected: bool) {
-        let after = Mark {
+        let after = LogMark {
             position: change.position.clone(),
             changes: change.changes,
             written: change.written,
@@ -181,7 +181,7 @@ impl Window {
     }
 
     /// Returns the keys whose work can begin now.
-    pub(super) fn start(&mut self) -> Vec<(Bytes, Work)> {
+    pub(super) fn start(&mut self) -> Vec<(Bytes, KeyWork)> {
         let mut started = Vec::new();
         for key in std::mem::take(&mut self.ready) {
             if let Some(work) = self.waiting.remove(&key) {
@@ -202,7 +202,7 @@ impl Window {
     }
 
     /// Closes the changes of the work that ran for a key, and returns it.
-    pub(super) fn finish(&mut self, key: &Bytes) -> Work {
+    pub(super) fn finish(&mut self, key: &Bytes) -> KeyWork {
         let work = self.running.remove(key).unwrap_or_default();
         for position in &work.changes {
             self.open.remove(position);
@@ -244,7 +244,7 @@ mod tests {
         }
     }
 
-    fn started(window: &mut Window) -> Vec<(Bytes, usize)> {
+    fn started(window: &mut ChangeWindow) -> Vec<(Bytes, usize)> {
         let started = window.start().into_iter();
         started
             .map(|(key, work)| (key, work.changes.len()))
@@ -253,7 +253,7 @@ mod tests {
 
     #[test]
     fn the_position_stays_before_the_oldest_open_change() {
-        let mut window = Window::default();
+        let mut window = ChangeWindow::default();
         for (number, key) in [(1, "a"), (2, "long"), (3, "b")] {
             window.add(change(number, key).into(), true);
         }
@@ -274,7 +274,7 @@ mod tests {
 
     #[test]
     fn a_key_has_one_task_at_a_time() {
-        let mut window = Window::default();
+        let mut window = ChangeWindow::default();
         window.add(change(1, "a").into(), true);
         assert_eq!(started(&mut window), [("a".into(), 1)]);
         window.add(change(2, "a").into(), true);
@@ -288,7 +288,7 @@ mod tests {
 
     #[test]
     fn a_change_of_a_client_among_those_of_another_store_is_not_an_echo() {
-        let mut work = Work::default();
+        let mut work = KeyWork::default();
         let version = Bytes::from_static(b"1");
         let far = "far".to_owned();
         work.name(&version, Some(&far));

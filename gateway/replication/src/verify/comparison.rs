@@ -11,10 +11,10 @@ use cairn_wire::metadata::ListedVersion;
 use cairn_wire::metadata::find_version::Which;
 
 use super::{DifferenceKind, ReplicaDifference};
-use crate::fault::{Fault, Kind};
+use crate::fault::{CopyFault, FaultKind};
 use crate::key::rule_without_kms_key;
 use crate::presence::{self, KnownVersions};
-use crate::remote::Remote;
+use crate::remote::RemoteBucket;
 
 /// What the comparison of a version shows.
 #[derive(Debug)]
@@ -47,7 +47,7 @@ pub(super) struct PageComparison<'a> {
     pub(super) service: &'a Service,
     pub(super) destination: &'a wire::Destination,
     pub(super) rules: &'a Replication,
-    pub(super) remote: Remote<'a>,
+    pub(super) remote: RemoteBucket<'a>,
     pub(super) known: KnownVersions,
 }
 
@@ -57,7 +57,7 @@ impl PageComparison<'_> {
         &mut self,
         after_key: &[u8],
         versions: &[ListedVersion],
-    ) -> Result<(), Fault> {
+    ) -> Result<(), CopyFault> {
         let arn = &self.destination.arn;
         let first_rule = versions
             .iter()
@@ -70,7 +70,7 @@ impl PageComparison<'_> {
         Ok(())
     }
 
-    pub(super) async fn compare(&self, version: &ListedVersion) -> Result<Finding, Fault> {
+    pub(super) async fn compare(&self, version: &ListedVersion) -> Result<Finding, CopyFault> {
         if self
             .rules
             .rule_for_key(&self.destination.arn, &version.key)
@@ -80,7 +80,7 @@ impl PageComparison<'_> {
         }
         // Boxed, so that the versions that wait take little memory.
         match Box::pin(self.look_for(version)).await {
-            Err(fault) if fault.kind == Kind::Refused => Ok(different(
+            Err(fault) if fault.kind == FaultKind::Refused => Ok(different(
                 version,
                 DifferenceKind::Unreadable,
                 &fault.to_string(),
@@ -89,7 +89,7 @@ impl PageComparison<'_> {
         }
     }
 
-    async fn look_for(&self, version: &ListedVersion) -> Result<Finding, Fault> {
+    async fn look_for(&self, version: &ListedVersion) -> Result<Finding, CopyFault> {
         let key = String::from_utf8_lossy(&version.key);
         let record = self.record(version).await?;
         let row = record.replica.unwrap_or_default();
@@ -121,7 +121,7 @@ impl PageComparison<'_> {
         version: &ListedVersion,
         source: &wire::Object,
         is_ahead: bool,
-    ) -> Result<Finding, Fault> {
+    ) -> Result<Finding, CopyFault> {
         let wire::Destination {
             arn, target, id, ..
         } = self.destination;
@@ -161,7 +161,11 @@ impl PageComparison<'_> {
     }
 
     /// Checks that the replica with this ID is current if its source is.
-    async fn compare_current(&self, version: &ListedVersion, id: &str) -> Result<Finding, Fault> {
+    async fn compare_current(
+        &self,
+        version: &ListedVersion,
+        id: &str,
+    ) -> Result<Finding, CopyFault> {
         let key = String::from_utf8_lossy(&version.key);
         let is_shown = |newest: &StoredVersion| {
             newest.version_id.as_deref() == Some(id) || looks_alike(version, newest)
@@ -183,7 +187,7 @@ impl PageComparison<'_> {
     }
 
     /// Returns what the metadata knows about the replica of a version.
-    async fn record(&self, version: &ListedVersion) -> Result<wire::FoundReplica, Fault> {
+    async fn record(&self, version: &ListedVersion) -> Result<wire::FoundReplica, CopyFault> {
         let query = wire::FindReplicas {
             bucket: self.destination.bucket,
             key: version.key.clone(),
@@ -201,7 +205,7 @@ impl PageComparison<'_> {
         &self,
         listed: &ListedVersion,
         which: Option<Which>,
-    ) -> Result<Option<Box<wire::Object>>, Fault> {
+    ) -> Result<Option<Box<wire::Object>>, CopyFault> {
         let query = wire::FindVersion {
             bucket: self.destination.bucket_name.clone(),
             key: listed.key.clone(),
