@@ -90,6 +90,7 @@ mod tests {
                 ..SiteDelta::default()
             }],
             time_ms: 5,
+            notes: None,
         }
     }
 

@@ -173,6 +173,7 @@ impl Sender {
             &Batch {
                 deltas,
                 time_ms: service.clock.wall(),
+                notes: None,
             },
             self.0.key().await?,
             receiver,
