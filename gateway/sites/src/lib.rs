@@ -20,6 +20,8 @@ mod documents;
 mod entries;
 mod error;
 mod exchange;
+#[cfg(test)]
+mod fixture;
 mod holder;
 mod line;
 mod members;
@@ -31,6 +33,8 @@ mod puller;
 mod report;
 mod secrets;
 mod sender;
+#[cfg(test)]
+mod tests;
 mod token;
 mod transfer;
 mod tuning;

@@ -27,6 +27,21 @@ impl FakeMetadata {
         .collect()
     }
 
+    /// Replaces all rows with those of another service, as copying its directory would. The time goes on.
+    pub fn copy_rows_from(&self, other: &Self) {
+        let mut removal = Batch::default();
+        for row in self.store.view().scan(Bound::Unbounded, Bound::Unbounded) {
+            removal.delete(row.unwrap().0);
+        }
+        self.store.commit(&removal).unwrap();
+        let mut copy = Batch::default();
+        for row in other.store.view().scan(Bound::Unbounded, Bound::Unbounded) {
+            let (key, value) = row.unwrap();
+            copy.put(key, value);
+        }
+        self.store.commit(&copy).unwrap();
+    }
+
     /// Writes a row.
     pub fn put_row<K: KeyKind>(&self, key: &K, row: &K::Row) {
         let mut batch = Batch::default();

@@ -1,0 +1,122 @@
+//! The rules of the exchange between two sites.
+
+use serde_json::json;
+
+use crate::fixture::{NetworkState, TwoSites, long_body, pass};
+use crate::{Bandwidth, State};
+
+#[tokio::test(start_paused = true)]
+async fn a_site_joins_only_when_it_has_all_chunks() {
+    let sites = TwoSites::apart().await;
+    sites.east.put("long", long_body()).await;
+    sites.network.set(NetworkState::WithoutChunks);
+    sites.join().await;
+    assert_eq!(sites.west.report().await.state, State::Joining);
+    assert_eq!(sites.east.peer().await.lag_seconds, None);
+    sites.network.set(NetworkState::Up);
+    pass(20).await;
+    assert_eq!(sites.west.report().await.state, State::Ready);
+    assert_eq!(sites.west.get("long").await, Some(long_body()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn changes_of_an_outage_are_counted_and_arrive_in_both_directions() {
+    let TwoSites {
+        east,
+        west,
+        network,
+    } = TwoSites::joined().await;
+    let version = east.put("deleted", "text").await;
+    pass(5).await;
+    network.set(NetworkState::Cut);
+    west.delete("deleted", version).await;
+    east.put("new", "text").await;
+    pass(10).await;
+    let peer = east.peer().await;
+    assert_eq!(peer.pending_changes, Some(1));
+    assert!(peer.lag_seconds >= Some(9) && peer.problem.unwrap().contains("cut"));
+    network.set(NetworkState::Up);
+    pass(15).await;
+    assert_eq!(east.get("deleted").await, None);
+    assert_eq!(west.get("new").await.unwrap(), "text");
+    assert_eq!(east.peer().await.lag_seconds, Some(0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_version_passes_one_that_waits_unless_the_bucket_is_ordered() {
+    for is_ordered in [false, true] {
+        let TwoSites {
+            east,
+            west,
+            network,
+        } = TwoSites::joined().await;
+        east.set_options(json!({ "ordered": is_ordered })).await;
+        network.set(NetworkState::WithoutChunks);
+        east.put("data", long_body()).await;
+        east.put("index", "text").await;
+        pass(10).await;
+        assert_eq!(west.get("index").await.is_none(), is_ordered);
+        assert!(west.peer().await.problem.unwrap().contains("bucket/data"));
+        assert!(east.peer().await.pending_changes >= Some(2));
+        network.set(NetworkState::Up);
+        pass(20).await;
+        assert!(west.get("data").await.is_some() && west.get("index").await.is_some());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_preferred_site_wins_a_conflict_with_a_later_version() {
+    let TwoSites {
+        east,
+        west,
+        network,
+    } = TwoSites::joined().await;
+    east.set_options(json!({ "preferred_site": "east" })).await;
+    network.set(NetworkState::Cut);
+    east.put("key", "east").await;
+    pass(2).await;
+    west.put("key", "west").await;
+    network.set(NetworkState::Up);
+    pass(15).await;
+    assert_eq!(west.get("key").await.unwrap(), "east");
+    let access = west.access().await;
+    let page = west
+        .exchange
+        .conflicts(access.bucket(), None)
+        .await
+        .unwrap();
+    assert_eq!(page.conflicts[0].older.site.as_deref(), Some("east"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn chunks_keep_the_bandwidth_and_a_comparison_names_what_is_on_its_way() {
+    let TwoSites { east, west, .. } = TwoSites::joined().await;
+    let bandwidth = Bandwidth {
+        limit: Some("16KiB".to_owned()),
+        schedule: Vec::new(),
+    };
+    west.exchange.limit(&bandwidth).await.unwrap();
+    pass(1).await;
+    east.put("long", long_body()).await;
+    pass(10).await;
+    let access = east.access().await;
+    let found = east
+        .exchange
+        .compare(access.bucket(), "west", None)
+        .await
+        .unwrap();
+    assert!(!found.in_step && !found.differences[0].there);
+    pass(10).await;
+    assert_eq!(west.get("long").await, Some(long_body()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_exchange_goes_on_after_the_metadata_was_away() {
+    let TwoSites { east, west, .. } = TwoSites::joined().await;
+    west.metadata.set_down(true);
+    east.put("long", long_body()).await;
+    pass(20).await;
+    west.metadata.set_down(false);
+    pass(20).await;
+    assert_eq!(west.get("long").await, Some(long_body()));
+}
