@@ -12,7 +12,7 @@ use cairn_wire::metadata::{ComparedPage, SiteHead};
 use crate::position::vector;
 
 #[derive(Debug, Default)]
-pub(crate) struct Backlog {
+pub(crate) struct DeltaBacklog {
     steps: VecDeque<Step>,
     /// The number of the last step.
     last: u64,
@@ -28,7 +28,7 @@ struct Step {
     extent: Extent,
 }
 
-impl Backlog {
+impl DeltaBacklog {
     pub(crate) fn len(&self) -> usize {
         self.steps.len()
     }
@@ -37,7 +37,7 @@ impl Backlog {
         self.steps.is_empty()
     }
 
-    /// Adds a delta with `open` versions that are not merged yet. Returns the number for [`Backlog::finish`].
+    /// Adds a delta with `open` versions that are not merged yet. Returns the number for [`DeltaBacklog::finish`].
     pub(crate) fn push(&mut self, head: SiteHead, extent: Extent, open: usize) -> u64 {
         self.last += 1;
         self.steps.push_back(Step {
@@ -70,7 +70,7 @@ impl Backlog {
         Some((first.head.clone(), first.extent.clone()))
     }
 
-    /// Notes that the position from [`Backlog::due`] is stored.
+    /// Notes that the position from [`DeltaBacklog::due`] is stored.
     pub(crate) fn stored(&mut self) {
         self.steps.pop_front();
     }
@@ -164,7 +164,7 @@ mod tests {
 
     #[test]
     fn no_position_is_due_before_all_earlier_versions_are_merged() {
-        let mut backlog = Backlog::default();
+        let mut backlog = DeltaBacklog::default();
         let large = backlog.push(head(0, 9), Extent::Part(at(1)), 1);
         let small = backlog.push(head(1, 9), Extent::Part(at(2)), 1);
         backlog.finish(small);
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn the_backlog_does_not_grow_behind_a_long_transfer() {
-        let mut backlog = Backlog::default();
+        let mut backlog = DeltaBacklog::default();
         backlog.push(head(0, 1), Extent::Whole(true), 1);
         for time in 1..100 {
             backlog.push(head(time, time + 1), Extent::Part(at(time)), 0);
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn pages_are_joined_with_the_vector_of_the_first_unless_the_sender_was_restored() {
-        let mut backlog = Backlog::default();
+        let mut backlog = DeltaBacklog::default();
         backlog.push(head(0, 5), page("", "a"), 0);
         backlog.push(head(0, 6), page("a", "b"), 0);
         backlog.push(head(0, 4), page("b", ""), 0);

@@ -23,10 +23,17 @@ pub struct Bandwidth {
 /// A part of the week.
 struct Period {
     /// The first and the last day on which it begins. Monday is 0.
-    days: (u64, u64),
+    days: Bounds,
     /// The minutes of the day at which it begins and ends. It ends on the next day unless the second one is later.
-    minutes: (u64, u64),
+    minutes: Bounds,
     limit: Option<u64>,
+}
+
+/// The ends of a range that can wrap around.
+#[derive(Clone, Copy)]
+struct Bounds {
+    first: u64,
+    last: u64,
 }
 
 impl Bandwidth {
@@ -81,19 +88,19 @@ impl Period {
         let mut words = lower.split_whitespace().peekable();
         let days = words
             .next_if(|word| word.starts_with(char::is_alphabetic))
-            .map_or(Some((0, 6)), |days| pair(days, day));
+            .map_or(Some(Bounds { first: 0, last: 6 }), |days| pair(days, day));
         let minutes = words
             .next()
             .filter(|word| word.contains('-'))
             .and_then(|word| pair(word, minute));
         let rest: String = words.collect();
-        match days.zip(minutes).filter(|_| !rest.is_empty()) {
-            Some((days, minutes)) => Ok(Self {
+        match days.zip(minutes) {
+            Some((days, minutes)) if !rest.is_empty() => Ok(Self {
                 days,
                 minutes,
                 limit: limit(&rest)?,
             }),
-            None => Err(format!(
+            _ => Err(format!(
                 "{text:?} is no period like \"mon-fri 08:00-18:00 1MB\" or \"22:00-06:00 none\""
             )),
         }
@@ -101,11 +108,11 @@ impl Period {
 
     fn contains(&self, time_ms: u64) -> bool {
         // 1 January 1970 was a Thursday.
-        let (day, minute) = (
-            time_ms / 60_000 / DAY_MINUTES + 3,
-            time_ms / 60_000 % DAY_MINUTES,
-        );
-        let ((first, last), (from, to)) = (self.days, self.minutes);
+        let day = time_ms / 60_000 / DAY_MINUTES + 3;
+        let minute = time_ms / 60_000 % DAY_MINUTES;
+        let Bounds { first, last } = self.days;
+        let from = self.minutes.first;
+        let to = self.minutes.last;
         let begins_on = |day: u64| (day + 7 - first) % 7 <= (last + 7 - first) % 7;
         if from < to {
             begins_on(day) && (from..to).contains(&minute)
@@ -116,9 +123,12 @@ impl Period {
 }
 
 /// Reads a range with a hyphen, or a single value.
-fn pair(text: &str, read: fn(&str) -> Option<u64>) -> Option<(u64, u64)> {
+fn pair(text: &str, read: fn(&str) -> Option<u64>) -> Option<Bounds> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
-    read(first).zip(read(last))
+    Some(Bounds {
+        first: read(first)?,
+        last: read(last)?,
+    })
 }
 
 fn day(text: &str) -> Option<u64> {
@@ -130,11 +140,10 @@ fn day(text: &str) -> Option<u64> {
 
 fn minute(text: &str) -> Option<u64> {
     let (hour, minute) = text.split_once(':')?;
-    let (hour, minute) = (
-        hour.parse::<u8>().ok()?,
-        minute.parse::<u8>().ok().filter(|minute| *minute < 60)?,
-    );
-    Some(u64::from(hour) * 60 + u64::from(minute)).filter(|minute| *minute <= DAY_MINUTES)
+    let hour = hour.parse::<u8>().ok()?;
+    let minute = minute.parse::<u8>().ok().filter(|minute| *minute < 60)?;
+    let of_day = u64::from(hour) * 60 + u64::from(minute);
+    (of_day <= DAY_MINUTES).then_some(of_day)
 }
 
 #[cfg(test)]

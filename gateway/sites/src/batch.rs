@@ -6,7 +6,7 @@ use cairn_rpc::quic::{NodeKey, PublicKey};
 use cairn_wire::sites::{Batch, SignedBatch};
 use prost::Message as _;
 
-use crate::error::Fault;
+use crate::error::ExchangeFault;
 
 /// The fastest level that still finds the repeated names and headers.
 const LEVEL: i32 = 1;
@@ -21,12 +21,12 @@ fn signed_text(receiver: u32, compressed: &[u8]) -> Vec<u8> {
 }
 
 /// Encodes a batch for a member.
-pub(crate) fn seal(batch: &Batch, key: &NodeKey, receiver: u32) -> Result<Bytes, Fault> {
+pub(crate) fn seal(batch: &Batch, key: &NodeKey, receiver: u32) -> Result<Bytes, ExchangeFault> {
     let compressed = zstd::bulk::compress(&batch.encode_to_vec(), LEVEL)
-        .map_err(|error| Fault::Here(error.to_string()))?;
+        .map_err(|error| ExchangeFault::Here(error.to_string()))?;
     let signature = key
         .sign(&signed_text(receiver, &compressed))
-        .map_err(|error| Fault::Here(error.to_string()))?;
+        .map_err(|error| ExchangeFault::Here(error.to_string()))?;
     Ok(SignedBatch {
         compressed: compressed.into(),
         signature: signature.into(),
@@ -38,14 +38,17 @@ pub(crate) fn seal(batch: &Batch, key: &NodeKey, receiver: u32) -> Result<Bytes,
 /// Decodes a batch. It must have the signature of `sender`, who has this key, and only deltas of that member.
 pub(crate) fn open(
     sealed: Bytes,
-    (sender, key): (u32, PublicKey),
+    sender: u32,
+    key: PublicKey,
     receiver: u32,
-) -> Result<Batch, Fault> {
+) -> Result<Batch, ExchangeFault> {
     let signed = SignedBatch::decode(sealed).ok();
     let signed =
         signed.filter(|one| key.verifies(&signed_text(receiver, &one.compressed), &one.signature));
     let compressed = signed
-        .ok_or(Fault::Invalid("a batch lacks the signature of its site"))?
+        .ok_or(ExchangeFault::Invalid(
+            "a batch lacks the signature of its site",
+        ))?
         .compressed;
     let length = zstd::zstd_safe::get_frame_content_size(&compressed)
         .ok()
@@ -55,7 +58,9 @@ pub(crate) fn open(
         .filter(|length| *length <= limits::SITE_RESPONSE_LEN_MAX);
     let encoded = length.and_then(|length| zstd::bulk::decompress(&compressed, length).ok());
     let batch = encoded.and_then(|encoded| Batch::decode(Bytes::from(encoded)).ok());
-    let batch = batch.ok_or(Fault::Invalid("a batch is too long, or cannot be decoded"))?;
+    let batch = batch.ok_or(ExchangeFault::Invalid(
+        "a batch is too long, or cannot be decoded",
+    ))?;
     if batch.deltas.iter().all(|delta| {
         delta
             .head
@@ -64,7 +69,9 @@ pub(crate) fn open(
     }) {
         Ok(batch)
     } else {
-        Err(Fault::Invalid("a batch has a delta of another site"))
+        Err(ExchangeFault::Invalid(
+            "a batch has a delta of another site",
+        ))
     }
 }
 
@@ -96,19 +103,17 @@ mod tests {
 
     #[test]
     fn a_batch_is_compressed_and_opens_only_unchanged_from_its_sender_at_its_receiver() {
-        let (sealed, sender) = (
-            seal(&batch(10_000), &key(1), 2).unwrap(),
-            (1, key(1).public()),
-        );
+        let sealed = seal(&batch(10_000), &key(1), 2).unwrap();
+        let sender = key(1).public();
         assert!(sealed.len() < 200);
-        assert_eq!(open(sealed.clone(), sender, 2), Ok(batch(10_000)));
-        assert!(open(sealed.clone(), sender, 3).is_err());
-        assert!(open(sealed.clone(), (1, key(3).public()), 2).is_err());
-        assert!(open(sealed.clone(), (3, key(1).public()), 2).is_err());
+        assert_eq!(open(sealed.clone(), 1, sender, 2), Ok(batch(10_000)));
+        assert!(open(sealed.clone(), 1, sender, 3).is_err());
+        assert!(open(sealed.clone(), 1, key(3).public(), 2).is_err());
+        assert!(open(sealed.clone(), 3, key(1).public(), 2).is_err());
         for at in 0..sealed.len() {
             let mut changed = sealed.to_vec();
             changed[at] ^= 1;
-            assert!(open(changed.into(), sender, 2).is_err(), "byte {at}");
+            assert!(open(changed.into(), 1, sender, 2).is_err(), "byte {at}");
         }
     }
 
@@ -116,7 +121,7 @@ mod tests {
     fn a_batch_that_is_too_long_is_not_decompressed() {
         let sealed = seal(&batch(limits::SITE_RESPONSE_LEN_MAX), &key(1), 2).unwrap();
         assert!(
-            open(sealed, (1, key(1).public()), 2)
+            open(sealed, 1, key(1).public(), 2)
                 .unwrap_err()
                 .to_string()
                 .contains("too long")

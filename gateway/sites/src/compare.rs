@@ -15,7 +15,7 @@ use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
 use serde::{Deserialize, Serialize};
 
-use crate::exchange::{Answer, UNEXPECTED};
+use crate::exchange::{PeerAnswer, UNEXPECTED};
 use crate::{Exchange, SiteError, members, tuning};
 
 /// The longest cursor: a key in which every byte is escaped, and a version.
@@ -63,13 +63,23 @@ pub struct Difference {
 }
 
 fn digest_of(answer: &DigestAnswer) -> Option<Digest> {
-    let usage = answer.usage.filter(|_| answer.exists)?;
+    if !answer.exists {
+        return None;
+    }
+    let usage = answer.usage?;
     Some(Digest {
         versions: (!answer.versions.is_empty()).then(|| hex::encode(&answer.versions)),
         settings: hex::encode(&answer.settings),
         count: usage.versions + usage.delete_markers,
         bytes: usage.bytes,
     })
+}
+
+/// One version at both sites.
+#[derive(Default)]
+struct VersionPair {
+    here: Option<ScannedVersion>,
+    there: Option<ScannedVersion>,
 }
 
 /// Returns the differences between two lists up to the end of the shorter one, and that end.
@@ -79,24 +89,17 @@ fn differences(here: ScannedVersions, there: ScannedVersions) -> (Vec<Difference
         .filter(|last| !last.is_empty())
         .min()
         .unwrap_or_default();
-    let mut all: BTreeMap<Bytes, (Option<ScannedVersion>, Option<ScannedVersion>)> =
-        BTreeMap::new();
+    let mut all: BTreeMap<Bytes, VersionPair> = BTreeMap::new();
     for version in here.versions {
-        all.entry(version.cursor.clone())
-            .or_default()
-            .0
-            .replace(version);
+        let pair = all.entry(version.cursor.clone()).or_default();
+        pair.here = Some(version);
     }
     for version in there.versions {
-        all.entry(version.cursor.clone())
-            .or_default()
-            .1
-            .replace(version);
+        let pair = all.entry(version.cursor.clone()).or_default();
+        pair.there = Some(version);
     }
-    let differing = all
-        .into_iter()
-        .filter(|(cursor, (here, there))| (last.is_empty() || *cursor <= last) && here != there);
-    let described = differing.filter_map(|(_, (here, there))| {
+    all.retain(|cursor, pair| (last.is_empty() || *cursor <= last) && pair.here != pair.there);
+    let described = all.into_values().filter_map(|VersionPair { here, there }| {
         let version = here.as_ref().or(there.as_ref())?;
         Some(Difference {
             key: String::from_utf8_lossy(&version.key).into_owned(),
@@ -151,7 +154,8 @@ impl Exchange {
         site: &str,
         after: Option<&str>,
     ) -> Result<Comparison, SiteError> {
-        let (members, mut after) = (self.require_members().await?, cursor(after)?);
+        let members = self.require_members().await?;
+        let mut after = cursor(after)?;
         let peer = members.named(site)?;
         if peer.member == members.own.member {
             return Err(SiteError::Invalid(format!(
@@ -160,15 +164,14 @@ impl Exchange {
             )));
         }
         self.require_network()?;
-        let (to, clock) = (
-            members::address_of(&peer.public_key, &peer.addresses),
-            &self.service.clock,
-        );
+        let to = members::address_of(&peer.public_key, &peer.addresses);
+        let clock = &self.service.clock;
         let (here, there) = tokio::join!(
             self.service.path.metadata.digest(digest_query(bucket)),
             self.call(&to, Call::Digest(digest_query(bucket)))
         );
-        let (here, Answer::Other(Outcome::Digest(there))) = (here?, there?) else {
+        let here = here?;
+        let PeerAnswer::Other(Outcome::Digest(there)) = there? else {
             return Err(UNEXPECTED.into());
         };
         let mut result = Comparison {
@@ -177,10 +180,8 @@ impl Exchange {
             in_step: here.vector == there.vector,
             ..Comparison::default()
         };
-        let (until, mut is_done) = (
-            clock.monotonic() + tuning::COMPARE_TIME,
-            !here.versions.is_empty() && here.versions == there.versions,
-        );
+        let until = clock.monotonic() + tuning::COMPARE_TIME;
+        let mut is_done = !here.versions.is_empty() && here.versions == there.versions;
         while !is_done
             && clock.monotonic() < until
             && result.differences.len() < tuning::DIFFERENCES_MAX
@@ -204,7 +205,7 @@ impl Exchange {
     ) -> Result<Bytes, SiteError> {
         let metadata = &self.service.path.metadata;
         let ask = async |query| match self.call(to, Call::Scan(query)).await? {
-            Answer::Other(Outcome::Scanned(scanned)) => Ok(scanned),
+            PeerAnswer::Other(Outcome::Scanned(scanned)) => Ok(scanned),
             _ => Err(UNEXPECTED),
         };
         let mut query = ScanVersions {

@@ -14,8 +14,8 @@ use cairn_wire::metadata::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::error::Fault;
-use crate::members::{self, Members};
+use crate::error::ExchangeFault;
+use crate::members::{self, SiteMembers};
 use crate::{Exchange, SiteError, compare, documents, tuning};
 
 /// Which of two conflicting versions becomes the current one.
@@ -92,7 +92,7 @@ pub struct SiteVersion {
     pub delete_marker: bool,
 }
 
-fn described(members: &Members, version: &ListedVersion) -> SiteVersion {
+fn described(members: &SiteMembers, version: &ListedVersion) -> SiteVersion {
     SiteVersion {
         version_id: VersionId::of_row(version.versioned, &version.version).to_string(),
         site: members.writer(&version.version).map(|row| row.name.clone()),
@@ -102,7 +102,7 @@ fn described(members: &Members, version: &ListedVersion) -> SiteVersion {
     }
 }
 
-fn shown(members: &Members, options: &SiteOptions) -> BucketOptions {
+fn shown(members: &SiteMembers, options: &SiteOptions) -> BucketOptions {
     let conflicts = match options.conflicts() {
         ConflictPolicy::LastWriter => Policy::LastWriter,
         ConflictPolicy::PreferredSite => Policy::PreferredSite,
@@ -130,10 +130,8 @@ impl Exchange {
         bucket: &Bucket,
         change: Option<OptionsChange>,
     ) -> Result<BucketOptions, SiteError> {
-        let (members, mut options) = (
-            self.require_members().await?,
-            bucket.site_options.clone().unwrap_or_default(),
-        );
+        let members = self.require_members().await?;
+        let mut options = bucket.site_options.clone().unwrap_or_default();
         let Some(change) = change else {
             return Ok(shown(&members, &options));
         };
@@ -150,11 +148,9 @@ impl Exchange {
                         .to_owned(),
                 )),
             };
-        (options.ordered, options.conflicts, options.preferred) = (
-            change.ordered.unwrap_or(options.ordered),
-            policy.into(),
-            preferred,
-        );
+        options.ordered = change.ordered.unwrap_or(options.ordered);
+        options.conflicts = policy.into();
+        options.preferred = preferred;
         let command = Command::PutSiteOptions(PutSiteOptions {
             bucket: bucket.id,
             options: Some(options.clone()),
@@ -174,7 +170,8 @@ impl Exchange {
         bucket: &Bucket,
         after: Option<&str>,
     ) -> Result<ConflictPage, SiteError> {
-        let (members, after) = (self.require_members().await?, compare::cursor(after)?);
+        let members = self.require_members().await?;
+        let after = compare::cursor(after)?;
         let page = self
             .service
             .path
@@ -201,29 +198,35 @@ impl Exchange {
 
 /// Decides the conflicts in which this site is preferred, and counts those that wait for an owner. It looks whenever there are
 /// new ones, and now and then, because clients end conflicts and change policies.
-pub(crate) async fn keep(exchange: Arc<Exchange>) {
-    let (clock, mut looked) = (&exchange.service.clock, None);
+pub(crate) async fn run(exchange: Arc<Exchange>) {
+    let clock = &exchange.service.clock;
+    let mut seen = 0;
+    let mut next_look = clock.monotonic();
     loop {
         clock.sleep(tuning::MEMBERS_VALID).await;
         let Ok(Some(members)) = exchange.members().await else {
             continue;
         };
-        let (found, now) = (members.answer.conflicts, clock.monotonic());
-        if looked
-            .is_none_or(|(before, time)| before != found || now >= time + tuning::CONFLICTS_EVERY)
-        {
+        let found = members.answer.conflicts;
+        let now = clock.monotonic();
+        if found != seen || now >= next_look {
             match decide(&exchange, &members).await {
-                Ok(()) => looked = Some((found, now)),
+                Ok(()) => {
+                    seen = found;
+                    next_look = now + tuning::CONFLICTS_EVERY;
+                }
                 Err(error) => tracing::debug!(%error, "conflicts cannot be decided now"),
             }
         }
     }
 }
 
-async fn decide(exchange: &Exchange, members: &Members) -> Result<(), Fault> {
-    let (service, own) = (&exchange.service, members.own.member);
+async fn decide(exchange: &Exchange, members: &SiteMembers) -> Result<(), ExchangeFault> {
+    let service = &exchange.service;
+    let own = members.own.member;
     let is_own = |version: &Bytes| members.writer(version).is_some_and(|row| row.member == own);
-    let (mut undecided, mut next) = (0_u64, Some(Bytes::new()));
+    let mut undecided = 0_u64;
+    let mut next = Some(Bytes::new());
     while let Some(after) = next {
         let page = service
             .path
@@ -231,10 +234,8 @@ async fn decide(exchange: &Exchange, members: &Members) -> Result<(), Fault> {
             .conflicts(ListConflicts { bucket: 0, after })
             .await?;
         for conflict in page.conflicts {
-            let (older, current) = (
-                conflict.older.unwrap_or_default().version,
-                conflict.current.unwrap_or_default().version,
-            );
+            let older = conflict.older.unwrap_or_default().version;
+            let current = conflict.current.unwrap_or_default().version;
             let options = conflict.options.unwrap_or_default();
             undecided += u64::from(options.conflicts() == ConflictPolicy::Manual);
             if options.conflicts() == ConflictPolicy::PreferredSite
@@ -247,7 +248,7 @@ async fn decide(exchange: &Exchange, members: &Members) -> Result<(), Fault> {
                     .await?;
             }
         }
-        next = Some(page.next).filter(|next| !next.is_empty());
+        next = (!page.next.is_empty()).then_some(page.next);
     }
     if documents::read::<u64>(service, documents::UNDECIDED).await? != undecided {
         documents::write(service, documents::UNDECIDED, &undecided).await?;

@@ -18,8 +18,8 @@ use cairn_wire::sites::ReadPiece;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::sync::OwnedMutexGuard;
 
-use crate::error::Fault;
-use crate::line::Line;
+use crate::error::ExchangeFault;
+use crate::line::PeerLine;
 use crate::tuning;
 
 /// Returns whether a content has chunks.
@@ -31,8 +31,8 @@ pub(crate) fn has_chunks(content: Option<&Content>) -> bool {
 }
 
 /// The contents of one bucket at a peer.
-pub(crate) struct Contents<'a> {
-    pub(crate) line: &'a Line,
+pub(crate) struct PeerContents<'a> {
+    pub(crate) line: &'a PeerLine,
     /// The domain of their chunks at the peer.
     pub(crate) theirs: u64,
     /// The domain of their chunks here.
@@ -41,28 +41,27 @@ pub(crate) struct Contents<'a> {
 }
 
 /// A chunk that is written and not committed yet.
-pub(crate) struct Fetched {
+pub(crate) struct FetchedChunk {
     pub(crate) session: Entered,
     /// The whole chunk.
     pub(crate) extent: ExtentWrite,
     _reserved: OwnedMutexGuard<()>,
 }
 
-impl Contents<'_> {
+impl PeerContents<'_> {
     /// Fetches and writes the chunk of an extent, unless this site has it.
     pub(crate) async fn fetch_chunk(
         &self,
         extent: &ExtentWrite,
         encrypted: bool,
-    ) -> Result<Option<Fetched>, Fault> {
-        let (service, length) = (self.line.service(), extent.chunk_length);
-        let sha256 = extent
-            .sha256
-            .as_ref()
-            .try_into()
-            .ok()
-            .filter(|_| (1..=limits::CHUNK_LEN_MAX).contains(&length.into()));
-        let sha256 = Sha256(sha256.ok_or(Fault::Invalid("the hash or the length of a chunk"))?);
+    ) -> Result<Option<FetchedChunk>, ExchangeFault> {
+        let service = self.line.service();
+        let length = extent.chunk_length;
+        let invalid = ExchangeFault::Invalid("the hash or the length of a chunk");
+        if !(1..=limits::CHUNK_LEN_MAX).contains(&length.into()) {
+            return Err(invalid);
+        }
+        let sha256 = Sha256(extent.sha256.as_ref().try_into().map_err(|_| invalid)?);
         let chunk = ChunkId {
             domain: DomainId(self.ours),
             sha256,
@@ -71,9 +70,11 @@ impl Contents<'_> {
         if service.has_stored_chunk(chunk).await? {
             return Ok(None);
         }
-        let (step, mut requests) = (self.line.all.pacer.piece_len(), Vec::new());
+        let step = self.line.all.pacer.piece_len();
+        let mut requests = Vec::new();
         for offset in (0..length).step_by(step as usize) {
-            let (sha256, length) = (extent.sha256.clone(), step.min(length - offset));
+            let sha256 = extent.sha256.clone();
+            let length = step.min(length - offset);
             requests.push(self.line.piece(ReadPiece {
                 domain: self.theirs,
                 sha256,
@@ -90,7 +91,7 @@ impl Contents<'_> {
         let written = service
             .write_received_chunk(&session, chunk, pieces)
             .await?;
-        Ok(Some(Fetched {
+        Ok(Some(FetchedChunk {
             session,
             extent: ExtentWrite {
                 encrypted,
@@ -100,7 +101,7 @@ impl Contents<'_> {
         }))
     }
 
-    async fn lease(&self, extent: ExtentWrite, encrypted: bool) -> Result<(), Fault> {
+    async fn lease(&self, extent: ExtentWrite, encrypted: bool) -> Result<(), ExchangeFault> {
         if let Some(fetched) = self.fetch_chunk(&extent, encrypted).await? {
             let command = PutLeases {
                 domain: self.ours,
@@ -113,7 +114,7 @@ impl Contents<'_> {
     }
 
     /// Fetches and leases the missing chunks of some contents.
-    pub(crate) async fn fetch(&self, contents: Vec<Content>) -> Result<(), Fault> {
+    pub(crate) async fn fetch(&self, contents: Vec<Content>) -> Result<(), ExchangeFault> {
         let mut leases = Vec::new();
         for content in contents {
             let encrypted = !content.body.is_empty();
@@ -136,12 +137,12 @@ impl Contents<'_> {
                     place: Some(extents(page.extents)),
                     ..content.clone()
                 };
-                let parts = page
-                    .parts
-                    .into_iter()
-                    .filter(|_| is_part_list(&content))
-                    .map(content_of);
-                Box::pin(self.fetch(parts.chain([listed]).collect())).await?;
+                let mut inner = Vec::new();
+                if is_part_list(&content) {
+                    inner.extend(page.parts.into_iter().map(content_of));
+                }
+                inner.push(listed);
+                Box::pin(self.fetch(inner)).await?;
             }
         }
         stream::iter(leases)
@@ -155,11 +156,9 @@ impl Contents<'_> {
         &self,
         session: &Entered,
         mut content: Content,
-    ) -> Result<Content, Fault> {
-        let (has_parts, group) = (
-            is_part_list(&content),
-            self.line.service().path.views.get().await?.group,
-        );
+    ) -> Result<Content, ExchangeFault> {
+        let has_parts = is_part_list(&content);
+        let group = self.line.service().path.views.get().await?.group;
         let own = Bytes::copy_from_slice(&session.stamp(group).to_bytes());
         let (theirs, pages) = match &mut content.place {
             None | Some(Place::Inline(_)) => return Ok(content),
@@ -189,9 +188,11 @@ impl Contents<'_> {
                 extents,
                 ..StagePage::default()
             };
-            for part in read.parts.into_iter().filter(|_| has_parts) {
-                let (number, checksums, etag) =
-                    (part.number, part.checksums.clone(), part.etag.clone());
+            let parts = if has_parts { read.parts } else { Vec::new() };
+            for part in parts {
+                let number = part.number;
+                let checksums = part.checksums.clone();
+                let etag = part.etag.clone();
                 let content = Some(Box::pin(self.refer(session, content_of(part))).await?);
                 command.parts.push(StagedPart {
                     number,

@@ -9,7 +9,7 @@ use cairn_wire::metadata::site_delta::Extent;
 use cairn_wire::metadata::{MergeDelta, SharedBucket, SharedRow, SiteDelta, SiteHead};
 use prost::Message as _;
 
-use crate::error::Fault;
+use crate::error::ExchangeFault;
 use crate::tuning;
 
 /// Merges rows. The last entry also stores the position, if there is one.
@@ -18,7 +18,7 @@ pub(crate) async fn merge(
     head: &SiteHead,
     rows: Vec<Row>,
     extent: Option<Extent>,
-) -> Result<(), Fault> {
+) -> Result<(), ExchangeFault> {
     for delta in split(head, rows, extent) {
         let command = Command::MergeDelta(MergeDelta { delta: Some(delta) });
         while session.persist(command.clone()).await?.number != 0 {}
@@ -35,7 +35,9 @@ fn split(head: &SiteHead, rows: Vec<Row>, extent: Option<Extent>) -> Vec<SiteDel
         }),
         ..SiteDelta::default()
     };
-    let (mut all, mut last, mut length) = (Vec::new(), empty(), 0);
+    let mut all = Vec::new();
+    let mut last = empty();
+    let mut length = 0;
     for row in rows.into_iter().flat_map(pieces) {
         length += row.encoded_len();
         if !last.rows.is_empty()

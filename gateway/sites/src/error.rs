@@ -8,7 +8,7 @@ use cairn_wire::metadata::Refusal;
 
 /// Why a step of the exchange has failed. Operators see the text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Fault {
+pub(crate) enum ExchangeFault {
     #[error("it cannot be reached: {0}")]
     Unreachable(#[from] Unreachable),
     #[error("it answers: {0}")]
@@ -23,19 +23,19 @@ pub(crate) enum Fault {
     Here(String),
 }
 
-impl From<QueryError> for Fault {
+impl From<QueryError> for ExchangeFault {
     fn from(error: QueryError) -> Self {
         Self::Here(error.to_string())
     }
 }
 
-impl From<S3Error> for Fault {
+impl From<S3Error> for ExchangeFault {
     fn from(error: S3Error) -> Self {
         Self::Here(error.message().to_owned())
     }
 }
 
-impl From<CommitError> for Fault {
+impl From<CommitError> for ExchangeFault {
     fn from(error: CommitError) -> Self {
         match error {
             CommitError::Refused {
@@ -78,10 +78,10 @@ impl From<QueryError> for SiteError {
     }
 }
 
-impl From<Fault> for SiteError {
-    fn from(fault: Fault) -> Self {
+impl From<ExchangeFault> for SiteError {
+    fn from(fault: ExchangeFault) -> Self {
         match fault {
-            Fault::Here(why) => Self::Other(S3Error::because(
+            ExchangeFault::Here(why) => Self::Other(S3Error::because(
                 cairn_objects::Code::ServiceUnavailable,
                 why,
             )),

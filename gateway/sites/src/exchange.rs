@@ -21,9 +21,9 @@ use prost::Message as _;
 use tokio::sync::{Notify, OnceCell, watch};
 use tokio::task::JoinSet;
 
-use crate::error::Fault;
-use crate::members::Members;
-use crate::sender::Sender;
+use crate::error::ExchangeFault;
+use crate::members::SiteMembers;
+use crate::sender::PeerServer;
 use crate::{SiteError, holder, metrics, tuning};
 
 /// The part of a gateway that knows other sites.
@@ -34,14 +34,20 @@ pub struct Exchange {
     pub(crate) name: String,
     network: OnceLock<Arc<dyn SiteNetwork>>,
     key: OnceCell<NodeKey>,
-    /// The members that were read last, and when.
-    members: Mutex<Option<(Duration, Option<Arc<Members>>)>>,
+    members: Mutex<Option<CachedMembers>>,
     /// Notified when this gateway has changed the members or the bandwidth.
     pub(crate) news: Notify,
     /// Becomes true when the gateway stops.
     pub(crate) stop: watch::Sender<bool>,
     /// Held while the gateway may pull.
     pub(crate) running: tokio::sync::Mutex<()>,
+}
+
+/// The members that were read last.
+#[derive(Clone, Debug)]
+struct CachedMembers {
+    read_at: Duration,
+    members: Option<Arc<SiteMembers>>,
 }
 
 impl Exchange {
@@ -73,8 +79,8 @@ impl Exchange {
         };
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(self).serve(Arc::clone(network)));
-        tasks.spawn(holder::keep(Arc::clone(self)));
-        metrics::keep(self, registry).await;
+        tasks.spawn(holder::run(Arc::clone(self)));
+        metrics::run(self, registry).await;
     }
 
     async fn serve(self: Arc<Self>, network: Arc<dyn SiteNetwork>) {
@@ -84,9 +90,10 @@ impl Exchange {
                 Err(_) => self.service.clock.sleep(tuning::MEMBERS_VALID).await,
             }
         };
-        let error = network
-            .serve(key, Arc::new(Sender(Arc::clone(&self))))
-            .await;
+        let server = PeerServer {
+            exchange: Arc::clone(&self),
+        };
+        let error = network.serve(key, Arc::new(server)).await;
         tracing::error!(%error, "this gateway does not answer other sites");
     }
 
@@ -118,30 +125,33 @@ impl Exchange {
     }
 
     /// Reads the members. Returns `None` if the cluster is no site.
-    pub(crate) async fn read_members(&self) -> Result<Option<Arc<Members>>, S3Error> {
+    pub(crate) async fn read_members(&self) -> Result<Option<Arc<SiteMembers>>, S3Error> {
         let begun = self.service.clock.monotonic();
         let mut members = None;
         if self.service.path.views.has_level(LEVEL_OF_SITES).await? {
             let answer = self.service.path.metadata.sites(wire::GetSites {}).await;
-            members = Members::of(answer.map_err(error::of_query)?).map(Arc::new);
+            members = SiteMembers::of(answer.map_err(error::of_query)?).map(Arc::new);
         }
-        *lock(&self.members) = Some((begun, members.clone()));
+        *lock(&self.members) = Some(CachedMembers {
+            read_at: begun,
+            members: members.clone(),
+        });
         Ok(members)
     }
 
     /// Like [`Exchange::read_members`], but they may have been read a moment ago.
-    pub(crate) async fn members(&self) -> Result<Option<Arc<Members>>, S3Error> {
-        let known = lock(&self.members).clone();
-        match known
-            .filter(|(read, _)| self.service.clock.monotonic() < *read + tuning::MEMBERS_VALID)
+    pub(crate) async fn members(&self) -> Result<Option<Arc<SiteMembers>>, S3Error> {
+        let cached = lock(&self.members).clone();
+        if let Some(cached) = cached
+            && self.service.clock.monotonic() < cached.read_at + tuning::MEMBERS_VALID
         {
-            Some((_, members)) => Ok(members),
-            None => self.read_members().await,
+            return Ok(cached.members);
         }
+        self.read_members().await
     }
 
     /// Reads the members for a request that only a site answers.
-    pub(crate) async fn require_members(&self) -> Result<Arc<Members>, SiteError> {
+    pub(crate) async fn require_members(&self) -> Result<Arc<SiteMembers>, SiteError> {
         let why = "this cluster is no site; `cairn site token` or `cairn site join` makes it one";
         self.read_members()
             .await?
@@ -158,34 +168,38 @@ impl Exchange {
     }
 
     /// Calls another site, and returns its response unless that is a refusal.
-    pub(crate) async fn call(&self, to: &SiteAddress, call: Call) -> Result<Answer, Fault> {
-        let network = self.network.get().ok_or(Fault::Here(
+    pub(crate) async fn call(
+        &self,
+        to: &SiteAddress,
+        call: Call,
+    ) -> Result<PeerAnswer, ExchangeFault> {
+        let network = self.network.get().ok_or(ExchangeFault::Here(
             "this gateway has no port for other sites".to_owned(),
         ))?;
         let request = Request { call: Some(call) }.encode_to_vec().into();
-        match network.call(self.key().await?, to, request).await? {
-            (FrameType::Delta, batch) => Ok(Answer::Batch(batch)),
-            (_, response) => match Response::decode(response)
-                .ok()
-                .and_then(|response| response.outcome)
-            {
-                Some(Outcome::Refusal(why)) => Err(Fault::Refused(printable(&why))),
-                Some(outcome) => Ok(Answer::Other(outcome)),
-                None => Err(UNEXPECTED),
-            },
+        let (kind, payload) = network.call(self.key().await?, to, request).await?;
+        if kind == FrameType::Delta {
+            return Ok(PeerAnswer::Batch(payload));
+        }
+        let response = Response::decode(payload).map_err(|_| UNEXPECTED)?;
+        match response.outcome {
+            Some(Outcome::Refusal(why)) => Err(ExchangeFault::Refused(printable(&why))),
+            Some(outcome) => Ok(PeerAnswer::Other(outcome)),
+            None => Err(UNEXPECTED),
         }
     }
 }
 
 /// The response of another site.
-pub(crate) enum Answer {
+pub(crate) enum PeerAnswer {
     /// An encoded and signed batch.
     Batch(Bytes),
     Other(Outcome),
 }
 
 /// The response does not belong to the request.
-pub(crate) const UNEXPECTED: Fault = Fault::Invalid("it does not belong to the request");
+pub(crate) const UNEXPECTED: ExchangeFault =
+    ExchangeFault::Invalid("it does not belong to the request");
 
 /// Returns a text as one short line that cannot control a terminal.
 pub(crate) fn printable(text: &str) -> String {

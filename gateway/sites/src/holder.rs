@@ -11,24 +11,31 @@ use cairn_service::notifications::Reader;
 use cairn_world::lock;
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::error::Fault;
-use crate::line::{Line, LineState, Lines};
-use crate::members::Members;
-use crate::secrets::Keys;
+use crate::error::ExchangeFault;
+use crate::line::{LineState, PeerLine, SharedLines};
+use crate::members::SiteMembers;
+use crate::secrets::SiteKeys;
 use crate::{Bandwidth, Exchange, conflicts, documents, puller, tuning};
 
 /// The work of the gateway that pulls. It ends when this is dropped.
 struct Holder {
-    all: Arc<Lines>,
-    lines: BTreeMap<u32, (Arc<Line>, AbortHandle)>,
+    all: Arc<SharedLines>,
+    lines: BTreeMap<u32, RunningLine>,
     tasks: JoinSet<()>,
 }
 
+struct RunningLine {
+    line: Arc<PeerLine>,
+    puller: AbortHandle,
+}
+
 /// Pulls whenever no other gateway does, until the gateway stops.
-pub(crate) async fn keep(exchange: Arc<Exchange>) {
-    let (_running, mut stop) = (exchange.running.lock().await, exchange.stop.subscribe());
+pub(crate) async fn run(exchange: Arc<Exchange>) {
+    let _running = exchange.running.lock().await;
+    let mut stop = exchange.stop.subscribe();
     let mut lease = Reader::held_as(documents::HOLDER.to_owned(), exchange.name.clone());
-    let (service, mut holder) = (&exchange.service, None);
+    let service = &exchange.service;
+    let mut holder = None;
     let working = async {
         loop {
             if let Err(error) = step(&exchange, &mut lease, &mut holder).await {
@@ -60,7 +67,7 @@ async fn step(
     exchange: &Arc<Exchange>,
     lease: &mut Reader,
     holder: &mut Option<Holder>,
-) -> Result<(), Fault> {
+) -> Result<(), ExchangeFault> {
     let service = &exchange.service;
     let Some(members) = exchange.read_members().await? else {
         *holder = None;
@@ -74,7 +81,7 @@ async fn step(
         Some(holder) => holder,
         None => holder.insert(Holder::new(
             exchange,
-            Keys::open(service, &members.answer.sealed_key).await?,
+            SiteKeys::open(service, &members.answer.sealed_key).await?,
         )),
     };
     let bandwidth: Bandwidth = documents::read(service, documents::BANDWIDTH).await?;
@@ -83,20 +90,20 @@ async fn step(
 }
 
 impl Holder {
-    fn new(exchange: &Arc<Exchange>, keys: Keys) -> Self {
+    fn new(exchange: &Arc<Exchange>, keys: SiteKeys) -> Self {
         let mut tasks = JoinSet::new();
-        tasks.spawn(conflicts::keep(Arc::clone(exchange)));
+        tasks.spawn(conflicts::run(Arc::clone(exchange)));
         Self {
-            all: Arc::new(Lines::new(Arc::clone(exchange), keys)),
+            all: Arc::new(SharedLines::new(Arc::clone(exchange), keys)),
             lines: BTreeMap::new(),
             tasks,
         }
     }
 
     /// Gives each peer a puller for its present addresses, and stores the state of the lines.
-    async fn follow(&mut self, members: &Members) -> Result<(), Fault> {
+    async fn follow(&mut self, members: &SiteMembers) -> Result<(), ExchangeFault> {
         while self.tasks.try_join_next().is_some() {}
-        self.lines.retain(|member, (line, puller)| {
+        self.lines.retain(|member, RunningLine { line, puller }| {
             let is_same = members
                 .peers()
                 .any(|peer| peer.member == *member && peer.addresses == line.peer.addresses);
@@ -108,28 +115,22 @@ impl Holder {
         let service = &self.all.exchange.service;
         for peer in members.peers() {
             let name = documents::of_line(peer.member);
-            let state = match self.lines.get(&peer.member) {
-                Some((line, _)) => lock(&line.state).clone(),
+            let line = match self.lines.get(&peer.member) {
+                Some(running) => Arc::clone(&running.line),
                 None => {
                     let stored: LineState = documents::read(service, &name).await?;
-                    let line = Arc::new(Line::new(Arc::clone(&self.all), peer.clone(), stored));
-                    let state = lock(&line.state).clone();
-                    self.lines.insert(
-                        peer.member,
-                        (Arc::clone(&line), self.tasks.spawn(puller::pull(line))),
-                    );
-                    state
+                    let line = Arc::new(PeerLine::new(Arc::clone(&self.all), peer.clone(), stored));
+                    let running = RunningLine {
+                        line: Arc::clone(&line),
+                        puller: self.tasks.spawn(puller::pull(Arc::clone(&line))),
+                    };
+                    self.lines.insert(peer.member, running);
+                    line
                 }
             };
-            documents::write(
-                service,
-                &name,
-                &LineState {
-                    stored_ms: service.clock.wall(),
-                    ..state
-                },
-            )
-            .await?;
+            let mut state = lock(&line.state).clone();
+            state.stored_ms = service.clock.wall();
+            documents::write(service, &name, &state).await?;
         }
         Ok(())
     }

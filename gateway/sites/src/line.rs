@@ -15,23 +15,23 @@ use cairn_world::lock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedMutexGuard, Semaphore};
 
-use crate::error::Fault;
-use crate::exchange::{Answer, UNEXPECTED, printable};
-use crate::pacer::Pacer;
-use crate::secrets::Keys;
+use crate::error::ExchangeFault;
+use crate::exchange::{PeerAnswer, UNEXPECTED, printable};
+use crate::pacer::BandwidthPacer;
+use crate::secrets::SiteKeys;
 use crate::{Exchange, batch, members, tuning};
 
 /// What the lines to all peers share.
-pub(crate) struct Lines {
+pub(crate) struct SharedLines {
     pub(crate) exchange: Arc<Exchange>,
-    pub(crate) pacer: Pacer,
-    keys: Keys,
+    pub(crate) pacer: BandwidthPacer,
+    keys: SiteKeys,
     chunks: Mutex<BTreeMap<ChunkId, Weak<tokio::sync::Mutex<()>>>>,
 }
 
-impl Lines {
-    pub(crate) fn new(exchange: Arc<Exchange>, keys: Keys) -> Self {
-        let pacer = Pacer::new(Arc::clone(&exchange.service.clock));
+impl SharedLines {
+    pub(crate) fn new(exchange: Arc<Exchange>, keys: SiteKeys) -> Self {
+        let pacer = BandwidthPacer::new(Arc::clone(&exchange.service.clock));
         Self {
             exchange,
             pacer,
@@ -75,8 +75,8 @@ pub(crate) struct LineState {
 }
 
 /// The line to a peer.
-pub(crate) struct Line {
-    pub(crate) all: Arc<Lines>,
+pub(crate) struct PeerLine {
+    pub(crate) all: Arc<SharedLines>,
     pub(crate) peer: SharedMember,
     pub(crate) state: Mutex<LineState>,
     /// The places of small and of large versions.
@@ -85,9 +85,9 @@ pub(crate) struct Line {
     address: SiteAddress,
 }
 
-impl Line {
+impl PeerLine {
     /// Creates a line that goes on counting from its `stored` state.
-    pub(crate) fn new(all: Arc<Lines>, peer: SharedMember, stored: LineState) -> Self {
+    pub(crate) fn new(all: Arc<SharedLines>, peer: SharedMember, stored: LineState) -> Self {
         Self {
             all,
             address: members::address_of(&peer.public_key, &peer.addresses),
@@ -108,18 +108,14 @@ impl Line {
     }
 
     /// Notes why no deltas are merged, or that they are again. Only a change is logged.
-    pub(crate) fn note(&self, fault: Option<&Fault>) {
-        let (site, problem) = (
-            self.peer.name.as_str(),
-            fault.map(|fault| printable(&fault.to_string())),
-        );
-        match (
-            std::mem::replace(&mut lock(&self.state).problem, problem.clone()),
-            problem,
-        ) {
-            (None, Some(problem)) => tracing::warn!(site, problem, "nothing arrives from a site"),
-            (Some(_), None) => tracing::info!(site, "the changes of a site arrive again"),
-            _ => {}
+    pub(crate) fn note(&self, fault: Option<&ExchangeFault>) {
+        let site = self.peer.name.as_str();
+        let problem = fault.map(|fault| printable(&fault.to_string()));
+        let before = std::mem::replace(&mut lock(&self.state).problem, problem.clone());
+        if before.is_none() && problem.is_some() {
+            tracing::warn!(site, problem, "nothing arrives from a site");
+        } else if before.is_some() && problem.is_none() {
+            tracing::info!(site, "the changes of a site arrive again");
         }
     }
 
@@ -130,10 +126,10 @@ impl Line {
     }
 
     /// Returns the next deltas, with secrets that this site can decrypt.
-    pub(crate) async fn pull(&self, request: GetDelta) -> Result<Vec<SiteDelta>, Fault> {
+    pub(crate) async fn pull(&self, request: GetDelta) -> Result<Vec<SiteDelta>, ExchangeFault> {
         self.all.pacer.before_batch().await;
         let receiver = request.member;
-        let Answer::Batch(sealed) = self
+        let PeerAnswer::Batch(sealed) = self
             .all
             .exchange
             .call(&self.address, Call::Pull(request))
@@ -141,38 +137,39 @@ impl Line {
         else {
             return Err(UNEXPECTED);
         };
-        let (length, now_ms) = (sealed.len() as u64, self.service().clock.wall());
+        let length = sealed.len() as u64;
+        let now_ms = self.service().clock.wall();
         self.all.pacer.after_batch(length);
-        let mut batch = batch::open(sealed, (self.peer.member, self.address.key), receiver)?;
+        let mut batch = batch::open(sealed, self.peer.member, self.address.key, receiver)?;
         let mut state = lock(&self.state);
         state.received_bytes += length;
-        (state.contact_ms, state.clock_offset_ms) =
-            (now_ms, batch.time_ms.wrapping_sub(now_ms).cast_signed());
+        state.contact_ms = now_ms;
+        state.clock_offset_ms = batch.time_ms.wrapping_sub(now_ms).cast_signed();
         drop(state);
         let entropy = self.service().entropy.as_ref();
-        batch
-            .deltas
-            .iter_mut()
-            .try_for_each(|delta| self.all.keys.import(delta, entropy))?;
+        for delta in &mut batch.deltas {
+            self.all.keys.import(delta, entropy)?;
+        }
         Ok(batch.deltas)
     }
 
     /// Returns a page of a manifest of the peer.
-    pub(crate) async fn page(&self, manifest: &Bytes, from: u32) -> Result<Page, Fault> {
+    pub(crate) async fn page(&self, manifest: &Bytes, from: u32) -> Result<Page, ExchangeFault> {
         let call = Call::Page(GetPages {
             manifest: manifest.clone(),
             from,
             count: 1,
         });
         match self.all.exchange.call(&self.address, call).await? {
-            Answer::Other(Outcome::Page(page)) => Ok(page),
+            PeerAnswer::Other(Outcome::Page(page)) => Ok(page),
             _ => Err(UNEXPECTED),
         }
     }
 
     /// Returns a piece of a chunk. It outlasts a short outage, so that the other pieces need not travel again.
-    pub(crate) async fn piece(&self, piece: ReadPiece) -> Result<Bytes, Fault> {
-        let (clock, mut failed) = (&self.service().clock, None);
+    pub(crate) async fn piece(&self, piece: ReadPiece) -> Result<Bytes, ExchangeFault> {
+        let clock = &self.service().clock;
+        let mut failed = None;
         self.all
             .pacer
             .before_piece(piece.length, piece.is_bulk)
@@ -184,17 +181,19 @@ impl Line {
                 .call(&self.address, Call::Piece(piece.clone()))
                 .await
             {
-                Ok(Answer::Other(Outcome::Piece(bytes)))
+                Ok(PeerAnswer::Other(Outcome::Piece(bytes)))
                     if bytes.len() as u64 == u64::from(piece.length) =>
                 {
                     lock(&self.state).received_bytes += u64::from(piece.length);
                     return Ok(bytes);
                 }
                 Ok(_) => return Err(UNEXPECTED),
-                Err(Fault::Unreachable(_))
-                    if clock.monotonic()
-                        < *failed.get_or_insert(clock.monotonic()) + tuning::PIECE_PATIENCE =>
-                {
+                Err(fault @ ExchangeFault::Unreachable(_)) => {
+                    let now = clock.monotonic();
+                    let first_failure = *failed.get_or_insert(now);
+                    if now >= first_failure + tuning::PIECE_PATIENCE {
+                        return Err(fault);
+                    }
                     clock.sleep(tuning::PULL_WAIT).await;
                 }
                 Err(fault) => return Err(fault),

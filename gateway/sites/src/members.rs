@@ -11,13 +11,13 @@ use crate::SiteError;
 
 /// The members of a cluster that is a site.
 #[derive(Debug)]
-pub(crate) struct Members {
+pub(crate) struct SiteMembers {
     pub(crate) own: SharedMember,
     pub(crate) progress: SiteProgress,
     pub(crate) answer: SitesAnswer,
 }
 
-impl Members {
+impl SiteMembers {
     /// Returns `None` if the cluster is no site.
     pub(crate) fn of(mut answer: SitesAnswer) -> Option<Self> {
         let progress = *answer.progress.take()?;

@@ -23,8 +23,8 @@ use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{Join, Probe, Token, Welcome};
 use serde::Deserialize;
 
-use crate::exchange::{Answer, UNEXPECTED};
-use crate::secrets::{self, Keys};
+use crate::exchange::{PeerAnswer, UNEXPECTED};
+use crate::secrets::{self, SiteKeys};
 use crate::{Bandwidth, Exchange, SiteError, documents, members, token, tuning};
 
 /// The name and the addresses of a site.
@@ -56,10 +56,8 @@ impl std::fmt::Debug for Joining {
 }
 
 fn checked_name(name: &str) -> Result<String, SiteError> {
-    let (name, most) = (
-        typed::unquoted(name).to_ascii_lowercase(),
-        limits::SITE_NAME_LEN_MAX,
-    );
+    let name = typed::unquoted(name).to_ascii_lowercase();
+    let most = limits::SITE_NAME_LEN_MAX;
     let is_allowed = |one: char| one.is_ascii_alphanumeric() || one == '-';
     if name.len() <= most
         && name.starts_with(|one: char| one.is_ascii_alphanumeric())
@@ -84,16 +82,17 @@ fn checked_addresses(addresses: &[String]) -> Result<Vec<String>, SiteError> {
                 .chars()
                 .all(|one| one.is_ascii_alphanumeric() || "-._".contains(one))
     };
-    let is_valid =
-        |address: &&String| match (address.parse::<SocketAddr>(), address.rsplit_once(':')) {
-            (Ok(address), _) => !address.ip().is_unspecified() && address.port() != 0,
-            (_, Some((host, port))) => {
-                address.len() <= limits::ADDRESS_LEN_MAX
-                    && is_name(host)
-                    && matches!(port.parse::<u16>(), Ok(1..))
-            }
-            (_, None) => false,
+    let is_valid = |address: &str| {
+        if let Ok(address) = address.parse::<SocketAddr>() {
+            return !address.ip().is_unspecified() && address.port() != 0;
+        }
+        let Some((host, port)) = address.rsplit_once(':') else {
+            return false;
         };
+        address.len() <= limits::ADDRESS_LEN_MAX
+            && is_name(host)
+            && matches!(port.parse::<u16>(), Ok(1..))
+    };
     if let Some(wrong) = all.iter().find(|address| !is_valid(address)) {
         return Err(SiteError::Invalid(format!(
             "{:?} is no HOST:PORT at which other sites can reach a gateway",
@@ -210,7 +209,8 @@ impl Exchange {
         if is_renamed
             || !site.addresses.is_empty() && checked_addresses(&site.addresses)? != own.addresses
         {
-            let (name, addresses) = (own.name, own.addresses.join(", "));
+            let name = own.name;
+            let addresses = own.addresses.join(", ");
             return Err(SiteError::Conflict(format!(
                 "this cluster is the site {name} at {addresses}; `cairn site address` changes its addresses"
             )));
@@ -257,7 +257,7 @@ impl Exchange {
             secret: token.secret,
             member: Some(own.clone()),
         });
-        let Answer::Other(Outcome::Welcome(welcome)) = self
+        let PeerAnswer::Other(Outcome::Welcome(welcome)) = self
             .call(
                 &members::address_of(&token.public_key, &token.addresses),
                 call,
@@ -293,10 +293,8 @@ impl Exchange {
     async fn welcome(&self, caller: PublicKey, join: Join) -> Result<Welcome, SiteError> {
         let id = token::check(&self.seed().await?, &join.secret, self.service.clock.wall());
         let id = id.map_err(|why| SiteError::Invalid(why.to_owned()))?;
-        let (members, asked) = (
-            self.require_members().await?,
-            join.member.unwrap_or_default(),
-        );
+        let members = self.require_members().await?;
+        let asked = join.member.unwrap_or_default();
         let row = SharedMember {
             token: Bytes::copy_from_slice(&id),
             ..member(caller, &asked.name, &asked.addresses)?
@@ -315,11 +313,11 @@ impl Exchange {
         // The response to an earlier request can have been lost.
         if !members
             .peers()
-            .any(|peer| (&peer.public_key, &peer.name) == (&row.public_key, &row.name))
+            .any(|peer| peer.public_key == row.public_key && peer.name == row.name)
         {
             self.change_sites(Change::Add(row)).await?;
         }
-        let keys = Keys::open(&self.service, &members.answer.sealed_key).await?;
+        let keys = SiteKeys::open(&self.service, &members.answer.sealed_key).await?;
         Ok(Welcome {
             sponsor: Some(members.own.clone()),
             sum_key: members.answer.sum_key.clone(),
@@ -344,10 +342,8 @@ impl Exchange {
         if site.name.is_some() {
             return Err(SiteError::Invalid("a site keeps its name".to_owned()));
         }
-        let (member, addresses) = (
-            self.require_members().await?.named(name)?.member,
-            checked_addresses(&site.addresses)?,
-        );
+        let member = self.require_members().await?.named(name)?.member;
+        let addresses = checked_addresses(&site.addresses)?;
         self.change_sites(Change::Relocate(SharedMember {
             member,
             addresses,

@@ -10,7 +10,7 @@ use cairn_world::{Clock, lock};
 const PIECE_MIN: u32 = 16 << 10;
 
 #[derive(Debug)]
-pub(crate) struct Pacer {
+pub(crate) struct BandwidthPacer {
     clock: Arc<dyn Clock>,
     state: Mutex<State>,
     /// Small and large versions each wait for one piece at a time, so they take turns.
@@ -38,7 +38,7 @@ impl State {
     }
 }
 
-impl Pacer {
+impl BandwidthPacer {
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
             clock,
@@ -73,7 +73,8 @@ impl Pacer {
     pub(crate) async fn before_piece(&self, length: u32, is_bulk: bool) {
         let _turn = if is_bulk { &self.large } else { &self.small }.lock().await;
         let wait = {
-            let (mut state, now) = (lock(&self.state), self.clock.monotonic());
+            let mut state = lock(&self.state);
+            let now = self.clock.monotonic();
             let begin = state.free.max(now);
             state.free = begin + state.time_of(length.into());
             begin.saturating_sub(now)
@@ -83,12 +84,11 @@ impl Pacer {
 
     /// Counts a batch that has arrived.
     pub(crate) fn after_batch(&self, length: u64) {
-        let (mut state, now) = (lock(&self.state), self.clock.monotonic());
+        let mut state = lock(&self.state);
+        let now = self.clock.monotonic();
         let time = state.time_of(length);
-        (state.free, state.free_of_batches) = (
-            state.free.max(now) + time,
-            state.free_of_batches.max(now) + time,
-        );
+        state.free = state.free.max(now) + time;
+        state.free_of_batches = state.free_of_batches.max(now) + time;
     }
 
     /// Waits until a batch may be requested.

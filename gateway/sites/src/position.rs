@@ -13,14 +13,14 @@ pub(crate) fn vector(bytes: &[u8]) -> Vector {
 
 /// The position of a receiver in the rows of one sender.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Position {
+pub(crate) struct PullPosition {
     receiver: u32,
     vector: Vector,
     comparison: Comparison<Bytes>,
     is_joining: bool,
 }
 
-impl Position {
+impl PullPosition {
     /// Returns the position that a site has stored.
     pub(crate) fn stored(progress: &SiteProgress, sender: u32) -> Self {
         let peer = progress

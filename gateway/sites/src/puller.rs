@@ -7,24 +7,23 @@ use cairn_model::planted::{Bug, planted};
 use cairn_sites::Vector;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::site_delta::Extent;
-use cairn_wire::metadata::{
-    ExaminedVersion, GetSiteProgress, SharedVersion, SiteDelta, SiteHead, SiteProgress,
-};
+use cairn_wire::metadata::{GetSiteProgress, SharedVersion, SiteDelta, SiteHead, SiteProgress};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::backlog::Backlog;
+use crate::backlog::DeltaBacklog;
 use crate::contents::has_chunks;
-use crate::error::Fault;
+use crate::error::ExchangeFault;
 use crate::exchange::UNEXPECTED;
-use crate::line::Line;
-use crate::position::{Position, vector};
-use crate::transfer::{self, Transfer};
+use crate::line::PeerLine;
+use crate::position::{PullPosition, vector};
+use crate::transfer::{self, ReceivedVersion, VersionTransfer};
 use crate::{entries, tuning};
 
 /// Pulls for as long as the future is polled.
-pub(crate) async fn pull(line: Arc<Line>) {
-    let (mut puller, mut failures) = (Puller::default(), 0);
+pub(crate) async fn pull(line: Arc<PeerLine>) {
+    let mut puller = Puller::default();
+    let mut failures = 0;
     loop {
         let fault = puller.round(&line).await.err();
         failures = if fault.is_some() { failures + 1 } else { 0 };
@@ -33,7 +32,7 @@ pub(crate) async fn pull(line: Arc<Line>) {
             line.note(fault.as_ref());
         }
         if let Some(fault) = fault {
-            if matches!(fault, Fault::Outdated(_)) {
+            if matches!(fault, ExchangeFault::Outdated(_)) {
                 puller = Puller::default();
             }
             line.service().clock.sleep(tuning::retry(failures)).await;
@@ -44,20 +43,21 @@ pub(crate) async fn pull(line: Arc<Line>) {
 /// All of this can be dropped at any time. The next deltas then begin at the stored vector, and repeat what was not merged.
 #[derive(Default)]
 struct Puller {
-    position: Position,
+    position: PullPosition,
     /// The stored vector in the last round.
     stored: Vector,
-    backlog: Backlog,
+    backlog: DeltaBacklog,
     /// Each returns the number of its delta.
-    transfers: JoinSet<Result<u64, Fault>>,
-    /// For ordered buckets, by name and owner, whether the last waiting change is merged.
-    queues: BTreeMap<(String, String), watch::Receiver<bool>>,
+    transfers: JoinSet<Result<u64, ExchangeFault>>,
+    /// For ordered buckets, whether the last waiting change is merged.
+    queues: BTreeMap<OwnedBucket, watch::Receiver<bool>>,
 }
 
 impl Puller {
-    async fn round(&mut self, line: &Arc<Line>) -> Result<(), Fault> {
+    async fn round(&mut self, line: &Arc<PeerLine>) -> Result<(), ExchangeFault> {
         self.store_positions(line).await?;
-        let (service, peer) = (line.service(), line.peer.member);
+        let service = line.service();
+        let peer = line.peer.member;
         if self.transfers.len().max(self.backlog.len()) >= tuning::WAITING_MAX {
             service.clock.sleep(tuning::PULL_LOOK).await;
             return Ok(());
@@ -69,12 +69,12 @@ impl Puller {
             .await?;
         let before = std::mem::replace(&mut self.stored, vector(&progress.vector));
         if !self.stored.covers_all(&before) {
-            return Err(Fault::Outdated(
+            return Err(ExchangeFault::Outdated(
                 "this site was restored from a backup".to_owned(),
             ));
         }
         if self.backlog.is_empty() {
-            self.position = Position::stored(&progress, peer);
+            self.position = PullPosition::stored(&progress, peer);
         } else {
             self.position.add(&progress);
         }
@@ -96,10 +96,10 @@ impl Puller {
     }
 
     /// Stores the positions of the deltas whose versions have all been merged.
-    async fn store_positions(&mut self, line: &Line) -> Result<(), Fault> {
+    async fn store_positions(&mut self, line: &PeerLine) -> Result<(), ExchangeFault> {
         while let Some(ended) = self.transfers.try_join_next() {
             self.backlog
-                .finish(ended.map_err(|error| Fault::Outdated(error.to_string()))??);
+                .finish(ended.map_err(|error| ExchangeFault::Outdated(error.to_string()))??);
         }
         self.queues.retain(|_, is_merged| !*is_merged.borrow());
         self.backlog.compact();
@@ -117,19 +117,21 @@ impl Puller {
     }
 
     /// Merges the rows of a delta that need nothing else, and begins a transfer for each other one.
-    async fn receive(&mut self, line: &Arc<Line>, mut delta: SiteDelta) -> Result<(), Fault> {
-        let (head, extent) = delta
-            .head
-            .clone()
-            .zip(delta.extent.clone())
-            .ok_or(UNEXPECTED)?;
+    async fn receive(
+        &mut self,
+        line: &Arc<PeerLine>,
+        mut delta: SiteDelta,
+    ) -> Result<(), ExchangeFault> {
+        let head = delta.head.clone().ok_or(UNEXPECTED)?;
+        let extent = delta.extent.clone().ok_or(UNEXPECTED)?;
         let rows = std::mem::take(&mut delta.rows)
             .into_iter()
             .map(|row| row.row);
         let mut rows = rows
             .collect::<Option<Vec<Row>>>()
-            .ok_or(Fault::Invalid("a row has an unknown kind"))?;
-        let (session, mut waiting) = (line.service().enter().await?, Vec::new());
+            .ok_or(ExchangeFault::Invalid("a row has an unknown kind"))?;
+        let session = line.service().enter().await?;
+        let mut waiting = Vec::new();
         if rows
             .iter()
             .any(|row| matches!(row, Row::Version(version) if self.may_wait(version)))
@@ -139,26 +141,29 @@ impl Puller {
             entries::merge(&session, &head, others, None).await?;
             let needs = transfer::examine(line, &versions).await?;
             if needs.len() != versions.len() {
-                return Err(Fault::Here(
+                return Err(ExchangeFault::Here(
                     "the metadata has not examined all versions".to_owned(),
                 ));
             }
-            (rows, waiting) = self.sort(versions.into_iter().zip(needs));
+            rows = Vec::new();
+            for (version, mut need) in versions.into_iter().zip(needs) {
+                need.is_ordered &= !planted(Bug::ExchangeOrderIgnored);
+                let received = ReceivedVersion { version, need };
+                if self.must_wait(&received, &waiting) {
+                    waiting.push(received);
+                } else {
+                    rows.push(transfer::without_chunks(received.version));
+                }
+            }
         }
         let is_complete = waiting.is_empty() && self.backlog.is_empty();
-        entries::merge(
-            &session,
-            &head,
-            rows,
-            Some(extent.clone()).filter(|_| is_complete),
-        )
-        .await?;
+        entries::merge(&session, &head, rows, is_complete.then(|| extent.clone())).await?;
         self.position.pass(&delta);
         if !is_complete {
             let number = self.backlog.push(head.clone(), extent, waiting.len());
-            waiting
-                .into_iter()
-                .for_each(|version| self.begin(line, &head, number, version));
+            for received in waiting {
+                self.begin(line, &head, number, received);
+            }
         }
         Ok(())
     }
@@ -169,37 +174,34 @@ impl Puller {
             || self.queues.contains_key(&bucket_of(version))
     }
 
-    /// Separates the rows that can be merged at once from the versions that wait.
-    fn sort(&self, versions: impl Iterator<Item = Examined>) -> (Vec<Row>, Vec<Examined>) {
-        let (mut ready, mut waiting) = (Vec::new(), Vec::<Examined>::new());
-        for (version, mut need) in versions {
-            need.is_ordered &= !planted(Bug::ExchangeOrderIgnored);
-            let bucket = bucket_of(&version);
-            let is_behind = || {
-                self.queues.contains_key(&bucket)
-                    || waiting
-                        .iter()
-                        .any(|(earlier, _)| bucket_of(earlier) == bucket)
-            };
-            if need.needs_content && has_chunks(version.content.as_ref())
-                || version.has_annotations
-                || need.is_ordered && is_behind()
-            {
-                waiting.push((version, need));
-            } else {
-                ready.push(transfer::without_chunks(version));
-            }
+    /// Returns whether a version cannot be merged at once. `waiting` has the earlier ones of its delta that cannot.
+    fn must_wait(&self, received: &ReceivedVersion, waiting: &[ReceivedVersion]) -> bool {
+        let ReceivedVersion { version, need } = received;
+        let needs_chunks = need.needs_content && has_chunks(version.content.as_ref());
+        if needs_chunks || version.has_annotations {
+            return true;
         }
-        (ready, waiting)
+        if !need.is_ordered {
+            return false;
+        }
+        let bucket = bucket_of(version);
+        self.queues.contains_key(&bucket)
+            || waiting.iter().any(|one| bucket_of(&one.version) == bucket)
     }
 
-    fn begin(&mut self, line: &Arc<Line>, head: &SiteHead, number: u64, (version, need): Examined) {
+    fn begin(
+        &mut self,
+        line: &Arc<PeerLine>,
+        head: &SiteHead,
+        number: u64,
+        received: ReceivedVersion,
+    ) {
         let (merged, is_merged) = watch::channel(false);
-        let before = need
-            .is_ordered
-            .then(|| self.queues.insert(bucket_of(&version), is_merged))
-            .flatten();
-        let transfer = Transfer::new(Arc::clone(line), head.clone(), (version, need), before);
+        let mut before = None;
+        if received.need.is_ordered {
+            before = self.queues.insert(bucket_of(&received.version), is_merged);
+        }
+        let transfer = VersionTransfer::new(Arc::clone(line), head.clone(), received, before);
         self.transfers.spawn(async move {
             transfer.run().await?;
             merged.send_replace(true);
@@ -208,14 +210,23 @@ impl Puller {
     }
 }
 
-type Examined = (SharedVersion, ExaminedVersion);
+/// A bucket as all sites name it.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct OwnedBucket {
+    pub(crate) name: String,
+    pub(crate) owner: String,
+}
 
-fn bucket_of(version: &SharedVersion) -> (String, String) {
-    (version.bucket.clone(), version.bucket_owner.clone())
+pub(crate) fn bucket_of(version: &SharedVersion) -> OwnedBucket {
+    OwnedBucket {
+        name: version.bucket.clone(),
+        owner: version.bucket_owner.clone(),
+    }
 }
 
 fn split(rows: Vec<Row>) -> (Vec<SharedVersion>, Vec<Row>) {
-    let (mut versions, mut others) = (Vec::new(), Vec::new());
+    let mut versions = Vec::new();
+    let mut others = Vec::new();
     for row in rows {
         match row {
             Row::Version(version) => versions.push(*version),
@@ -227,11 +238,10 @@ fn split(rows: Vec<Row>) -> (Vec<SharedVersion>, Vec<Row>) {
 
 /// Returns whether a delta that reaches the end of the log would change nothing. Idle sites write no entries for it.
 fn is_known(delta: &SiteDelta, progress: &SiteProgress) -> bool {
-    let Some(head) = delta
-        .head
-        .as_ref()
-        .filter(|_| delta.rows.is_empty() && !progress.is_joining)
-    else {
+    if !delta.rows.is_empty() || progress.is_joining {
+        return false;
+    }
+    let Some(head) = &delta.head else {
         return false;
     };
     let peer = progress

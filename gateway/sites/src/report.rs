@@ -5,7 +5,7 @@ use cairn_wire::metadata::SharedMember;
 use serde::{Deserialize, Serialize};
 
 use crate::line::LineState;
-use crate::members::{self, Members};
+use crate::members::{self, SiteMembers};
 use crate::{Bandwidth, Exchange, SiteError, documents, tuning};
 
 /// The sites as one of them sees them.
@@ -97,7 +97,12 @@ fn name_of(row: &SharedMember) -> SiteName {
     }
 }
 
-fn peer_report(members: &Members, peer: &SharedMember, line: LineState, now_ms: u64) -> PeerReport {
+fn peer_report(
+    members: &SiteMembers,
+    peer: &SharedMember,
+    line: LineState,
+    now_ms: u64,
+) -> PeerReport {
     let backlog = members
         .answer
         .backlogs

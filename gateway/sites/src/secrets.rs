@@ -10,27 +10,26 @@ use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{SharedRow, SiteDelta, User};
 use cairn_world::Entropy;
 
-use crate::error::Fault;
+use crate::error::ExchangeFault;
 
 /// The key that all sites have is encrypted like a version of a KMS key, with a number that none has.
-const SHARED_KEY: (&str, u32) = ("sites", 0);
+const SHARED_KEY_ID: &str = "sites";
+const SHARED_KEY_NUMBER: u32 = 0;
 
-fn unreadable<E>(_: E) -> Fault {
-    Fault::Here(
+fn unreadable<E>(_: E) -> ExchangeFault {
+    ExchangeFault::Here(
         "a secret key or a KMS key cannot be encrypted for other sites, or decrypted".to_owned(),
     )
 }
 
 /// Encrypts the key that all sites have, for the metadata.
-pub(crate) async fn seal_shared_key(service: &Service, key: &[u8]) -> Result<Bytes, Fault> {
-    let (master, key) = (
-        service.identities.master_key().await?,
-        DataKey::from_bytes(key).ok_or(()).map_err(unreadable)?,
-    );
+pub(crate) async fn seal_shared_key(service: &Service, key: &[u8]) -> Result<Bytes, ExchangeFault> {
+    let master = service.identities.master_key().await?;
+    let key = DataKey::from_bytes(key).ok_or(()).map_err(unreadable)?;
     let sealed = seal_encryption_key(
         &master,
-        SHARED_KEY.0,
-        SHARED_KEY.1,
+        SHARED_KEY_ID,
+        SHARED_KEY_NUMBER,
         &key,
         service.entropy.as_ref(),
     );
@@ -38,17 +37,17 @@ pub(crate) async fn seal_shared_key(service: &Service, key: &[u8]) -> Result<Byt
 }
 
 /// The master key of this site, and the key that all sites have.
-pub(crate) struct Keys {
+pub(crate) struct SiteKeys {
     master: MasterKey,
     pub(crate) shared: MasterKey,
 }
 
-impl Keys {
+impl SiteKeys {
     /// Decrypts the key that all sites have.
-    pub(crate) async fn open(service: &Service, sealed: &[u8]) -> Result<Self, Fault> {
+    pub(crate) async fn open(service: &Service, sealed: &[u8]) -> Result<Self, ExchangeFault> {
         let master = service.identities.master_key().await?;
-        let shared =
-            open_encryption_key(&master, SHARED_KEY.0, SHARED_KEY.1, sealed).map_err(unreadable)?;
+        let shared = open_encryption_key(&master, SHARED_KEY_ID, SHARED_KEY_NUMBER, sealed)
+            .map_err(unreadable)?;
         let shared = MasterKey::from_bytes(shared.as_bytes())
             .ok_or(())
             .map_err(unreadable)?;
@@ -56,7 +55,11 @@ impl Keys {
     }
 
     /// Prepares a delta of this site for another one.
-    pub(crate) fn export(&self, delta: &mut SiteDelta, entropy: &dyn Entropy) -> Result<(), Fault> {
+    pub(crate) fn export(
+        &self,
+        delta: &mut SiteDelta,
+        entropy: &dyn Entropy,
+    ) -> Result<(), ExchangeFault> {
         delta
             .rows
             .iter_mut()
@@ -64,7 +67,11 @@ impl Keys {
     }
 
     /// Prepares a delta of another site for this one.
-    pub(crate) fn import(&self, delta: &mut SiteDelta, entropy: &dyn Entropy) -> Result<(), Fault> {
+    pub(crate) fn import(
+        &self,
+        delta: &mut SiteDelta,
+        entropy: &dyn Entropy,
+    ) -> Result<(), ExchangeFault> {
         delta
             .rows
             .iter_mut()
@@ -77,14 +84,12 @@ fn reseal(
     from: &MasterKey,
     to: &MasterKey,
     entropy: &dyn Entropy,
-) -> Result<(), Fault> {
+) -> Result<(), ExchangeFault> {
     match &mut row.row {
         Some(Row::AccessKey(key)) if !key.sealed_secret.is_empty() => {
-            let (id, access_key, sealed_secret) = (
-                key.account.clone(),
-                key.access_key.clone(),
-                key.sealed_secret.clone(),
-            );
+            let id = key.account.clone();
+            let access_key = key.access_key.clone();
+            let sealed_secret = key.sealed_secret.clone();
             let mut user = User {
                 id,
                 access_key,

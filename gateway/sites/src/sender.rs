@@ -15,12 +15,14 @@ use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{Batch, Probe, ReadPiece, Request, Response};
 use prost::Message as _;
 
-use crate::error::Fault;
-use crate::members::Members;
-use crate::secrets::Keys;
+use crate::error::ExchangeFault;
+use crate::members::SiteMembers;
+use crate::secrets::SiteKeys;
 use crate::{Exchange, batch, position, tuning};
 
-pub(crate) struct Sender(pub(crate) Arc<Exchange>);
+pub(crate) struct PeerServer {
+    pub(crate) exchange: Arc<Exchange>,
+}
 
 fn response(outcome: Outcome, priority: Priority) -> SiteResponse {
     let payload = Response {
@@ -53,7 +55,7 @@ fn refusal(why: &str) -> Outcome {
 }
 
 #[async_trait]
-impl SiteServer for Sender {
+impl SiteServer for PeerServer {
     async fn answer(&self, caller: PublicKey, request: Bytes) -> SiteResponse {
         let call = match Request::decode(request)
             .ok()
@@ -61,7 +63,7 @@ impl SiteServer for Sender {
         {
             Some(Call::Probe(_)) => return last(Outcome::Probe(Probe {})),
             Some(Call::Join(join)) => {
-                let admitted = self.0.admit(caller, join).await;
+                let admitted = self.exchange.admit(caller, join).await;
                 return admitted.map_or_else(
                     |why| last(Outcome::Refusal(why)),
                     |welcome| urgent(Outcome::Welcome(welcome)),
@@ -74,7 +76,7 @@ impl SiteServer for Sender {
                 ));
             }
         };
-        let members = match self.0.members().await {
+        let members = match self.exchange.members().await {
             Ok(Some(members)) => members,
             Ok(None) => return last(refusal("the cluster is no site yet")),
             // Another gateway may reach it.
@@ -98,14 +100,14 @@ impl SiteServer for Sender {
     }
 }
 
-impl Sender {
+impl PeerServer {
     async fn answer_member(
         &self,
-        members: &Members,
+        members: &SiteMembers,
         member: u32,
         call: Call,
-    ) -> Result<SiteResponse, Fault> {
-        let metadata = &self.0.service.path.metadata;
+    ) -> Result<SiteResponse, ExchangeFault> {
+        let metadata = &self.exchange.service.path.metadata;
         Ok(match call {
             Call::Pull(request) => {
                 let payload = self.batch(members, GetDelta { member, ..request }).await?;
@@ -138,56 +140,57 @@ impl Sender {
         })
     }
 
-    async fn piece(&self, piece: ReadPiece) -> Result<Bytes, Fault> {
-        let sha256 = piece
-            .sha256
-            .as_ref()
-            .try_into()
-            .ok()
-            .filter(|_| (1..=limits::SITE_PIECE_LEN_MAX).contains(&piece.length));
-        let sha256 = Sha256(sha256.ok_or_else(|| {
-            Fault::Here("the hash or the length of a piece is invalid".to_owned())
-        })?);
-        let (chunk, offset) = (
-            ChunkId {
-                domain: DomainId(piece.domain),
-                sha256,
-            },
-            u64::from(piece.offset),
-        );
+    async fn piece(&self, piece: ReadPiece) -> Result<Bytes, ExchangeFault> {
+        let invalid =
+            || ExchangeFault::Here("the hash or the length of a piece is invalid".to_owned());
+        if !(1..=limits::SITE_PIECE_LEN_MAX).contains(&piece.length) {
+            return Err(invalid());
+        }
+        let sha256 = Sha256(piece.sha256.as_ref().try_into().map_err(|_| invalid())?);
+        let chunk = ChunkId {
+            domain: DomainId(piece.domain),
+            sha256,
+        };
+        let offset = u64::from(piece.offset);
         Ok(self
-            .0
+            .exchange
             .service
             .read_stored_chunk(chunk, offset..offset + u64::from(piece.length))
             .await?)
     }
 
-    async fn batch(&self, members: &Members, request: GetDelta) -> Result<Bytes, Fault> {
-        let (service, receiver) = (&self.0.service, request.member);
+    async fn batch(
+        &self,
+        members: &SiteMembers,
+        request: GetDelta,
+    ) -> Result<Bytes, ExchangeFault> {
+        let service = &self.exchange.service;
+        let receiver = request.member;
         let mut deltas = self.deltas(request).await?;
-        let keys = Keys::open(service, &members.answer.sealed_key).await?;
-        deltas
-            .iter_mut()
-            .try_for_each(|delta| keys.export(delta, service.entropy.as_ref()))?;
+        let keys = SiteKeys::open(service, &members.answer.sealed_key).await?;
+        for delta in &mut deltas {
+            keys.export(delta, service.entropy.as_ref())?;
+        }
         batch::seal(
             &Batch {
                 deltas,
                 time_ms: service.clock.wall(),
                 notes: None,
             },
-            self.0.key().await?,
+            self.exchange.key().await?,
             receiver,
         )
     }
 
     /// Reads deltas until the batch is full or has all rows. If there are none, it waits a moment for new ones.
-    async fn deltas(&self, mut request: GetDelta) -> Result<Vec<SiteDelta>, Fault> {
-        let service = &self.0.service;
+    async fn deltas(&self, mut request: GetDelta) -> Result<Vec<SiteDelta>, ExchangeFault> {
+        let service = &self.exchange.service;
         let until = service.clock.monotonic() + tuning::PULL_WAIT;
-        let (mut deltas, mut length) = (Vec::<SiteDelta>::new(), 0);
+        let mut deltas = Vec::<SiteDelta>::new();
+        let mut length = 0;
         loop {
             let answer = service.path.metadata.delta(request.clone()).await?;
-            let mut delta = answer.delta.ok_or(Fault::Here(answer.refusal))?;
+            let mut delta = answer.delta.ok_or(ExchangeFault::Here(answer.refusal))?;
             // The receiver has all rows of a delta without any, so the next one can stand for both.
             let is_of_log = |delta: &SiteDelta| {
                 matches!(delta.extent, Some(Extent::Part(_) | Extent::Whole(_)))
@@ -208,12 +211,11 @@ impl Sender {
                 .unwrap_or_default();
             length += delta.encoded_len();
             deltas.push(delta);
+            let is_full = length + limits::SITE_DELTA_LEN > limits::SITE_BATCH_LEN;
+            if is_full || service.clock.monotonic() >= until {
+                return Ok(deltas);
+            }
             request = match next {
-                _ if service.clock.monotonic() >= until
-                    || length + limits::SITE_DELTA_LEN > limits::SITE_BATCH_LEN =>
-                {
-                    return Ok(deltas);
-                }
                 Some(next) => next,
                 None if is_idle => {
                     service.clock.sleep(tuning::PULL_LOOK).await;

@@ -12,16 +12,22 @@ use cairn_wire::metadata::{
 use cairn_world::lock;
 use tokio::sync::watch;
 
-use crate::contents::{Contents, has_chunks};
-use crate::error::Fault;
+use crate::contents::{PeerContents, has_chunks};
+use crate::error::ExchangeFault;
 use crate::exchange::{UNEXPECTED, printable};
-use crate::line::Line;
-use crate::position::Position;
+use crate::line::PeerLine;
+use crate::position::PullPosition;
 use crate::{entries, tuning};
 
+/// A version of a peer, and what this site needs in order to merge it.
+pub(crate) struct ReceivedVersion {
+    pub(crate) version: SharedVersion,
+    pub(crate) need: ExaminedVersion,
+}
+
 /// A version that is on its way.
-pub(crate) struct Transfer {
-    line: Arc<Line>,
+pub(crate) struct VersionTransfer {
+    line: Arc<PeerLine>,
     head: SiteHead,
     version: SharedVersion,
     need: ExaminedVersion,
@@ -33,9 +39,9 @@ pub(crate) struct Transfer {
 
 /// Returns what this site needs in order to merge versions.
 pub(crate) async fn examine(
-    line: &Line,
+    line: &PeerLine,
     versions: &[SharedVersion],
-) -> Result<Vec<ExaminedVersion>, Fault> {
+) -> Result<Vec<ExaminedVersion>, ExchangeFault> {
     let bare = |version: &SharedVersion| SharedVersion {
         content: None,
         ..version.clone()
@@ -52,11 +58,11 @@ pub(crate) fn without_chunks(mut version: SharedVersion) -> Row {
     Row::Version(Box::new(version))
 }
 
-impl Transfer {
+impl VersionTransfer {
     pub(crate) fn new(
-        line: Arc<Line>,
+        line: Arc<PeerLine>,
         head: SiteHead,
-        (version, need): (SharedVersion, ExaminedVersion),
+        ReceivedVersion { version, need }: ReceivedVersion,
         before: Option<watch::Receiver<bool>>,
     ) -> Self {
         let mut state = lock(&line.state);
@@ -73,18 +79,18 @@ impl Transfer {
         }
     }
 
-    /// Tries until the version is merged, or its delta is [outdated](Fault::Outdated). If the peer has deleted the version
+    /// Tries until the version is merged, or its delta is [outdated](ExchangeFault::Outdated). If the peer has deleted the version
     /// meanwhile, a later delta brings the tombstone, and then no chunks are needed.
-    pub(crate) async fn run(mut self) -> Result<(), Fault> {
+    pub(crate) async fn run(mut self) -> Result<(), ExchangeFault> {
         let mut failures = 0;
         loop {
             let fault = match Box::pin(self.attempt(failures > 0)).await {
                 Ok(()) => return Ok(()),
-                Err(fault @ Fault::Outdated(_)) => return Err(fault),
+                Err(fault @ ExchangeFault::Outdated(_)) => return Err(fault),
                 Err(fault) => fault,
             };
             failures += 1;
-            if failures >= 3 && !matches!(fault, Fault::Unreachable(_)) {
+            if failures >= 3 && !matches!(fault, ExchangeFault::Unreachable(_)) {
                 self.report(&fault);
             }
             self.line
@@ -95,11 +101,9 @@ impl Transfer {
         }
     }
 
-    fn report(&mut self, fault: &Fault) {
-        let (bucket, key) = (
-            self.version.bucket.as_str(),
-            String::from_utf8_lossy(&self.version.key),
-        );
+    fn report(&mut self, fault: &ExchangeFault) {
+        let bucket = self.version.bucket.as_str();
+        let key = String::from_utf8_lossy(&self.version.key);
         let problem = printable(&format!("{bucket}/{key:.100} does not arrive: {fault}"));
         if self.stuck.replace(problem.clone()).is_none() {
             tracing::warn!(
@@ -111,7 +115,7 @@ impl Transfer {
         lock(&self.line.state).stuck = Some(problem);
     }
 
-    async fn attempt(&mut self, is_repeated: bool) -> Result<(), Fault> {
+    async fn attempt(&mut self, is_repeated: bool) -> Result<(), ExchangeFault> {
         if is_repeated {
             self.need = examine(&self.line, std::slice::from_ref(&self.version))
                 .await?
@@ -119,7 +123,7 @@ impl Transfer {
                 .unwrap_or_default();
         }
         let is_bulk = self.version.length > tuning::SMALL_LEN;
-        let contents = Contents {
+        let contents = PeerContents {
             line: &self.line,
             theirs: self.version.domain,
             ours: self.need.domain,
@@ -132,13 +136,12 @@ impl Transfer {
             .filter(|content| self.need.needs_content && has_chunks(Some(content)));
         let mut is_merged = false;
         if let Some(content) = &content {
-            let _place = if is_bulk {
+            let permits = if is_bulk {
                 &self.line.large
             } else {
                 &self.line.small
-            }
-            .acquire()
-            .await;
+            };
+            let _permit = permits.acquire().await;
             is_merged = self.fetch(&contents, content).await?;
         }
         if is_merged && !self.version.has_annotations {
@@ -147,10 +150,12 @@ impl Transfer {
         if let Some(mut before) = self.before.clone() {
             let merged = before.wait_for(|is_merged| *is_merged).await.map(drop);
             merged.map_err(|_| {
-                Fault::Outdated("an earlier change of an ordered bucket was not merged".to_owned())
+                ExchangeFault::Outdated(
+                    "an earlier change of an ordered bucket was not merged".to_owned(),
+                )
             })?;
         }
-        let _place = self.line.small.acquire().await;
+        let _permit = self.line.small.acquire().await;
         if !is_merged {
             let session = self.line.service().enter().await?;
             match content {
@@ -169,7 +174,7 @@ impl Transfer {
                 }
             }
         }
-        self.merge_annotations(&Contents {
+        self.merge_annotations(&PeerContents {
             is_bulk: false,
             ..contents
         })
@@ -177,7 +182,11 @@ impl Transfer {
     }
 
     /// Fetches the chunks, and returns whether the version is merged too. One with a single chunk needs no lease then.
-    async fn fetch(&self, contents: &Contents<'_>, content: &Content) -> Result<bool, Fault> {
+    async fn fetch(
+        &self,
+        contents: &PeerContents<'_>,
+        content: &Content,
+    ) -> Result<bool, ExchangeFault> {
         let is_next = self.before.as_ref().is_none_or(|before| *before.borrow());
         let only = match &content.place {
             Some(Place::Extents(list)) if is_next && list.extents.len() == 1 => {
@@ -202,7 +211,7 @@ impl Transfer {
         self.merge(&fetched.session, content).await.map(|()| true)
     }
 
-    async fn merge(&self, session: &Entered, content: Content) -> Result<(), Fault> {
+    async fn merge(&self, session: &Entered, content: Content) -> Result<(), ExchangeFault> {
         let version = SharedVersion {
             content: Some(content),
             ..self.version.clone()
@@ -216,11 +225,13 @@ impl Transfer {
         .await
     }
 
-    async fn merge_annotations(&self, contents: &Contents<'_>) -> Result<(), Fault> {
-        let (service, version) = (self.line.service(), &self.version);
+    async fn merge_annotations(&self, contents: &PeerContents<'_>) -> Result<(), ExchangeFault> {
+        let service = self.line.service();
+        let version = &self.version;
         let mut after = version.has_annotations.then(String::new);
         while let Some(name) = after {
-            let (bucket, bucket_owner) = (version.bucket.clone(), version.bucket_owner.clone());
+            let bucket = version.bucket.clone();
+            let bucket_owner = version.bucket_owner.clone();
             let asked = SharedAnnotation {
                 bucket,
                 bucket_owner,
@@ -230,7 +241,7 @@ impl Transfer {
                 ..SharedAnnotation::default()
             };
             // The position that the line has reached covers these annotations already. The stored one does not.
-            let stored = Position::stored(
+            let stored = PullPosition::stored(
                 &service
                     .path
                     .metadata
@@ -255,7 +266,8 @@ impl Transfer {
                 .filter_map(|annotation| annotation.content.clone())
                 .collect();
             contents.fetch(all).await?;
-            let (session, mut rows) = (service.enter().await?, Vec::new());
+            let session = service.enter().await?;
+            let mut rows = Vec::new();
             for mut annotation in annotations {
                 if let Some(content) = annotation.content.take() {
                     annotation.content = Some(contents.refer(&session, content).await?);
@@ -263,19 +275,19 @@ impl Transfer {
                 rows.push(Row::Annotation(annotation));
             }
             entries::merge(&session, &page.head.unwrap_or_default(), rows, None).await?;
-            after = Some(page.last_annotation).filter(|name| !name.is_empty());
+            after = (!page.last_annotation.is_empty()).then_some(page.last_annotation);
         }
         Ok(())
     }
 }
 
-impl Drop for Transfer {
+impl Drop for VersionTransfer {
     fn drop(&mut self) {
         let mut state = lock(&self.line.state);
         state.waiting_versions -= 1;
         state.waiting_bytes = state.waiting_bytes.wrapping_sub(self.version.length);
-        state
-            .stuck
-            .take_if(|stuck| Some(&*stuck) == self.stuck.as_ref());
+        if state.stuck == self.stuck {
+            state.stuck = None;
+        }
     }
 }
