@@ -6,10 +6,11 @@
 
 use std::time::Duration;
 
+use cairn_model::RowVersion;
 use cairn_model::limits::{CLOCK_FOLLOWED_MAX_MS, CLOCK_JUMP_MAX_MS, SITE_CLOCK_AHEAD_MS_MAX};
 use cairn_wire::commands::{self, Sender};
-use cairn_wire::metadata::ClockStatus;
 use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::{ClockStatus, MergeDelta};
 use cairn_world::WallMillis;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -33,6 +34,8 @@ pub(crate) enum TimeNeed {
     Settled,
     /// The command makes the clock the time of the store.
     Accepted,
+    /// It brings the changes of another site, which confirm a doubtful clock only up to their own time.
+    ConfirmedUpTo(WallMillis),
 }
 
 impl TimeNeed {
@@ -40,6 +43,10 @@ impl TimeNeed {
         match command {
             Command::AcceptClock(_) => Self::Accepted,
             Command::ApplyLifecycle(_) => Self::Settled,
+            Command::MergeDelta(merge) => Self::ConfirmedUpTo(time_of_sender(merge)),
+            // These prepare a merge. If a lease ends early, its chunk is fetched again.
+            Command::PutLeases(leases) if leases.for_site => Self::Any,
+            Command::StagePage(page) if page.bucket == 0 => Self::Any,
             Command::PutObject(_)
             | Command::CopyObject(_)
             | Command::CreateUpload(_)
@@ -66,6 +73,16 @@ impl TimeNeed {
             },
         }
     }
+}
+
+/// The time of the newest change that the sender of a delta had.
+fn time_of_sender(merge: &MergeDelta) -> WallMillis {
+    let heads = merge.delta.iter().filter_map(|delta| delta.head.as_ref());
+    heads
+        .flat_map(|head| head.vector.chunks(RowVersion::LEN))
+        .filter_map(|stamp| Some(RowVersion::from_bytes(stamp)?.timed()?.time_ms))
+        .max()
+        .unwrap_or_default()
 }
 
 /// The clocks and the time of the store at one moment.
@@ -161,7 +178,12 @@ impl ClockWatch {
                 StampDecision::Done
             }
             TimeNeed::Right if self.refuses_writes() => StampDecision::Refuse(self.notice()),
-            TimeNeed::Wanted if self.refuses_writes() => StampDecision::Propose(self.steady_ms),
+            TimeNeed::Wanted | TimeNeed::ConfirmedUpTo(_) if self.refuses_writes() => {
+                StampDecision::Propose(self.steady_ms)
+            }
+            TimeNeed::ConfirmedUpTo(time_ms) => {
+                StampDecision::Propose(time_ms.min(self.last.wall_ms).max(self.steady_ms))
+            }
             TimeNeed::Settled if self.waits() => StampDecision::Refuse(self.notice()),
             TimeNeed::Any | TimeNeed::Settled => StampDecision::Propose(self.steady_ms),
             TimeNeed::Accepted | TimeNeed::Right | TimeNeed::Wanted => {

@@ -62,6 +62,28 @@ fn a_clock_that_is_ahead_for_a_while_leaves_no_trace() {
 }
 
 #[test]
+fn changes_of_another_site_confirm_a_clock_only_up_to_their_own_time() {
+    use cairn_wire::metadata::{SiteDelta, SiteHead};
+
+    let merge = |time_ms| {
+        let newest = RowVersion::from(cairn_model::TimedVersion::last_of(time_ms));
+        let head = SiteHead {
+            vector: newest.to_bytes().to_vec().into(),
+            ..SiteHead::default()
+        };
+        let delta = SiteDelta {
+            head: Some(head),
+            ..SiteDelta::default()
+        };
+        TimeNeed::of(&Command::MergeDelta(MergeDelta { delta: Some(delta) }))
+    };
+    let mut watch = start(MORNING, false);
+    assert_eq!(watch.decide(merge(STORE - 5)), Propose(STORE));
+    assert_eq!(watch.decide(merge(MORNING - 5)), Propose(MORNING - 5));
+    assert_eq!(watch.decide(merge(MORNING + DAY_MS)), Propose(MORNING));
+}
+
+#[test]
 fn a_night_is_accepted_once_the_clock_is_synchronised() {
     assert!(start(MORNING, true).accepts_alone());
     let mut with_battery = start(MORNING, false);
