@@ -18,7 +18,7 @@ impl Service {
     /// # Errors
     /// - `NotImplemented` while the cluster is below the feature level of versions.
     /// - `ServiceUnavailable` with the reason while the objects are being counted.
-    /// - `InvalidBucketState` if object lock or a replication rule prevents the suspension.
+    /// - `InvalidBucketState` if object lock, a replication rule or being a site prevents the suspension.
     /// - `NoSuchBucket`, `ServiceUnavailable`.
     pub async fn put_versioning(
         &self,
@@ -46,7 +46,7 @@ impl Service {
             };
             let is_counting = is_refused(&refused, Refusal::TooSoon);
             if !is_counting || self.clock.monotonic() >= deadline {
-                let error = explain(refused);
+                let error = explain(refused, bucket);
                 return Err(match error.code() {
                     Code::InvalidBucketState => error,
                     _ => error.with("BucketName", bucket.name.as_str()),
@@ -61,13 +61,17 @@ fn is_refused(error: &CommitError, reason: Refusal) -> bool {
     matches!(error, CommitError::Refused { refusal, .. } if *refusal == reason)
 }
 
-fn explain(refused: CommitError) -> S3Error {
+fn explain(refused: CommitError, bucket: &wire::Bucket) -> S3Error {
     if is_refused(&refused, Refusal::TooSoon) {
         return error::still_counting();
     }
     if is_refused(&refused, Refusal::InUse) {
         let message = "A replication configuration is present on this bucket, so you cannot change the versioning \
                        state. To change the versioning state, first delete the replication configuration.";
+        return S3Error::because(Code::InvalidBucketState, message);
+    }
+    if is_refused(&refused, Refusal::BucketState) && !bucket.object_lock {
+        let message = "This cluster is a site, and all buckets of a site need versioning, so it cannot be suspended.";
         return S3Error::because(Code::InvalidBucketState, message);
     }
     if is_refused(&refused, Refusal::BucketState) {
