@@ -132,7 +132,7 @@ impl OldStore for NoOldStore {
     }
 }
 
-pub(crate) fn new_metadata() -> FakeMetadata {
+fn new_metadata() -> FakeMetadata {
     FakeMetadata::new(Coding::new(1, 0).unwrap(), 1)
 }
 
@@ -252,6 +252,13 @@ impl TestSite {
             metadata,
             _tasks: tasks,
         }
+    }
+
+    /// Returns a copy of the metadata.
+    pub(crate) fn snapshot(&self) -> FakeMetadata {
+        let copy = new_metadata();
+        copy.copy_rows_from(&self.metadata);
+        copy
     }
 
     async fn root(&self) -> Origin {

@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_service::notifications::Reader;
-use cairn_world::lock;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::error::ExchangeFault;
@@ -128,8 +127,8 @@ impl Holder {
                     line
                 }
             };
-            let mut state = lock(&line.state).clone();
-            state.stored_ms = service.clock.wall();
+            let backlog = members.backlog_of(peer.member);
+            let state = line.state_now(backlog.map_or(0, |backlog| backlog.oldest_ms));
             documents::write(service, &name, &state).await?;
         }
         Ok(())

@@ -65,6 +65,10 @@ pub(crate) struct LineState {
     pub(crate) clock_offset_ms: i64,
     /// All that the peer had at this time is merged. Lifecycle rules read this and `contact_ms`.
     pub(crate) caught_up_ms: u64,
+    /// The time of the oldest change that the peer lacks, or 0.
+    pub(crate) oldest_ms: u64,
+    /// When it was first seen waiting. That is earlier if a clock that was ahead has dated it.
+    pub(crate) oldest_seen_ms: u64,
     pub(crate) received_bytes: u64,
     pub(crate) waiting_versions: u64,
     pub(crate) waiting_bytes: u64,
@@ -105,6 +109,17 @@ impl PeerLine {
 
     pub(crate) fn service(&self) -> &Service {
         &self.all.exchange.service
+    }
+
+    /// Returns the state that is stored. `oldest_ms` is as in [`LineState`].
+    pub(crate) fn state_now(&self, oldest_ms: u64) -> LineState {
+        let mut state = lock(&self.state);
+        state.stored_ms = self.service().clock.wall();
+        if state.oldest_ms != oldest_ms || state.oldest_seen_ms > state.stored_ms {
+            state.oldest_ms = oldest_ms;
+            state.oldest_seen_ms = state.stored_ms;
+        }
+        state.clone()
     }
 
     /// Notes why no deltas are merged, or that they are again. Only a change is logged.

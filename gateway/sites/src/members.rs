@@ -5,7 +5,7 @@ use cairn_model::{RowVersion, typed};
 use cairn_rpc::quic::PublicKey;
 use cairn_rpc::sites::SiteAddress;
 use cairn_sites::Vector;
-use cairn_wire::metadata::{SharedMember, SiteProgress, SitesAnswer};
+use cairn_wire::metadata::{SharedMember, SiteBacklog, SiteProgress, SitesAnswer};
 
 use crate::SiteError;
 
@@ -54,6 +54,11 @@ impl SiteMembers {
             ))),
             (None, _) => Err(SiteError::NoSuchSite(name)),
         }
+    }
+
+    /// Returns what a peer lacks, if that is known.
+    pub(crate) fn backlog_of(&self, member: u32) -> Option<&SiteBacklog> {
+        self.answer.backlogs.iter().find(|one| one.member == member)
     }
 
     /// Returns a member, also if it was removed.

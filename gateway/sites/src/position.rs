@@ -75,6 +75,31 @@ impl PullPosition {
     }
 }
 
+/// Makes a request ask for the own changes that the sender has got since it has last confirmed what it has.
+///
+/// A site that was put back from a copy keeps its site number, so its next change makes its vector cover all that it has
+/// lost. But the confirmation went back with the rows, and the site certainly has what that covers.
+pub(crate) fn doubt_own_changes(request: &mut GetDelta, progress: &SiteProgress, sender: u32) {
+    let Some(peer) = progress.peers.iter().find(|peer| peer.member == sender) else {
+        return;
+    };
+    let own = vector(&progress.positions);
+    let confirmed = vector(&peer.confirmed);
+    // A restored sender can have confirmed less. What was purged here must not be asked for.
+    let horizon = vector(&progress.horizon);
+    let mut certain = Vector::default();
+    for mut stamp in vector(&request.vector).stamps() {
+        if own.get(stamp.site).is_some()
+            && let Some(confirmed) = confirmed.get(stamp.site)
+        {
+            let purged = horizon.get(stamp.site).unwrap_or_default();
+            stamp = stamp.min(confirmed.max(purged));
+        }
+        certain.include(stamp);
+    }
+    request.vector = certain.to_bytes().into();
+}
+
 /// Returns the request that follows a delta within a batch, unless the delta ends the log or the comparison.
 pub(crate) fn next_request(request: &GetDelta, delta: &SiteDelta) -> Option<GetDelta> {
     match delta.extent.as_ref()? {

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
 use cairn_model::planted::{Bug, planted};
 use cairn_sites::Vector;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::site_delta::Extent;
 use cairn_wire::metadata::{GetSiteProgress, SharedVersion, SiteDelta, SiteHead, SiteProgress};
-use tokio::sync::watch;
+use cairn_world::lock;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 
 use crate::backlog::DeltaBacklog;
@@ -16,15 +19,21 @@ use crate::contents::has_chunks;
 use crate::error::ExchangeFault;
 use crate::exchange::UNEXPECTED;
 use crate::line::PeerLine;
-use crate::position::{PullPosition, vector};
-use crate::transfer::{self, ReceivedVersion, VersionTransfer};
+use crate::position::{self, PullPosition, vector};
+use crate::transfer::{self, LateTombstone, ReceivedVersion, VersionTransfer};
 use crate::{entries, tuning};
 
 /// Pulls for as long as the future is polled.
 pub(crate) async fn pull(line: Arc<PeerLine>) {
     let mut puller = Puller::default();
     let mut failures = 0;
+    let mut stall = StallTimer::default();
     loop {
+        // The tombstone of the version can lie behind all that may wait, or the peer has lost the version without one.
+        let is_stuck = lock(&line.state).stuck.is_some();
+        if stall.is_due(is_stuck, line.service().clock.monotonic()) {
+            puller = Puller::default();
+        }
         let fault = puller.round(&line).await.err();
         failures = if fault.is_some() { failures + 1 } else { 0 };
         // A single failure is usual when a connection is replaced.
@@ -32,11 +41,42 @@ pub(crate) async fn pull(line: Arc<PeerLine>) {
             line.note(fault.as_ref());
         }
         if let Some(fault) = fault {
+            puller.has_own_changes = false;
             if matches!(fault, ExchangeFault::Outdated(_)) {
                 puller = Puller::default();
             }
             line.service().clock.sleep(tuning::retry(failures)).await;
         }
+    }
+}
+
+/// Decides when a line with a version that does not arrive begins again. That repeats all deltas since, so it gets rarer.
+#[derive(Default)]
+struct StallTimer {
+    /// When the line has last begun again, or had no such version.
+    fine_at: Duration,
+    /// When it last had one.
+    stuck_at: Duration,
+    patience: Duration,
+}
+
+impl StallTimer {
+    fn is_due(&mut self, is_stuck: bool, now: Duration) -> bool {
+        let patience = self.patience.max(tuning::STUCK_PATIENCE);
+        if !is_stuck {
+            self.fine_at = now;
+            if now >= self.stuck_at + patience {
+                self.patience = Duration::ZERO;
+            }
+            return false;
+        }
+        self.stuck_at = now;
+        if now < self.fine_at + patience {
+            return false;
+        }
+        self.fine_at = now;
+        self.patience = (2 * patience).min(tuning::STUCK_PATIENCE_MAX);
+        true
     }
 }
 
@@ -46,11 +86,16 @@ struct Puller {
     position: PullPosition,
     /// The stored vector in the last round.
     stored: Vector,
+    /// Whether the end of the log of the peer was reached since the start and since the last failure. Until then this site
+    /// may have been put back to an earlier state, and asks for its own changes too.
+    has_own_changes: bool,
     backlog: DeltaBacklog,
     /// Each returns the number of its delta.
     transfers: JoinSet<Result<u64, ExchangeFault>>,
     /// For ordered buckets, whether the last waiting change is merged.
     queues: BTreeMap<OwnedBucket, watch::Receiver<bool>>,
+    /// The transfers that need chunks. A version has several if it was changed on its way.
+    travelling: BTreeMap<VersionName, Vec<oneshot::Sender<LateTombstone>>>,
 }
 
 impl Puller {
@@ -79,8 +124,12 @@ impl Puller {
             self.position.add(&progress);
         }
         let asked_ms = service.clock.wall();
+        let mut request = self.position.request();
+        if !self.has_own_changes {
+            position::doubt_own_changes(&mut request, &progress, peer);
+        }
         let mut has_caught_up = true;
-        for delta in line.pull(self.position.request()).await? {
+        for delta in line.pull(request).await? {
             has_caught_up = delta.extent == Some(Extent::Whole(true));
             if !has_caught_up || !self.backlog.is_empty() || !is_known(&delta, &progress) {
                 self.receive(line, delta).await?;
@@ -90,6 +139,7 @@ impl Puller {
             line.note_caught_up(asked_ms);
         }
         if has_caught_up {
+            self.has_own_changes = true;
             service.clock.sleep(tuning::PULL_PAUSE).await;
         }
         Ok(())
@@ -102,6 +152,10 @@ impl Puller {
                 .finish(ended.map_err(|error| ExchangeFault::Outdated(error.to_string()))??);
         }
         self.queues.retain(|_, is_merged| !*is_merged.borrow());
+        self.travelling.retain(|_, transfers| {
+            transfers.retain(|one| !one.is_closed());
+            !transfers.is_empty()
+        });
         self.backlog.compact();
         while let Some((head, extent)) = self.backlog.due() {
             entries::merge(
@@ -149,6 +203,7 @@ impl Puller {
             for (version, mut need) in versions.into_iter().zip(needs) {
                 need.is_ordered &= !planted(Bug::ExchangeOrderIgnored);
                 let received = ReceivedVersion { version, need };
+                self.end_transfers(&head, &received);
                 if self.must_wait(&received, &waiting) {
                     waiting.push(received);
                 } else {
@@ -168,9 +223,27 @@ impl Puller {
         Ok(())
     }
 
+    /// Hands a tombstone to the transfers of its version. In an ordered bucket it would wait behind them for good.
+    fn end_transfers(&mut self, head: &SiteHead, received: &ReceivedVersion) {
+        // Only a tombstone has no domain.
+        if received.version.domain != 0 {
+            return;
+        }
+        let transfers = self.travelling.remove(&VersionName::of(&received.version));
+        for transfer in transfers.unwrap_or_default() {
+            let tombstone = LateTombstone {
+                head: head.clone(),
+                received: received.clone(),
+            };
+            // A transfer that has just ended does not need it.
+            drop(transfer.send(tombstone));
+        }
+    }
+
     fn may_wait(&self, version: &SharedVersion) -> bool {
         has_chunks(version.content.as_ref())
             || version.has_annotations
+            || self.travelling.contains_key(&VersionName::of(version))
             || self.queues.contains_key(&bucket_of(version))
     }
 
@@ -201,9 +274,14 @@ impl Puller {
         if received.need.is_ordered {
             before = self.queues.insert(bucket_of(&received.version), is_merged);
         }
+        let (deletion, deleted) = oneshot::channel();
+        if received.need.needs_content && has_chunks(received.version.content.as_ref()) {
+            let name = VersionName::of(&received.version);
+            self.travelling.entry(name).or_default().push(deletion);
+        }
         let transfer = VersionTransfer::new(Arc::clone(line), head.clone(), received, before);
         self.transfers.spawn(async move {
-            transfer.run().await?;
+            transfer.run(deleted).await?;
             merged.send_replace(true);
             Ok(number)
         });
@@ -221,6 +299,23 @@ pub(crate) fn bucket_of(version: &SharedVersion) -> OwnedBucket {
     OwnedBucket {
         name: version.bucket.clone(),
         owner: version.bucket_owner.clone(),
+    }
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct VersionName {
+    bucket: OwnedBucket,
+    key: Bytes,
+    version: Bytes,
+}
+
+impl VersionName {
+    fn of(version: &SharedVersion) -> Self {
+        Self {
+            bucket: bucket_of(version),
+            key: version.key.clone(),
+            version: version.version.clone(),
+        }
     }
 }
 

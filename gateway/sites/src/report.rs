@@ -1,7 +1,7 @@
 //! What operators see of the sites. Any gateway can tell it, also while all lines are down.
 
 use cairn_objects::Timestamp;
-use cairn_wire::metadata::SharedMember;
+use cairn_wire::metadata::{SharedMember, SiteBacklog};
 use serde::{Deserialize, Serialize};
 
 use crate::line::LineState;
@@ -97,17 +97,26 @@ fn name_of(row: &SharedMember) -> SiteName {
     }
 }
 
+/// Returns 0 only if nothing waits.
+fn lag_seconds(backlog: &SiteBacklog, line: &LineState, now_ms: u64) -> u64 {
+    if backlog.changes == 0 {
+        return 0;
+    }
+    let mut since_ms = backlog.oldest_ms;
+    if line.oldest_ms == backlog.oldest_ms {
+        since_ms = since_ms.min(line.oldest_seen_ms);
+    }
+    (now_ms.saturating_sub(since_ms) / 1_000).max(1)
+}
+
 fn peer_report(
     members: &SiteMembers,
     peer: &SharedMember,
     line: LineState,
     now_ms: u64,
 ) -> PeerReport {
-    let backlog = members
-        .answer
-        .backlogs
-        .iter()
-        .find(|backlog| backlog.member == peer.member);
+    let backlog = members.backlog_of(peer.member);
+    let lag_seconds = backlog.map(|backlog| lag_seconds(backlog, &line, now_ms));
     let has_contact = line.contact_ms != 0;
     let problem = if line.stored_ms != 0 && line.stored_ms + tuning::STATE_VALID_MS < now_ms {
         Some("no gateway with --site-listen pulls from it".to_owned())
@@ -118,13 +127,7 @@ fn peer_report(
         site: name_of(peer),
         pending_changes: backlog.map(|backlog| backlog.changes),
         pending_bytes: backlog.map(|backlog| backlog.written),
-        lag_seconds: backlog.map(|backlog| {
-            if backlog.changes == 0 {
-                0
-            } else {
-                now_ms.saturating_sub(backlog.oldest_ms) / 1_000
-            }
-        }),
+        lag_seconds,
         last_contact: has_contact.then(|| Timestamp::from_millis(line.contact_ms).to_iso8601()),
         clock_offset_ms: has_contact.then_some(line.clock_offset_ms),
         received_bytes: line.received_bytes,

@@ -120,3 +120,79 @@ async fn the_exchange_goes_on_after_the_metadata_was_away() {
     pass(20).await;
     assert_eq!(west.get("long").await, Some(long_body()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_deletion_of_a_version_on_its_way_does_not_stop_an_ordered_bucket() {
+    let TwoSites {
+        east,
+        west,
+        network,
+    } = TwoSites::joined().await;
+    east.set_options(json!({ "ordered": true })).await;
+    network.set(NetworkState::WithoutChunks);
+    let first = east.put("first", long_body()).await;
+    let second = east.put("second", long_body()).await;
+    east.put("index", "text").await;
+    pass(5).await;
+    east.delete("second", second).await;
+    pass(5).await;
+    assert_eq!(west.get("index").await, None, "it still follows the first");
+    east.delete("first", first).await;
+    pass(10).await;
+    assert_eq!(west.get("index").await.unwrap(), "text");
+    assert_eq!(west.peer().await.problem, None);
+    assert_eq!(east.peer().await.pending_changes, Some(0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_version_that_its_site_has_lost_does_not_stop_an_ordered_bucket() {
+    let TwoSites {
+        east,
+        west,
+        network,
+    } = TwoSites::joined().await;
+    east.set_options(json!({ "ordered": true })).await;
+    network.set(NetworkState::WithoutChunks);
+    let copy = east.snapshot();
+    east.put("lost", long_body()).await;
+    pass(3).await;
+    east.metadata.copy_rows_from(&copy);
+    east.put("index", "text").await;
+    pass(70).await;
+    assert_eq!(west.get("index").await.unwrap(), "text");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_lag_grows_while_changes_wait_that_a_wrong_clock_has_dated() {
+    let TwoSites { east, west, .. } = TwoSites::joined().await;
+    east.metadata.advance(std::time::Duration::from_secs(600));
+    east.put("early", "text").await;
+    assert_eq!(east.peer().await.lag_seconds, Some(1));
+    pass(30).await;
+    assert!(east.peer().await.lag_seconds >= Some(24));
+    assert!(west.peer().await.problem.unwrap().contains("ahead"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_site_that_was_put_back_gets_its_own_changes_although_it_has_written_since() {
+    let TwoSites {
+        east,
+        west,
+        network,
+    } = TwoSites::joined().await;
+    let version = east.put("deleted", "text").await;
+    pass(5).await;
+    let copy = east.snapshot();
+    east.put("later", long_body()).await;
+    east.delete("deleted", version).await;
+    pass(5).await;
+    network.set(NetworkState::Cut);
+    pass(2).await;
+    east.metadata.copy_rows_from(&copy);
+    east.put("alone", "text").await;
+    network.set(NetworkState::Up);
+    pass(10).await;
+    assert_eq!(east.get("later").await, Some(long_body()));
+    assert_eq!(east.get("deleted").await, None);
+    assert_eq!(west.get("alone").await.unwrap(), "text");
+}

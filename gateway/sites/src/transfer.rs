@@ -6,23 +6,30 @@ use cairn_data::session::Entered;
 use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
-    Content, ExamineVersions, ExaminedVersion, ExtentWrite, GetDelta, GetSiteProgress,
-    SharedAnnotation, SharedVersion, SiteHead,
+    Content, ExamineVersions, ExaminedVersion, ExtentWrite, GetSiteProgress, SharedAnnotation,
+    SharedVersion, SiteHead,
 };
 use cairn_world::lock;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use crate::contents::{PeerContents, has_chunks};
 use crate::error::ExchangeFault;
 use crate::exchange::{UNEXPECTED, printable};
 use crate::line::PeerLine;
-use crate::position::PullPosition;
+use crate::position::{self, PullPosition};
 use crate::{entries, tuning};
 
 /// A version of a peer, and what this site needs in order to merge it.
+#[derive(Clone)]
 pub(crate) struct ReceivedVersion {
     pub(crate) version: SharedVersion,
     pub(crate) need: ExaminedVersion,
+}
+
+/// The tombstone of a version that is on its way, with the head of its delta.
+pub(crate) struct LateTombstone {
+    pub(crate) head: SiteHead,
+    pub(crate) received: ReceivedVersion,
 }
 
 /// A version that is on its way.
@@ -33,6 +40,8 @@ pub(crate) struct VersionTransfer {
     need: ExaminedVersion,
     /// In an ordered bucket, becomes true when the change before this one is merged.
     before: Option<watch::Receiver<bool>>,
+    /// Whether this site lacked the version when it arrived.
+    is_new: bool,
     /// What this transfer has reported as its problem.
     stuck: Option<String>,
 }
@@ -73,15 +82,31 @@ impl VersionTransfer {
             line,
             head,
             version,
+            is_new: need.needs_content,
             need,
             before,
             stuck: None,
         }
     }
 
-    /// Tries until the version is merged, or its delta is [outdated](ExchangeFault::Outdated). If the peer has deleted the version
-    /// meanwhile, a later delta brings the tombstone, and then no chunks are needed.
-    pub(crate) async fn run(mut self) -> Result<(), ExchangeFault> {
+    /// Tries until the version is merged, or its delta is [outdated](ExchangeFault::Outdated). If the peer deletes the version
+    /// meanwhile, its chunks may be gone. The tombstone then takes its place, as if the delta had been read later.
+    pub(crate) async fn run(
+        mut self,
+        deleted: oneshot::Receiver<LateTombstone>,
+    ) -> Result<(), ExchangeFault> {
+        let tombstone = tokio::select! {
+            biased;
+            Ok(tombstone) = deleted => tombstone,
+            ended = self.repeat() => return ended,
+        };
+        let line = Arc::clone(&self.line);
+        let mut deletion = Self::new(line, tombstone.head, tombstone.received, self.before.take());
+        drop(self);
+        deletion.repeat().await
+    }
+
+    async fn repeat(&mut self) -> Result<(), ExchangeFault> {
         let mut failures = 0;
         loop {
             let fault = match Box::pin(self.attempt(failures > 0)).await {
@@ -241,18 +266,21 @@ impl VersionTransfer {
                 ..SharedAnnotation::default()
             };
             // The position that the line has reached covers these annotations already. The stored one does not.
-            let stored = PullPosition::stored(
-                &service
-                    .path
-                    .metadata
-                    .site_progress(GetSiteProgress {})
-                    .await?,
-                self.head.member,
-            );
-            let request = GetDelta {
-                annotations: Some(Box::new(asked)),
-                ..stored.request()
-            };
+            let progress = service
+                .path
+                .metadata
+                .site_progress(GetSiteProgress {})
+                .await?;
+            let stored = PullPosition::stored(&progress, self.head.member);
+            let mut request = stored.request();
+            request.annotations = Some(Box::new(asked));
+            if self.is_new {
+                // A version that this site had lost comes with all annotations, whatever the vector covers.
+                request.vector.clear();
+                request.is_joining = true;
+            } else {
+                position::doubt_own_changes(&mut request, &progress, self.head.member);
+            }
             let page = self.line.pull(request).await?.pop().ok_or(UNEXPECTED)?;
             let mut annotations = Vec::new();
             for row in page.rows {

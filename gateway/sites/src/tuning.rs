@@ -19,6 +19,9 @@ const RETRY: Duration = Duration::from_millis(250);
 const RETRY_MAX: Duration = Duration::from_secs(4);
 /// The longest pause of a transfer that keeps failing.
 const TRANSFER_RETRY_MAX: Duration = Duration::from_secs(60);
+/// When a line with a version that does not arrive first reads again from its stored position. The time then doubles.
+pub(crate) const STUCK_PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const STUCK_PATIENCE_MAX: Duration = Duration::from_secs(3_600);
 /// How long the received pieces of a chunk are kept while the line is down.
 pub(crate) const PIECE_PATIENCE: Duration = Duration::from_secs(60);
 /// The versions that wait for their chunks or their turn, and the deltas that wait for them. At this limit a receiver stops
