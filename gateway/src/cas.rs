@@ -76,6 +76,9 @@ async fn carry_out(
     parts: request::Parts,
     body: Body,
 ) -> (&'static str, Result<Response<Body>, JsonError>) {
+    if let Err(refused) = gateway.exchange.require_open(!parts.method.is_safe()).await {
+        return ("refused", Err(refused.into()));
+    }
     // An error in the path is reported only to known users.
     let route = Route::parse(parts.uri.path());
     let method = parts.method.clone();

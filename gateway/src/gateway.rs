@@ -21,6 +21,7 @@ use cairn_requests::Authenticator;
 use cairn_rpc::sites::SiteNetwork;
 use cairn_rpc::trace::Recorder;
 use cairn_rpc::{MetadataService, ShardRoutes};
+use cairn_s3::digest::EtagKind;
 use cairn_s3::sigv4::Verifier;
 use cairn_s3::website::Sites;
 use cairn_s3::{Hosts, Timestamp};
@@ -78,6 +79,23 @@ fn kinds(import: &Arc<Import>, receipts: &Arc<Receipts>) -> Vec<Arc<dyn Kind>> {
     ]
 }
 
+/// Prepares the exchange, with the options that change what the shared settings of buckets do.
+fn exchange(settings: &Settings, service: &Arc<Service>) -> Exchange {
+    let etags = match settings.etags {
+        EtagKind::Md5 => "md5",
+        EtagKind::Crc64Nvme => "crc64nvme",
+    };
+    let targets = settings.notification_targets.iter();
+    let has_websites = !settings.website_domains.is_empty();
+    Exchange::new(Arc::clone(service), settings.name.clone())
+        .with_option("--region", [settings.region.as_str()])
+        .with_option("--etag", [etags])
+        .with_option("--encrypt", settings.encrypts.then_some("set"))
+        .with_option("--vault-url", settings.vault.is_some().then_some("set"))
+        .with_option("--website-domain", has_websites.then_some("set"))
+        .with_option("--notify", targets.map(|target| target.name()))
+}
+
 /// Creates the features on top of the object service, which the admin APIs control.
 fn admin_state(
     settings: &Settings,
@@ -110,7 +128,7 @@ fn admin_state(
         import,
         notifications,
         replicator: Arc::new(replicator),
-        exchange: Arc::new(Exchange::new(Arc::clone(service), settings.name.clone())),
+        exchange: Arc::new(exchange(settings, service)),
         receipts,
         history: Arc::clone(&metrics.history),
     }

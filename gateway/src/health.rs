@@ -102,7 +102,8 @@ pub(crate) async fn live() -> Response<Body> {
 }
 
 /// Reports whether a load balancer should send requests to this gateway. The metadata must answer
-/// linearizably, the gateway must be able to check signatures, and enough disks must be available for reads.
+/// linearizably, the gateway must be able to check signatures, and enough disks must be available for reads. A site must
+/// be neither joining nor removed.
 ///
 /// A lack of disks for writes, or for some of the objects, does not count. It would affect all gateways, and if a load
 /// balancer removed all of them, every read would fail.
@@ -257,6 +258,14 @@ async fn check(inner: &AppState) -> Judged {
             Err(_) => inner.metadata_silence(),
         });
     };
+    let Ok(site) = inner.exchange.state().await else {
+        return Judged::nothing(inner.metadata_silence());
+    };
+    if let Some(why) = site.refusal()
+        && site.is_closed()
+    {
+        return Judged::nothing(why);
+    }
     // Nodes that do not answer pings are skipped. Asking them would take longer than a load
     // balancer waits.
     let here = path
@@ -273,9 +282,13 @@ async fn check(inner: &AppState) -> Judged {
         Room::Free if !steady.contains(&disk) => (disk, Room::Fails),
         room => (disk, room),
     });
-    judge(view.table(), coding, &rooms.collect(), |disk| {
+    let mut judged = judge(view.table(), coding, &rooms.collect(), |disk| {
         view.domain(disk)
-    })
+    });
+    if let Some(why) = site.refusal() {
+        judged.writes = Err(why.into());
+    }
+    judged
 }
 
 /// Judges by the `rooms` of the disks that answer. Only disks with slots count: one that has been emptied may stay away.

@@ -43,7 +43,11 @@ pub(crate) async fn answer(
     request: Request<Body>,
     lines: &mut Lines,
 ) -> (&'static str, Result<Response<Body>, S3Error>) {
-    let (is_form, request) = inspect(gateway, request);
+    let (is_form, is_write, request) = inspect(gateway, request);
+    // This precedes the signature, because a joining site may lack the access key.
+    if let Err(refused) = gateway.exchange.require_open(is_write).await {
+        return ("refused", Err(refused));
+    }
     if is_form {
         trail::operation(Op::PostObject.name());
         let posted = Box::pin(s3_api::post_object::post(gateway, request, lines)).await;
@@ -91,11 +95,11 @@ fn name_acl(refused: S3Error, head: &Head) -> S3Error {
     }
 }
 
-/// Returns whether a request is a form upload, and the request. If [`answer`] borrowed the request to find
-/// out, its future would keep the memory of the request until the end.
-fn inspect(gateway: &AppState, request: Request<Body>) -> (bool, Request<Body>) {
+/// Returns whether a request is a form upload, whether it writes, and the request. If [`answer`] borrowed the
+/// request to find out, its future would keep the memory of the request until the end.
+fn inspect(gateway: &AppState, request: Request<Body>) -> (bool, bool, Request<Body>) {
     let is_form = form::is_form(&request, &gateway.hosts);
-    (is_form, request)
+    (is_form, !request.method().is_safe(), request)
 }
 
 /// Parses the head of a request. This is not part of [`answer`], for the same reason.

@@ -200,7 +200,11 @@ async fn read(
     let body = read_body(gateway, &head, body, room).await?;
     let parameters = Parameters::parse(&query, &body)?;
     // The audit log also names the operations of requests whose signature is wrong.
-    note_operation(api, parameters.get("Action").unwrap_or_default());
+    let action = parameters.get("Action").unwrap_or_default();
+    note_operation(api, action);
+    let is_read = action.starts_with("Get") || action.starts_with("List");
+    let is_write = matches!(api, Api::Iam) && !is_read;
+    gateway.exchange.require_open(is_write).await?;
     let user = if is_unsigned(&head) {
         Arc::clone(&gateway.authenticator.anonymous)
     } else {

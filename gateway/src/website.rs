@@ -99,6 +99,7 @@ async fn enter(
     bucket: &BucketName,
     asked: &Asked,
 ) -> Result<Response<Body>, S3Error> {
+    gateway.exchange.require_open(false).await?;
     let settings = gateway.service.settings_of(bucket).await?;
     let settings = settings
         .ok_or_else(|| S3Error::new(Code::NoSuchBucket).with("BucketName", bucket.as_str()))?;

@@ -114,10 +114,11 @@ fn show(report: &Report) {
         "state",
     ]);
     let state = match report.state {
-        State::Joining => "joining: it accepts no writes until it has everything",
+        State::Joining => "joining: it answers no clients until it has everything",
         State::CatchingUp => {
             "restored: it accepts no writes until it has heard from all other sites"
         }
+        State::Removed => "removed: it accepts no writes, and gets no changes",
         State::Ready | State::Alone => "ready",
     };
     console::line(format_args!(
@@ -147,7 +148,7 @@ fn show(report: &Report) {
 fn line_of(peer: &PeerReport) -> String {
     let known = |text: Option<String>| text.unwrap_or_else(|| "unknown".to_owned());
     let number = |number: Option<u64>| known(number.map(|number| number.to_string()));
-    let state = match (&peer.problem, &peer.last_contact) {
+    let mut state = match (&peer.problem, &peer.last_contact) {
         (Some(problem), Some(contact)) => format!("last heard at {contact}; {problem}"),
         (Some(problem), None) => format!("not heard yet; {problem}"),
         (None, None) => "not heard yet".to_owned(),
@@ -157,6 +158,10 @@ fn line_of(peer: &PeerReport) -> String {
         ),
         (None, Some(_)) => "connected".to_owned(),
     };
+    if !peer.different_options.is_empty() {
+        state.push_str("; other options: ");
+        state.push_str(&peer.different_options.join(", "));
+    }
     let fields = [
         peer.site.name.clone(),
         peer.site.id.clone(),

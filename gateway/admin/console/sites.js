@@ -12,7 +12,8 @@ const OFFSET_MS = 30_000
 // The name of a state, its meaning, and its class.
 const STATES = {
   ready: ['ready', 'accepts writes', 'good'],
-  joining: ['joining', 'accepts no writes until it has everything of the others', 'warn'],
+  joining: ['joining', 'answers no clients until it has everything of the others', 'warn'],
+  removed: ['removed', 'accepts no writes, and gets no changes', 'bad'],
   'catching-up': ['catching up', 'was restored, and accepts no writes until it has heard from all others', 'warn'],
 }
 

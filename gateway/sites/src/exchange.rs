@@ -1,5 +1,6 @@
 //! The type [`Exchange`], and what all of its parts use: the members, the key of the site, and calls to other sites.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use cairn_wire::frame::FrameType;
 use cairn_wire::metadata as wire;
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
-use cairn_wire::sites::{Request, Response};
+use cairn_wire::sites::{LocalOption, Request, Response};
 use cairn_world::lock;
 use prost::Message as _;
 use tokio::sync::{Notify, OnceCell, watch};
@@ -32,6 +33,10 @@ pub struct Exchange {
     pub(crate) service: Arc<Service>,
     /// The name of the gateway.
     pub(crate) name: String,
+    /// The options that should be equal at all sites.
+    pub(crate) local_options: Vec<LocalOption>,
+    /// Whether requests of clients have to read the state of the site.
+    pub(crate) may_be_closed: AtomicBool,
     network: OnceLock<Arc<dyn SiteNetwork>>,
     key: OnceCell<NodeKey>,
     members: Mutex<Option<CachedMembers>>,
@@ -51,12 +56,14 @@ struct CachedMembers {
 }
 
 impl Exchange {
-    /// Prepares the exchange of the gateway with this name. It does nothing without [`Exchange::connect`].
+    /// Prepares the exchange of the gateway with this name. It exchanges nothing without [`Exchange::connect`].
     #[must_use]
     pub fn new(service: Arc<Service>, name: String) -> Self {
         Self {
             service,
             name,
+            local_options: Vec::new(),
+            may_be_closed: AtomicBool::new(false),
             network: OnceLock::new(),
             key: OnceCell::new(),
             members: Mutex::default(),
@@ -66,21 +73,37 @@ impl Exchange {
         }
     }
 
+    /// Adds an option of the gateway that is compared with that of other sites. Its values are single words.
+    #[must_use]
+    pub fn with_option<'a>(
+        mut self,
+        name: &str,
+        values: impl IntoIterator<Item = &'a str>,
+    ) -> Self {
+        let values: Vec<&str> = values.into_iter().collect();
+        self.local_options.push(LocalOption {
+            name: name.to_owned(),
+            value: values.join(" "),
+        });
+        self
+    }
+
     /// Gives the gateway its port for other sites. It must come before [`Exchange::keep`], and a second call has no effect.
     pub fn connect(&self, network: Arc<dyn SiteNetwork>) {
         self.network.get_or_init(|| network);
+        self.may_be_closed.store(true, Ordering::Relaxed);
     }
 
     /// Answers other sites, pulls from them and updates the metrics, for as long as the future is polled. The work has tasks
     /// of its own, so that it does not delay the keep-alives of sessions.
     pub async fn keep(self: &Arc<Self>, registry: &Registry) {
         let Some(network) = self.network.get() else {
-            return;
+            return self.watch_state().await;
         };
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(self).serve(Arc::clone(network)));
         tasks.spawn(holder::run(Arc::clone(self)));
-        metrics::run(self, registry).await;
+        tokio::join!(self.watch_state(), metrics::run(self, registry));
     }
 
     async fn serve(self: Arc<Self>, network: Arc<dyn SiteNetwork>) {

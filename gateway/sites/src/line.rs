@@ -8,9 +8,9 @@ use cairn_model::ChunkId;
 use cairn_rpc::sites::SiteAddress;
 use cairn_service::Service;
 use cairn_wire::metadata::{GetDelta, GetPages, Page, SharedMember, SiteDelta};
-use cairn_wire::sites::ReadPiece;
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
+use cairn_wire::sites::{ReadPiece, SiteNotes};
 use cairn_world::lock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedMutexGuard, Semaphore};
@@ -19,7 +19,7 @@ use crate::error::ExchangeFault;
 use crate::exchange::{PeerAnswer, UNEXPECTED, printable};
 use crate::pacer::BandwidthPacer;
 use crate::secrets::SiteKeys;
-use crate::{Exchange, batch, members, tuning};
+use crate::{Exchange, batch, local_options, members, sender, tuning};
 
 /// What the lines to all peers share.
 pub(crate) struct SharedLines {
@@ -76,6 +76,9 @@ pub(crate) struct LineState {
     pub(crate) problem: Option<String>,
     /// Why a version does not arrive although others do.
     pub(crate) stuck: Option<String>,
+    /// Whether the peer has said that this site was removed.
+    pub(crate) is_removed: bool,
+    pub(crate) different_options: Vec<String>,
 }
 
 /// The line to a peer.
@@ -126,6 +129,9 @@ impl PeerLine {
     pub(crate) fn note(&self, fault: Option<&ExchangeFault>) {
         let site = self.peer.name.as_str();
         let problem = fault.map(|fault| printable(&fault.to_string()));
+        if matches!(fault, Some(ExchangeFault::Refused(why)) if why == sender::REMOVED) {
+            lock(&self.state).is_removed = true;
+        }
         let before = std::mem::replace(&mut lock(&self.state).problem, problem.clone());
         if before.is_none() && problem.is_some() {
             tracing::warn!(site, problem, "nothing arrives from a site");
@@ -160,12 +166,25 @@ impl PeerLine {
         state.received_bytes += length;
         state.contact_ms = now_ms;
         state.clock_offset_ms = batch.time_ms.wrapping_sub(now_ms).cast_signed();
+        state.is_removed = false;
         drop(state);
+        if let Some(notes) = &batch.notes {
+            self.hear(notes);
+        }
         let entropy = self.service().entropy.as_ref();
         for delta in &mut batch.deltas {
             self.all.keys.import(delta, entropy)?;
         }
         Ok(batch.deltas)
+    }
+
+    fn hear(&self, notes: &SiteNotes) {
+        let options = local_options::differences(&self.all.exchange.local_options, &notes.options);
+        let mut state = lock(&self.state);
+        if !options.is_empty() && options != state.different_options {
+            tracing::warn!(site = self.peer.name, ?options, "a site has other options");
+        }
+        state.different_options = options;
     }
 
     /// Returns a page of a manifest of the peer.

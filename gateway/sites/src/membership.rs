@@ -132,7 +132,7 @@ fn explained(error: CommitError) -> SiteError {
     SiteError::Conflict(match refusal {
         Refusal::BucketState => format!("all buckets of a site need versioning, and the bucket {detail} does not have it enabled"),
         Refusal::BucketNotEmpty => return not_empty(detail),
-        Refusal::RowChanged => "the cluster is or was a site already; a removed site can join only as a new, empty cluster".to_owned(),
+        Refusal::RowChanged => "this cluster, or the one whose directory it is a copy of, is or was a site already; join with a new, empty directory".to_owned(),
         Refusal::NoSuchToken => "the token has been used".to_owned(),
         Refusal::NodeConflict => "another site has this name".to_owned(),
         Refusal::NoSuchNode => "the site has been removed".to_owned(),
@@ -156,6 +156,7 @@ impl Exchange {
             .map_err(explained)?;
         self.news.notify_one();
         self.read_members().await?;
+        self.state().await?;
         Ok(())
     }
 
@@ -247,7 +248,7 @@ impl Exchange {
         let state = self.service.path.metadata.sites(GetSites {}).await?;
         if state.progress.is_some() {
             return Err(SiteError::Conflict(
-                "this cluster is a site already".to_owned(),
+                "this cluster is a site already, or its directory is the copy of one; join with a new, empty directory".to_owned(),
             ));
         }
         if !state.content.is_empty() {

@@ -34,12 +34,14 @@ pub enum State {
     /// The cluster is no site.
     #[default]
     Alone,
-    /// The site does not have everything of the others yet, and accepts no writes.
+    /// The site does not have everything of the others yet, and answers no clients.
     Joining,
     /// The site was restored from a backup, and accepts no writes until it has heard from all others.
     CatchingUp,
     /// The site accepts writes.
     Ready,
+    /// Another site has removed this one. It accepts no writes.
+    Removed,
 }
 
 /// A site.
@@ -78,6 +80,9 @@ pub struct PeerReport {
     pub waiting_bytes: u64,
     /// Why its changes, or one of them, do not arrive.
     pub problem: Option<String>,
+    /// The options in which its gateways differ from those of this site.
+    #[serde(default)]
+    pub different_options: Vec<String>,
 }
 
 /// A bucket whose name another one has.
@@ -134,6 +139,7 @@ fn peer_report(
         waiting_versions: line.waiting_versions,
         waiting_bytes: line.waiting_bytes,
         problem,
+        different_options: line.different_options,
     }
 }
 
@@ -165,13 +171,7 @@ impl Exchange {
             })
             .collect();
         Ok(Report {
-            state: if members.progress.is_joining {
-                State::Joining
-            } else if members.progress.peers.iter().any(|peer| peer.is_awaited) {
-                State::CatchingUp
-            } else {
-                State::Ready
-            },
+            state: self.state().await?,
             site: Some(name_of(&members.own)),
             peers,
             tombstones: members.answer.tombstones,

@@ -12,13 +12,16 @@ use cairn_wire::metadata::site_delta::Extent;
 use cairn_wire::metadata::{GetDelta, GetPages, SiteDelta};
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
-use cairn_wire::sites::{Batch, Probe, ReadPiece, Request, Response};
+use cairn_wire::sites::{Batch, Probe, ReadPiece, Request, Response, SiteNotes};
 use prost::Message as _;
 
 use crate::error::ExchangeFault;
 use crate::members::SiteMembers;
 use crate::secrets::SiteKeys;
 use crate::{Exchange, batch, position, tuning};
+
+/// The refusal by which a site learns of its removal. All releases must use these words.
+pub(crate) const REMOVED: &str = "the caller was removed from the sites";
 
 pub(crate) struct PeerServer {
     pub(crate) exchange: Arc<Exchange>,
@@ -91,7 +94,7 @@ impl SiteServer for PeerServer {
             None => last(refusal(
                 "the news that the caller has joined has not arrived yet",
             )),
-            Some(row) if row.removed => last(refusal("the caller was removed from the sites")),
+            Some(row) if row.removed => last(refusal(REMOVED)),
             Some(row) => {
                 let answered = self.answer_member(&members, row.member, call).await;
                 answered.unwrap_or_else(|fault| urgent(refusal(&fault.to_string())))
@@ -171,11 +174,15 @@ impl PeerServer {
         for delta in &mut deltas {
             keys.export(delta, service.entropy.as_ref())?;
         }
+        let notes = SiteNotes {
+            options: self.exchange.local_options.clone(),
+            ..SiteNotes::default()
+        };
         batch::seal(
             &Batch {
                 deltas,
                 time_ms: service.clock.wall(),
-                notes: None,
+                notes: Some(notes),
             },
             self.exchange.key().await?,
             receiver,

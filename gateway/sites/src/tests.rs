@@ -196,3 +196,34 @@ async fn a_site_that_was_put_back_gets_its_own_changes_although_it_has_written_s
     assert_eq!(east.get("deleted").await, None);
     assert_eq!(west.get("alone").await.unwrap(), "text");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_joining_site_refuses_reads_until_it_has_everything() {
+    let sites = TwoSites::apart().await;
+    sites.east.put("long", long_body()).await;
+    sites.network.set(NetworkState::WithoutChunks);
+    sites.join().await;
+    let refused = sites.west.exchange.require_open(false).await.unwrap_err();
+    assert!(refused.message().contains("joining"));
+    sites.network.set(NetworkState::Up);
+    pass(20).await;
+    assert_eq!(sites.west.exchange.require_open(true).await, Ok(()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_site_refuses_writes_until_it_has_removed_the_others_too() {
+    let TwoSites {
+        east,
+        west,
+        network,
+    } = TwoSites::joined().await;
+    east.exchange.remove("west").await.unwrap();
+    pass(10).await;
+    network.set(NetworkState::Cut);
+    pass(15).await;
+    assert!(west.exchange.require_open(true).await.is_err());
+    assert_eq!(west.exchange.require_open(false).await, Ok(()));
+    assert_eq!(west.report().await.state, State::Removed);
+    west.exchange.remove("east").await.unwrap();
+    assert_eq!(west.exchange.require_open(true).await, Ok(()));
+}

@@ -3,7 +3,7 @@ use cairn_tests::server::Site;
 use cairn_tests::tools::{must_fail, must_run};
 use serde_json::{Value, json};
 
-use super::pair::{Pair, Place, join, report, token, wait_for, wait_until};
+use super::pair::{Pair, Place, assert_closed, join, report, token, wait_for, wait_until};
 use crate::replication::bucket::{self, BUCKET, current, must, object, put, send};
 
 #[test]
@@ -155,6 +155,7 @@ fn a_site_is_removed_without_its_help_has_no_effect_afterwards_and_is_rebuilt_fr
             .is_some_and(|why| why.contains("was removed"))
     });
     assert_eq!(current(pair.there(), "later"), None);
+    assert_closed(&pair.west, &object("PUT", "key"), "removed");
 
     pair.west = new.site.start();
     must_run(&mut join(
@@ -165,4 +166,24 @@ fn a_site_is_removed_without_its_help_has_no_effect_afterwards_and_is_rebuilt_fr
     ));
     pair.assert_equal();
     assert_eq!(current(pair.there(), "kept").unwrap(), "from the west");
+}
+
+#[test]
+fn a_site_names_options_that_differ_and_why_it_needs_versioning() {
+    let mut places = Place::two();
+    places[1].site.arguments.push("--encrypt".to_owned());
+    let pair = Pair::joined(&places);
+    must(pair.here(), &Call::new("PUT", "plain"));
+    let suspend = Call::new("PUT", "plain")
+        .query("versioning", "")
+        .body("<VersioningConfiguration><Status>Suspended</Status></VersioningConfiguration>");
+    assert!(send(pair.here(), &suspend).text().contains("is a site"));
+    wait_for(pair.here(), "the options are known", |peer| {
+        !peer.different_options.is_empty()
+    });
+    let listed = must_run(&mut pair.east.site(&["list"]));
+    assert!(
+        listed.contains("options: --encrypt (set only there)"),
+        "{listed}"
+    );
 }

@@ -6,7 +6,7 @@ use cairn_exchange::State;
 use cairn_tests::binary;
 use cairn_tests::tools::must_run;
 
-use super::pair::{Pair, Place, noise, report, wait_for, wait_until};
+use super::pair::{Pair, Place, assert_closed, noise, report, wait_for, wait_until};
 use crate::replication::bucket::{self, current, must, object, put, send};
 
 /// The end of the change log.
@@ -164,6 +164,7 @@ fn a_site_that_has_never_answered_has_no_lag_of_0_and_is_found_at_its_new_addres
     // rook#17797: a site never begins, and says that it has caught up.
     assert!(must_run(&mut pair.east.site(&["list"])).contains("unknown\tunknown\tunknown"));
     assert!(must_run(&mut pair.west.site(&["list"])).contains("joining"));
+    assert_closed(&pair.west, &object("GET", "key"), "joining");
     for server in [&pair.east, &pair.west] {
         must_run(&mut server.site(&["address", "east", &places[0].address()]));
     }

@@ -12,7 +12,7 @@ use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::must_run;
 
 use super::line::Line;
-use crate::replication::bucket::{BUCKET, must};
+use crate::replication::bucket::{BUCKET, must, send};
 
 /// The time limit of every wait.
 const PATIENCE: Duration = Duration::from_secs(120);
@@ -53,6 +53,19 @@ pub(super) fn join(server: &Server<'_>, token: &str, name: &str, address: &str) 
 
 pub(super) fn report(client: &Client) -> Report {
     serde_json::from_slice(&must(client, &Call::new("GET", "v1/sites")).body).expect("a report")
+}
+
+/// Checks that a site sends load balancers and this request away.
+pub(super) fn assert_closed(server: &Server<'_>, call: &Call, why: &str) {
+    wait_until("the site is not ready", || {
+        let mut health = Command::new(cairn_tests::binary::cairn());
+        health.args(["health", "--endpoint", &server.endpoint]);
+        let said = health.output().expect("the program starts");
+        !said.status.success()
+            && String::from_utf8_lossy(&[said.stdout, said.stderr].concat()).contains(why)
+    });
+    let refusal = send(&server.client, call);
+    assert!(refusal.status == 503 && refusal.text().contains(why));
 }
 
 /// Waits until the only peer fulfils a condition.

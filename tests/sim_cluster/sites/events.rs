@@ -243,10 +243,11 @@ impl World {
             .await?;
         // Each site hears of the removal within a few seconds.
         tokio::time::sleep(MINUTE / 3).await;
+        // It refuses this if it has learnt of its removal.
         removed
             .door
-            .must(Call::new("PUT", "locked/after-removal"))
-            .await?;
+            .send(0, Call::new("PUT", "locked/after-removal"))
+            .await;
         tokio::time::sleep(MINUTE / 3).await;
         for site in &self.sites {
             let status = site

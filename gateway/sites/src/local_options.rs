@@ -1,0 +1,58 @@
+//! Compares the options of gateways. They stay at their site, but the shared settings of buckets depend on them.
+
+use cairn_wire::sites::LocalOption;
+
+use crate::exchange::printable;
+
+/// Describes the options that differ. One that the other release does not tell is left out.
+pub(crate) fn differences(here: &[LocalOption], there: &[LocalOption]) -> Vec<String> {
+    let mut found = Vec::new();
+    for own in here {
+        let Some(other) = there.iter().find(|other| other.name == own.name) else {
+            continue;
+        };
+        let only_here = missing(&own.value, &other.value);
+        let only_there = missing(&other.value, &own.value);
+        // The state of a line has little room.
+        let mut sides = Vec::new();
+        if !only_here.is_empty() {
+            sides.push(format!("{only_here:.80} only here"));
+        }
+        if !only_there.is_empty() {
+            sides.push(format!("{only_there:.80} only there"));
+        }
+        if !sides.is_empty() {
+            found.push(printable(&format!("{} ({})", own.name, sides.join(", "))));
+        }
+    }
+    found
+}
+
+/// Returns the words that another value lacks.
+fn missing(value: &str, other: &str) -> String {
+    let mut words: Vec<&str> = value.split_whitespace().collect();
+    words.retain(|word| !other.split_whitespace().any(|one| one == *word));
+    words.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn notify(value: &str) -> [LocalOption; 1] {
+        [LocalOption {
+            name: "--notify".to_owned(),
+            value: value.to_owned(),
+        }]
+    }
+
+    #[test]
+    fn only_values_that_one_site_lacks_are_named() {
+        assert!(differences(&notify("a b"), &notify("b a")).is_empty());
+        assert!(differences(&notify("a"), &[]).is_empty());
+        assert_eq!(
+            differences(&notify("a b"), &notify("b c")),
+            ["--notify (a only here, c only there)"]
+        );
+    }
+}

@@ -1,0 +1,100 @@
+//! Keeps clients away from a site that would mislead them.
+
+use std::sync::atomic::Ordering;
+
+use cairn_data::error;
+use cairn_model::format_version::LEVEL_OF_SITES;
+use cairn_objects::{Code, S3Error};
+use cairn_wire::metadata::{GetSiteProgress, SiteProgress};
+
+use crate::line::LineState;
+use crate::{Exchange, State, documents, tuning};
+
+impl State {
+    /// Returns why a site in this state accepts no writes, if it does not.
+    #[must_use]
+    pub fn refusal(self) -> Option<&'static str> {
+        match self {
+            Self::Alone | Self::Ready => None,
+            Self::Joining => Some("this site is joining, and has not caught up with the others"),
+            Self::CatchingUp => {
+                Some("this site was restored, and has not caught up with the others")
+            }
+            Self::Removed => Some("this site was removed, and exchanges nothing with the others"),
+        }
+    }
+
+    /// Returns whether load balancers should send clients elsewhere.
+    #[must_use]
+    pub fn is_closed(self) -> bool {
+        matches!(self, Self::Joining | Self::Removed)
+    }
+}
+
+impl Exchange {
+    /// Reads the state of this cluster among the sites.
+    ///
+    /// # Errors
+    /// The metadata cannot be reached.
+    pub async fn state(&self) -> Result<State, S3Error> {
+        let path = &self.service.path;
+        let mut progress = SiteProgress::default();
+        if path.views.has_level(LEVEL_OF_SITES).await? {
+            let answer = path.metadata.site_progress(GetSiteProgress {}).await;
+            progress = answer.map_err(error::of_query)?;
+        }
+        let state = self.state_of(&progress).await?;
+        self.may_be_closed
+            .store(state.is_closed(), Ordering::Relaxed);
+        Ok(state)
+    }
+
+    async fn state_of(&self, progress: &SiteProgress) -> Result<State, S3Error> {
+        if progress.member == 0 {
+            return Ok(State::Alone);
+        }
+        if progress.is_joining {
+            return Ok(State::Joining);
+        }
+        for peer in &progress.peers {
+            let name = documents::of_line(peer.member);
+            let line: LineState = documents::read(&self.service, &name).await?;
+            if line.is_removed {
+                return Ok(State::Removed);
+            }
+        }
+        if progress.peers.iter().any(|peer| peer.is_awaited) {
+            return Ok(State::CatchingUp);
+        }
+        Ok(State::Ready)
+    }
+
+    /// Checks that a request of a client may be answered. This needs no query while the site is open.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable` while the site is joining, and for a write after its removal. A removed site can still be read,
+    /// because it may have versions that it never sent.
+    pub async fn require_open(&self, is_write: bool) -> Result<(), S3Error> {
+        if !self.may_be_closed.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let state = Box::pin(self.state()).await?;
+        if let Some(why) = state.refusal()
+            && (is_write || state == State::Joining)
+        {
+            let message = format!("Use another site: {why}.");
+            return Err(S3Error::because(Code::ServiceUnavailable, message));
+        }
+        Ok(())
+    }
+
+    /// Notices what other gateways have done or learnt.
+    pub(crate) async fn watch_state(&self) {
+        loop {
+            if let Err(error) = self.state().await {
+                tracing::debug!(%error, "the state of the site cannot be read now");
+            }
+            self.service.clock.sleep(tuning::RENEW).await;
+        }
+    }
+}
