@@ -46,10 +46,12 @@ impl HeardSites {
         }
     }
 
-    fn add(&mut self, merged_ms: u64, times: &PeerTimes) {
+    fn add(&mut self, merged_ms: u64, times: &PeerTimes, wall_ms: u64) {
         let heard = Timestamp::from_millis(merged_ms.max(times.caught_up_ms));
         self.until = self.until.min(heard);
-        self.is_one_away |= times.contact_ms.saturating_add(SILENT_MS) < self.now.millis();
+        // A peer whose clock is ahead raises the time of the store, which must not look like silence.
+        let now_ms = self.now.millis().min(wall_ms);
+        self.is_one_away |= times.contact_ms.saturating_add(SILENT_MS) < now_ms;
     }
 }
 
@@ -70,7 +72,7 @@ impl Service {
             let name = peer_document(peer.member);
             let row = self.path.metadata.reader(wire::GetReader { name }).await;
             let times = serde_json::from_slice(&row.map_err(error::of_query)?.document);
-            heard.add(peer.until_ms, &times.unwrap_or_default());
+            heard.add(peer.until_ms, &times.unwrap_or_default(), self.clock.wall());
         }
         Ok(heard)
     }
@@ -108,21 +110,23 @@ mod tests {
     #[test]
     fn the_site_that_was_heard_least_decides() {
         let mut heard = HeardSites::alone(NOW_MS);
-        heard.add(NOW_MS + 9, &connected(0));
+        heard.add(NOW_MS + 9, &connected(0), NOW_MS);
         assert_eq!(heard.until, heard.now, "its clock is ahead");
-        heard.add(1, &connected(900));
+        heard.add(1, &connected(900), NOW_MS);
         assert_eq!(heard.until.millis(), 900, "it is idle");
-        heard.add(800, &connected(1));
-        heard.add(NOW_MS, &connected(NOW_MS));
+        heard.add(800, &connected(1), NOW_MS);
+        heard.add(NOW_MS, &connected(NOW_MS), NOW_MS);
         assert_eq!(heard.until.millis(), 800, "it always has more to send");
         assert!(!heard.is_one_away);
     }
 
     #[test]
     fn a_site_without_contact_is_away() {
-        let mut heard = HeardSites::alone(NOW_MS);
-        heard.add(NOW_MS, &PeerTimes::default());
-        heard.add(NOW_MS, &connected(NOW_MS));
+        let mut heard = HeardSites::alone(NOW_MS + 50_000);
+        heard.add(NOW_MS, &connected(NOW_MS), NOW_MS);
+        assert!(!heard.is_one_away, "the store is ahead of the clock");
+        heard.add(NOW_MS, &PeerTimes::default(), NOW_MS);
+        heard.add(NOW_MS, &connected(NOW_MS), NOW_MS);
         assert!(heard.is_one_away);
     }
 }
