@@ -420,6 +420,21 @@ tests:
               description: "`cairn admin receipts list` names the problem, and docs/operations/receipts.md what to do."
       - {eval_time: 35m, alertname: CairnReceiptsFailing, exp_alerts: []}
 
+  - name: a bucket differs from that of another site
+    interval: 1m
+    input_series:
+      - {series: 'cairn_site_different_buckets{job="cairn",instance="gateway1",site="west"}', values: 1x30 0x10}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: CairnSitesDiffer, exp_alerts: []}
+      - eval_time: 20m
+        alertname: CairnSitesDiffer
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, site: west}
+            exp_annotations:
+              summary: Buckets differ between this site and west.
+              description: "The automatic repair has not made them equal. `cairn site compare` lists the differences, and `--repair` mends them."
+      - {eval_time: 35m, alertname: CairnSitesDiffer, exp_alerts: []}
+
   - name: the clock of one site is ahead, and that of another is behind
     interval: 1m
     input_series:

@@ -263,6 +263,14 @@ groups:
           summary: Logs of receipts do not grow, or lack the signature of a witness.
           description: "`cairn admin receipts list` names the problem, and docs/operations/receipts.md what to do."
 
+      - alert: CairnSitesDiffer
+        expr: max by (job, site) (cairn_site_different_buckets) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Buckets differ between this site and {{ $labels.site }}.
+          description: "The automatic repair has not made them equal. `cairn site compare` lists the differences, and `--repair` mends them."
+
       - alert: CairnSiteClockOffset
         expr: max by (job, site) (abs(cairn_site_clock_offset_milliseconds)) / 1000 > 30
         for: 5m

@@ -1,6 +1,7 @@
 //! `cairn site`.
 
 use std::io::Read as _;
+use std::time::Duration;
 
 use cairn_exchange::{
     Bandwidth, BucketOptions, Comparison, ConflictPage, OptionsChange, PeerReport, Policy, Report,
@@ -16,6 +17,10 @@ use crate::{Fatal, console};
 
 /// A token is much shorter than this.
 const TOKEN_LEN_MAX: u64 = 16 << 10;
+/// How often the end of a repair is looked for.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// For how many looks in a row a line may have a problem.
+const FAILED_LOOKS_MAX: u32 = 30;
 
 fn of_bucket(bucket: &str, rest: &str) -> String {
     format!("/v1/buckets/{}/{rest}", encoded(bucket))
@@ -63,7 +68,11 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
         SiteCommand::Address { site, addresses } => {
             show(&client.submit("PUT", &of_site(&site), &json!({ "addresses": addresses }))?)
         }
-        SiteCommand::Compare { buckets, with } => return compare(&client, buckets, with),
+        SiteCommand::Compare {
+            buckets,
+            with,
+            repair,
+        } => return compare(&client, buckets, with, repair),
         SiteCommand::Conflicts { bucket } => return conflicts(&client, &bucket),
         SiteCommand::Options(args) => return options(&client, args),
         SiteCommand::Bandwidth { limit, schedule } => {
@@ -158,6 +167,12 @@ fn line_of(peer: &PeerReport) -> String {
         ),
         (None, Some(_)) => "connected".to_owned(),
     };
+    if peer.different_buckets > 0 {
+        state = format!("{state}; buckets that differ: {}", peer.different_buckets);
+    }
+    if peer.repairing {
+        state.push_str("; repairing");
+    }
     if !peer.different_options.is_empty() {
         state.push_str("; other options: ");
         state.push_str(&peer.different_options.join(", "));
@@ -176,7 +191,12 @@ fn line_of(peer: &PeerReport) -> String {
     fields.join("\t")
 }
 
-fn compare(client: &Client, mut buckets: Vec<String>, with: Option<String>) -> Result<(), Fatal> {
+fn compare(
+    client: &Client,
+    mut buckets: Vec<String>,
+    with: Option<String>,
+    repairs: bool,
+) -> Result<(), Fatal> {
     let sites: Vec<String> = match with {
         Some(site) => vec![site],
         None => client
@@ -188,6 +208,9 @@ fn compare(client: &Client, mut buckets: Vec<String>, with: Option<String>) -> R
     };
     if sites.is_empty() {
         return Err(Fatal::new("compare", "there is no other site"));
+    }
+    if repairs {
+        repair(client, &sites, &buckets)?;
     }
     if buckets.is_empty() {
         buckets = usage::bucket_names(client)?;
@@ -208,6 +231,40 @@ fn compare(client: &Client, mut buckets: Vec<String>, with: Option<String>) -> R
             "compare",
             "the sites differ, but changes are still on their way",
         )),
+    }
+}
+
+/// Orders a repair with each site, and waits for their ends.
+fn repair(client: &Client, sites: &[String], buckets: &[String]) -> Result<(), Fatal> {
+    for site in sites {
+        let path = format!("/v1/sites/{}/repair", encoded(site));
+        client.submit::<Report>("POST", &path, &json!({ "buckets": buckets }))?;
+    }
+    console::notice("The sites read all rows of each other. They go on if this command ends.");
+    let mut failed_looks = 0;
+    loop {
+        let mut peers = client.fetch::<Report>("/v1/sites")?.peers;
+        peers.retain(|peer| peer.repairing);
+        if peers.is_empty() {
+            return Ok(());
+        }
+        let failing = peers.into_iter().find(|peer| peer.problem.is_some());
+        failed_looks = if failing.is_some() {
+            failed_looks + 1
+        } else {
+            0
+        };
+        if let Some(peer) = failing
+            && failed_looks >= FAILED_LOOKS_MAX
+        {
+            let why = format!(
+                "it waits for {}: {}",
+                peer.site.name,
+                peer.problem.unwrap_or_default()
+            );
+            return Err(Fatal::new("repair", why));
+        }
+        std::thread::sleep(LOOK_EVERY);
     }
 }
 

@@ -58,6 +58,10 @@ pub(crate) enum SiteCommand {
         /// Compare only with this site
         #[arg(long, value_name = "SITE", value_parser = setting::word())]
         with: Option<String>,
+        /// First make the sites fetch what they lack of each other, and wait for that. A version comes back if one site has
+        /// missed its deletion and the other one has forgotten it
+        #[arg(long)]
+        repair: bool,
     },
     /// List the keys of a bucket that two sites have written without knowing of each other
     Conflicts {

@@ -156,13 +156,7 @@ impl Exchange {
     ) -> Result<Comparison, SiteError> {
         let members = self.require_members().await?;
         let mut after = cursor(after)?;
-        let peer = members.named(site)?;
-        if peer.member == members.own.member {
-            return Err(SiteError::Invalid(format!(
-                "{} is this site; name another one",
-                peer.name
-            )));
-        }
+        let peer = members.peer_named(site)?;
         self.require_network()?;
         let to = members::address_of(&peer.public_key, &peer.addresses);
         let clock = &self.service.clock;

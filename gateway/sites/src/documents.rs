@@ -20,6 +20,11 @@ pub(crate) fn of_line(member: u32) -> String {
     cairn_service::heard_sites::peer_document(member)
 }
 
+/// The name of the last [order](crate::orders) for a peer.
+pub(crate) fn of_repair(member: u32) -> String {
+    format!("sites/repair/{}", crate::members::id(member))
+}
+
 async fn row(service: &Service, name: &str) -> Result<wire::ReaderAnswer, S3Error> {
     let query = wire::GetReader {
         name: name.to_owned(),

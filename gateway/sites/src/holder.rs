@@ -14,7 +14,7 @@ use crate::error::ExchangeFault;
 use crate::line::{LineState, PeerLine, SharedLines};
 use crate::members::SiteMembers;
 use crate::secrets::SiteKeys;
-use crate::{Bandwidth, Exchange, conflicts, documents, puller, tuning};
+use crate::{Bandwidth, Exchange, audit, conflicts, documents, puller, tuning};
 
 /// The work of the gateway that pulls. It ends when this is dropped.
 struct Holder {
@@ -88,6 +88,10 @@ async fn step(
     holder.follow(&members).await
 }
 
+async fn run_line(line: Arc<PeerLine>) {
+    tokio::join!(puller::pull(Arc::clone(&line)), audit::run(line));
+}
+
 impl Holder {
     fn new(exchange: &Arc<Exchange>, keys: SiteKeys) -> Self {
         let mut tasks = JoinSet::new();
@@ -121,7 +125,7 @@ impl Holder {
                     let line = Arc::new(PeerLine::new(Arc::clone(&self.all), peer.clone(), stored));
                     let running = RunningLine {
                         line: Arc::clone(&line),
-                        puller: self.tasks.spawn(puller::pull(Arc::clone(&line))),
+                        puller: self.tasks.spawn(run_line(Arc::clone(&line))),
                     };
                     self.lines.insert(peer.member, running);
                     line

@@ -4,12 +4,14 @@
 //!   holder   the one gateway of a site that pulls
 //!     ├─ puller     one for each peer: batch ──> deltas ──> entries           sender, in any gateway of the peer
 //!     │    └─ transfer   one for each version with chunks ──> contents ──> line ──────────┘
+//!     ├─ audit      one for each peer: sums ──> orders ──> repair
 //!     └─ conflicts  brings back the versions of a preferred site
 //! ```
 //!
 //! There is no queue. The vector in the metadata says what a site has, and it moves only when all rows before it are
 //! merged. `docs/design/sites.md` explains the rules.
 
+mod audit;
 mod backlog;
 mod bandwidth;
 mod batch;
@@ -28,10 +30,12 @@ mod local_options;
 mod members;
 mod membership;
 mod metrics;
+mod orders;
 mod pacer;
 mod position;
 mod puller;
 mod readiness;
+mod repair;
 mod report;
 mod secrets;
 mod sender;
@@ -49,4 +53,5 @@ pub use conflicts::{
 pub use error::SiteError;
 pub use exchange::Exchange;
 pub use membership::{Joining, NewSite};
+pub use orders::RepairRequest;
 pub use report::{PeerReport, Report, ShadowedBucket, SiteName, State};

@@ -7,17 +7,19 @@ use bytes::Bytes;
 use cairn_model::ChunkId;
 use cairn_rpc::sites::SiteAddress;
 use cairn_service::Service;
-use cairn_wire::metadata::{GetDelta, GetPages, Page, SharedMember, SiteDelta};
+use cairn_wire::metadata::{GetDelta, GetDigest, GetPages, Page, SharedMember, SiteDelta};
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
-use cairn_wire::sites::{ReadPiece, SiteNotes};
+use cairn_wire::sites::{ReadPiece, RepairOrder, SiteNotes};
 use cairn_world::lock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedMutexGuard, Semaphore};
 
+use crate::audit::DigestPair;
 use crate::error::ExchangeFault;
 use crate::exchange::{PeerAnswer, UNEXPECTED, printable};
 use crate::pacer::BandwidthPacer;
+use crate::puller::OwnedBucket;
 use crate::secrets::SiteKeys;
 use crate::{Exchange, batch, local_options, members, sender, tuning};
 
@@ -79,6 +81,12 @@ pub(crate) struct LineState {
     /// Whether the peer has said that this site was removed.
     pub(crate) is_removed: bool,
     pub(crate) different_options: Vec<String>,
+    pub(crate) different_buckets: u64,
+    /// The last own order and the last one of the peer that this site has carried out.
+    pub(crate) repaired_own: u64,
+    pub(crate) repaired_asked: u64,
+    /// The last order of this site that the peer has carried out, unless its release knows no orders.
+    pub(crate) repaired_there: Option<u64>,
 }
 
 /// The line to a peer.
@@ -86,6 +94,8 @@ pub(crate) struct PeerLine {
     pub(crate) all: Arc<SharedLines>,
     pub(crate) peer: SharedMember,
     pub(crate) state: Mutex<LineState>,
+    /// The last order of the peer.
+    pub(crate) asked: Mutex<RepairOrder>,
     /// The places of small and of large versions.
     pub(crate) small: Semaphore,
     pub(crate) large: Semaphore,
@@ -105,6 +115,7 @@ impl PeerLine {
                 stuck: None,
                 ..stored
             }),
+            asked: Mutex::default(),
             small: Semaphore::new(tuning::SMALL_AT_ONCE),
             large: Semaphore::new(tuning::LARGE_AT_ONCE),
         }
@@ -185,6 +196,26 @@ impl PeerLine {
             tracing::warn!(site = self.peer.name, ?options, "a site has other options");
         }
         state.different_options = options;
+        state.repaired_there = Some(notes.repaired);
+        *lock(&self.asked) = notes.repair.clone().unwrap_or_default();
+    }
+
+    /// Returns the digests of a bucket here and at the peer.
+    pub(crate) async fn digests(&self, bucket: &OwnedBucket) -> Result<DigestPair, ExchangeFault> {
+        let query = GetDigest {
+            bucket: bucket.name.clone(),
+            owner: bucket.owner.clone(),
+        };
+        let here = self.service().path.metadata.digest(query.clone()).await?;
+        match self
+            .all
+            .exchange
+            .call(&self.address, Call::Digest(query))
+            .await?
+        {
+            PeerAnswer::Other(Outcome::Digest(there)) => Ok(DigestPair { here, there }),
+            _ => Err(UNEXPECTED),
+        }
     }
 
     /// Returns a page of a manifest of the peer.

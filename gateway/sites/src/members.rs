@@ -56,6 +56,18 @@ impl SiteMembers {
         }
     }
 
+    /// Like [`SiteMembers::named`], but refuses this site.
+    pub(crate) fn peer_named(&self, name: &str) -> Result<&SharedMember, SiteError> {
+        let peer = self.named(name)?;
+        if peer.member == self.own.member {
+            return Err(SiteError::Invalid(format!(
+                "{} is this site; name another one",
+                peer.name
+            )));
+        }
+        Ok(peer)
+    }
+
     /// Returns what a peer lacks, if that is known.
     pub(crate) fn backlog_of(&self, member: u32) -> Option<&SiteBacklog> {
         self.answer.backlogs.iter().find(|one| one.member == member)

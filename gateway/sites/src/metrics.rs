@@ -36,7 +36,12 @@ const OF_SITE: [Series<Report>; 4] = [
     },
 ];
 
-const OF_PEERS: [Series<PeerReport>; 6] = [
+const OF_PEERS: [Series<PeerReport>; 7] = [
+    Series {
+        name: "cairn_site_different_buckets",
+        help: "Buckets that differ from those of the other site, apart from changes on their way.",
+        value: |peer| peer.different_buckets.try_into().ok(),
+    },
     Series {
         name: "cairn_site_pending_changes",
         help: "Changes of this site that the other one lacks. There is no series while this is not known.",

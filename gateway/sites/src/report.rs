@@ -2,11 +2,12 @@
 
 use cairn_objects::Timestamp;
 use cairn_wire::metadata::{SharedMember, SiteBacklog};
+use cairn_wire::sites::RepairOrder;
 use serde::{Deserialize, Serialize};
 
 use crate::line::LineState;
 use crate::members::{self, SiteMembers};
-use crate::{Bandwidth, Exchange, SiteError, documents, tuning};
+use crate::{Bandwidth, Exchange, SiteError, documents, orders, tuning};
 
 /// The sites as one of them sees them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -83,6 +84,12 @@ pub struct PeerReport {
     /// The options in which its gateways differ from those of this site.
     #[serde(default)]
     pub different_options: Vec<String>,
+    /// The buckets that differed at the last comparison of the sums, apart from changes on their way.
+    #[serde(default)]
+    pub different_buckets: u64,
+    /// Whether a repair that this site has ordered is unfinished.
+    #[serde(default)]
+    pub repairing: bool,
 }
 
 /// A bucket whose name another one has.
@@ -118,10 +125,12 @@ fn peer_report(
     members: &SiteMembers,
     peer: &SharedMember,
     line: LineState,
+    order: &RepairOrder,
     now_ms: u64,
 ) -> PeerReport {
     let backlog = members.backlog_of(peer.member);
     let lag_seconds = backlog.map(|backlog| lag_seconds(backlog, &line, now_ms));
+    let repairing = orders::is_pending(order, &line);
     let has_contact = line.contact_ms != 0;
     let problem = if line.stored_ms != 0 && line.stored_ms + tuning::STATE_VALID_MS < now_ms {
         Some("no gateway with --site-listen pulls from it".to_owned())
@@ -140,6 +149,8 @@ fn peer_report(
         waiting_bytes: line.waiting_bytes,
         problem,
         different_options: line.different_options,
+        different_buckets: line.different_buckets,
+        repairing,
     }
 }
 
@@ -160,7 +171,14 @@ impl Exchange {
         let mut peers = Vec::new();
         for peer in members.peers() {
             let line = documents::read(service, &documents::of_line(peer.member)).await?;
-            peers.push(peer_report(&members, peer, line, service.clock.wall()));
+            let order = orders::read(service, peer.member).await?;
+            peers.push(peer_report(
+                &members,
+                peer,
+                line,
+                &order,
+                service.clock.wall(),
+            ));
         }
         peers.sort_by(|one, other| one.site.name.cmp(&other.site.name));
         let shadowed = members.answer.shadowed.iter();

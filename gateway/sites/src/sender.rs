@@ -16,9 +16,10 @@ use cairn_wire::sites::{Batch, Probe, ReadPiece, Request, Response, SiteNotes};
 use prost::Message as _;
 
 use crate::error::ExchangeFault;
+use crate::line::LineState;
 use crate::members::SiteMembers;
 use crate::secrets::SiteKeys;
-use crate::{Exchange, batch, position, tuning};
+use crate::{Exchange, batch, documents, orders, position, tuning};
 
 /// The refusal by which a site learns of its removal. All releases must use these words.
 pub(crate) const REMOVED: &str = "the caller was removed from the sites";
@@ -174,9 +175,11 @@ impl PeerServer {
         for delta in &mut deltas {
             keys.export(delta, service.entropy.as_ref())?;
         }
+        let line: LineState = documents::read(service, &documents::of_line(receiver)).await?;
         let notes = SiteNotes {
             options: self.exchange.local_options.clone(),
-            ..SiteNotes::default()
+            repair: Some(orders::read(service, receiver).await?),
+            repaired: line.repaired_asked,
         };
         batch::seal(
             &Batch {

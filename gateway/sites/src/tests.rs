@@ -1,9 +1,10 @@
 //! The rules of the exchange between two sites.
 
+use cairn_fakes::keyspace::site::ProgressKey;
 use serde_json::json;
 
-use crate::fixture::{NetworkState, TwoSites, long_body, pass};
-use crate::{Bandwidth, State};
+use crate::fixture::{NetworkState, TestSite, TwoSites, long_body, pass};
+use crate::{Bandwidth, RepairRequest, State};
 
 #[tokio::test(start_paused = true)]
 async fn a_site_joins_only_when_it_has_all_chunks() {
@@ -226,4 +227,69 @@ async fn a_removed_site_refuses_writes_until_it_has_removed_the_others_too() {
     assert_eq!(west.report().await.state, State::Removed);
     west.exchange.remove("east").await.unwrap();
     assert_eq!(west.exchange.require_open(true).await, Ok(()));
+}
+
+/// Returns sites of which `west` has lost a version, a deletion and an account, although its vector covers them.
+async fn different_sites() -> TwoSites {
+    let sites = TwoSites::joined().await;
+    let TwoSites { east, west, .. } = &sites;
+    let version = east.put("deleted", "text").await;
+    pass(3).await;
+    let copy = west.snapshot();
+    east.put("lost", long_body()).await;
+    east.delete("deleted", version).await;
+    east.metadata
+        .add_user("alice", "alice", "alicesecret", false);
+    pass(3).await;
+    copy.put_row(&ProgressKey, &west.metadata.row(&ProgressKey).unwrap());
+    west.metadata.copy_rows_from(&copy);
+    pass(3).await;
+    assert!(west.get("lost").await.is_none() && west.get("deleted").await.is_some());
+    sites
+}
+
+async fn knows_alice(site: &TestSite) -> bool {
+    let user = site.exchange.service.identities.read_user("alice").await;
+    user.unwrap().is_some()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_difference_is_found_and_repaired_without_an_operator() {
+    let TwoSites { east, west, .. } = different_sites().await;
+    pass(120).await;
+    for site in [&east, &west] {
+        assert_eq!(site.get("lost").await, Some(long_body()));
+        assert_eq!(site.get("deleted").await, None);
+        assert!(knows_alice(site).await);
+        let peer = site.peer().await;
+        assert!(peer.different_buckets == 0 && !peer.repairing);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_an_operator_brings_back_versions_whose_deletion_may_be_forgotten() {
+    let TwoSites { east, west, .. } = different_sites().await;
+    west.metadata
+        .change_row(&ProgressKey, |row| row.horizon = row.vector.clone());
+    pass(120).await;
+    assert_eq!(west.get("deleted").await, None);
+    assert_eq!(east.peer().await.different_buckets, 1);
+    for bucket in ["other", "bucket"] {
+        assert_eq!(west.get("lost").await, None);
+        let request = RepairRequest {
+            buckets: vec![bucket.to_owned()],
+        };
+        east.exchange.repair("west", request).await.unwrap();
+        assert!(east.peer().await.repairing);
+        assert!(
+            east.exchange
+                .repair("west", RepairRequest::default())
+                .await
+                .is_err()
+        );
+        pass(50).await;
+    }
+    assert_eq!(west.get("lost").await, Some(long_body()));
+    assert_eq!(east.peer().await.different_buckets, 0);
+    assert!(!knows_alice(&west).await);
 }

@@ -40,8 +40,8 @@ pub(crate) struct VersionTransfer {
     need: ExaminedVersion,
     /// In an ordered bucket, becomes true when the change before this one is merged.
     before: Option<watch::Receiver<bool>>,
-    /// Whether this site lacked the version when it arrived.
-    is_new: bool,
+    /// Whether annotations can be missing although the vector covers them.
+    needs_all_annotations: bool,
     /// What this transfer has reported as its problem.
     stuck: Option<String>,
 }
@@ -82,7 +82,7 @@ impl VersionTransfer {
             line,
             head,
             version,
-            is_new: need.needs_content,
+            needs_all_annotations: need.needs_content,
             need,
             before,
             stuck: None,
@@ -104,6 +104,12 @@ impl VersionTransfer {
         let mut deletion = Self::new(line, tombstone.head, tombstone.received, self.before.take());
         drop(self);
         deletion.repeat().await
+    }
+
+    /// Tries once, with all annotations.
+    pub(crate) async fn repair(mut self) -> Result<(), ExchangeFault> {
+        self.needs_all_annotations = true;
+        Box::pin(self.attempt(false)).await
     }
 
     async fn repeat(&mut self) -> Result<(), ExchangeFault> {
@@ -274,7 +280,7 @@ impl VersionTransfer {
             let stored = PullPosition::stored(&progress, self.head.member);
             let mut request = stored.request();
             request.annotations = Some(Box::new(asked));
-            if self.is_new {
+            if self.needs_all_annotations {
                 // A version that this site had lost comes with all annotations, whatever the vector covers.
                 request.vector.clear();
                 request.is_joining = true;

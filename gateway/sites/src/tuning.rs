@@ -42,6 +42,14 @@ pub(crate) const TOKEN_MS: u64 = 3_600_000;
 /// One request compares for this long, or until it has found this many differences.
 pub(crate) const COMPARE_TIME: Duration = Duration::from_secs(5);
 pub(crate) const DIFFERENCES_MAX: usize = 1_000;
+/// How often the sums of all buckets are compared, and how soon after a start, a repair or a new suspicion.
+pub(crate) const AUDIT_EVERY: Duration = Duration::from_secs(300);
+pub(crate) const AUDIT_SOON: Duration = Duration::from_secs(30);
+/// The pause between automatic repairs. It doubles while differences remain, because each repair reads all rows.
+pub(crate) const REPAIR_PAUSE: Duration = Duration::from_secs(600);
+pub(crate) const REPAIR_PAUSE_MAX: Duration = Duration::from_secs(86_400);
+/// The buckets that an order to repair can name. They must fit into one document.
+pub(crate) const REPAIR_BUCKETS_MAX: usize = 32;
 /// How often open conflicts are looked at if there are no new ones.
 pub(crate) const CONFLICTS_EVERY: Duration = Duration::from_secs(30);
 pub(crate) const METRICS_EVERY: Duration = Duration::from_secs(10);

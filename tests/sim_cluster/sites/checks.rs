@@ -62,6 +62,11 @@ impl World {
     }
 
     async fn compare(&self, here: &Door, there: &Door) -> Result<(), String> {
+        for peer in here.report().await?.peers {
+            self.ledger.require(peer.different_buckets == 0, || {
+                format!("the regular comparison finds differences: {peer:?}")
+            });
+        }
         for bucket in LASTING {
             let found: Comparison = here
                 .admin(

@@ -71,6 +71,7 @@ routes! {
     get "/v1/sites" sites::list;
     put "/v1/sites/{name}" sites::relocate;
     delete "/v1/sites/{name}" sites::remove;
+    post "/v1/sites/{name}/repair" sites::repair;
     post "/v1/site/token" sites::token;
     post "/v1/site/join" sites::join;
     put "/v1/site/bandwidth" sites::limit;

@@ -91,6 +91,17 @@ pub(crate) async fn remove(
     done(gateway.exchange.report().await)
 }
 
+/// `POST /v1/sites/{name}/repair`
+pub(crate) async fn repair(
+    State(gateway): Gateway,
+    Path(name): Path<String>,
+    request: Request<Body>,
+) -> Answer {
+    let asked = read(&gateway, request, "the buckets of a repair").await?;
+    gateway.exchange.repair(&name, asked).await?;
+    done(gateway.exchange.report().await)
+}
+
 /// `POST /v1/site/token`
 pub(crate) async fn token(State(gateway): Gateway, request: Request<Body>) -> Answer {
     let site = read(&gateway, request, "a site").await?;

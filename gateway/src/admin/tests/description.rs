@@ -103,7 +103,7 @@ fn expected(operation: &Value) -> u16 {
         "witnessedCheckpoint" => 404,
         "removeDisk" | "removeNode" => 409,
         // The cluster is no site.
-        "siteToken" | "joinSites" | "removeSite" | "bucketDifferences" => 409,
+        "siteToken" | "joinSites" | "removeSite" | "repairSite" | "bucketDifferences" => 409,
         id if OF_SITES.contains(&id) => 409,
         _ => {
             let mut statuses = operation["responses"].as_object().unwrap().keys();
