@@ -98,7 +98,7 @@ pub(crate) fn keep_each_newer<'o, K: Ord + Clone + 'o, T: Clone + 'o>(
     is_changed
 }
 
-/// A record of an account, an access key or another row that is replaced as a whole. It has no value after its deletion.
+/// A row that is replaced as a whole. It has no value after its deletion.
 pub type Record<T> = Stamped<Option<T>>;
 
 impl<T: Clone> Row for Record<T> {

@@ -47,6 +47,12 @@ impl Vector {
         self.stamps.iter().copied()
     }
 
+    /// Returns whether the vector has no stamp.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.stamps.is_empty()
+    }
+
     /// Returns the newest stamp of all sites.
     #[must_use]
     pub fn newest(&self) -> Option<Stamp> {

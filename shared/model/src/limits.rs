@@ -527,6 +527,12 @@ pub const SITE_PIECE_LEN_MAX: u32 = 512 << 10;
 pub const SITE_NAME_LEN_MAX: usize = 63;
 /// The addresses of a site.
 pub const SITE_ADDRESSES_MAX: usize = 8;
+/// The history of an account, a record or an access key. A longer one begins again.
+pub const SITE_HISTORY_LEN_MAX: usize = 64 << 10;
+/// The creations that a united bucket remembers.
+pub const SITE_CREATIONS_MAX: usize = 64;
+/// The restrictions by merges that a site remembers.
+pub const SITE_RESTRICTIONS_MAX: usize = 100;
 /// The versions that one query adds up for a comparison of sites.
 pub const SITE_SCAN_ROWS: usize = 10_000;
 /// The connections that a gateway accepts from other sites.
@@ -662,6 +668,7 @@ const _: () = {
     assert!(RPC_SESSIONS_MAX * 10 + 64 < WIRE_PAYLOAD_MAX as usize);
     assert!(BUCKET_SETTINGS_MAX * BUCKET_SETTING_LEN_MAX < RPC_ANSWER_LEN_MAX);
     assert!(RECORDS_PER_ANSWER as usize * (RECORD_LEN_MAX + 1_024) < RPC_ANSWER_LEN_MAX);
+    assert!(RECORD_LEN_MAX + SITE_HISTORY_LEN_MAX + 32_768 < ENTRY_LEN_MAX as usize);
     assert!(BUCKET_SETTING_LEN_MAX + 4_096 < ENTRY_LEN_MAX as usize);
     // An entry has a page of a job beside its documents. An answer has them for many jobs.
     assert!(2 * JOB_DOCUMENT_LEN_MAX + JOB_PAGE_LEN_MAX + 4_096 < ENTRY_LEN_MAX as usize);

@@ -132,6 +132,8 @@ bugs! {
     MarkerOverForeignObject = "marker-over-foreign-object",
     /// After an interruption, versions are sent again without looking whether they have arrived.
     ReplicaSentTwice = "replica-sent-twice",
+    /// A version counts as replicated although the destination does not keep versions.
+    ReplicaWithoutVersion = "replica-without-version",
 
     // Restoring from a backup.
     /// Garbage is deleted although the restore has suspended deletion.
@@ -224,6 +226,16 @@ bugs! {
     SiteRemovedStillHeard = "site-removed-still-heard",
     /// A restored site accepts writes before it has caught up.
     SiteWritesAfterRestore = "site-writes-after-restore",
+    /// The later change of a user, a group or an access key replaces all of its parts.
+    SiteRecordMergedWhole = "site-record-merged-whole",
+    /// The later setting of a bucket wins although it gives more access.
+    SiteLaterSettingWins = "site-later-setting-wins",
+    /// The versions of a deleted bucket get the settings of a new one with its name.
+    SiteRecreationUnnoticed = "site-recreation-unnoticed",
+    /// A site that was put back from a copy claims the own changes that it has lost, and no comparison repairs that.
+    ExchangePutBackUnnoticed = "exchange-put-back-unnoticed",
+    /// A line waits for ever for a version that was deleted on its way.
+    ExchangeWaitsForDeleted = "exchange-waits-for-deleted",
     /// A gateway stores the position of a delta while versions of it are still being transferred.
     ExchangePositionFirst = "exchange-position-first",
     /// A change of an ordered bucket passes a version that is still being transferred.
