@@ -14,6 +14,10 @@ mod history;
 mod random;
 mod rows;
 mod site;
+#[cfg(test)]
+mod united_buckets;
+#[cfg(test)]
+mod users;
 
 use std::process::Command;
 
@@ -34,8 +38,18 @@ fn run(count: u64) {
     });
 }
 
+fn run_all_models(seed: u64, is_shown: bool) -> Result<(), String> {
+    history::run(seed, is_shown)?;
+    // These histories have fewer kinds of events, and reading their documents takes longer.
+    if seed.is_multiple_of(5) {
+        users::run(seed)?;
+        united_buckets::run(seed, is_shown)?;
+    }
+    Ok(())
+}
+
 fn run_one(seed: u64) {
-    if let Err(violation) = history::run(seed, false) {
+    if let Err(violation) = run_all_models(seed, false) {
         panic!("{SEED}={seed}: {violation}");
     }
 }
@@ -43,7 +57,7 @@ fn run_one(seed: u64) {
 #[test]
 fn random_histories_end_with_equal_sites() {
     if let Ok(seed) = std::env::var(SEED) {
-        let outcome = history::run(seed.parse().expect("a number"), true);
+        let outcome = run_all_models(seed.parse().expect("a number"), true);
         return outcome.expect("the history passes");
     }
     let Ok(name) = std::env::var(PLANT) else {
