@@ -23,6 +23,9 @@ fn main() {
         .boxed(".cairn.metadata.v1.GetDelta.annotations")
         .boxed(".cairn.metadata.v1.SitesAnswer.progress")
         .boxed(".cairn.metadata.v1.SharedRow.row.annotation")
+        .boxed(".cairn.metadata.v1.SharedAccount.history")
+        .boxed(".cairn.metadata.v1.SharedRecord.history")
+        .boxed(".cairn.metadata.v1.SharedAccessKey.history")
         .include_file("messages.rs")
         .compile_fds(files)
         .expect("Rust is generated");

@@ -10,11 +10,16 @@
 //!   0x75   a record, an access key or an annotation that has no ordinary row
 //!   0x76   (bucket, key, version) -> a conflict
 //!   0x77   (name, owner) -> a bucket whose name another one has
+//!   0x78   an account, a record or an access key -> the stamps of its parts
+//!   0x79   what merges have made stricter
+//!   0x7a   (name, owner) -> the deleted bucket that had the name before
 //! ```
 
 use bytes::Bytes;
 use cairn_model::RowVersion;
-use cairn_wire::metadata::{Bucket, SharedBucket, SharedMember, SharedRow, SiteProgress};
+use cairn_wire::metadata::{
+    Bucket, PartHistory, SharedBucket, SharedMember, SharedRow, SiteProgress, SiteRestriction,
+};
 
 use super::bucket::BucketNameRow;
 use super::object::ObjectRow;
@@ -172,7 +177,7 @@ pub struct PurgeKey(pub RowVersion);
 /// Names a tombstone. If that has another position by now or is gone, only this row is purged.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PurgeRow {
-    /// An encoded [`TombstoneKey`], [`SharedBucketKey`] or [`RegisterKey`].
+    /// An encoded [`TombstoneKey`], [`SharedBucketKey`], [`FormerBucketKey`] or [`RegisterKey`].
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
 }
@@ -294,6 +299,90 @@ impl ShadowedKey {
 impl KeyKind for ShadowedKey {
     const PREFIX: u8 = 0x77;
     type Row = BucketNameRow;
+
+    fn write(&self, out: &mut Vec<u8>) {
+        self.0.write(out);
+    }
+
+    fn read(fields: &[u8]) -> Option<Self> {
+        SharedBucketKey::read(fields).map(Self)
+    }
+}
+
+/// A row that sites merge part by part. Its history exists as long as the row or its tombstone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HistoryKey {
+    /// An access key.
+    AccessKey(String),
+    /// A record of an account.
+    Record(RecordKey),
+    /// The account with this id.
+    Account(String),
+}
+
+impl KeyKind for HistoryKey {
+    const PREFIX: u8 = 0x78;
+    type Row = PartHistory;
+
+    fn write(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::AccessKey(access_key) => {
+                out.push(1);
+                out.extend_from_slice(access_key.as_bytes());
+            }
+            Self::Record(record) => {
+                out.push(2);
+                record.write(out);
+            }
+            Self::Account(id) => {
+                out.push(3);
+                out.extend_from_slice(id.as_bytes());
+            }
+        }
+    }
+
+    fn read(fields: &[u8]) -> Option<Self> {
+        let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok();
+        match fields.split_first()? {
+            (1, rest) => text(rest).map(Self::AccessKey),
+            (2, rest) => RecordKey::read(rest).map(Self::Record),
+            (3, rest) => text(rest).map(Self::Account),
+            _ => None,
+        }
+    }
+}
+
+/// The key of the only [`RestrictionsRow`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RestrictionsKey;
+
+/// The last things that merges at this site have made stricter.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct RestrictionsRow {
+    /// The oldest one comes first.
+    #[prost(message, repeated, tag = "1")]
+    pub restrictions: Vec<SiteRestriction>,
+}
+
+impl KeyKind for RestrictionsKey {
+    const PREFIX: u8 = 0x79;
+    type Row = RestrictionsRow;
+
+    fn write(&self, _out: &mut Vec<u8>) {}
+
+    fn read(fields: &[u8]) -> Option<Self> {
+        fields.is_empty().then_some(Self)
+    }
+}
+
+/// The deleted bucket that had this name before. Another site can still send versions that were written to it. The row
+/// exists until all sites have confirmed its position.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FormerBucketKey(pub SharedBucketKey);
+
+impl KeyKind for FormerBucketKey {
+    const PREFIX: u8 = 0x7a;
+    type Row = SharedBucketRow;
 
     fn write(&self, out: &mut Vec<u8>) {
         self.0.write(out);

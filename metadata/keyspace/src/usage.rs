@@ -41,6 +41,9 @@ pub struct UsageRow {
     /// The sum of the hashes of all versions (16 bytes), or nothing for 0. Only the buckets of a site have this.
     #[prost(bytes = "bytes", tag = "7")]
     pub sum: Bytes,
+    /// A vector that covers the stamps of all versions that the bucket has got at a site since feature level 13.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub stamps: Bytes,
 }
 
 impl UsageRow {

@@ -20,10 +20,11 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// jobs, access logs, times of imported versions. Level 8: row versions that no other cluster can assign, stamps of
 /// changed attributes, complete change records, random account numbers. Level 9: replication of buckets. Level 10: sites.
 /// Level 11: replies with the position of their change, and receipts. Level 12: the index of chunks by incarnation, the
-/// totals of partitions, releases of moved slots, the sizes of disks, and repair without an operator.
+/// totals of partitions, releases of moved slots, the sizes of disks, and repair without an operator. Level 13: sites
+/// merge accounts part by part, and give united buckets the stricter settings.
 ///
-/// All levels up to 12 have been released, so whatever changes the outcome of their entries needs a new level.
-pub const FEATURE_LEVEL: u32 = 12;
+/// All levels up to 13 have been released, so whatever changes the outcome of their entries needs a new level.
+pub const FEATURE_LEVEL: u32 = 13;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -60,6 +61,9 @@ pub const LEVEL_OF_RECEIPTS: u32 = 11;
 /// From this level on, chunks are indexed by incarnation and counted by partition, moved slots are released, disks have
 /// sizes, and absent disks are emptied.
 pub const LEVEL_OF_GROWTH: u32 = 12;
+/// From this level on, no merge between sites grants access: accounts, their records and access keys have histories, and
+/// conflicting settings of buckets are replaced by stricter ones.
+pub const LEVEL_OF_SAFE_MERGES: u32 = 13;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].
