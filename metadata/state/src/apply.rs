@@ -22,7 +22,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_STAMPS};
+use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_SAFE_MERGES, LEVEL_OF_STAMPS};
 use cairn_model::limits;
 use cairn_store::{Batch, StoreError, View};
 use cairn_wire::commands;
@@ -166,6 +166,12 @@ impl Context {
     pub(crate) fn is_site(&self) -> bool {
         self.cluster.as_ref().is_some_and(|cluster| cluster.is_site)
     }
+
+    /// Whether the cluster is a site that has reached [`LEVEL_OF_SAFE_MERGES`].
+    pub(crate) fn merges_safely(&self) -> bool {
+        let cluster = self.cluster.as_ref();
+        cluster.is_some_and(|cluster| cluster.is_site && cluster.has_level(LEVEL_OF_SAFE_MERGES))
+    }
 }
 
 /// What one entry did.
@@ -270,10 +276,12 @@ fn refusal_reply(refusal: Refusal, detail: &str) -> Reply {
 fn run(txn: &mut Transaction<'_>, context: &Context, command: Command) -> Result<Reply, Stop> {
     let level = context.cluster.as_ref().map_or(0, |cluster| cluster.level);
     if commands::properties(&command).level > level {
-        malformed("unknown command")
-    } else {
-        carry_out(txn, context, command)
+        return malformed("unknown command");
     }
+    let before = sites::histories::before(txn, context, &command)?;
+    let reply = carry_out(txn, context, command)?;
+    sites::histories::note_changes(txn, context, before)?;
+    Ok(reply)
 }
 
 #[expect(clippy::too_many_lines, reason = "one line for each command")]

@@ -16,6 +16,11 @@ use super::{Context, Stop, Transaction, changes, malformed, refuse, sites, stamp
 use crate::keyspace::deletion;
 use crate::keyspace::user::{AccountKey, AccountRow, RecordKey, RecordRow, UserKey};
 
+/// The kind of the records of users.
+const USER_KIND: u8 = 1;
+/// The user whose further access keys work without a record.
+const ROOT_USER: &str = "root";
+
 /// Whether the cluster has reached the level of access control. Below it, the commands have the
 /// outcome that builds without them give them.
 pub(super) fn exist(context: &Context) -> bool {
@@ -174,9 +179,12 @@ fn put_key(
     let key = UserKey(user.access_key);
     let known = txn.get(&key)?;
     let is_own = |row: &User| row.id == owner.id && row.user == user.user;
-    if known.as_ref().is_some_and(|row| !is_own(row)) {
+    if let Some(row) = known.as_ref().filter(|row| !is_own(row))
+        && !(context.merges_safely() && is_orphan(txn, owner.id, row)?)
+    {
         return refuse(Refusal::UserConflict);
     }
+    let known = known.filter(is_own);
     let stamp = changes::stamp(txn, context);
     let row = User {
         id: owner.id.to_owned(),
@@ -191,6 +199,17 @@ fn put_key(
     txn.put(&key, &row);
     let event = ChangeEvent::AccessKeyPut;
     owner.log(txn, context, stamp, event, (0, key.0))
+}
+
+/// Whether an access key of an account has lost its user, whom another site has deleted. Such a key does not work.
+fn is_orphan(txn: &Transaction<'_>, account: &str, row: &User) -> Result<bool, Stop> {
+    let user = RecordKey {
+        account: account.to_owned(),
+        kind: USER_KIND,
+        name: row.user.clone(),
+    };
+    let is_of_user = row.id == account && !["", ROOT_USER].contains(&row.user.as_str());
+    Ok(is_of_user && txn.get(&user)?.is_none())
 }
 
 /// Records that access keys were used.

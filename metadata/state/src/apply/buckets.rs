@@ -41,7 +41,7 @@ pub(super) fn create(
     }
     let stamp = changes::stamp(txn, context);
     if let Some(stamp) = stamp.filter(|_| context.is_site()) {
-        sites::buckets::note_creation(txn, &mut bucket, stamp)?;
+        sites::buckets::note_creation(txn, context, &mut bucket, stamp)?;
     }
     txn.put(&BucketKey(bucket.id), &bucket);
     let record = changes::of_bucket(ChangeEvent::BucketCreated, &bucket);

@@ -1,29 +1,37 @@
 //! The commands of a cluster that is one of several sites. `cairn_sites` decides, and these modules read and write the rows
 //! (`docs/design/sites.md`).
 
+pub(crate) mod account_row;
 pub(crate) mod accounts;
 pub(crate) mod annotations;
 pub(crate) mod buckets;
 pub(crate) mod conflicts;
 pub(crate) mod encoding;
+pub(crate) mod histories;
 pub(crate) mod kms_keys;
 pub(crate) mod members;
 pub(crate) mod names;
 pub(crate) mod progress;
+mod restrictions;
 pub(crate) mod sums;
 pub(crate) mod tombstones;
+pub(crate) mod uniting;
 pub(crate) mod version_row;
 pub(crate) mod versions;
 
 use std::collections::BTreeSet;
 
 use cairn_model::{RowVersion, limits};
-use cairn_sites::{Extent, Head, Member, Span, Stamp};
+use cairn_sites::{Extent, Head, Member, SiteVectors, Span, Stamp};
 use cairn_wire::metadata::shared_row::Row;
-use cairn_wire::metadata::{ChangeEvent, ChangeRecord, MergeDelta, Refusal, Reply, site_delta};
+use cairn_wire::metadata::{
+    ChangeEvent, ChangeRecord, MergeDelta, Refusal, Reply, SharedRow, site_delta,
+};
 
+use self::account_row::SharedAccountRow;
 use self::progress::Exchange;
 use super::{Context, Stop, Transaction, changes, malformed, refuse};
+use crate::keyspace::site::SharedBucketKey;
 
 /// Where a row that is being merged comes from.
 #[derive(Clone, Copy)]
@@ -34,6 +42,14 @@ struct Source {
 }
 
 impl Source {
+    /// The source of a row that this site has made from two conflicting ones.
+    fn own(self) -> Self {
+        Self {
+            sender: Member(0),
+            ..self
+        }
+    }
+
     /// Refuses a row with a stamp that its sender cannot have had. The clock would stay below it.
     fn check(self, stamps: impl IntoIterator<Item = Stamp>) -> Result<(), Stop> {
         if stamps.into_iter().all(|stamp| stamp <= self.newest) {
@@ -90,31 +106,10 @@ pub(super) fn merge(
     if newest.time_ms >= txn.counters().time_ms {
         txn.set_time(newest.time_ms + 1, txn.counters().clock_suspended);
     }
-    let source = Source {
-        sender: head.from,
-        newest: head.vector.newest().unwrap_or_default(),
-    };
-    let (mut touched, mut is_complete) = (BTreeSet::new(), true);
-    for row in delta.rows {
-        match row.row {
-            Some(Row::Bucket(row)) => {
-                touched.insert(buckets::merge(txn, context, source, &row)?);
-            }
-            Some(Row::Version(row)) => {
-                touched.insert(versions::merge(txn, context, source, *row)?);
-            }
-            Some(Row::Member(row)) => members::merge(txn, context, &mut exchange, source, &row)?,
-            Some(Row::Account(row)) => accounts::merge_account(txn, context, source, row)?,
-            Some(Row::Record(row)) => accounts::merge_record(txn, context, source, row)?,
-            Some(Row::AccessKey(row)) => accounts::merge_access_key(txn, context, source, row)?,
-            Some(Row::EncryptionKey(row)) => kms_keys::merge(txn, context, source, row)?,
-            // Only one annotation of an entry may copy shared ones.
-            Some(Row::Annotation(row)) => {
-                is_complete = is_complete && annotations::merge(txn, context, source, *row)?
-            }
-            None => return malformed("a row of an unknown kind"),
-        }
-    }
+    let MergedRows {
+        touched,
+        is_complete,
+    } = merge_rows(txn, context, &mut exchange, &head, delta.rows)?;
     if let Some(reached) = delta.extent.filter(|_| is_complete) {
         exchange.hear(&head, encoding::vector(&message.positions)?);
         if let Some(extent) = extent(&mut exchange, &head, reached)? {
@@ -128,6 +123,58 @@ pub(super) fn merge(
     Ok(Reply {
         number: u64::from(!is_complete),
         ..Reply::default()
+    })
+}
+
+struct MergedRows {
+    /// The buckets of the rows.
+    touched: BTreeSet<SharedBucketKey>,
+    /// Whether no row needs another entry.
+    is_complete: bool,
+}
+
+fn merge_rows(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    exchange: &mut Exchange,
+    head: &Head,
+    rows: Vec<SharedRow>,
+) -> Result<MergedRows, Stop> {
+    let source = Source {
+        sender: head.from,
+        newest: head.vector.newest().unwrap_or_default(),
+    };
+    let vectors = SiteVectors {
+        own: &exchange.progress.vector.clone(),
+        sender: &head.vector,
+    };
+    let merge_parts =
+        |txn: &mut Transaction<'_>, row| histories::merge(txn, context, source, vectors, row);
+    let mut touched = BTreeSet::new();
+    let mut is_complete = true;
+    for row in rows {
+        match row.row {
+            Some(Row::Bucket(row)) => {
+                touched.insert(buckets::merge(txn, context, source, vectors, &row)?);
+            }
+            Some(Row::Version(row)) => {
+                touched.insert(versions::merge(txn, context, source, *row)?);
+            }
+            Some(Row::Member(row)) => members::merge(txn, context, exchange, source, &row)?,
+            Some(Row::Account(row)) => merge_parts(txn, SharedAccountRow::Account(row))?,
+            Some(Row::Record(row)) => merge_parts(txn, SharedAccountRow::Record(row))?,
+            Some(Row::AccessKey(row)) => merge_parts(txn, SharedAccountRow::AccessKey(row))?,
+            Some(Row::EncryptionKey(row)) => kms_keys::merge(txn, context, source, row)?,
+            // Only one annotation of an entry may copy shared ones.
+            Some(Row::Annotation(row)) => {
+                is_complete = is_complete && annotations::merge(txn, context, source, *row)?
+            }
+            None => return malformed("a row of an unknown kind"),
+        }
+    }
+    Ok(MergedRows {
+        touched,
+        is_complete,
     })
 }
 

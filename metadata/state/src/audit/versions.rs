@@ -15,8 +15,8 @@ use crate::keyspace::object::{ObjectKey, ObjectRow};
 use crate::keyspace::recoding::RecodingKey;
 use crate::keyspace::replication::{DestinationKey, FailedKey, ReplicaKey, TargetKey};
 use crate::keyspace::site::{
-    ConflictKey, MemberKey, ProgressKey, PurgeKey, RegisterKey, ShadowedKey, SharedBucketKey,
-    TombstoneKey,
+    ConflictKey, FormerBucketKey, HistoryKey, MemberKey, ProgressKey, PurgeKey, RegisterKey,
+    RestrictionsKey, ShadowedKey, SharedBucketKey, TombstoneKey,
 };
 use crate::keyspace::version::{NullVersionKey, VersionKey};
 
@@ -84,6 +84,9 @@ impl Audit {
             RegisterKey::PREFIX => drop(decode::<RegisterKey>(key, value)?),
             ConflictKey::PREFIX => drop(decode::<ConflictKey>(key, value)?),
             ShadowedKey::PREFIX => drop(decode::<ShadowedKey>(key, value)?),
+            HistoryKey::PREFIX => drop(decode::<HistoryKey>(key, value)?),
+            RestrictionsKey::PREFIX => drop(decode::<RestrictionsKey>(key, value)?),
+            FormerBucketKey::PREFIX => drop(decode::<FormerBucketKey>(key, value)?),
             RecodingKey::PREFIX => drop(decode::<RecodingKey>(key, value)?),
             DestinationKey::PREFIX => drop(decode::<DestinationKey>(key, value)?),
             ReplicaKey::PREFIX => drop(decode::<ReplicaKey>(key, value)?),

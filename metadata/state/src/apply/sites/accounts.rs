@@ -1,4 +1,4 @@
-//! Accounts, their records and their access keys as sites share them. For each of them the newest stamp wins.
+//! Accounts, their records and their access keys as sites share them.
 //!
 //! The root user of a cluster keeps its own access key, because every start of a server sets it. The records and the other
 //! access keys of its account are shared.
@@ -12,9 +12,8 @@ use cairn_wire::metadata::{
     SharedRecord, SharedRow, User,
 };
 
-use super::{Source, encoding, tombstones};
-use crate::apply::users::is_sealed_secret;
-use crate::apply::{Context, Stop, Transaction, changes, malformed, refuse, stamps};
+use super::{Source, account_row, encoding, tombstones};
+use crate::apply::{Context, Stop, Transaction, changes, refuse, stamps};
 use crate::keyspace::deletion::{AccountNumberKey, AccountNumberRow};
 use crate::keyspace::site::{RegisterKey, RegisterRow};
 use crate::keyspace::user::{AccountKey, AccountRow, RecordKey, RecordRow, UserKey};
@@ -42,6 +41,7 @@ pub(crate) fn account(txn: &Transaction<'_>, id: &str) -> Result<Option<SharedAc
             0 => row.domain,
             number => number,
         },
+        history: None,
     }))
 }
 
@@ -67,6 +67,7 @@ fn shared_record(key: &RecordKey, row: RecordRow) -> SharedRecord {
             document: row.document,
         }),
         stamp: row.stamp,
+        history: None,
     }
 }
 
@@ -91,6 +92,7 @@ pub(crate) fn access_key(
         user: row.user,
         status: row.status,
         sealed_secret: row.sealed_secret,
+        history: None,
     }))
 }
 
@@ -198,26 +200,14 @@ pub(super) fn is_newer(source: Source, received: &Bytes, own: Option<Bytes>) -> 
     Ok(own.is_none_or(|own| own < *received))
 }
 
-pub(super) fn merge_account(
+pub(super) fn write_account(
     txn: &mut Transaction<'_>,
     context: &Context,
     source: Source,
     received: SharedAccount,
 ) -> Result<(), Stop> {
-    if !(1..=limits::PRINCIPAL_LEN_MAX).contains(&received.id.len()) || received.number == 0 {
-        return malformed("the id or the number of an account");
-    }
     let key = AccountKey(received.id);
     let own = txn.get(&key)?;
-    if own.as_ref().is_some_and(|own| own.root)
-        || !is_newer(
-            source,
-            &received.stamp,
-            own.as_ref().map(|own| own.stamp.clone()),
-        )?
-    {
-        return Ok(());
-    }
     let own = own.unwrap_or_else(|| {
         txn.counters_mut().domain += 1;
         txn.put(
@@ -254,34 +244,14 @@ pub(super) fn merge_account(
     source.log(txn, context, change).map(drop)
 }
 
-pub(super) fn merge_record(
+pub(super) fn write_record(
     txn: &mut Transaction<'_>,
     context: &Context,
     source: Source,
     received: SharedRecord,
 ) -> Result<(), Stop> {
-    let AccountRecord {
-        kind: number,
-        name,
-        document,
-    } = received.record.clone().unwrap_or_default();
-    let is_short =
-        name.len() <= limits::RECORD_NAME_LEN_MAX && document.len() <= limits::RECORD_LEN_MAX;
-    let (Ok(kind @ 1..), true) = (u8::try_from(number), is_short) else {
-        return malformed("a record of another site");
-    };
-    let key = RecordKey {
-        account: received.account.clone(),
-        kind,
-        name,
-    };
-    if !is_newer(
-        source,
-        &received.stamp,
-        record(txn, &key)?.map(|own| own.stamp),
-    )? {
-        return Ok(());
-    }
+    let key = account_row::record_key(&received)?;
+    let document = received.record.clone().unwrap_or_default().document;
     let event = if document.is_empty() {
         ChangeEvent::RecordDeleted
     } else {
@@ -290,7 +260,7 @@ pub(super) fn merge_record(
     let change = ChangeRecord {
         event: event.into(),
         account: key.account.clone(),
-        record: number,
+        record: key.kind.into(),
         name: key.name.clone(),
         ..ChangeRecord::default()
     };
@@ -329,30 +299,15 @@ fn revise(txn: &mut Transaction<'_>, account: &str, position: RowVersion) -> Res
     Ok(())
 }
 
-pub(super) fn merge_access_key(
+pub(super) fn write_access_key(
     txn: &mut Transaction<'_>,
     context: &Context,
     source: Source,
     received: SharedAccessKey,
 ) -> Result<(), Stop> {
-    let (shortest, longest) = limits::ACCESS_KEY_LEN;
     let exists = !received.account.is_empty();
-    if !(shortest..=longest).contains(&received.access_key.len())
-        || exists && !is_sealed_secret(&received.sealed_secret)
-    {
-        return malformed("an access key of another site");
-    }
-    if !is_newer(
-        source,
-        &received.stamp,
-        access_key(txn, &received.access_key)?.map(|own| own.stamp),
-    )? {
-        return Ok(());
-    }
-    let (key, register) = (
-        UserKey(received.access_key.clone()),
-        RegisterKey::AccessKey(received.access_key.clone()),
-    );
+    let key = UserKey(received.access_key.clone());
+    let register = RegisterKey::AccessKey(received.access_key.clone());
     let own = txn.get(&key)?;
     let is_shadowed = is_of_root(txn, own.as_ref())?;
     let position = source.log(txn, context, key_change(&received.account, &key.0, exists))?;

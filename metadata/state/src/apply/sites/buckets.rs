@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
-use cairn_sites::{Progress, Row as _, Stamped};
+use cairn_sites::settings::CREATION;
+use cairn_sites::{Progress, Row as _, SiteVectors, Stamped};
 use cairn_wire::metadata::{
     Bucket, BucketPart, ChangeEvent, ChangeRecord, ConflictPolicy, PutSiteOptions, Refusal, Reply,
     SharedBucket, SharedSetting, Versioning,
@@ -16,7 +17,7 @@ use prost::Message as _;
 
 use super::encoding::{optional_stamp, stamp, stamp_bytes, timed};
 use super::names::{self, find as local};
-use super::{Source, progress, tombstones};
+use super::{Source, progress, tombstones, uniting};
 use crate::apply::{
     Context, Stop, Transaction, buckets, changes, malformed, refuse, settings, stamps,
 };
@@ -26,9 +27,7 @@ use crate::keyspace::site::{SharedBucketKey, SharedBucketRow};
 /// A bucket whose settings are documents.
 pub(crate) type Shared = cairn_sites::Bucket<Bytes>;
 
-/// The kind of the setting that has what a bucket was created with.
-const CREATION: u32 = 0;
-const OBJECT_LOCK: u32 = BucketPart::ObjectLock as u32;
+pub(super) const OBJECT_LOCK: u32 = BucketPart::ObjectLock as u32;
 const SITE_OPTIONS: u32 = BucketPart::SiteOptions as u32;
 /// A live import and replication rules belong to other rows of their own site, so they stay there.
 const LOCAL_SETTINGS: [u8; 2] = [14, 15];
@@ -94,7 +93,7 @@ fn creation(bucket: &Bucket) -> Bytes {
     fields.encode_to_vec().into()
 }
 
-fn of_message(message: &SharedBucket) -> Result<Shared, Stop> {
+pub(super) fn of_message(message: &SharedBucket) -> Result<Shared, Stop> {
     let cleared = stamp(&message.cleared)?;
     let mut shared = Shared {
         exists: Stamped::new(stamp(&message.stamp)?, !message.deleted),
@@ -129,6 +128,7 @@ pub(crate) fn to_message(key: &SharedBucketKey, shared: &Shared) -> SharedBucket
         cleared,
         cleared_stamp,
         settings: shared.settings.iter().map(setting).collect(),
+        seen: Bytes::new(),
     }
 }
 
@@ -139,8 +139,9 @@ fn put(
     shared: &Shared,
     is_local: bool,
     position: RowVersion,
-) {
+) -> Result<(), Stop> {
     let mut bucket = to_message(key, shared);
+    bucket.seen = uniting::seen(txn, key)?;
     bucket
         .settings
         .retain(|setting| !is_local || setting.kind == CREATION);
@@ -152,21 +153,26 @@ fn put(
     if shared.is_tombstone() {
         tombstones::queue(txn, key, position);
     }
+    Ok(())
 }
 
 /// Notes that a client creates a bucket, whose row is not written yet.
 pub(in crate::apply) fn note_creation(
     txn: &mut Transaction<'_>,
+    context: &Context,
     bucket: &mut Bucket,
     position: RowVersion,
 ) -> Result<(), Stop> {
     let key = SharedBucketKey::of(bucket);
-    let (earlier, exchange) = (read(txn, &key)?, progress::load(txn)?);
+    let earlier = read(txn, &key)?;
+    if let Some(earlier) = earlier.as_ref().filter(|_| context.merges_safely()) {
+        uniting::keep_former(txn, &key, earlier, position);
+    }
+    let exchange = progress::load(txn)?;
     let mut shared = Shared::create(timed(position), earlier.as_ref(), &exchange.progress);
     shared.set(timed(position), CREATION, creation(bucket));
     bucket.lock_stamp = stamps::stored(Some(position).filter(|_| bucket.object_lock));
-    put(txn, &key, &shared, true, position);
-    Ok(())
+    put(txn, &key, &shared, true, position)
 }
 
 /// Notes that a client deletes a bucket, whose rows still exist.
@@ -178,7 +184,7 @@ pub(in crate::apply) fn note_deletion(
     let key = SharedBucketKey::of(bucket);
     if let Some(mut shared) = read(txn, &key)? {
         shared.delete(timed(position));
-        put(txn, &key, &shared, false, position);
+        put(txn, &key, &shared, false, position)?;
     }
     Ok(())
 }
@@ -211,6 +217,7 @@ pub(super) fn merge(
     txn: &mut Transaction<'_>,
     context: &Context,
     source: Source,
+    vectors: SiteVectors<'_>,
     message: &SharedBucket,
 ) -> Result<SharedBucketKey, Stop> {
     let key = checked_key(&message.name, &message.owner)?;
@@ -220,12 +227,19 @@ pub(super) fn merge(
         .settings
         .iter()
         .try_for_each(|(kind, setting)| check_setting(*kind, &setting.value))?;
-    let merged = match read(txn, &key)? {
-        Some(mut own) => own.merge(&received).then_some(own),
-        None => Some(received),
-    };
-    if let Some(merged) = merged {
-        write(txn, context, &key, &merged, source.sender.0, false)?;
+    // A long row arrives in pieces. The one with its creation has all settings for which conflicts matter.
+    let is_guarded = context.merges_safely() && received.settings.contains_key(&CREATION);
+    match read(txn, &key)? {
+        Some(own) if is_guarded => uniting::merge(txn, context, source, vectors, own, message)?,
+        Some(mut own) => {
+            if own.merge(&received) {
+                write(txn, context, &key, &own, source.sender.0, false)?;
+            }
+        }
+        None => write(txn, context, &key, &received, source.sender.0, false)?,
+    }
+    if is_guarded {
+        uniting::note_seen(txn, &key, message)?;
     }
     Ok(key)
 }
@@ -343,7 +357,7 @@ pub(super) fn purge(
 
 /// Writes all rows of a bucket, and logs it with the sender of its delta. `gets_version` asks for the ordinary rows of a
 /// deleted bucket.
-fn write(
+pub(super) fn write(
     txn: &mut Transaction<'_>,
     context: &Context,
     key: &SharedBucketKey,
@@ -373,7 +387,7 @@ fn write(
         ..changes::of_bucket(event, &bucket)
     };
     changes::log_at(txn, context, position, record, None)?;
-    put(txn, key, shared, is_local, position);
+    put(txn, key, shared, is_local, position)?;
     match event {
         ChangeEvent::RowMerged => Ok(()),
         ChangeEvent::BucketDeleted => buckets::remove(txn, context, bucket.id, &bucket.name),

@@ -7,11 +7,11 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
-use cairn_sites::{Sum, SumKey};
+use cairn_sites::{Row as _, Sum, SumKey};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{Reply, SiteProgress};
 
-use super::version_row;
+use super::{encoding, version_row};
 use crate::apply::{ApplyError, Context, Stop, Transaction, malformed, versions};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
@@ -62,7 +62,14 @@ pub(in crate::apply) fn replace(
     if cluster.is_summing && txn.get(&ProgressKey)?.unwrap_or_default().summed < place.encode() {
         return Ok(());
     }
-    update(txn, &key_of(cluster)?, &place, old, new)
+    update(
+        txn,
+        &key_of(cluster)?,
+        &place,
+        old,
+        new,
+        context.merges_safely(),
+    )
 }
 
 fn update(
@@ -71,25 +78,22 @@ fn update(
     place: &VersionKey,
     old: Option<&ObjectRow>,
     new: &ObjectRow,
+    notes_stamps: bool,
 ) -> Result<(), Stop> {
     let usage = BucketUsageKey(place.bucket);
-    let Some(row) = txn.get(&usage)? else {
+    let Some(mut row) = txn.get(&usage)? else {
         return Err(ApplyError::Inconsistent("a bucket of a site without its usage").into());
     };
-    let (mut sum, old) = (sum_of(&row), old.map(version_row::read).transpose()?);
-    sum.replace(
-        key,
-        shared_name(&place.encode()),
-        old.as_ref(),
-        &version_row::read(new)?,
-    );
-    txn.put(
-        &usage,
-        &UsageRow {
-            sum: sum_bytes(sum),
-            ..row
-        },
-    );
+    let old = old.map(version_row::read).transpose()?;
+    let new = version_row::read(new)?;
+    let mut sum = sum_of(&row);
+    sum.replace(key, shared_name(&place.encode()), old.as_ref(), &new);
+    row.sum = sum_bytes(sum);
+    if notes_stamps && !new.is_tombstone() {
+        let stamps = encoding::vector(&row.stamps)?;
+        row.stamps = encoding::vector_bytes(&stamps.stamps().chain(new.stamps()).collect());
+    }
+    txn.put(&usage, &row);
     Ok(())
 }
 
@@ -102,7 +106,7 @@ pub(in crate::apply) fn add_next(txn: &mut Transaction<'_>) -> Result<Reply, Sto
     let (key, most) = (key_of(&cluster)?, limits::COUNT_OBJECTS_PER_ENTRY);
     let versions = versions_after(txn, &progress.summed, None, most)?;
     for (place, row) in &versions {
-        update(txn, &key, place, None, row)?;
+        update(txn, &key, place, None, row, false)?;
     }
     let last = versions.last().filter(|_| versions.len() == most);
     let summed = last

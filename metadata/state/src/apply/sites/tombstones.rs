@@ -13,7 +13,8 @@ use super::{buckets, progress};
 use crate::apply::{Context, Stop, Transaction, stamps};
 use crate::keyspace::KeyKind;
 use crate::keyspace::site::{
-    PurgeKey, PurgeRow, RegisterKey, RegisterRow, SharedBucketKey, TombstoneKey,
+    FormerBucketKey, HistoryKey, PurgeKey, PurgeRow, RegisterKey, RegisterRow, SharedBucketKey,
+    TombstoneKey,
 };
 
 /// Notes that a tombstone was written at a position.
@@ -75,8 +76,9 @@ pub(in crate::apply) fn purge(
             Some(&TombstoneKey::PREFIX) => {
                 delete_if::<TombstoneKey>(txn, &row.key, |row| row.position == stored)?
             }
-            Some(&RegisterKey::PREFIX) => {
-                delete_if::<RegisterKey>(txn, &row.key, |row| row.position == stored)?
+            Some(&RegisterKey::PREFIX) => purge_register(txn, &row.key, &stored)?,
+            Some(&FormerBucketKey::PREFIX) => {
+                delete_if::<FormerBucketKey>(txn, &row.key, |row| row.position == stored)?
             }
             _ => buckets::purge(
                 txn,
@@ -97,6 +99,19 @@ pub(in crate::apply) fn purge(
         number: u64::from(rows.len() == most),
         ..Reply::default()
     })
+}
+
+fn purge_register(txn: &mut Transaction<'_>, key: &[u8], position: &[u8]) -> Result<(), Stop> {
+    let key = RegisterKey::decode(key)?;
+    if txn.get(&key)?.is_some_and(|row| row.position == position) {
+        txn.delete(&key);
+        match key {
+            RegisterKey::AccessKey(access_key) => txn.delete(&HistoryKey::AccessKey(access_key)),
+            RegisterKey::Record(record) => txn.delete(&HistoryKey::Record(record)),
+            RegisterKey::Annotation(..) => {}
+        }
+    }
+    Ok(())
 }
 
 fn delete_if<K: KeyKind>(

@@ -9,8 +9,8 @@ use cairn_wire::metadata::{
     SharedVersion, Stamps,
 };
 
-use super::encoding::timed;
-use super::{Source, buckets, conflicts, names, sums, tombstones, version_row};
+use super::encoding::{stamp_bytes, timed};
+use super::{Source, buckets, conflicts, names, sums, tombstones, uniting, version_row};
 use crate::apply::stamps::Part;
 use crate::apply::usage::Delta;
 use crate::apply::versions::{Deletion, Found};
@@ -66,7 +66,9 @@ pub(crate) fn to_message(
         .stamps
         .as_ref()
         .is_some_and(|stamps| !stamps.annotated.is_empty());
+    let creations = uniting::creations_of(txn, &key.bucket)?;
     Ok(SharedVersion {
+        bucket_creation: creations.last().copied().map(stamp_bytes),
         bucket: key.bucket.name.clone(),
         bucket_owner: key.bucket.owner.clone(),
         key: key.key.clone().into(),
@@ -253,6 +255,7 @@ pub(super) fn merge(
     source: Source,
     message: SharedVersion,
 ) -> Result<SharedBucketKey, Stop> {
+    let creation = message.bucket_creation.clone();
     let (key, received) = of_message(message)?;
     // This checks their limits. They are stored as the other site has them.
     objects::attributes(context, received.attributes.clone())?;
@@ -286,6 +289,10 @@ pub(super) fn merge(
         (None, false) => {
             if deleted.is_some() {
                 txn.delete(&key);
+            }
+            if context.merges_safely() {
+                let knew = row.knew.as_ref();
+                uniting::admit_version(txn, context, source, &key.bucket, creation.as_ref(), knew)?;
             }
             merging.insert(txn, row)?;
         }

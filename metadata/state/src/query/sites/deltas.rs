@@ -17,12 +17,13 @@ use prost::Message as _;
 
 use super::annotations;
 use super::names::{self, Name};
-use crate::apply::sites::{self, accounts, buckets, encoding, kms_keys, version_row, versions};
+use crate::apply::sites::account_row::SharedAccountRow;
+use crate::apply::sites::{self, buckets, encoding, kms_keys, uniting, version_row, versions};
 use crate::apply::{Stop, Transaction, malformed};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::ChangeKey;
 use crate::keyspace::encryption_key::EncryptionKeyKey;
-use crate::keyspace::site::{MemberKey, SharedBucketKey, TombstoneKey};
+use crate::keyspace::site::{HistoryKey, MemberKey, SharedBucketKey, TombstoneKey};
 use crate::query::{QueryError, page_size};
 
 /// The room of a delta for two cursors with escaped keys, and for the tags of its fields.
@@ -163,50 +164,38 @@ impl Rows<'_> {
         Ok(true)
     }
 
-    fn lacks(&self, stamp: &[u8]) -> Result<bool, Stop> {
-        Ok(!self.vector.covers(encoding::stamp(stamp)?))
-    }
-
     /// Adds the current row with a name, unless the receiver knows it or it was purged. The rows that it needs precede it,
     /// because the sender can be lost before its next delta.
     fn add(&mut self, name: Name) -> Result<(), Stop> {
         if self.names.contains(&name) {
             return Ok(());
         }
-        let txn = self.txn;
-        let (stamp, account, row) = match &name {
+        let key = match &name {
             Name::Bucket(key) => return self.add_bucket(key, false),
             Name::Version(key) => return self.add_version(key),
             // Its stamps do not tell whether a site has lost versions with a deletion that was undone.
             Name::KmsKey(id) => return self.add_kms_key(id, true),
-            Name::Member(member) => match txn.get(&MemberKey(*member))? {
-                Some(row) => (row.stamp.clone(), None, Row::Member(row)),
-                None => return Ok(()),
-            },
-            Name::Account(id) => match accounts::account(txn, id)? {
-                Some(row) => (row.stamp.clone(), None, Row::Account(row)),
-                None => return Ok(()),
-            },
-            Name::Record(key) => match accounts::record(txn, key)? {
-                Some(row) => (
-                    row.stamp.clone(),
-                    Some(row.account.clone()),
-                    Row::Record(row),
-                ),
-                None => return Ok(()),
-            },
-            Name::AccessKey(access_key) => match accounts::access_key(txn, access_key)? {
-                Some(row) => (
-                    row.stamp.clone(),
-                    Some(row.account.clone()),
-                    Row::AccessKey(row),
-                ),
-                None => return Ok(()),
-            },
+            Name::Member(member) => return self.add_member(*member),
+            Name::Account(id) => HistoryKey::Account(id.clone()),
+            Name::Record(key) => HistoryKey::Record(key.clone()),
+            Name::AccessKey(access_key) => HistoryKey::AccessKey(access_key.clone()),
         };
-        if self.lacks(&stamp)? {
-            account.map_or(Ok(()), |id| self.add(Name::Account(id)))?;
-            self.push(name, row);
+        if let Some(row) = SharedAccountRow::read(self.txn, &key)?
+            && !row.is_known_to(self.vector)?
+        {
+            if let Some(owner) = row.owner() {
+                self.add(Name::Account(owner.to_owned()))?;
+            }
+            self.push(name, row.into());
+        }
+        Ok(())
+    }
+
+    fn add_member(&mut self, member: u32) -> Result<(), Stop> {
+        if let Some(row) = self.txn.get(&MemberKey(member))?
+            && !self.vector.covers(encoding::stamp(&row.stamp)?)
+        {
+            self.push(Name::Member(member), Row::Member(row));
         }
         Ok(())
     }
@@ -241,7 +230,9 @@ impl Rows<'_> {
         };
         if is_needed {
             self.add(Name::Account(key.owner.clone()))?;
-            self.push(name, Row::Bucket(buckets::to_message(key, &bucket)));
+            let mut message = buckets::to_message(key, &bucket);
+            message.seen = uniting::seen(self.txn, key)?;
+            self.push(name, Row::Bucket(message));
         } else if has_version {
             self.names.insert(name);
         }

@@ -2,20 +2,26 @@
 
 use bytes::Bytes;
 use cairn_model::limits;
-use cairn_sites::{Sum, SumKey};
+use cairn_sites::{Record, Sum, SumKey};
 use cairn_store::View;
 use cairn_wire::metadata::{
     DigestAnswer, GetDigest, ScanVersions, ScannedVersion, ScannedVersions,
 };
 
+use super::names::Name;
 use super::read;
-use crate::apply::sites::{buckets, encoding, names, progress, sums, version_row};
+use crate::apply::sites::{accounts, buckets, encoding, names, progress, sums, version_row};
 use crate::apply::{Stop, Transaction};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::site::SharedBucketKey;
 use crate::keyspace::usage::BucketUsageKey;
+use crate::keyspace::user::AccountKey;
 use crate::keyspace::version::VersionKey;
 use crate::query::QueryError;
+
+/// The accounts, records and access keys up to which they have a sum, and how many of them are read at once.
+const ACCOUNT_ROWS_MAX: usize = 100_000;
+const ACCOUNT_ROWS_STEP: usize = 100;
 
 /// The key of the hashes, and whether the sums lack versions.
 fn sum_key(txn: &Transaction<'_>) -> Result<(SumKey, bool), Stop> {
@@ -31,6 +37,16 @@ pub(in crate::query) fn get(view: &dyn View, query: GetDigest) -> Result<DigestA
     read(view, |txn| {
         let (key, is_summing) = sum_key(txn)?;
         let vector = encoding::vector_bytes(&progress::load(txn)?.progress.vector);
+        if name.name.is_empty() {
+            let sum = sum_of_accounts(txn, &key)?;
+            return Ok(DigestAnswer {
+                exists: sum.is_some(),
+                versions: sums::sum_bytes(Sum::default()),
+                settings: sums::sum_bytes(sum.unwrap_or_default()),
+                usage: None,
+                vector,
+            });
+        }
         let (Some(bucket), Some(shared)) = (names::find(txn, &name)?, buckets::read(txn, &name)?)
         else {
             return Ok(DigestAnswer {
@@ -51,6 +67,34 @@ pub(in crate::query) fn get(view: &dyn View, query: GetDigest) -> Result<DigestA
             vector,
         })
     })
+}
+
+/// Adds up the stamps of all accounts, records and access keys, unless they are too many for one query.
+fn sum_of_accounts(txn: &Transaction<'_>, key: &SumKey) -> Result<Option<Sum>, Stop> {
+    let mut sum = Sum::default();
+    let mut cursor = vec![AccountKey::PREFIX];
+    for _ in 0..ACCOUNT_ROWS_MAX / ACCOUNT_ROWS_STEP {
+        let found = super::names::after(txn, &cursor, ACCOUNT_ROWS_STEP)?;
+        if found.is_empty() {
+            return Ok(Some(sum));
+        }
+        for (encoded, name) in found {
+            let stamp = match name {
+                Some(Name::Account(id)) => accounts::account(txn, &id)?.map(|row| row.stamp),
+                Some(Name::Record(key)) => txn.get(&key)?.map(|row| row.stamp),
+                Some(Name::AccessKey(key)) => accounts::access_key(txn, &key)?
+                    .filter(|row| !row.account.is_empty())
+                    .map(|row| row.stamp),
+                _ => return Ok(Some(sum)),
+            };
+            if let Some(stamp) = stamp {
+                let row = Record::new(encoding::stamp(&stamp)?, Some(()));
+                sum.replace(key, &encoded, None, &row);
+            }
+            cursor = encoded;
+        }
+    }
+    Ok(None)
 }
 
 pub(in crate::query) fn scan(

@@ -13,7 +13,7 @@ use crate::apply::sites::{encoding, members, progress};
 use crate::apply::{ApplyError, Stop, Transaction};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::ChangeKey;
-use crate::keyspace::site::{ProgressKey, ShadowedKey};
+use crate::keyspace::site::{ProgressKey, RestrictionsKey, ShadowedKey};
 use crate::query::{QueryError, Rows};
 
 /// The buckets without a name that an answer lists.
@@ -59,6 +59,7 @@ pub(in crate::query) fn get(view: &dyn View) -> Result<SitesAnswer, QueryError> 
             conflicts: txn.counters().conflicts,
             shadowed: shadowed.collect(),
             content: String::new(),
+            restrictions: txn.get(&RestrictionsKey)?.unwrap_or_default().restrictions,
         })
     })
 }
