@@ -4,7 +4,9 @@ mod accounts;
 mod bookkeeping;
 mod histories;
 mod site;
+mod uniting;
 
+use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_SITES};
 use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
@@ -12,10 +14,12 @@ use cairn_wire::metadata::{
     PutObjectTags, PutQuota, Quota, Retention, RetentionMode, SharedVersion, Tag, Versioning,
 };
 
-use self::site::{PHOTOS, Site, assert_equal, begin_site, converge, joined, member, sites};
+use self::site::{
+    PHOTOS, Site, assert_equal, begin_site, converge, joined, joined_at, member, sites,
+};
 use super::*;
 use crate::keyspace::chunk::ChunkKey;
-use crate::keyspace::site::ProgressKey;
+use crate::keyspace::site::{ProgressKey, RestrictionsKey};
 use crate::testing::versions::put_versioning;
 
 fn set(site: &mut Site, bucket: &str, kind: u32, document: &str) -> Reply {

@@ -7,6 +7,7 @@ use cairn_wire::metadata::{
 
 use super::*;
 use crate::keyspace::encryption_key::EncryptionKeyKey;
+use crate::keyspace::site::HistoryKey;
 use crate::keyspace::user::{AccountKey, RecordKey};
 
 fn put_user(site: &mut Site, id: &str, access_key: &str) {
@@ -24,7 +25,7 @@ fn owner(site: &Site, access_key: &str) -> Option<String> {
     secrets::found(&site.state, access_key, true).map(|user| user.id)
 }
 
-fn put_record(site: &mut Site, document: &'static str) {
+pub(super) fn put_record(site: &mut Site, document: &str) -> Refusal {
     let revision = site
         .state
         .row(&AccountKey("alice".to_owned()))
@@ -33,14 +34,15 @@ fn put_record(site: &mut Site, document: &'static str) {
     let records = vec![AccountRecord {
         kind: 1,
         name: "anna".to_owned(),
-        document: document.into(),
+        document: document.to_owned().into(),
     }];
-    site.state.done(Command::ChangeAccount(ChangeAccount {
+    site.run(Command::ChangeAccount(ChangeAccount {
         account: "alice".to_owned(),
         revision,
         records,
         ..ChangeAccount::default()
-    }));
+    }))
+    .refusal()
 }
 
 fn change_key(site: &mut Site, change: KeyChange) -> Refusal {
@@ -69,10 +71,14 @@ fn kms_key(site: &Site) -> EncryptionKey {
 }
 
 #[test]
-fn an_account_that_two_sites_create_has_one_number_and_only_the_newer_access_key() {
+fn an_account_that_two_sites_create_with_different_keys_is_closed_until_it_is_added_again() {
     let mut all = joined::<2>();
     put_user(&mut all[0], "bob", "older-key");
     all[1].state.now_ms += 10;
+    put_user(&mut all[1], "bob", "newer-key");
+    converge(&mut all);
+    assert!(all.iter().all(|site| owner(site, "newer-key").is_none()));
+    assert!(all[0].state.row(&RestrictionsKey).is_some());
     put_user(&mut all[1], "bob", "newer-key");
     converge(&mut all);
     assert_equal(&all);
@@ -130,6 +136,62 @@ fn a_deleted_record_stays_deleted_also_after_a_comparison() {
         all.iter()
             .all(|site| site.state.rows_of::<RecordKey>().is_empty())
     );
+    assert_eq!(all[0].state.rows_of::<HistoryKey>(), []);
+}
+
+fn record(site: &Site) -> Bytes {
+    site.state.rows_of::<RecordKey>().remove(0).1.document
+}
+
+/// Returns sites of which the first has revoked a group, and the second has then renamed the user.
+fn with_conflict(levels: [u32; 2]) -> [Site; 2] {
+    let mut all = joined_at(levels);
+    put_record(&mut all[0], r#"{"groups":["admins"],"name":"old"}"#);
+    converge(&mut all);
+    put_record(&mut all[0], r#"{"name":"old"}"#);
+    all[1].state.now_ms += 10;
+    put_record(&mut all[1], r#"{"groups":["admins"],"name":"new"}"#);
+    assert_ne!(all[0].sum_of_accounts(), all[1].sum_of_accounts());
+    all
+}
+
+#[test]
+fn a_revocation_stays_also_if_the_conflict_is_older_than_the_upgrade() {
+    for levels in [
+        [FEATURE_LEVEL; 2],
+        [FEATURE_LEVEL, LEVEL_OF_SITES],
+        [LEVEL_OF_SITES; 2],
+    ] {
+        let mut all = with_conflict(levels);
+        all[0].upgrade();
+        converge(&mut all);
+        assert_equal(&all);
+        assert_eq!(record(&all[1]), r#"{"name":"new"}"#);
+    }
+}
+
+#[test]
+fn an_older_level_keeps_the_later_record_and_stores_no_history() {
+    let mut all = with_conflict([LEVEL_OF_SITES, FEATURE_LEVEL]);
+    converge(&mut all);
+    assert_equal(&all);
+    assert_eq!(record(&all[0]), r#"{"groups":["admins"],"name":"new"}"#);
+    assert_eq!(all[0].state.rows_of::<HistoryKey>(), []);
+}
+
+#[test]
+fn two_records_that_are_too_long_together_do_not_stop_the_exchange() {
+    let mut all = with_conflict([FEATURE_LEVEL; 2]);
+    for (site, name) in all.iter_mut().zip(["a", "b"]) {
+        let text = " ".repeat(limits::RECORD_LEN_MAX * 2 / 3);
+        put_record(
+            site,
+            &format!(r#"{{"policies":{{"inline":{{"{name}":"{text}"}}}}}}"#),
+        );
+    }
+    converge(&mut all);
+    assert_equal(&all);
+    assert!(all[0].state.row(&RestrictionsKey).is_some());
 }
 
 #[test]

@@ -131,7 +131,7 @@ fn deltas_are_shorter_than_their_limit() {
 fn rows_of_a_later_feature_level_wait_for_the_upgrade() {
     let [sender, mut receiver] = joined();
     let mut delta = receiver.ask(&sender, 10).delta.unwrap();
-    delta.head.as_mut().unwrap().level += 1;
+    delta.head.as_mut().unwrap().level = FEATURE_LEVEL + 1;
     assert!(receiver.merge(delta).detail.contains("must be upgraded"));
 }
 

@@ -19,6 +19,8 @@ enum Event {
     Hold,
     Retain,
     Set,
+    Record,
+    Upgrade,
     Create,
     DeleteBucket,
     Ask,
@@ -46,6 +48,10 @@ fn event() -> impl Strategy<Value = (Event, usize, usize)> {
         Hold,
         Retain,
         Set,
+        Set,
+        Record,
+        Record,
+        Upgrade,
         Create,
         DeleteBucket,
         DeleteBucket,
@@ -84,8 +90,14 @@ struct History {
 }
 
 impl History {
-    fn new() -> Self {
-        let mut all = joined();
+    fn new(are_old: [bool; 3]) -> Self {
+        let mut all = joined_at(are_old.map(|is_old| {
+            if is_old {
+                LEVEL_OF_SITES
+            } else {
+                FEATURE_LEVEL
+            }
+        }));
         enable_lock(&mut all[0], PHOTOS);
         converge(&mut all);
         Self {
@@ -141,6 +153,13 @@ impl History {
             Event::Mark => self
                 .written
                 .extend(site.mark(bucket, key).deleted.pop().map(|one| one.version)),
+            Event::Record if pick.is_multiple_of(5) => drop(accounts::put_record(site, "")),
+            Event::Record => drop(accounts::put_record(
+                site,
+                &format!(r#"{{"groups":["{}"],"name":"{key}"}}"#, pick % 3),
+            )),
+            Event::Upgrade => site.upgrade(),
+            Event::Set if pick % 5 < 2 => drop(uniting::publish(site, bucket, key)),
             Event::Set => drop(set(site, bucket, 1 + pick as u32 % 3, &pick.to_string())),
             Event::Create => drop(create(site, bucket, !pick.is_multiple_of(3))),
             Event::DeleteBucket => drop(delete_bucket(site, bucket)),
@@ -242,8 +261,8 @@ proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn state_machines_end_with_equal_and_consistent_rows(events in vec(event(), 1..120)) {
-        let mut history = History::new();
+    fn state_machines_end_with_equal_and_consistent_rows(events in vec(event(), 1..120), are_old: [bool; 3]) {
+        let mut history = History::new(are_old);
         for (event, at, pick) in events {
             history.happen(event, at, pick);
         }

@@ -1,6 +1,6 @@
 //! Several state machines, and what their gateways would do between them.
 
-use cairn_model::format_version::LEVEL_OF_SITES;
+use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
@@ -15,7 +15,8 @@ use crate::keyspace::bucket::{BucketKey, BucketNameKey, BucketSettingKey, Bucket
 use crate::keyspace::cluster::{ClusterKey, CountersKey};
 use crate::keyspace::object::{ObjectKey, ObjectRow};
 use crate::keyspace::partition::PartitionKey;
-use crate::keyspace::site::{PurgeKey, SharedBucketKey, TombstoneKey};
+use crate::keyspace::site::{FormerBucketKey, PurgeKey, SharedBucketKey, TombstoneKey};
+use crate::keyspace::user::RecordKey;
 use crate::keyspace::version::VersionKey;
 use crate::testing::begin;
 use crate::testing::versions::put_versioning;
@@ -67,9 +68,14 @@ pub(super) fn begin_site(own: u32, sponsor: u32) -> Command {
 /// Returns sites that are in step. The first one has brought the bucket `photos`, with the null version `old` from before
 /// feature level 8.
 pub(super) fn joined<const N: usize>() -> [Site; N] {
+    joined_at([FEATURE_LEVEL; N])
+}
+
+/// Like [`joined`], with the feature level of each site.
+pub(super) fn joined_at<const N: usize>(levels: [u32; N]) -> [Site; N] {
     let mut state = State::with_bucket();
     state.done(put_inline("old", b"before"));
-    let mut first = Site::of(state, 1);
+    let mut first = Site::at_level(state, 1, levels[0]);
     first.state.done(secrets::seal(&["alice-key"], true));
     first
         .state
@@ -78,7 +84,7 @@ pub(super) fn joined<const N: usize>() -> [Site; N] {
     first.state.done(begin_site(1, 0));
     let mut all = vec![first];
     for number in 2..=N as u32 {
-        let mut site = Site::empty(number);
+        let mut site = Site::at_level(empty_state(), number, levels[number as usize - 1]);
         all[0].state.done(sites(Change::Add(member(number))));
         site.state.done(begin_site(number, 1));
         all.push(site);
@@ -115,6 +121,11 @@ pub(super) fn assert_equal(all: &[Site]) -> Contents {
     let contents = all[0].contents();
     for site in all {
         assert_eq!(site.contents(), contents);
+        assert_eq!(
+            site.state.rows_of::<RecordKey>(),
+            all[0].state.rows_of::<RecordKey>()
+        );
+        assert_eq!(site.sum_of_accounts(), all[0].sum_of_accounts());
         audit::check(&site.state);
         site.check_sums();
         assert_eq!(site.tombstones(), 0);
@@ -122,36 +133,51 @@ pub(super) fn assert_equal(all: &[Site]) -> Contents {
     contents
 }
 
+fn empty_state() -> State {
+    let mut state = State {
+        now_ms: 1_000_000,
+        ..State::default()
+    };
+    state.done(init());
+    state
+}
+
 impl Site {
     /// A cluster without accounts. Its site number is `number`.
     pub(super) fn empty(number: u32) -> Self {
-        let mut state = State {
-            now_ms: 1_000_000,
-            ..State::default()
-        };
-        state.done(init());
-        Self::of(state, number)
+        Self::of(empty_state(), number)
     }
 
-    /// Raises a cluster to the level of sites, with a site number.
-    pub(super) fn of(mut state: State, site: u32) -> Self {
-        let (level, last_session) = (LEVEL_OF_SITES, 0);
-        state.done(Command::RaiseLevel(RaiseLevel {
-            level,
-            last_session,
-            site,
-        }));
-        state.done(secrets::use_key(1));
+    /// Raises a cluster to the highest level, with a site number.
+    pub(super) fn of(state: State, site: u32) -> Self {
+        Self::at_level(state, site, FEATURE_LEVEL)
+    }
+
+    fn at_level(state: State, number: u32, level: u32) -> Self {
         let mut site = Self { state, session: 0 };
+        site.raise(level, number);
+        site.state.done(secrets::use_key(1));
         site.begin_session();
         site
+    }
+
+    pub(super) fn upgrade(&mut self) {
+        self.raise(FEATURE_LEVEL, self.progress().member);
+    }
+
+    fn raise(&mut self, level: u32, site: u32) {
+        self.state.done(Command::RaiseLevel(RaiseLevel {
+            level,
+            last_session: self.session,
+            site,
+        }));
     }
 
     fn begin_session(&mut self) {
         let Command::BeginSession(session) = begin() else {
             unreachable!()
         };
-        let level = LEVEL_OF_SITES;
+        let level = FEATURE_LEVEL;
         self.session = self
             .state
             .done(Command::BeginSession(BeginSession { level, ..session }))
@@ -366,10 +392,18 @@ impl Site {
         }
     }
 
+    pub(super) fn sum_of_accounts(&self) -> Bytes {
+        match self.state.answer(Asked::GetDigest(GetDigest::default())) {
+            Kind::Digest(digest) if digest.exists => digest.settings,
+            other => panic!("{other:?}"),
+        }
+    }
+
     pub(super) fn tombstones(&self) -> usize {
         let buckets = self.state.rows_of::<SharedBucketKey>().into_iter();
         let buckets = buckets.filter(|(_, row)| row.bucket.as_ref().unwrap().deleted);
         buckets.count()
+            + self.state.rows_of::<FormerBucketKey>().len()
             + self.state.rows_of::<TombstoneKey>().len()
             + self.state.rows_of::<PurgeKey>().len()
             + self.state.row(&CountersKey).unwrap().tombstones as usize
