@@ -435,6 +435,29 @@ tests:
               description: "The automatic repair has not made them equal. `cairn site compare` lists the differences, and `--repair` mends them."
       - {eval_time: 35m, alertname: CairnSitesDiffer, exp_alerts: []}
 
+  - name: accounts differ, and a merge restricts access
+    interval: 1m
+    input_series:
+      - {series: 'cairn_site_accounts_differ{job="cairn",instance="gateway1",site="west"}', values: 1x30}
+      - {series: 'cairn_site_restrictions{job="cairn",instance="gateway1"}', values: 1x15 2x15}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: CairnSiteAccountsDiffer, exp_alerts: []}
+      - eval_time: 20m
+        alertname: CairnSiteAccountsDiffer
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, site: west}
+            exp_annotations:
+              summary: Accounts differ between this site and west.
+              description: Compare the users, policies and access keys of both sites, and make the missing change again.
+      - {eval_time: 14m, alertname: CairnSiteMergeRestricted, exp_alerts: []}
+      - eval_time: 20m
+        alertname: CairnSiteMergeRestricted
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn}
+            exp_annotations:
+              summary: Conflicting changes of two sites have restricted access.
+              description: "`cairn site list` names the buckets, policies, names and accounts."
+
   - name: the clock of one site is ahead, and that of another is behind
     interval: 1m
     input_series:

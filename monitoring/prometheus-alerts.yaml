@@ -271,6 +271,21 @@ groups:
           summary: Buckets differ between this site and {{ $labels.site }}.
           description: "The automatic repair has not made them equal. `cairn site compare` lists the differences, and `--repair` mends them."
 
+      - alert: CairnSiteAccountsDiffer
+        expr: max by (job, site) (cairn_site_accounts_differ) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Accounts differ between this site and {{ $labels.site }}.
+          description: Compare the users, policies and access keys of both sites, and make the missing change again.
+
+      - alert: CairnSiteMergeRestricted
+        expr: max by (job) (cairn_site_restrictions) > max by (job) (min_over_time(cairn_site_restrictions[1d]))
+        labels: {severity: warning}
+        annotations:
+          summary: Conflicting changes of two sites have restricted access.
+          description: "`cairn site list` names the buckets, policies, names and accounts."
+
       - alert: CairnSiteClockOffset
         expr: max by (job, site) (abs(cairn_site_clock_offset_milliseconds)) / 1000 > 30
         for: 5m

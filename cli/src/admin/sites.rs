@@ -146,6 +146,10 @@ fn show(report: &Report) {
             report.undecided_conflicts
         ));
     }
+    for restriction in &report.restrictions {
+        let message = printable(&restriction.message);
+        console::notice(format_args!("{}: {message}", restriction.time));
+    }
     for bucket in &report.shadowed_buckets {
         let (name, owner) = (&bucket.name, printable(&bucket.owner));
         console::notice(format_args!(
@@ -169,6 +173,9 @@ fn line_of(peer: &PeerReport) -> String {
     };
     if peer.different_buckets > 0 {
         state = format!("{state}; buckets that differ: {}", peer.different_buckets);
+    }
+    if peer.accounts_differ {
+        state.push_str("; accounts differ");
     }
     if peer.repairing {
         state.push_str("; repairing");

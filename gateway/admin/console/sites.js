@@ -53,6 +53,7 @@ const PEERS = [
 ]
 
 const SHADOWED = [['Bucket', (bucket) => bucket.name, 'name'], ['Owner', (bucket) => bucket.owner, 'wrap']]
+const RESTRICTED = [['Time', (one) => moment(one.time), 'number'], ['What has happened', (one) => one.message, 'wrap']]
 
 const part = (title, ...content) => h('section', { class: 'stack tight' }, h('h2', {}, title), content)
 
@@ -68,6 +69,7 @@ const ofSite = (report) => [
   report.shadowed_buckets.length > 0 && part('Shadowed buckets',
     h('p', { class: 'note warn' }, 'Clients cannot reach these buckets of other sites here, because a bucket of another owner has their name. Delete one bucket of each name.'),
     table('Shadowed buckets', SHADOWED, report.shadowed_buckets)),
+  report.restrictions?.length > 0 && part('Restricted by merges', table('Restricted by merges', RESTRICTED, report.restrictions)),
   part('Bandwidth', h('p', { class: 'quiet' }, 'The bytes per second that this site receives at most from all others.'), limits(report.bandwidth)),
 ]
 

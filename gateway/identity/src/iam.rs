@@ -25,6 +25,7 @@ mod keys;
 mod length;
 mod managed;
 mod names;
+mod namesakes;
 mod policies;
 mod request;
 mod roles;

@@ -1,4 +1,4 @@
-//! Compares the sums of all buckets with those of a peer regularly, and has differences repaired.
+//! Compares the sums of all buckets and of the accounts with those of a peer regularly, and has differences repaired.
 //!
 //! Sums also differ while changes are on their way. A gap counts only if it is still the same when both sites have all that
 //! either of them had when it was first seen.
@@ -17,6 +17,12 @@ use crate::line::PeerLine;
 use crate::position::vector;
 use crate::puller::OwnedBucket;
 use crate::{State, orders, repair, tuning};
+
+/// The name under which sites ask each other for the sum of all accounts.
+const ACCOUNTS: OwnedBucket = OwnedBucket {
+    name: String::new(),
+    owner: String::new(),
+};
 
 /// The digests of a bucket at two sites.
 pub(crate) struct DigestPair {
@@ -139,7 +145,7 @@ impl Auditor {
         Ok(())
     }
 
-    /// Compares all buckets of this site, and returns how many certainly differ. The peer finds those that only it has.
+    /// Compares the accounts and all buckets of this site, and returns how many certainly differ. The peer finds those that only it has.
     async fn look(&mut self, line: &PeerLine) -> Result<u64, ExchangeFault> {
         let service = line.service();
         let mut suspects = BTreeMap::new();
@@ -164,6 +170,14 @@ impl Auditor {
                 break;
             }
         }
+        // Older releases, and sites with very many users, have no such sum.
+        let digests = line.digests(&ACCOUNTS).await?;
+        if digests.here.exists
+            && digests.there.exists
+            && let Some(suspect) = judge(self.suspects.get(&ACCOUNTS), &digests)
+        {
+            suspects.insert(ACCOUNTS, suspect);
+        }
         let is_first_sight = self.suspects.is_empty() && !suspects.is_empty();
         self.suspects = suspects;
         if is_first_sight {
@@ -171,8 +185,14 @@ impl Auditor {
             return Ok(0);
         }
         self.next_look = service.clock.monotonic() + tuning::AUDIT_EVERY;
-        let buckets = self.suspects.values().filter(|one| one.is_certain).count() as u64;
-        if buckets == 0 {
+        let certain = self.suspects.values().filter(|one| one.is_certain).count() as u64;
+        let accounts_differ = self
+            .suspects
+            .get(&ACCOUNTS)
+            .is_some_and(|one| one.is_certain);
+        lock(&line.state).accounts_differ = accounts_differ;
+        let buckets = certain - u64::from(accounts_differ);
+        if certain == 0 {
             self.repair_pause = Duration::ZERO;
         }
         let before = std::mem::replace(&mut lock(&line.state).different_buckets, buckets);
@@ -183,7 +203,7 @@ impl Auditor {
                 "buckets differ from those of another site"
             );
         }
-        Ok(buckets)
+        Ok(certain)
     }
 }
 

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use cairn_data::session::Entered;
 use cairn_model::limits;
+use cairn_sites::settings::{CREATION, GUARDED};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::site_delta::Extent;
-use cairn_wire::metadata::{MergeDelta, SharedBucket, SharedRow, SiteDelta, SiteHead};
+use cairn_wire::metadata::{BucketPart, MergeDelta, SharedBucket, SharedRow, SiteDelta, SiteHead};
 use prost::Message as _;
 
 use crate::error::ExchangeFault;
@@ -60,23 +61,26 @@ fn split(head: &SiteHead, rows: Vec<Row>, extent: Option<Extent>) -> Vec<SiteDel
     all
 }
 
-/// Splits a bucket that is too long for an entry into one row for each setting. Merging all of them has the same result.
+/// Splits a bucket that is too long for an entry. The settings for which conflicts matter stay together, and each other
+/// one gets a row. Of the former only the lifecycle rules can be long.
 fn pieces(row: Row) -> Vec<Row> {
-    match row {
-        Row::Bucket(mut bucket) if bucket.encoded_len() > tuning::ENTRY_ROWS_LEN => {
-            let mut settings = std::mem::take(&mut bucket.settings);
-            // The short ones include what the bucket was created with, and its object lock.
-            settings.sort_by_key(|setting| setting.document.len());
-            let piece = |setting| {
-                Row::Bucket(SharedBucket {
-                    settings: vec![setting],
-                    ..bucket.clone()
-                })
-            };
-            settings.into_iter().map(piece).collect()
-        }
-        other => vec![other],
+    let Row::Bucket(bucket) = &row else {
+        return vec![row];
+    };
+    if bucket.encoded_len() <= tuning::ENTRY_ROWS_LEN {
+        return vec![row];
     }
+    let (guarded, others): (Vec<_>, Vec<_>) = bucket.settings.iter().cloned().partition(|one| {
+        GUARDED.contains(&one.kind) || [CREATION, BucketPart::ObjectLock as u32].contains(&one.kind)
+    });
+    let piece = |settings| {
+        Row::Bucket(SharedBucket {
+            settings,
+            ..bucket.clone()
+        })
+    };
+    let others = others.into_iter().map(|setting| vec![setting]);
+    std::iter::once(guarded).chain(others).map(piece).collect()
 }
 
 #[cfg(test)]
@@ -94,7 +98,7 @@ mod tests {
             ..SharedSetting::default()
         };
         let bucket = SharedBucket {
-            settings: (1..=5).map(setting).collect(),
+            settings: [1, 7, 8, 10, 12].map(setting).into(),
             ..SharedBucket::default()
         };
         let head = SiteHead {

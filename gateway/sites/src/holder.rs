@@ -14,7 +14,7 @@ use crate::error::ExchangeFault;
 use crate::line::{LineState, PeerLine, SharedLines};
 use crate::members::SiteMembers;
 use crate::secrets::SiteKeys;
-use crate::{Bandwidth, Exchange, audit, conflicts, documents, puller, tuning};
+use crate::{Bandwidth, Exchange, audit, conflicts, documents, namesakes, puller, tuning};
 
 /// The work of the gateway that pulls. It ends when this is dropped.
 struct Holder {
@@ -96,6 +96,7 @@ impl Holder {
     fn new(exchange: &Arc<Exchange>, keys: SiteKeys) -> Self {
         let mut tasks = JoinSet::new();
         tasks.spawn(conflicts::run(Arc::clone(exchange)));
+        tasks.spawn(namesakes::run(Arc::clone(exchange)));
         Self {
             all: Arc::new(SharedLines::new(Arc::clone(exchange), keys)),
             lines: BTreeMap::new(),

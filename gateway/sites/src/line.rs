@@ -82,6 +82,7 @@ pub(crate) struct LineState {
     pub(crate) is_removed: bool,
     pub(crate) different_options: Vec<String>,
     pub(crate) different_buckets: u64,
+    pub(crate) accounts_differ: bool,
     /// The last own order and the last one of the peer that this site has carried out.
     pub(crate) repaired_own: u64,
     pub(crate) repaired_asked: u64,

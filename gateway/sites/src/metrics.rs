@@ -13,7 +13,12 @@ struct Series<T> {
     value: fn(&T) -> Option<i64>,
 }
 
-const OF_SITE: [Series<Report>; 4] = [
+const OF_SITE: [Series<Report>; 5] = [
+    Series {
+        name: "cairn_site_restrictions",
+        help: "Buckets, policies, names and accounts that merges have restricted in the last week.",
+        value: |site| site.restrictions.len().try_into().ok(),
+    },
     Series {
         name: "cairn_site_catching_up",
         help: "1 while this site accepts no writes, because it is joining or was restored.",
@@ -36,7 +41,12 @@ const OF_SITE: [Series<Report>; 4] = [
     },
 ];
 
-const OF_PEERS: [Series<PeerReport>; 7] = [
+const OF_PEERS: [Series<PeerReport>; 8] = [
+    Series {
+        name: "cairn_site_accounts_differ",
+        help: "1 if accounts, users, policies or access keys differ from those of the other site.",
+        value: |peer| Some(peer.accounts_differ.into()),
+    },
     Series {
         name: "cairn_site_different_buckets",
         help: "Buckets that differ from those of the other site, apart from changes on their way.",

@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::line::LineState;
 use crate::members::{self, SiteMembers};
-use crate::{Bandwidth, Exchange, SiteError, documents, orders, tuning};
+use crate::{
+    Bandwidth, Exchange, MergeRestriction, SiteError, documents, orders, restrictions, tuning,
+};
 
 /// The sites as one of them sees them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -24,6 +26,9 @@ pub struct Report {
     pub undecided_conflicts: u64,
     /// Buckets of other sites that clients cannot reach here, because a bucket of another owner has their name.
     pub shadowed_buckets: Vec<ShadowedBucket>,
+    /// What merges at this site have made stricter in the last week, oldest first.
+    #[serde(default)]
+    pub restrictions: Vec<MergeRestriction>,
     /// The limits for what this site receives.
     pub bandwidth: Bandwidth,
 }
@@ -87,6 +92,9 @@ pub struct PeerReport {
     /// The buckets that differed at the last comparison of the sums, apart from changes on their way.
     #[serde(default)]
     pub different_buckets: u64,
+    /// Whether accounts, their records or access keys differ, apart from changes on their way.
+    #[serde(default)]
+    pub accounts_differ: bool,
     /// Whether a repair that this site has ordered is unfinished.
     #[serde(default)]
     pub repairing: bool,
@@ -150,6 +158,7 @@ fn peer_report(
         problem,
         different_options: line.different_options,
         different_buckets: line.different_buckets,
+        accounts_differ: line.accounts_differ,
         repairing,
     }
 }
@@ -195,6 +204,7 @@ impl Exchange {
             tombstones: members.answer.tombstones,
             undecided_conflicts: documents::read(service, documents::UNDECIDED).await?,
             shadowed_buckets,
+            restrictions: restrictions::recent(&members.answer.restrictions, service.clock.wall()),
             bandwidth,
         })
     }

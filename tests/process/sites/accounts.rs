@@ -2,8 +2,8 @@ use cairn_compat_suite::Call;
 use cairn_tests::server::Server;
 use cairn_tests::tools::must_run;
 
-use super::pair::{Pair, Place, wait_until};
-use crate::replication::bucket::{BUCKET, send};
+use super::pair::{Pair, Place, report, wait_until};
+use crate::replication::bucket::{BUCKET, must, send};
 
 /// Runs `cairn admin` for the account of the root user.
 fn admin(server: &Server<'_>, command: &str) -> String {
@@ -111,4 +111,88 @@ fn a_user_works_without_a_group_and_a_policy_that_another_site_has_deleted() {
     admin(&pair.east, "group remove empty");
     admin(&pair.east, "user remove reader");
     key.must_get(&pair, 403);
+}
+
+#[test]
+fn no_later_change_at_another_site_undoes_a_revocation() {
+    let places = Place::two();
+    let pair = Pair::joined(&places);
+    let key = add_reader(&pair);
+    let removed = AccessKey::printed(&admin(&pair.east, "user add removed"));
+    admin(&pair.east, "group add sales");
+    pair.settle();
+    pair.set_cut(true);
+    admin(
+        &pair.east,
+        "policy detach AmazonS3ReadOnlyAccess --user reader",
+    );
+    admin(&pair.east, "user remove removed");
+    admin(&pair.west, "group join sales reader");
+    admin(
+        &pair.west,
+        "policy attach AmazonS3ReadOnlyAccess --user removed",
+    );
+    let added = AccessKey::printed(&admin(&pair.west, "key add --user removed"));
+    pair.set_cut(false);
+    pair.settle();
+    for key in [&key, &removed, &added] {
+        key.must_get(&pair, 403);
+    }
+    admin(
+        &pair.east,
+        "policy attach AmazonS3ReadOnlyAccess --group sales",
+    );
+    key.must_get(&pair, 200);
+}
+
+#[test]
+fn the_later_of_two_users_with_one_name_is_renamed_and_reported() {
+    let places = Place::two();
+    let pair = Pair::joined(&places);
+    pair.set_cut(true);
+    let first = add_reader(&pair);
+    let second = AccessKey::printed(&admin(&pair.west, "user add reader"));
+    pair.set_cut(false);
+    wait_until("the renaming is reported", || {
+        !report(pair.here()).restrictions.is_empty()
+    });
+    let renamed = report(pair.here()).restrictions.remove(0).name;
+    first.must_get(&pair, 200);
+    second.must_get(&pair, 403);
+    for server in [&pair.east, &pair.west] {
+        assert!(admin(server, "key list --user reader").contains(&first.id));
+        assert!(admin(server, &format!("key list --user {renamed}")).contains(&second.id));
+    }
+}
+
+#[test]
+fn private_objects_stay_private_when_their_bucket_is_united_with_a_public_one() {
+    let places = Place::two();
+    let pair = Pair::joined(&places);
+    let stranger = AccessKey::printed(&admin(&pair.east, "user add stranger"));
+    let policy = r#"{"Statement":{"Effect":"Allow","Principal":"*","Action":"s3:ListBucket","Resource":"arn:aws:s3:::photos"}}"#;
+    let publish = Call::new("PUT", BUCKET).query("policy", "").body(policy);
+    pair.settle();
+    pair.set_cut(true);
+    must(
+        pair.there(),
+        &Call::new("PUT", &format!("{BUCKET}/private")),
+    );
+    must(pair.here(), &Call::new("DELETE", BUCKET));
+    must(pair.here(), &Call::new("PUT", BUCKET));
+    must(pair.here(), &publish);
+    pair.set_cut(false);
+    pair.settle();
+    pair.assert_equal();
+    stranger.must_get(&pair, 403);
+    must(
+        pair.here(),
+        &Call::new("GET", BUCKET).query("object-lock", ""),
+    );
+    let reports = [pair.here(), pair.there()]
+        .map(|client| report(client).restrictions)
+        .concat();
+    assert!(reports[0].message.contains("policy"));
+    must(pair.here(), &publish);
+    stranger.must_get(&pair, 200);
 }

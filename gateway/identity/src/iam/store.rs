@@ -34,6 +34,8 @@ pub(crate) struct Known {
     pub(crate) directory: Directory,
     /// The length of the stored documents.
     length: usize,
+    /// Whether two records may have one name, because they come from different sites.
+    has_namesakes: bool,
 }
 
 /// What a query for the identity of a user has found.
@@ -137,7 +139,14 @@ impl Identities {
         }
         let mut turn = None;
         for _ in 0..tuning::ACCOUNT_TRIES {
-            let known = self.account(id).await?;
+            let mut known = self.account(id).await?;
+            if known.as_ref().is_some_and(|known| known.has_namesakes) {
+                // A site that accepts no writes must still answer reads.
+                if let Err(error) = Box::pin(self.rename_namesakes(id)).await {
+                    tracing::warn!(account = id, ?error, "two records still have one name");
+                }
+                known = self.account(id).await?;
+            }
             let known = known.ok_or_else(|| IamError::missing("account", id))?;
             let known = self.with_stored_keys(id, known).await?;
             self.authorize_iam(origin, account, &asked, &known.directory)?;
@@ -166,6 +175,27 @@ impl Identities {
             }
         }
         Err(S3Error::new(Code::OperationAborted).into())
+    }
+
+    /// Renames the users, groups, roles and policies of an account whose name another site has given to another one.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn rename_namesakes(&self, account: &str) -> Result<(), IamError> {
+        while let Some(known) = self.account(account).await?
+            && known.has_namesakes
+        {
+            let mut changed = known.directory.clone();
+            changed.rename_namesake();
+            let records = changed.changes_since(&known.directory);
+            let records = records.map_err(|error| unreadable("a changed record", &error))?;
+            if records.is_empty() {
+                break;
+            }
+            self.store_changes(account, &known, changed, records)
+                .await?;
+        }
+        Ok(())
     }
 
     /// Returns the other account whose root user a request is about. An administrator of policies names such a user
@@ -242,7 +272,7 @@ impl Identities {
         Ok(Arc::new(Known {
             revision: known.revision.clone(),
             directory,
-            length: known.length,
+            ..*known
         }))
     }
 
@@ -303,6 +333,7 @@ impl Identities {
         }
         Ok(Some(Known {
             revision: revision.unwrap_or_default(),
+            has_namesakes: directory.clone().rename_namesake(),
             directory,
             length,
         }))
@@ -352,6 +383,7 @@ impl Identities {
         };
         let known = Known {
             revision: reply.version,
+            has_namesakes: known.has_namesakes && changed.clone().rename_namesake(),
             directory: changed,
             length,
         };

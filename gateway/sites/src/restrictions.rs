@@ -1,0 +1,80 @@
+//! Tells operators what merges have made stricter, and what to do about it.
+
+use cairn_objects::Timestamp;
+use cairn_objects::settings::Kind;
+use cairn_wire::metadata::{RestrictionKind, SiteRestriction};
+use serde::{Deserialize, Serialize};
+
+/// How long a restriction is reported: a week.
+const REPORTED_MS: u64 = 7 * 24 * 3_600_000;
+
+/// Something that a merge at this site has made stricter than a client had left it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct MergeRestriction {
+    /// When it happened.
+    pub time: String,
+    /// The account.
+    pub account: String,
+    /// The bucket, user, group, role or policy. It is empty if the account itself is meant.
+    pub name: String,
+    /// What has happened, and what an operator can do.
+    pub message: String,
+}
+
+/// Describes the restrictions that are recent enough.
+pub(crate) fn recent(rows: &[SiteRestriction], now_ms: u64) -> Vec<MergeRestriction> {
+    let describe = |row: &SiteRestriction| MergeRestriction {
+        time: Timestamp::from_millis(row.time_ms).to_iso8601(),
+        account: row.account.clone(),
+        name: row.name.clone(),
+        message: message(row),
+    };
+    let is_recent = |row: &&SiteRestriction| now_ms.saturating_sub(row.time_ms) < REPORTED_MS;
+    rows.iter().filter(is_recent).map(describe).collect()
+}
+
+fn message(row: &SiteRestriction) -> String {
+    let SiteRestriction { account, name, .. } = row;
+    match row.kind() {
+        RestrictionKind::Bucket => {
+            let settings: Vec<_> = row.settings.iter().copied().map(setting_name).collect();
+            format!(
+                "The bucket {name} of {account} had different settings at two sites, and has got the stricter ones. Check its objects, and set these again: {}.",
+                settings.join(", ")
+            )
+        }
+        RestrictionKind::Policy => format!(
+            "Two sites have changed the permissions of {name} in the account {account}. Only what both allow is allowed. Set them again."
+        ),
+        RestrictionKind::Renamed => format!(
+            "Two sites have used one name in the account {account}. One of the two is now called {name}. Rename or delete it."
+        ),
+        RestrictionKind::Closed => format!(
+            "Two sites have created the account {account} with different access keys, so it was closed. Adding it again opens the buckets and users of both."
+        ),
+    }
+}
+
+/// Object Lock is the only reported setting that is no [`Kind`].
+fn setting_name(number: u32) -> &'static str {
+    let kind = Kind::ALL.iter().find(|kind| kind.number() == number);
+    kind.map_or("object-lock", |kind| kind.parameter())
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_sites::settings::GUARDED;
+
+    use super::*;
+
+    #[test]
+    fn a_restriction_names_its_settings_for_a_week() {
+        let rows = [SiteRestriction {
+            settings: GUARDED.into(),
+            ..SiteRestriction::default()
+        }];
+        let names = "ownershipControls, publicAccessBlock, policy, acl, encryption, lifecycle.";
+        assert!(recent(&rows, REPORTED_MS - 1)[0].message.ends_with(names));
+        assert!(recent(&rows, REPORTED_MS).is_empty());
+    }
+}
