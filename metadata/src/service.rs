@@ -278,7 +278,13 @@ impl Metadata {
 
     /// Reads the rows of these chunks with a linearizable read.
     pub(crate) async fn chunks(&self, chunks: Vec<ChunkKey>) -> Result<Vec<Chunk>, MetadataError> {
-        match self.ask(Asked::GetChunks(GetChunks { chunks })).await? {
+        match self
+            .ask(Asked::GetChunks(GetChunks {
+                chunks,
+                ..GetChunks::default()
+            }))
+            .await?
+        {
             Kind::Chunks(rows) => Ok(rows.chunks),
             _ => Err(UNEXPECTED_ANSWER),
         }

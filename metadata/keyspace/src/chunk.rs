@@ -60,6 +60,21 @@ pub struct ChunkRow {
     /// The chunk belongs to encrypted bodies only, so the chunk API does not show it.
     #[prost(bool, tag = "11")]
     pub encrypted: bool,
+    /// How many of the references are leases that count towards the quota.
+    #[prost(uint64, tag = "12")]
+    pub leases: u64,
+}
+
+impl ChunkRow {
+    /// What the chunk adds to the leased bytes of its account. A chunk of an object counts with that object instead.
+    #[must_use]
+    pub fn leased_bytes(&self) -> u64 {
+        if self.leases > 0 && self.leases == self.refs {
+            self.length.into()
+        } else {
+            0
+        }
+    }
 }
 
 impl KeyKind for ChunkKey {

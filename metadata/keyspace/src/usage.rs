@@ -44,6 +44,9 @@ pub struct UsageRow {
     /// A vector that covers the stamps of all versions that the bucket has got at a site since feature level 13.
     #[prost(bytes = "bytes", tag = "8")]
     pub stamps: Bytes,
+    /// The length of the chunks that only leases keep. Only accounts have this, from feature level 13 on.
+    #[prost(uint64, tag = "9")]
+    pub leased_bytes: u64,
 }
 
 impl UsageRow {

@@ -339,7 +339,10 @@ impl ReleaseSlots {
         let chunks = chunks.collect();
         match self
             .metadata
-            .ask(Asked::GetChunks(GetChunks { chunks }))
+            .ask(Asked::GetChunks(GetChunks {
+                chunks,
+                ..GetChunks::default()
+            }))
             .await?
         {
             Kind::Chunks(rows) => Ok(rows.chunks),

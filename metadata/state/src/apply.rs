@@ -355,6 +355,7 @@ fn carry_out(
         Command::AdoptStaged(command) => adoptions::adopt(txn, context, &command),
         Command::MarkSuspect(command) => chunks::mark_suspect(txn, &command),
         Command::PutLeases(command) => leases::put(txn, context, command),
+        Command::EndLeases(command) => leases::end(txn, &command),
         Command::ExpireLeases(_) => leases::expire(txn, context),
         Command::BumpGeneration(command) => generation::bump(txn, context, &command),
         Command::RecordMissing(command) => missing::record(txn, context, &command),

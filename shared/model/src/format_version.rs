@@ -21,7 +21,8 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// changed attributes, complete change records, random account numbers. Level 9: replication of buckets. Level 10: sites.
 /// Level 11: replies with the position of their change, and receipts. Level 12: the index of chunks by incarnation, the
 /// totals of partitions, releases of moved slots, the sizes of disks, and repair without an operator. Level 13: sites
-/// merge accounts part by part, and give united buckets the stricter settings.
+/// merge accounts part by part, and give united buckets the stricter settings; leases count towards quotas, and can have
+/// a target.
 ///
 /// All levels up to 13 have been released, so whatever changes the outcome of their entries needs a new level.
 pub const FEATURE_LEVEL: u32 = 13;
@@ -64,6 +65,9 @@ pub const LEVEL_OF_GROWTH: u32 = 12;
 /// From this level on, no merge between sites grants access: accounts, their records and access keys have histories, and
 /// conflicting settings of buckets are replaced by stricter ones.
 pub const LEVEL_OF_SAFE_MERGES: u32 = 13;
+/// From this level on, chunks that only leases keep count towards the quota of their account, and a lease can belong to one
+/// user and one object.
+pub const LEVEL_OF_TARGET_LEASES: u32 = 13;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].

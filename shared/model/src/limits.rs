@@ -161,6 +161,8 @@ pub const MARK_NAMED_MAX: usize = 1_024;
 pub const LEASE_MS: u64 = 7 * 24 * 3_600 * 1_000;
 /// Leases that one entry creates, renews or ends.
 pub const LEASES_PER_ENTRY: usize = 512;
+/// The chunks of a base version among which one request of the chunk API searches.
+pub const CAS_BASE_CHUNKS_MAX: usize = 100_000;
 /// Hashes per `/cas/missing` request.
 pub const CAS_MISSING_MAX: usize = 1_000;
 /// Maximum body of a `/cas/missing` request.

@@ -109,6 +109,7 @@ commands! {
     CountUsage           6  Deletes  Leader   Bucket
     TrimChanges          6  Deletes  Leader   Bucket
     PutLeases            0  Rows     Gateway  Bucket
+    EndLeases            13 Deletes  Gateway  Bucket
     ExpireLeases         0  Deletes  Leader   Bucket
     PutAnnotation        7  Contents Gateway  Bucket
     DeleteAnnotation     7  Deletes  Gateway  Bucket

@@ -99,7 +99,10 @@ impl DiskTruth {
 
 fn live_row(view: &dyn View, shard: &ShardFound) -> Option<Chunk> {
     let chunks = vec![ChunkKey::from(shard.chunk)];
-    let query = Some(Asked::GetChunks(GetChunks { chunks }));
+    let query = Some(Asked::GetChunks(GetChunks {
+        chunks,
+        ..GetChunks::default()
+    }));
     let answer = query::answer(view, Query { query }).ok();
     let Some(Kind::Chunks(rows)) = answer.and_then(|answer| answer.answer) else {
         return None;

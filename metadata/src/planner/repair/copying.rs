@@ -228,7 +228,10 @@ impl Repair {
             domain: seen.domain,
             sha256: seen.sha256.clone(),
         };
-        let asked = GetChunks { chunks: vec![key] };
+        let asked = GetChunks {
+            chunks: vec![key],
+            ..GetChunks::default()
+        };
         let Kind::Chunks(rows) = self.metadata.ask(Asked::GetChunks(asked)).await? else {
             return Err(UNEXPECTED_ANSWER);
         };

@@ -93,6 +93,7 @@ pub(super) fn register(
             ChunkRow {
                 refs: old.refs + 1,
                 encrypted: old.encrypted && encrypted,
+                leases: old.leases,
                 ..fresh
             }
         }
@@ -114,6 +115,7 @@ pub(super) fn fresh(extent: &ExtentWrite, missing: Vec<MissingShard>) -> ChunkRo
         suspect: false,
         suspicions: 0,
         encrypted: false,
+        leases: 0,
     }
 }
 

@@ -196,6 +196,7 @@ pub(super) fn recode(
     )?;
     let row = ChunkRow {
         refs: old.refs,
+        leases: old.leases,
         encrypted: old.encrypted,
         ..chunks::fresh(written, missing)
     };

@@ -39,6 +39,7 @@ pub(super) fn store(
     let keys_of = |row: &ChunkRow| index_keys(chunk, row);
     let stored = txn.get(&key)?;
     chunk_index::update(txn, chunk, stored.as_ref(), row)?;
+    super::usage::follow_chunk(txn, chunk.domain.0, stored.as_ref(), row)?;
     let before = stored.as_ref().map(keys_of).unwrap_or_default();
     let after = row.map(keys_of).unwrap_or_default();
     for old in before.difference(&after) {

@@ -14,6 +14,7 @@ use cairn_wire::metadata::{
 };
 
 use super::{Context, Stop, Transaction, buckets, changes, malformed, refuse, versions};
+use crate::keyspace::chunk::ChunkRow;
 use crate::keyspace::object::{ObjectKey, ObjectRow};
 use crate::keyspace::usage::{AccountUsageKey, BucketUsageKey, UsageRow};
 use crate::keyspace::user::AccountKey;
@@ -109,11 +110,57 @@ pub(super) fn record(
 
 fn add(row: UsageRow, delta: Delta, whose: &str) -> Result<UsageRow, Stop> {
     let usage = delta.applied_to(row.usage.unwrap_or_default());
-    if !delta.is_unlimited && row.quota.is_some_and(|quota| delta.exceeds(quota, usage)) {
+    let charged = Usage {
+        bytes: usage.bytes.saturating_add(row.leased_bytes),
+        ..usage
+    };
+    if !delta.is_unlimited && row.quota.is_some_and(|quota| delta.exceeds(quota, charged)) {
         return Err(Stop::Refused(Refusal::QuotaExceeded, whose.to_owned()));
     }
     let usage = Some(usage);
     Ok(UsageRow { usage, ..row })
+}
+
+/// The counters of the account with a domain.
+pub(super) fn of_account(txn: &Transaction<'_>, domain: u64) -> Result<UsageRow, Stop> {
+    Ok(txn.get(&AccountUsageKey(domain))?.unwrap_or_default())
+}
+
+/// Keeps the leased bytes of an account in step with the row of one of its chunks.
+pub(super) fn follow_chunk(
+    txn: &mut Transaction<'_>,
+    domain: u64,
+    before: Option<&ChunkRow>,
+    after: Option<&ChunkRow>,
+) -> Result<(), Stop> {
+    let removed = before.map_or(0, ChunkRow::leased_bytes);
+    let added = after.map_or(0, ChunkRow::leased_bytes);
+    if added != removed {
+        let mut row = of_account(txn, domain)?;
+        row.leased_bytes = (row.leased_bytes + added).saturating_sub(removed);
+        txn.put(&AccountUsageKey(domain), &row);
+    }
+    Ok(())
+}
+
+/// Refuses a command that has raised the leased bytes of an account from `before` to more than its quota allows.
+pub(super) fn check_leased(
+    txn: &Transaction<'_>,
+    domain: u64,
+    before: u64,
+    allowance: u64,
+) -> Result<(), Stop> {
+    let row = of_account(txn, domain)?;
+    let quota = row.quota.unwrap_or_default().bytes;
+    let charged = row
+        .usage
+        .unwrap_or_default()
+        .bytes
+        .saturating_add(row.leased_bytes);
+    if quota != 0 && row.leased_bytes > before && charged.saturating_sub(allowance) > quota {
+        return Err(Stop::Refused(Refusal::QuotaExceeded, "account".to_owned()));
+    }
+    Ok(())
 }
 
 /// Begins the counters of a new bucket.

@@ -77,6 +77,7 @@ fn counter(holder: Holder, measure: Measure) -> String {
         Measure::Objects => "objects",
         Measure::Versions => "versions",
         Measure::DeleteMarkers => "delete markers",
+        Measure::LeasedBytes => "leased bytes",
         Measure::Bytes => "bytes",
     };
     match holder {

@@ -16,7 +16,7 @@ use crate::keyspace::bucket::{BucketKey, BucketNameKey, BucketSettingKey};
 use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
 use crate::keyspace::chunk_index::{IncarnationKey, TotalKey};
 use crate::keyspace::condemned::CondemnedKey;
-use crate::keyspace::lease::{LeaseEndKey, LeaseKey};
+use crate::keyspace::lease::{LeaseEndKey, LeaseKey, LeaseRow, TargetLeaseEndKey, TargetLeaseKey};
 use crate::keyspace::manifest::ManifestKey;
 use crate::keyspace::missing::{MissingDiskKey, MissingKey, MissingSlotKey, RepairKey};
 use crate::keyspace::pin::{PinKey, SessionPinKey};
@@ -65,20 +65,10 @@ impl Audit {
             IncarnationKey::PREFIX => self.check_incarnation_key(view, key)?,
             TotalKey::PREFIX => self.check_total(key, value)?,
             CondemnedKey::PREFIX => self.check_condemned(view, key, value)?,
-            LeaseKey::PREFIX => {
-                let (LeaseKey(chunk), row) = decode::<LeaseKey>(key, value)?;
-                let end_ms = row.end_ms;
-                if !has(view, &LeaseEndKey { end_ms, chunk })? {
-                    self.wrong(Discrepancy::LeaseNotInOrder { chunk, end_ms });
-                }
-            }
-            LeaseEndKey::PREFIX => {
-                let LeaseEndKey { end_ms, chunk } = LeaseEndKey::decode(key)?;
-                let lease = get(view, &LeaseKey(chunk))?;
-                if lease.is_none_or(|lease| lease.end_ms != end_ms) {
-                    self.wrong(Discrepancy::LeaseEndAlone { chunk, end_ms });
-                }
-            }
+            LeaseKey::PREFIX
+            | LeaseEndKey::PREFIX
+            | TargetLeaseKey::PREFIX
+            | TargetLeaseEndKey::PREFIX => self.check_lease(view, kind, key, value)?,
             PinKey::PREFIX => {
                 let PinKey { target, session } = PinKey::decode(key)?;
                 if !has(view, &SessionPinKey { session, target })? {
@@ -97,6 +87,47 @@ impl Audit {
             _ => {
                 self.check_version(view, kind, key, value)?;
                 self.check_index(view, kind, key)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// A lease and its entry in the order of ends belong together.
+    fn check_lease(
+        &mut self,
+        view: &dyn View,
+        kind: u8,
+        key: &Bytes,
+        value: &Bytes,
+    ) -> Result<(), Fault> {
+        match kind {
+            LeaseKey::PREFIX => {
+                let (LeaseKey(chunk), row) = decode::<LeaseKey>(key, value)?;
+                let end_ms = row.end_ms;
+                if !has(view, &LeaseEndKey { end_ms, chunk })? {
+                    self.wrong(Discrepancy::LeaseNotInOrder { chunk, end_ms });
+                }
+            }
+            LeaseEndKey::PREFIX => {
+                let LeaseEndKey { end_ms, chunk } = LeaseEndKey::decode(key)?;
+                let lease = get(view, &LeaseKey(chunk))?;
+                if lease.is_none_or(|lease| lease.end_ms != end_ms) {
+                    self.wrong(Discrepancy::LeaseEndAlone { chunk, end_ms });
+                }
+            }
+            TargetLeaseKey::PREFIX => {
+                let (lease, LeaseRow { end_ms, .. }) = decode::<TargetLeaseKey>(key, value)?;
+                let chunk = lease.chunk;
+                if !has(view, &TargetLeaseEndKey { end_ms, lease })? {
+                    self.wrong(Discrepancy::LeaseNotInOrder { chunk, end_ms });
+                }
+            }
+            _ => {
+                let TargetLeaseEndKey { end_ms, lease } = TargetLeaseEndKey::decode(key)?;
+                let chunk = lease.chunk;
+                if get(view, &lease)?.is_none_or(|row| row.end_ms != end_ms) {
+                    self.wrong(Discrepancy::LeaseEndAlone { chunk, end_ms });
+                }
             }
         }
         Ok(())

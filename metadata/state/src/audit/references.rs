@@ -15,7 +15,7 @@ use crate::keyspace::annotation::AnnotationKey;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::chunk::ChunkKey;
 use crate::keyspace::condemned::CondemnedKey;
-use crate::keyspace::lease::LeaseKey;
+use crate::keyspace::lease::{LeaseKey, TargetLeaseKey};
 use crate::keyspace::manifest::{PageKey, ReleaseKey};
 use crate::keyspace::object::{InlineKey, ObjectKey, ObjectRow};
 use crate::keyspace::session::StagedKey;
@@ -115,9 +115,13 @@ impl Audit {
             }
             PageKey::PREFIX => self.extend_run(PageKey::decode(key)?),
             LeaseKey::PREFIX => self.tally.count(Item::Chunk(LeaseKey::decode(key)?.0)),
+            TargetLeaseKey::PREFIX => self
+                .tally
+                .count(Item::Chunk(TargetLeaseKey::decode(key)?.chunk)),
             ChunkKey::PREFIX => {
                 let (ChunkKey(chunk), row) = decode::<ChunkKey>(key, value)?;
                 self.tally.record(Item::Chunk(chunk), row.refs);
+                self.count_leased(chunk.domain.0, row.leased_bytes());
                 if row.refs == 0 {
                     let incarnation = stamp_of(&row.incarnation)?;
                     self.tally.count(Item::Condemned(chunk, incarnation));

@@ -55,6 +55,7 @@ pub(super) enum Measure {
     Versions,
     DeleteMarkers,
     Bytes,
+    LeasedBytes,
 }
 
 impl Item {
@@ -111,6 +112,7 @@ impl Item {
                     Measure::Versions => 1,
                     Measure::DeleteMarkers => 2,
                     Measure::Bytes => 3,
+                    Measure::LeasedBytes => 4,
                 };
                 hash.update([kind, measure]);
                 hash.update(id.to_be_bytes());

@@ -291,6 +291,7 @@ fn whole() -> Whole {
             domain: 1,
             chunks,
             for_site: false,
+            ..PutLeases::default()
         }),
     );
     strangers(&mut state, session);

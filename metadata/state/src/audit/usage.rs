@@ -63,6 +63,16 @@ impl Audit {
         Ok(())
     }
 
+    /// Counts what a chunk adds to the leased bytes of its account.
+    pub(super) fn count_leased(&mut self, domain: u64, bytes: u64) {
+        if bytes != 0 {
+            self.tally.count_times(
+                Item::Usage(Holder::Account(domain), Measure::LeasedBytes),
+                bytes,
+            );
+        }
+    }
+
     /// Adds what was counted last to the tally.
     pub(super) fn end_usage(&mut self) {
         if let Some(counted) = self.counted.take() {
@@ -97,6 +107,10 @@ impl Audit {
             }
             AccountUsageKey::PREFIX => {
                 let (AccountUsageKey(domain), row) = decode::<AccountUsageKey>(key, value)?;
+                if row.leased_bytes != 0 {
+                    let item = Item::Usage(Holder::Account(domain), Measure::LeasedBytes);
+                    self.tally.record(item, row.leased_bytes);
+                }
                 (Holder::Account(domain), row.usage.unwrap_or_default())
             }
             _ => return Ok(()),

@@ -13,7 +13,7 @@ use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::DeadBucketKey;
 use crate::keyspace::cluster::{ClusterKey, CountersKey};
 use crate::keyspace::condemned::CondemnedKey;
-use crate::keyspace::lease::LeaseEndKey;
+use crate::keyspace::lease::{LeaseEndKey, TargetLeaseEndKey};
 use crate::keyspace::manifest::ReleaseKey;
 use crate::keyspace::pin::{PinKey, PinTarget};
 use crate::keyspace::session::SessionKey;
@@ -98,9 +98,16 @@ fn is_chunk_pinned(rows: &Rows<'_>, chunk: ChunkId) -> Result<bool, QueryError> 
 /// When the next lease ends, and state-machine time.
 fn leases(rows: &Rows<'_>) -> Result<LeaseWork, QueryError> {
     let first = rows.scan::<LeaseEndKey>(&[LeaseEndKey::PREFIX]).next();
+    let of_target = rows
+        .scan::<TargetLeaseEndKey>(&[TargetLeaseEndKey::PREFIX])
+        .next();
+    let ends = [
+        first.transpose()?.map(|(key, _)| key.end_ms),
+        of_target.transpose()?.map(|(key, _)| key.end_ms),
+    ];
     let counters = rows.get(&CountersKey)?.unwrap_or_default();
     Ok(LeaseWork {
-        next_end_ms: first.transpose()?.map_or(0, |(key, _)| key.end_ms),
+        next_end_ms: ends.into_iter().flatten().min().unwrap_or(0),
         time_ms: counters.time_ms,
         clock_suspended: counters.clock_suspended,
     })

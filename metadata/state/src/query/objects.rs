@@ -15,6 +15,7 @@ use super::{QueryError, Rows};
 use crate::apply::ApplyError;
 use crate::apply::sites::version_row::{retentions, stored_retention};
 use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
+use crate::keyspace::lease::TargetLeaseKey;
 use crate::keyspace::manifest::{PageKey, PagePart};
 use crate::keyspace::object::{InlineRow, ObjectKey, ObjectRow};
 
@@ -99,6 +100,7 @@ pub(super) fn chunks_of(
     };
     let asked = GetChunks {
         chunks: list.extents.iter().map(key).collect(),
+        ..GetChunks::default()
     };
     Ok(chunks(rows, &asked)?.chunks)
 }
@@ -207,6 +209,11 @@ pub(super) fn chunks(rows: &Rows<'_>, query: &GetChunks) -> Result<ChunksAnswer,
             domain: DomainId(asked.domain),
             sha256: Sha256(digest),
         };
+        if let Ok(holder) = query.holder.as_ref().try_into()
+            && rows.get(&TargetLeaseKey { holder, chunk: id })?.is_none()
+        {
+            continue;
+        }
         let Some(row) = rows.get(&ChunkKey(id))? else {
             continue;
         };

@@ -48,6 +48,7 @@ fn answer(row: UsageRow) -> UsageAnswer {
         usage: Some(row.usage.unwrap_or_default()),
         quota: row.quota,
         counting: row.counting,
+        leased_bytes: row.leased_bytes,
     }
 }
 

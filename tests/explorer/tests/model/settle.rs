@@ -97,9 +97,13 @@ impl World {
             .collect();
         let chunks = vec![chunk_key()];
         let sessions = self.replica.ask(rows, Asked::GetSessions(GetSessions {}));
-        let chunks = self
-            .replica
-            .ask(rows, Asked::GetChunks(GetChunks { chunks }));
+        let chunks = self.replica.ask(
+            rows,
+            Asked::GetChunks(GetChunks {
+                chunks,
+                ..GetChunks::default()
+            }),
+        );
         let (Kind::Sessions(sessions), Kind::Chunks(chunks)) = (sessions, chunks) else {
             unreachable!("the answer has the wrong type");
         };

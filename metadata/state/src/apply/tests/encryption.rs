@@ -231,6 +231,7 @@ fn an_encrypted_chunk_cannot_be_named_by_its_hash_until_somebody_uploads_it() {
     assert!(row.encrypted);
     let query = GetChunks {
         chunks: vec![chunk_key.0.into()],
+        ..GetChunks::default()
     };
     let Kind::Chunks(answer) = state.answer(Asked::GetChunks(query)) else {
         panic!();

@@ -1,12 +1,16 @@
 //! A lease adds one reference to a chunk, until it ends by state-machine time.
 
+use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
-use cairn_wire::metadata::{AcceptClock, ExpireLeases, MarkSuspect, PutLeases};
+use cairn_wire::metadata::{
+    AcceptClock, EndLeases, ExpireLeases, MarkSuspect, PutLeases, PutQuota, Quota,
+};
 
 use super::*;
 use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
 use crate::keyspace::condemned::CondemnedKey;
 use crate::keyspace::lease::{LeaseEndKey, LeaseKey};
+use crate::keyspace::usage::AccountUsageKey;
 
 const DOMAIN: u64 = 1;
 
@@ -35,6 +39,7 @@ pub(super) fn bring(state: &mut State, session: u64, names: &[u8]) -> Command {
         domain: DOMAIN,
         chunks,
         for_site: false,
+        ..PutLeases::default()
     })
 }
 
@@ -51,6 +56,7 @@ pub(super) fn claim(names: &[u8]) -> Command {
         domain: DOMAIN,
         chunks: names.iter().map(extent).collect(),
         for_site: false,
+        ..PutLeases::default()
     })
 }
 
@@ -251,6 +257,7 @@ fn leases_end_a_bounded_number_an_entry() {
             domain: DOMAIN,
             chunks: chunks.to_vec(),
             for_site: false,
+            ..PutLeases::default()
         })
     };
     let all = state.run_in(session, put(&chunks));
@@ -282,6 +289,7 @@ fn a_lease_needs_a_session_a_domain_and_a_whole_chunk() {
             domain,
             chunks,
             for_site: false,
+            ..PutLeases::default()
         });
         state.run_in(session, put).refusal()
     };
@@ -341,4 +349,77 @@ fn a_lease_needs_a_session_a_domain_and_a_whole_chunk() {
         state.rows_of::<ChunkKey>().is_empty(),
         "a refused entry stores nothing"
     );
+}
+
+fn held_by(holder: u8, mut command: Command) -> Command {
+    if let Command::PutLeases(put) = &mut command {
+        put.holder = vec![holder; 16].into();
+    }
+    command
+}
+
+fn end_leases(state: &mut State, holder: u8) -> u64 {
+    let command = EndLeases {
+        holder: vec![holder; 16].into(),
+        chunks: Vec::new(),
+    };
+    state.done(Command::EndLeases(command)).number
+}
+
+/// Audits the rows, and returns the leased bytes in chunks.
+fn counted_chunks(state: &State) -> u64 {
+    audit::check(state);
+    state
+        .row(&AccountUsageKey(DOMAIN))
+        .unwrap_or_default()
+        .leased_bytes
+        / 100_000
+}
+
+/// Returns a store with a session, and with a lease of the chunk 1 from before its upgrade.
+fn upgraded() -> (State, u64) {
+    let mut state = State::with_bucket();
+    let session = state.begin();
+    let put = bring(&mut state, session, &[1]);
+    state.done_in(session, put);
+    state.done(end(session));
+    let mut state = state.raised_to(FEATURE_LEVEL);
+    let session = state.begin();
+    (state, session)
+}
+
+#[test]
+fn a_chunk_counts_once_and_until_its_last_lease_ends() {
+    let (mut state, session) = upgraded();
+    assert_eq!(counted_chunks(&state), 0);
+    let put = bring(&mut state, session, &[2, 3, 4]);
+    state.done_in(session, held_by(1, put));
+    state.done_in(session, held_by(1, claim(&[2])));
+    state.done_in(session, held_by(2, claim(&[2])));
+    state.done_in(session, claim(&[3]));
+    assert_eq!(counted_chunks(&state), 3);
+    assert_eq!(end_leases(&mut state, 1), 3);
+    assert_eq!(counted_chunks(&state), 2);
+    assert_eq!(chunk(&state, 4).unwrap().state(), ChunkState::Condemned);
+    assert_eq!(pass(&mut state, limits::LEASE_MS + 1_000), 3);
+    assert_eq!(counted_chunks(&state), 0);
+}
+
+#[test]
+fn a_new_chunk_beyond_the_quota_is_refused_and_a_renewal_is_not() {
+    let (mut state, session) = upgraded();
+    state.done(Command::PutQuota(PutQuota {
+        account: "alice".to_owned(),
+        quota: Some(Quota {
+            bytes: 150_000,
+            versions: 0,
+        }),
+        ..PutQuota::default()
+    }));
+    for (name, refusal) in [(2, Refusal::None), (3, Refusal::QuotaExceeded)] {
+        let put = bring(&mut state, session, &[name]);
+        assert_eq!(state.run_in(session, put).refusal(), refusal);
+    }
+    state.done_in(session, claim(&[1, 2]));
+    assert_eq!(counted_chunks(&state), 2);
 }

@@ -402,7 +402,7 @@ fn a_lease_that_is_not_in_the_order_of_ends() {
         &key,
         &LeaseRow {
             end_ms: end_ms + 1,
-            for_site: false,
+            ..LeaseRow::default()
         },
     );
     let alone = Discrepancy::LeaseEndAlone {

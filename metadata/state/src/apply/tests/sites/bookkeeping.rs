@@ -148,6 +148,7 @@ fn a_received_version_ends_the_lease_of_its_chunk_unless_a_client_has_one_too() 
                 domain: 1,
                 chunks: list.extents,
                 for_site: *for_site,
+                ..PutLeases::default()
             }));
         }
         let mut delta = receiver.ask(&sender, 10).delta.unwrap();
