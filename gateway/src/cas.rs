@@ -6,18 +6,21 @@
 //!   POST /cas/missing                   says which of these chunks must be uploaded, and leases the others
 //!   GET  /cas/objects/{bucket}/{key}    lists the chunks of an S3 object
 //!   POST /cas/objects/{bucket}/{key}    makes an S3 object, or a part of an upload, of stored chunks
+//!   DELETE /cas/leases                  ends the leases for an object
 //!   POST /cas/token                     issues a bearer token for the requests above, for changes or for jobs
 //!
-//!   request ── route ── admission ── handler ── cairn_service::chunks
+//!   request ── route ── admission ── reach ── handler ── cairn_service::chunks
 //! ```
 
 mod admission;
 mod chunk;
 mod documents;
 mod errors;
+mod leases;
 mod list;
 mod missing;
 mod objects;
+mod reach;
 mod route;
 mod token;
 
@@ -32,6 +35,7 @@ use cairn_telemetry::RequestId;
 use http::{HeaderValue, Method, Request, Response, request};
 
 use self::errors::method_not_allowed;
+use self::reach::ChunkReach;
 use self::route::Route;
 use crate::state::AppState;
 use crate::traces;
@@ -92,31 +96,33 @@ async fn carry_out(
         _ => &[],
     };
     let admitted = admission::admit(gateway, parts, named, parameters).await;
-    // The permission for a token depends on its scopes.
-    let admitted = admitted.and_then(|caller| match route {
-        Ok(Route::Token) => Ok(caller),
-        _ => admission::check_permission(&caller).map(|()| caller),
-    });
     let (caller, route) = match (admitted, route) {
         (Ok(caller), Ok(route)) => (caller, route),
         (Err(refused), _) | (_, Err(refused)) => return ("refused", Err(refused)),
     };
+    // The permission for a token depends on its scopes.
+    if route == Route::Token && method == Method::POST {
+        return ("CasToken", token::issue(&caller, body).await);
+    }
+    let reach = match ChunkReach::of(&caller).await {
+        Ok(reach) => reach,
+        Err(refused) => return ("refused", Err(refused)),
+    };
     match (route, method) {
         (Route::Chunk(sha256), Method::PUT) => {
-            ("CasPutChunk", chunk::put(&caller, sha256, body).await)
+            ("CasPutChunk", chunk::put(&reach, sha256, body).await)
         }
-        (Route::Chunk(sha256), Method::GET) => ("CasGetChunk", chunk::get(&caller, sha256).await),
-        (Route::Chunk(sha256), Method::HEAD) => {
-            ("CasHeadChunk", chunk::head(&caller, sha256).await)
-        }
-        (Route::Missing, Method::POST) => ("CasMissing", missing::answer(&caller, body).await),
+        (Route::Chunk(sha256), Method::GET) => ("CasGetChunk", chunk::get(&reach, sha256).await),
+        (Route::Chunk(sha256), Method::HEAD) => ("CasHeadChunk", chunk::head(&reach, sha256).await),
+        (Route::Missing, Method::POST) => ("CasMissing", missing::answer(&reach, body).await),
         (Route::Object(target), Method::POST) => {
-            ("CasObject", objects::put(&caller, &target, body).await)
+            ("CasObject", objects::put(&reach, &target, body).await)
         }
         (Route::Object(target), Method::GET) => {
-            ("CasListChunks", list::answer(&caller, &target).await)
+            ("CasListChunks", list::answer(&reach, &target).await)
         }
-        (Route::Token, Method::POST) => ("CasToken", token::issue(&caller, body).await),
+        (Route::Leases, Method::DELETE) => ("CasEndLeases", leases::end(&reach).await),
+        (Route::Leases, _) => ("refused", Err(method_not_allowed("DELETE"))),
         (Route::Chunk(_), _) => ("refused", Err(method_not_allowed("GET, HEAD, PUT"))),
         (Route::Object(_), _) => ("refused", Err(method_not_allowed("GET, POST"))),
         (Route::Missing | Route::Token, _) => ("refused", Err(method_not_allowed("POST"))),

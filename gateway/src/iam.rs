@@ -25,4 +25,4 @@ pub(crate) async fn answer(call: &Call) -> (&'static str, Result<Output, QueryEr
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

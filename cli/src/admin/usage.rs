@@ -23,6 +23,8 @@ struct Usage {
     versions: u64,
     delete_markers: u64,
     bytes: u64,
+    #[serde(default)]
+    leased_bytes: u64,
     quota: Quota,
     counting: bool,
 }
@@ -121,6 +123,7 @@ fn line(usage: &Usage) -> String {
         versions,
         delete_markers,
         bytes,
+        leased_bytes,
         quota,
         counting,
     } = usage;
@@ -130,9 +133,13 @@ fn line(usage: &Usage) -> String {
         number(quota.bytes),
         number(quota.versions)
     );
+    let leased = match leased_bytes {
+        0 => String::new(),
+        bytes => format!("\t{bytes} bytes in chunks without an object"),
+    };
     let counting = if *counting { "\tstill counting" } else { "" };
     format!(
-        "{name}\t{account}\t{objects} objects\t{versions} versions\t{delete_markers} delete markers\t{bytes} bytes\tquota {quota}{counting}"
+        "{name}\t{account}\t{objects} objects\t{versions} versions\t{delete_markers} delete markers\t{bytes} bytes\tquota {quota}{leased}{counting}"
     )
 }
 

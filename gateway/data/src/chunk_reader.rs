@@ -98,6 +98,7 @@ impl ChunkRow {
     ) -> Result<BTreeMap<ChunkId, Self>, QueryError> {
         let query = wire::GetChunks {
             chunks: chunks.into_iter().map(wire::ChunkKey::from).collect(),
+            ..wire::GetChunks::default()
         };
         let answer = metadata.chunks(query).await?;
         let row = |row| {

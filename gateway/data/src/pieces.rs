@@ -1,5 +1,7 @@
 //! Lists where the bytes of an object are, for clients that transfer only the chunks that they lack.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use cairn_model::Sha256;
 
@@ -49,4 +51,28 @@ pub async fn first(mut layout: Layout, limit: usize) -> Result<Vec<Piece>, Query
         });
     }
     Ok(pieces)
+}
+
+/// Removes the chunks from a set that are completely among the first `limit` pieces of a layout.
+///
+/// # Errors
+/// The manifest cannot be read.
+pub async fn remove_contained(
+    mut layout: Layout,
+    limit: usize,
+    chunks: &mut BTreeSet<Sha256>,
+) -> Result<(), QueryError> {
+    let mut left = limit;
+    while left > 0
+        && !chunks.is_empty()
+        && let Some(run) = layout.next().await?
+    {
+        left -= 1;
+        if let Run::Chunk(run) = run
+            && run.length == run.chunk_length
+        {
+            chunks.remove(&run.chunk.sha256);
+        }
+    }
+    Ok(())
 }

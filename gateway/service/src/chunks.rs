@@ -6,6 +6,7 @@
 //!   missing   says which chunks must be uploaded
 //!   list      lists the chunks of an object
 //!   object    makes an object or a part of stored chunks
+//!   target    leases for one user and one object
 //!   rows      looks chunks up, decides whether they are fit, leases them
 //!   body      verifies the bytes of a chunk as they arrive
 //! ```
@@ -23,6 +24,7 @@ mod missing;
 mod object;
 mod put;
 mod rows;
+mod target;
 mod transfer;
 
 use cairn_model::Sha256;
@@ -32,6 +34,7 @@ pub use get::{ChunkInfo, ReadChunk};
 pub use list::{ChunkListing, ChunkPage};
 pub use object::OwnBucket;
 pub use put::StoredChunk;
+pub use target::{ChunkTarget, LeaseHolder};
 
 /// The SHA-256 of no bytes (FIPS 180-4).
 pub const EMPTY: Sha256 = Sha256([

@@ -122,7 +122,7 @@ pub struct Service {
     buckets: Cache<wire::Bucket>,
     /// The settings of buckets, by their revision.
     settings: KnownSettings,
-    /// The buckets without a quota, by name.
+    /// The buckets and accounts without a quota.
     unlimited: Cache<()>,
     /// The newest changes of the change log.
     tail: Tail,

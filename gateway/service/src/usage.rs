@@ -15,6 +15,7 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::{Refusal, Versioning};
 
+use crate::chunks::ChunkTarget;
 use crate::{BucketAccess, Service, tuning};
 
 /// The action that a reader of the usage of a bucket needs.
@@ -54,6 +55,8 @@ pub struct Usage {
     pub delete_markers: u64,
     /// The length of all versions.
     pub bytes: u64,
+    /// The length of the chunks of an account that belong to no object. They count towards its quota.
+    pub leased_bytes: u64,
     /// The quota.
     pub quota: Quota,
     /// Whether the objects of a bucket from an older release are still being counted.
@@ -70,10 +73,19 @@ impl Usage {
             versions: usage.versions,
             delete_markers: usage.delete_markers,
             bytes: usage.bytes,
+            leased_bytes: answer.leased_bytes,
             quota: answer.quota.unwrap_or_default().into(),
             is_counting: answer.counting,
         }
     }
+}
+
+/// Where the bytes of a new object come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum NewBytes {
+    OfBody,
+    /// They may be among the leased bytes already, and must not count twice.
+    OfChunks,
 }
 
 /// The kind of holder in a list of usages.
@@ -182,7 +194,9 @@ impl Service {
         loop {
             let page = self.list_usage(holders, &after).await?;
             largest.extend(page.usages);
-            largest.sort_by_key(|usage: &Usage| Reverse(usage.bytes));
+            largest.sort_by_key(|usage: &Usage| {
+                Reverse(usage.bytes.saturating_add(usage.leased_bytes))
+            });
             largest.truncate(most);
             match page.next {
                 Some(next) => after = next,
@@ -253,14 +267,48 @@ impl Service {
             return Ok(());
         }
         // Boxed, because all uploads would reserve the memory for it.
-        Box::pin(self.check_long_body(access, key, length)).await
+        Box::pin(self.check_new_object(access, key, length, NewBytes::OfBody)).await
     }
 
-    async fn check_long_body(
+    /// Refuses a new chunk that would exceed the quota of an account. `replaces` is the object that it is meant for.
+    /// Returns by how much the quota may be exceeded until that object has replaced its older version.
+    pub(crate) async fn check_new_chunk(
+        &self,
+        account: &str,
+        length: u64,
+        replaces: Option<&ChunkTarget>,
+    ) -> Result<u64, S3Error> {
+        // No bucket has such a name.
+        let name = format!("/{account}");
+        let begun = self.clock.monotonic();
+        if self.unlimited.get(&name, begun).is_some() || !self.has_target_leases().await? {
+            return Ok(0);
+        }
+        let answer = self.path.metadata.usage(of_account(account)).await;
+        let usage = Usage::new(account, account, answer.map_err(error::of_query)?);
+        let Some(quota) = usage.quota.bytes else {
+            self.unlimited.put(&name, begun, Some(&()));
+            return Ok(0);
+        };
+        let mut allowance = 0;
+        if let Some(ChunkTarget { access, key, .. }) = replaces {
+            let replaced = self.replaced_length(access.bucket(), key.as_str().as_bytes());
+            allowance = replaced.await?.unwrap_or(0);
+        }
+        let charged = usage.bytes.saturating_add(usage.leased_bytes + length);
+        if charged.saturating_sub(allowance) > quota {
+            return Err(error::quota_exceeded("account"));
+        }
+        Ok(allowance)
+    }
+
+    /// Refuses an object whose commit would exceed a quota.
+    pub(crate) async fn check_new_object(
         &self,
         access: &BucketAccess,
         key: &[u8],
         length: u64,
+        bytes: NewBytes,
     ) -> Result<(), S3Error> {
         let bucket = access.bucket();
         let begun = self.clock.monotonic();
@@ -276,7 +324,10 @@ impl Service {
             metadata.usage(of_bucket(bucket)),
             metadata.usage(of_account(&bucket.owner)),
         );
-        let (in_bucket, in_account) = usages.map_err(error::of_query)?;
+        let (in_bucket, mut in_account) = usages.map_err(error::of_query)?;
+        if bytes == NewBytes::OfChunks {
+            in_account.leased_bytes = 0;
+        }
         if in_bucket.quota.is_none() && in_account.quota.is_none() {
             self.unlimited.put(&bucket.name, begun, Some(&()));
             return Ok(());
@@ -340,7 +391,8 @@ fn exceeds(answer: &wire::UsageAnswer, length: u64, replaced: Option<u64>) -> bo
     let quota = answer.quota.unwrap_or_default();
     let freed = replaced.unwrap_or(0);
     let exceeds = |now: u64, most: u64| most != 0 && now > most;
-    let bytes = usage.bytes.saturating_sub(freed).saturating_add(length);
+    let charged = usage.bytes.saturating_add(answer.leased_bytes);
+    let bytes = charged.saturating_sub(freed).saturating_add(length);
     let has_more_bytes = length > freed && exceeds(bytes, quota.bytes);
     has_more_bytes || replaced.is_none() && exceeds(usage.versions + 1, quota.versions)
 }
@@ -371,7 +423,7 @@ mod tests {
                 ..wire::Usage::default()
             }),
             quota: Some(wire::Quota { bytes, versions }),
-            counting: false,
+            ..wire::UsageAnswer::default()
         };
         for (quota, length, replaced, is_over) in [
             ((100, 0), 10, None, false),

@@ -107,6 +107,7 @@ impl PeerContents<'_> {
                 domain: self.ours,
                 chunks: vec![fetched.extent.clone()],
                 for_site: true,
+                ..PutLeases::default()
             };
             fetched.session.persist(Command::PutLeases(command)).await?;
         }

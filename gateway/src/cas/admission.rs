@@ -21,7 +21,7 @@ use http::{StatusCode, request};
 
 use crate::state::AppState;
 
-/// The permission for all requests about chunks. A chunk may belong to any object of the account, so only its root user
+/// The permission for all chunks of an account. A chunk may belong to any object of the account, so only its root user
 /// has the permission without a policy.
 const USE_CHUNKS: &str = "cairn:UseChunks";
 
@@ -55,7 +55,7 @@ pub(super) async fn admit(
     Ok(caller)
 }
 
-/// Checks that a user may use chunks.
+/// Checks that a user may use all chunks of its account.
 ///
 /// # Errors
 /// 403.

@@ -2,12 +2,11 @@
 
 use axum::body::Body;
 use cairn_model::{Sha256, limits};
-use cairn_requests::Caller;
 use cairn_requests::json::{self, JsonError};
 use cairn_s3::conditions::EtagMatch;
 use cairn_s3::range::{ByteRange, Span};
 use cairn_s3::{Code, Head, S3Error};
-use cairn_service::chunks::{ChunkInfo, EMPTY, ReadChunk, StoredChunk};
+use cairn_service::chunks::{ChunkError, ChunkInfo, EMPTY, ReadChunk, StoredChunk};
 use http::header::{
     ACCEPT_RANGES, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_TYPE, ETAG, HeaderMap, HeaderName,
     HeaderValue, IF_MATCH, IF_NONE_MATCH, IF_RANGE, RANGE,
@@ -16,6 +15,7 @@ use http::{Response, StatusCode};
 use serde_json::json;
 
 use super::errors;
+use super::reach::ChunkReach;
 
 const CHUNK_HASH: HeaderName = HeaderName::from_static("x-chunk-hash");
 const CHUNK_SIZE: HeaderName = HeaderName::from_static("x-chunk-size");
@@ -54,7 +54,7 @@ impl Announced {
     }
 }
 
-fn number(head: &Head, name: &HeaderName) -> Result<Option<u64>, JsonError> {
+pub(super) fn number(head: &Head, name: &HeaderName) -> Result<Option<u64>, JsonError> {
     let Some(text) = head.header(name.as_str())? else {
         return Ok(None);
     };
@@ -67,14 +67,22 @@ fn number(head: &Head, name: &HeaderName) -> Result<Option<u64>, JsonError> {
 
 /// Handles a `PUT`: stores the chunk and leases it.
 pub(super) async fn put(
-    caller: &Caller,
+    reach: &ChunkReach<'_>,
     hash: Sha256,
     body: Body,
 ) -> Result<Response<Body>, JsonError> {
+    let caller = reach.caller;
     let Announced { length, index } = Announced::parse(&caller.head)?;
     caller.check_sha256(&hash.0)?;
+    let target = reach.authorize_leases().await?;
     let service = caller.service();
-    let stored = service.put_chunk(&caller.origin.user, hash, length, caller.incoming(body));
+    let stored = service.put_chunk_for(
+        &caller.origin.user,
+        target.as_ref(),
+        hash,
+        length,
+        caller.incoming(body),
+    );
     let StoredChunk {
         is_new,
         durable,
@@ -101,8 +109,9 @@ pub(super) async fn put(
 }
 
 /// Handles a `GET`: returns the chunk or a range of it.
-pub(super) async fn get(caller: &Caller, hash: Sha256) -> Result<Response<Body>, JsonError> {
-    let read = parse_read(caller)?;
+pub(super) async fn get(reach: &ChunkReach<'_>, hash: Sha256) -> Result<Response<Body>, JsonError> {
+    let caller = reach.caller;
+    let read = admit_read(reach, hash).await?;
     let (info, body) = caller
         .service()
         .get_chunk(&caller.origin.user, hash, &read)
@@ -112,8 +121,12 @@ pub(super) async fn get(caller: &Caller, hash: Sha256) -> Result<Response<Body>,
 }
 
 /// Handles a `HEAD`: describes the chunk.
-pub(super) async fn head(caller: &Caller, hash: Sha256) -> Result<Response<Body>, JsonError> {
-    let read = parse_read(caller)?;
+pub(super) async fn head(
+    reach: &ChunkReach<'_>,
+    hash: Sha256,
+) -> Result<Response<Body>, JsonError> {
+    let caller = reach.caller;
+    let read = admit_read(reach, hash).await?;
     let info = caller
         .service()
         .head_chunk(&caller.origin.user, hash, &read)
@@ -121,11 +134,15 @@ pub(super) async fn head(caller: &Caller, hash: Sha256) -> Result<Response<Body>
     Ok(render(hash, info, Body::empty()))
 }
 
-fn parse_read(caller: &Caller) -> Result<ReadChunk, JsonError> {
+async fn admit_read(reach: &ChunkReach<'_>, hash: Sha256) -> Result<ReadChunk, JsonError> {
+    let caller = reach.caller;
     if caller.head.has_body() {
         return Err(S3Error::new(Code::UnexpectedContent).into());
     }
     caller.check_sha256(&EMPTY.0)?;
+    if !reach.hidden(&[hash]).await?.is_empty() {
+        return Err(ChunkError::NoSuchChunk.into());
+    }
     let header = |name: HeaderName| caller.head.header(name.as_str());
     Ok(ReadChunk {
         if_match: header(IF_MATCH)?.and_then(EtagMatch::parse),

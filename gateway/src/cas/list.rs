@@ -2,7 +2,6 @@
 
 use axum::body::Body;
 use cairn_model::limits::CAS_MISSING_MAX;
-use cairn_requests::Caller;
 use cairn_requests::json::{self, JsonError};
 use cairn_s3::api::configuration;
 use cairn_s3::{BucketName, ObjectKey, Op, as_of};
@@ -11,14 +10,18 @@ use cairn_service::objects::Version;
 use http::{Response, StatusCode};
 use serde_json::json;
 
+use super::reach::ChunkReach;
+
 pub(super) const PARAMETERS: &[&str] = &["versionId", "offset", "limit"];
 const ACCEPTS_CHUNKS: &str = "accepts_chunks";
 
 pub(super) async fn answer(
-    caller: &Caller,
+    reach: &ChunkReach<'_>,
     (bucket, key): &(BucketName, ObjectKey),
 ) -> Result<Response<Body>, JsonError> {
-    let (head, op) = (&caller.head, Op::GetObject);
+    let caller = reach.caller;
+    let head = &caller.head;
+    let op = Op::GetObject;
     let (version, actions) = match as_of::requested(head, op, head.now)? {
         Some(time) => (Version::AsOf(time), op.past_actions()),
         None => (
@@ -51,7 +54,11 @@ pub(super) async fn answer(
     let page = listing
         .page
         .map_err(|absent| JsonError::from(absent).with(ACCEPTS_CHUNKS, listing.accepts_chunks));
-    let mut page = json!(page?);
+    let mut page = page?;
+    if reach.is_confined {
+        page.hide_partial_chunks();
+    }
+    let mut page = json!(page);
     if let Some(members) = page.as_object_mut() {
         members.insert(ACCEPTS_CHUNKS.to_owned(), listing.accepts_chunks.into());
     }

@@ -2,28 +2,30 @@
 
 use axum::body::Body;
 use cairn_model::limits;
-use cairn_requests::Caller;
 use cairn_requests::json::{self, JsonError};
 use cairn_s3::api::upload_part::UploadPart;
 use cairn_s3::conditions::WriteConditions;
 use cairn_s3::head::FromHead;
 use cairn_s3::{BucketName, ObjectKey};
 use cairn_service::access::Request;
+use cairn_service::chunks::ChunkError;
 use cairn_service::objects::PutObject;
 use http::header::{ETAG, HeaderName, HeaderValue};
 use http::{Response, StatusCode};
 use serde_json::json;
 
 use super::documents::{self, ObjectQuery};
+use super::reach::{ChunkReach, in_order};
 
 pub(super) const PARAMETERS: &[&str] = &["uploadId", "partNumber"];
 const VERSION_ID: HeaderName = HeaderName::from_static("x-amz-version-id");
 
 pub(super) async fn put(
-    caller: &Caller,
+    reach: &ChunkReach<'_>,
     (bucket, key): &(BucketName, ObjectKey),
     body: Body,
 ) -> Result<Response<Body>, JsonError> {
+    let caller = reach.caller;
     let conditions = WriteConditions::from_head(&caller.head)?;
     let request = Request {
         origin: &caller.origin,
@@ -36,6 +38,11 @@ pub(super) async fn put(
     let access = service.authorize_object_of_chunks(&request).await?;
     let (document, _memory) = documents::read(caller, body, limits::CAS_OBJECT_LEN_MAX).await?;
     let ObjectQuery { chunks, headers } = ObjectQuery::parse(&document)?;
+    let hashes: Vec<_> = chunks.iter().map(|(hash, _)| *hash).collect();
+    let hidden = reach.hidden(&hashes).await?;
+    if !hidden.is_empty() {
+        return Err(ChunkError::Missing(in_order(&hashes, hidden)).into());
+    }
     if PARAMETERS.iter().any(|name| caller.head.query().has(name)) {
         let part = UploadPart::from_head(&caller.head)?;
         if headers != Default::default() || !conditions.is_empty() {
@@ -58,6 +65,12 @@ pub(super) async fn put(
     };
     let made = service.put_object_of_chunks(&access, object, &chunks);
     let (output, size) = made.await?;
+    // The object exists, so the request has succeeded. Leases that stay end with their time.
+    if let Some(holder) = reach.holder()
+        && let Err(error) = service.end_leases(&holder, &hashes).await
+    {
+        tracing::warn!(%error, "the leases for a new object have not ended");
+    }
     let mut response = answer(&output.etag, size);
     if let Some(version) = output.version_id
         && let Ok(version) = HeaderValue::try_from(version.to_string())

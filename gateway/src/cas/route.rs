@@ -9,6 +9,8 @@ use cairn_s3::{BucketName, Hosts, ObjectKey, Target};
 pub(super) enum Route {
     /// `/cas/chunks/{sha256}`
     Chunk(Sha256),
+    /// `/cas/leases`
+    Leases,
     /// `/cas/missing`
     Missing,
     /// `/cas/objects/{bucket}/{key}`
@@ -40,6 +42,7 @@ impl Route {
             return Ok(Self::Object(Box::new((bucket, key))));
         }
         match rest {
+            "leases" => Ok(Self::Leases),
             "missing" => Ok(Self::Missing),
             "token" => Ok(Self::Token),
             _ => Err(not_found()),

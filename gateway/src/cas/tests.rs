@@ -5,6 +5,7 @@ mod chunks;
 mod lists;
 mod missing;
 mod objects;
+mod targets;
 
 use cairn_model::{ChunkId, DomainId, Sha256};
 use http::Method;

@@ -43,7 +43,7 @@ async fn call(site: &Site, action: &str, parameters: &[(&str, &str)]) -> Got {
     call_as(site, &site.signer("alice"), action, parameters).await
 }
 
-async fn done(site: &Site, action: &str, parameters: &[(&str, &str)]) -> Got {
+pub(crate) async fn done(site: &Site, action: &str, parameters: &[(&str, &str)]) -> Got {
     let got = call(site, action, parameters).await;
     assert_eq!(got.status, 200, "{action}: {}", got.text());
     got
@@ -56,7 +56,7 @@ async fn refused(site: &Site, action: &str, parameters: &[(&str, &str)], code: &
 }
 
 /// Creates an access key of a user.
-async fn key_of(site: &Site, user: &str) -> Signer {
+pub(crate) async fn key_of(site: &Site, user: &str) -> Signer {
     let got = done(site, "CreateAccessKey", &[("UserName", user)]).await;
     Signer {
         access_key: got.element("AccessKeyId"),

@@ -31,7 +31,12 @@ const OF_BUCKETS: [Series; 4] = [
     ),
 ];
 
-const OF_ACCOUNTS: [Series; 4] = [
+const OF_ACCOUNTS: [Series; 5] = [
+    (
+        "cairn_account_leased_bytes",
+        "Length of the uploaded chunks of the account that belong to no object.",
+        |usage| Some(usage.leased_bytes),
+    ),
     (
         "cairn_account_bytes",
         "Length of all versions in the buckets of the account. Only the largest accounts are shown.",
@@ -57,10 +62,10 @@ const OF_ACCOUNTS: [Series; 4] = [
 /// Replaces the series of the buckets or accounts.
 pub(super) fn show(registry: &Registry, holders: Holders, usages: &[Usage]) {
     let (label, series) = match holders {
-        Holders::Buckets => ("bucket", OF_BUCKETS),
-        Holders::Accounts => ("account", OF_ACCOUNTS),
+        Holders::Buckets => ("bucket", OF_BUCKETS.as_slice()),
+        Holders::Accounts => ("account", OF_ACCOUNTS.as_slice()),
     };
-    for (name, help, value) in series {
+    for &(name, help, value) in series {
         let mut shown = BTreeSet::new();
         for usage in usages {
             let Some(value) = value(usage) else {

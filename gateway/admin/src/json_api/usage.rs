@@ -59,6 +59,7 @@ fn render(usage: &Usage) -> Value {
         "versions": usage.versions,
         "delete_markers": usage.delete_markers,
         "bytes": usage.bytes,
+        "leased_bytes": usage.leased_bytes,
         "quota": { "bytes": usage.quota.bytes, "versions": usage.quota.versions },
         "counting": usage.is_counting,
     })

@@ -1,11 +1,13 @@
 //! Lists the chunks of an object.
 
+use std::collections::BTreeSet;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cairn_data::error;
 use cairn_data::layout::Layout;
 use cairn_data::pieces::{self, Piece};
-use cairn_model::Sha256;
+use cairn_model::{Sha256, limits};
 use cairn_objects::digest::Algorithm;
 use cairn_objects::{Code, S3Error};
 use serde::Serialize;
@@ -37,6 +39,19 @@ pub struct ChunkPage {
     chunks: Vec<ListedChunk>,
     /// The offset of the next page.
     next: Option<u64>,
+}
+
+impl ChunkPage {
+    /// Replaces the hashes of chunks of which the object has only a range by zeros. They depend on bytes of other objects.
+    pub fn hide_partial_chunks(&mut self) {
+        for chunk in self
+            .chunks
+            .iter_mut()
+            .filter(|chunk| chunk.chunk_offset.is_some())
+        {
+            chunk.sha256 = Sha256([0; 32]).to_string();
+        }
+    }
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -91,6 +106,45 @@ impl ListedChunk {
 }
 
 impl Service {
+    /// Authorizes a read of a version, and removes the chunks from a set that it contains from a byte offset on. A version
+    /// that is absent, encrypted or of another account contains none.
+    ///
+    /// # Errors
+    /// `NoSuchBucket`, `AccessDenied`, `ServiceUnavailable`.
+    pub async fn remove_contained(
+        &self,
+        request: &Request<'_>,
+        version: Version,
+        offset: u64,
+        chunks: &mut BTreeSet<Sha256>,
+    ) -> Result<(), S3Error> {
+        let _session = self.enter().await?;
+        let (access, found) = self.query_object(request, version, 0, false).await?;
+        let Some(key) = request.key.filter(|_| is_own(&access)) else {
+            return Ok(());
+        };
+        let object = match self.present(&access, key, version, found.object).await {
+            Err(absent) if absent.status() < 500 => return Ok(()),
+            object => object?,
+        };
+        let is_encrypted = object
+            .attributes
+            .as_ref()
+            .is_some_and(|row| row.encryption.is_some());
+        if is_encrypted || offset >= object.length {
+            return Ok(());
+        }
+        let layout = Layout::new(
+            self.path.pages.clone(),
+            access.domain(),
+            &object,
+            offset..object.length,
+        );
+        pieces::remove_contained(layout, limits::CAS_BASE_CHUNKS_MAX, chunks)
+            .await
+            .map_err(error::of_query)
+    }
+
     /// Authorizes a read of an object, and lists at most `limit` of its chunks from a byte offset on.
     ///
     /// # Errors

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use cairn_data::error;
 use cairn_data::session::Entered;
 use cairn_identity::User;
-use cairn_model::{DomainId, Sha256, limits};
+use cairn_model::{Sha256, limits};
 use cairn_objects::S3Error;
 use cairn_world::buggify;
 
-use super::{EMPTY, rows};
+use super::rows::{self, LeaseTerms};
+use super::{ChunkTarget, EMPTY};
 use crate::Service;
 
 impl Service {
@@ -25,6 +26,24 @@ impl Service {
         user: &User,
         hashes: Vec<Sha256>,
     ) -> Result<Vec<Sha256>, S3Error> {
+        self.missing_chunks_for(user, None, hashes).await
+    }
+
+    /// Like [`Service::missing_chunks`], with target leases if there is a target.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn missing_chunks_for(
+        &self,
+        user: &User,
+        target: Option<&ChunkTarget>,
+        hashes: Vec<Sha256>,
+    ) -> Result<Vec<Sha256>, S3Error> {
+        let terms = LeaseTerms {
+            domain: user.domain,
+            target,
+            allowance: 0,
+        };
         let mut missing: BTreeSet<Sha256> = hashes.iter().copied().collect();
         missing.remove(&EMPTY);
         let rows = self.chunk_rows(user.domain, &missing).await?;
@@ -37,7 +56,7 @@ impl Service {
         if !fit.is_empty() {
             let session = self.enter().await?;
             for group in fit.chunks(limits::LEASES_PER_ENTRY) {
-                lease(&session, user.domain, group, &mut missing).await?;
+                lease(&session, terms, group, &mut missing).await?;
             }
         }
         let in_order = hashes.into_iter().filter(|hash| missing.remove(hash));
@@ -48,14 +67,14 @@ impl Service {
 /// Leases chunks and removes them from `missing`. A chunk that cannot be leased any more stays in `missing`.
 async fn lease(
     session: &Entered,
-    domain: DomainId,
+    terms: LeaseTerms<'_>,
     chunks: &[(Sha256, u32)],
     missing: &mut BTreeSet<Sha256>,
 ) -> Result<(), S3Error> {
     let claims = chunks
         .iter()
         .map(|(hash, length)| rows::claim(*hash, *length));
-    let reply = rows::lease(session, domain, claims.collect()).await?;
+    let reply = rows::lease(session, terms, claims.collect()).await?;
     let is_refused = |place: usize| {
         let mut refused = reply.not_leased.iter();
         refused.any(|one| usize::try_from(*one) == Ok(place))

@@ -25,12 +25,13 @@ use super::rows::{self, Rows};
 use crate::access::Request;
 use crate::acls::NewObject;
 use crate::objects::{PutObject, PutOutput, StoredObject};
+use crate::usage::NewBytes;
 use crate::{BucketAccess, Service, attributes};
 
 /// Access to a bucket that belongs to the user. The chunks of the bucket are therefore in the user's domain. Only this
 /// module makes it.
 #[derive(Clone, Debug)]
-pub struct OwnBucket(BucketAccess);
+pub struct OwnBucket(pub(super) BucketAccess);
 
 /// Returns whether the chunks of a bucket are in the domain of the user.
 pub(super) fn is_own(access: &BucketAccess) -> bool {
@@ -138,7 +139,8 @@ impl Service {
             return Err(S3Error::new(Code::EntityTooLarge).into());
         }
         let written = gather(chunks, &self.all_fit(access.domain(), chunks).await?)?;
-        self.check_quotas(access, &upload.row.key, size).await?;
+        self.check_new_object(access, &upload.row.key, size, NewBytes::OfChunks)
+            .await?;
         let (etag, session) = (
             etag(chunks).chars().take(32).collect::<String>(),
             self.enter().await?,

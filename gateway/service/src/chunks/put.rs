@@ -9,8 +9,9 @@ use cairn_model::{DomainId, Sha256};
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 
+use super::ChunkTarget;
 use super::body::ChunkBody;
-use super::rows;
+use super::rows::{self, LeaseTerms};
 use crate::Service;
 
 /// What an upload has stored. All counts are 0 for the empty chunk.
@@ -44,7 +45,7 @@ impl Service {
     ///
     /// # Errors
     /// `BadDigest`, `IncompleteBody` and `InvalidRequest` for a body with another hash or length; `SlowDown`,
-    /// `InsufficientStorage`, `ServiceUnavailable`.
+    /// `QuotaExceeded`, `InsufficientStorage`, `ServiceUnavailable`.
     pub async fn put_chunk(
         &self,
         user: &User,
@@ -52,18 +53,43 @@ impl Service {
         length: u64,
         frames: impl Frames,
     ) -> Result<StoredChunk, S3Error> {
+        self.put_chunk_for(user, None, hash, length, frames).await
+    }
+
+    /// Like [`Service::put_chunk`], with a target lease if there is a target.
+    ///
+    /// # Errors
+    /// As [`Service::put_chunk`].
+    pub async fn put_chunk_for(
+        &self,
+        user: &User,
+        target: Option<&ChunkTarget>,
+        hash: Sha256,
+        length: u64,
+        frames: impl Frames,
+    ) -> Result<StoredChunk, S3Error> {
+        // A shortcut for stored chunks would show in the time, the answer and the quota.
+        let is_confined = target.is_some_and(|target| target.is_confined);
+        let mut terms = LeaseTerms {
+            domain: user.domain,
+            target,
+            allowance: 0,
+        };
         let _place = self.reserve_upload(user.domain, length)?;
         let session = self.enter().await?;
         let body = ChunkBody::new(frames, length, hash);
         let stored = if length == 0 {
             body.verify().await?;
             StoredChunk::default()
-        } else if let Some(row) = self.fit_chunk(user.domain, hash, length).await? {
+        } else if !is_confined && let Some(row) = self.fit_chunk(user.domain, hash, length).await? {
             body.verify().await?;
-            renew_lease(&session, user.domain, hash, length).await?;
+            renew_lease(&session, terms, hash, length).await?;
             StoredChunk::of(row.coding, &row.missing)
         } else {
-            self.write_chunk(&session, user.domain, body).await?
+            terms.allowance = self.check_new_chunk(&user.id, length, target).await?;
+            let mut stored = self.write_chunk(&session, terms, body).await?;
+            stored.is_new |= is_confined;
+            stored
         };
         self.traffic.received.add(length);
         Ok(stored)
@@ -87,13 +113,13 @@ impl Service {
     async fn write_chunk<F: Frames>(
         &self,
         session: &Entered,
-        domain: DomainId,
+        terms: LeaseTerms<'_>,
         body: ChunkBody<F>,
     ) -> Result<StoredChunk, S3Error> {
-        let written = writer::write_chunk(&self.path, session, domain, body).await;
+        let written = writer::write_chunk(&self.path, session, terms.domain, body).await;
         let (extent, ()) = written.map_err(error::of_write)?;
         let stored = StoredChunk::of(extent.coding, &extent.missing);
-        let reply = rows::lease(session, domain, vec![extent]).await?;
+        let reply = rows::lease(session, terms, vec![extent]).await?;
         Ok(StoredChunk {
             is_new: reply.number > 0,
             ..stored
@@ -108,12 +134,12 @@ impl Service {
 /// body again.
 async fn renew_lease(
     session: &Entered,
-    domain: DomainId,
+    terms: LeaseTerms<'_>,
     hash: Sha256,
     length: u64,
 ) -> Result<(), S3Error> {
     let length = u32::try_from(length).map_err(|_| S3Error::new(Code::InternalError))?;
-    let reply = rows::lease(session, domain, vec![rows::claim(hash, length)]).await?;
+    let reply = rows::lease(session, terms, vec![rows::claim(hash, length)]).await?;
     if reply.not_leased.is_empty() {
         Ok(())
     } else {

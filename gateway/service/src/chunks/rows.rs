@@ -11,6 +11,7 @@ use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
+use super::ChunkTarget;
 use crate::Service;
 
 /// The rows of chunks by hash.
@@ -27,6 +28,16 @@ impl Service {
         domain: DomainId,
         hashes: &BTreeSet<Sha256>,
     ) -> Result<Rows, S3Error> {
+        self.rows_of_holder(domain, &Bytes::new(), hashes).await
+    }
+
+    /// Like [`Service::chunk_rows`], but only for the chunks that a holder has leased, unless it is empty.
+    pub(super) async fn rows_of_holder(
+        &self,
+        domain: DomainId,
+        holder: &Bytes,
+        hashes: &BTreeSet<Sha256>,
+    ) -> Result<Rows, S3Error> {
         let mut found = BTreeMap::new();
         let hashes: Vec<&Sha256> = hashes.iter().collect();
         for page in hashes.chunks(limits::PAGE_EXTENTS_MAX) {
@@ -36,6 +47,7 @@ impl Service {
             });
             let query = wire::GetChunks {
                 chunks: chunks.collect(),
+                holder: holder.clone(),
             };
             let answer = self.path.metadata.chunks(query).await;
             let rows = answer.map_err(error::of_query)?.chunks;
@@ -77,19 +89,33 @@ pub(super) fn claim(hash: Sha256, length: u32) -> wire::ExtentWrite {
     }
 }
 
+/// For whom chunks are leased.
+#[derive(Clone, Copy)]
+pub(super) struct LeaseTerms<'a> {
+    pub(super) domain: DomainId,
+    pub(super) target: Option<&'a ChunkTarget>,
+    /// As in the command.
+    pub(super) allowance: u64,
+}
+
 /// Leases chunks with one entry.
 ///
 /// # Errors
-/// `ServiceUnavailable`, `InternalError`.
+/// `QuotaExceeded`, `ServiceUnavailable`, `InternalError`.
 pub(super) async fn lease(
     session: &Entered,
-    domain: DomainId,
+    terms: LeaseTerms<'_>,
     chunks: Vec<wire::ExtentWrite>,
 ) -> Result<wire::Reply, S3Error> {
     let command = wire::PutLeases {
-        domain: domain.0,
+        domain: terms.domain.0,
         chunks,
         for_site: false,
+        holder: terms
+            .target
+            .map(|target| target.holder.id.clone())
+            .unwrap_or_default(),
+        allowance: terms.allowance,
     };
     let leased = session.propose(Command::PutLeases(command)).await;
     leased.map_err(error::of_commit)

@@ -31,6 +31,7 @@ impl Service {
             .metadata
             .chunks(wire::GetChunks {
                 chunks: vec![chunk.into()],
+                ..wire::GetChunks::default()
             })
             .await;
         Ok(answer

@@ -40,7 +40,7 @@ async fn the_usage_of_buckets_and_accounts_is_shown() {
     put(&site, "b", 40).await;
     let expected = json!({
         "name": "bucket", "account": "alice", "objects": 2, "versions": 2, "delete_markers": 0,
-        "bytes": 70, "quota": { "bytes": null, "versions": null }, "counting": false,
+        "bytes": 70, "leased_bytes": 0, "quota": { "bytes": null, "versions": null }, "counting": false,
     });
     assert_eq!(
         shown(&site, "alice", "/v1/buckets/bucket/usage").await,

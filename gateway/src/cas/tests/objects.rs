@@ -8,7 +8,7 @@ use cairn_service::chunks::EMPTY;
 
 const AT: &str = "/cas/objects/bucket/made";
 
-fn document(pieces: &[&[u8]]) -> Value {
+pub(super) fn document(pieces: &[&[u8]]) -> Value {
     let chunks: Vec<Value> = pieces
         .iter()
         .map(|bytes| json!({ "sha256": hash(bytes).to_string(), "length": bytes.len() }))
