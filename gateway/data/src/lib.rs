@@ -39,6 +39,7 @@ pub mod recoding;
 mod rig;
 pub mod session;
 pub mod stored_form;
+pub mod token_bucket;
 mod traced_shards;
 pub mod tuning;
 pub mod view;

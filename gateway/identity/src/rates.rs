@@ -14,7 +14,6 @@
 //! of a limit. The shares depend on the number of gateways with open sessions, which a gateway reads
 //! every second while it serves limited requests.
 
-mod bucket;
 mod change;
 mod known;
 mod limiter;

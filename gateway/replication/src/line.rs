@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_data::token_bucket::{TokenBucket, TokenRate};
 use cairn_identity::User;
 use cairn_remote::s3::{Answer, Call, Payload, Store};
 use cairn_world::{Clock, lock};
@@ -37,22 +38,22 @@ pub(crate) enum StoreEndpoint {
 struct Bandwidth {
     /// The bytes per second of this gateway, or 0 without a limit.
     rate: AtomicU64,
-    /// When everything that was admitted so far has had its time, by the monotonic clock.
-    free_at: Mutex<Duration>,
+    bucket: Mutex<TokenBucket>,
 }
 
 impl Bandwidth {
     /// Returns how long to wait before this many bytes are sent.
     fn admit(&self, bytes: u64, now: Duration) -> Duration {
-        let nanos = bytes.saturating_mul(1_000_000_000);
-        let Some(nanos) = nanos.checked_div(self.rate.load(Ordering::Relaxed)) else {
-            return Duration::ZERO;
+        let rate = TokenRate {
+            per_second: self.rate.load(Ordering::Relaxed),
+            gateways: 1,
+            // A timer wakes a sender a little late. Without this credit the line would stay below its limit.
+            burst: tuning::TICK,
         };
-        let mut free_at = lock(&self.free_at);
-        // A timer wakes a sender a little late. Without this credit the line would stay below its limit.
-        let begin = now.saturating_sub(tuning::TICK).max(*free_at);
-        *free_at = begin + Duration::from_nanos(nanos);
-        begin.saturating_sub(now)
+        if rate.per_second == 0 {
+            return Duration::ZERO;
+        }
+        lock(&self.bucket).queue(bytes, now, rate)
     }
 
     async fn wait(&self, bytes: u64, clock: &dyn Clock) {

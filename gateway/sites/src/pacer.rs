@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use cairn_data::token_bucket::{TokenBucket, TokenRate};
 use cairn_model::limits;
 use cairn_world::{Clock, lock};
 
@@ -22,20 +23,23 @@ pub(crate) struct BandwidthPacer {
 struct State {
     /// The bytes a second.
     limit: Option<u64>,
-    /// When everything so far has used up its time.
-    free: Duration,
-    /// The same for batches alone. They do not wait for chunks.
-    free_of_batches: Duration,
+    /// Counts pieces and batches.
+    all: TokenBucket,
+    /// Counts batches alone. They do not wait for chunks.
+    batches: TokenBucket,
 }
 
-impl State {
-    /// Returns how long a response occupies the line. The headers of its packets add a twentieth.
-    fn time_of(&self, length: u64) -> Duration {
-        let micros = self
-            .limit
-            .map_or(0, |limit| (length + length / 20) * 1_000_000 / limit);
-        Duration::from_micros(micros)
-    }
+/// Counts a response, and returns how long it has to wait. The headers of its packets add a twentieth.
+fn queue(bucket: &mut TokenBucket, length: u64, limit: Option<u64>, now: Duration) -> Duration {
+    let Some(per_second) = limit else {
+        return Duration::ZERO;
+    };
+    let rate = TokenRate {
+        per_second,
+        gateways: 1,
+        burst: Duration::ZERO,
+    };
+    bucket.queue(length + length / 20, now, rate)
 }
 
 impl BandwidthPacer {
@@ -73,29 +77,24 @@ impl BandwidthPacer {
     pub(crate) async fn before_piece(&self, length: u32, is_bulk: bool) {
         let _turn = if is_bulk { &self.large } else { &self.small }.lock().await;
         let wait = {
-            let mut state = lock(&self.state);
+            let state = &mut *lock(&self.state);
             let now = self.clock.monotonic();
-            let begin = state.free.max(now);
-            state.free = begin + state.time_of(length.into());
-            begin.saturating_sub(now)
+            queue(&mut state.all, length.into(), state.limit, now)
         };
         self.sleep(wait).await;
     }
 
     /// Counts a batch that has arrived.
     pub(crate) fn after_batch(&self, length: u64) {
-        let mut state = lock(&self.state);
+        let state = &mut *lock(&self.state);
         let now = self.clock.monotonic();
-        let time = state.time_of(length);
-        state.free = state.free.max(now) + time;
-        state.free_of_batches = state.free_of_batches.max(now) + time;
+        queue(&mut state.all, length, state.limit, now);
+        queue(&mut state.batches, length, state.limit, now);
     }
 
     /// Waits until a batch may be requested.
     pub(crate) async fn before_batch(&self) {
-        let wait = lock(&self.state)
-            .free_of_batches
-            .saturating_sub(self.clock.monotonic());
+        let wait = lock(&self.state).batches.wait(self.clock.monotonic());
         self.sleep(wait).await;
     }
 

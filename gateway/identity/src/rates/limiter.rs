@@ -3,11 +3,14 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
+use cairn_data::token_bucket::{TokenBucket, TokenRate};
 use cairn_objects::{Code, S3Error};
 use cairn_world::lock;
 
 use super::RateLimit;
-use super::bucket::{Rate, TokenBucket};
+
+/// How long an unused share of a limit can be saved, and then used all at once.
+const BURST: Duration = Duration::from_millis(500);
 
 /// A limit with what has been used of it on this gateway.
 #[derive(Debug)]
@@ -47,9 +50,10 @@ impl Limiter {
         };
         let mut bucket = lock(&self.requests);
         refuse_early(per_second, bucket.wait(now))?;
-        let rate = Rate {
+        let rate = TokenRate {
             per_second,
             gateways,
+            burst: BURST,
         };
         bucket.take(1, now, rate);
         Ok(())
@@ -60,9 +64,10 @@ impl Limiter {
         let Some(per_second) = self.limit.bytes_per_second else {
             return Duration::ZERO;
         };
-        let rate = Rate {
+        let rate = TokenRate {
             per_second,
             gateways,
+            burst: BURST,
         };
         lock(&self.bytes).take(bytes, now, rate)
     }

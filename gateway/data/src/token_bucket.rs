@@ -1,20 +1,19 @@
-//! A token bucket, with the time as input.
+//! The limiter of bytes and requests per second: for accounts, for replication and for sites. The time is an input.
 
 use std::time::Duration;
 
-/// How long an unused share of a limit can be saved, and then used all at once.
-const BURST: Duration = Duration::from_millis(500);
-
 /// What a gateway grants: its share of an amount per second.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Rate {
+pub struct TokenRate {
     /// The amount that all gateways grant together.
-    pub(super) per_second: u64,
+    pub per_second: u64,
     /// The number of gateways.
-    pub(super) gateways: u32,
+    pub gateways: u32,
+    /// How long an unused share can be saved, and then used all at once.
+    pub burst: Duration,
 }
 
-impl Rate {
+impl TokenRate {
     /// Returns the time in which the gateway grants an amount.
     fn time_for(self, amount: u64) -> Duration {
         let nanos = u128::from(amount) * u128::from(self.gateways) * 1_000_000_000;
@@ -26,22 +25,29 @@ impl Rate {
 /// A token bucket. Instead of tokens it stores the time at which the amount that has been taken is
 /// earned. The bucket is empty while this time is in the future.
 #[derive(Debug, Default)]
-pub(super) struct TokenBucket {
+pub struct TokenBucket {
     earned_at: Duration,
 }
 
 impl TokenBucket {
     /// Returns how long the bucket stays empty.
-    pub(super) fn wait(&self, now: Duration) -> Duration {
+    pub fn wait(&self, now: Duration) -> Duration {
         self.earned_at.saturating_sub(now)
     }
 
     /// Takes an amount, which may be more than the bucket contains. Returns how long the bucket is
     /// empty after that.
-    pub(super) fn take(&mut self, amount: u64, now: Duration, rate: Rate) -> Duration {
-        let from = self.earned_at.max(now.saturating_sub(BURST));
+    pub fn take(&mut self, amount: u64, now: Duration, rate: TokenRate) -> Duration {
+        let from = self.earned_at.max(now.saturating_sub(rate.burst));
         self.earned_at = from.saturating_add(rate.time_for(amount));
         self.wait(now)
+    }
+
+    /// Takes an amount that is still to be sent. Returns how long it has to wait for those before it.
+    pub fn queue(&mut self, amount: u64, now: Duration, rate: TokenRate) -> Duration {
+        let wait = self.wait(now);
+        self.take(amount, now, rate);
+        wait
     }
 }
 
@@ -53,15 +59,16 @@ mod tests {
 
     const START: Duration = Duration::from_secs(1_000);
 
-    fn rate(per_second: u64, gateways: u32) -> Rate {
-        Rate {
+    fn rate(per_second: u64, gateways: u32) -> TokenRate {
+        TokenRate {
             per_second,
             gateways,
+            burst: Duration::from_millis(500),
         }
     }
 
     /// Returns how many of the requests that arrive every millisecond are granted in ten seconds.
-    fn granted(rate: Rate) -> u64 {
+    fn granted(rate: TokenRate) -> u64 {
         let mut bucket = TokenBucket::default();
         let times = (0..10_000).map(|millis| START + Duration::from_millis(millis));
         let granted = times.filter(|now| {
@@ -93,6 +100,13 @@ mod tests {
         let later = START + Duration::from_secs(1);
         assert_eq!(bucket.wait(later), Duration::from_secs(1));
         assert_eq!(bucket.take(500, later, rate), Duration::from_secs(2));
+    }
+
+    #[test]
+    fn a_queued_amount_waits_only_for_those_before_it() {
+        let mut bucket = TokenBucket::default();
+        let waits = [2_000, 1_000, 9_000].map(|bytes| bucket.queue(bytes, START, rate(1_000, 1)));
+        assert_eq!(waits, [0, 1_500, 2_500].map(Duration::from_millis));
     }
 
     #[test]
