@@ -2,22 +2,15 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
-use cairn_data::hashing::Hashing;
 use cairn_fakes::keyspace::cluster::{ClusterKey, CountersKey};
-use cairn_fakes::{FakeDisks, FakeMetadata, HandClock};
+use cairn_fakes::{FakeMetadata, HandClock};
 use cairn_identity::Origin;
-use cairn_model::Coding;
 use cairn_model::format_version::FEATURE_LEVEL;
-use cairn_objects::digest::EtagKind;
 use cairn_objects::object_headers::ObjectHeaders;
-use cairn_objects::settings::{BucketPolicy, ImportSource, Setting};
-use cairn_objects::{BucketName, Code, ObjectKey, S3Error, Timestamp, VersionId};
-use cairn_policy::Unknown;
-use cairn_telemetry::Registry;
+use cairn_objects::settings::{BucketPolicy, Setting};
+use cairn_objects::{BucketName, Code, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata::Versioning;
-use cairn_world::real::OsEntropy;
 use futures_util::TryStreamExt as _;
 use serde_json::{Value, json};
 
@@ -27,13 +20,14 @@ use crate::listings::ListObjects;
 use crate::objects::{
     DeleteObject, DeletedObject, FoundFor, PutObject, PutOutput, ReadObject, Version, plain,
 };
-use crate::old_store::{Fetched, OldPage, OldStore};
-use crate::{BucketAccess, Parts, Service};
+use crate::testing::{self, TestGateway};
+pub(crate) use crate::testing::{key, plain_bucket};
+use crate::{BucketAccess, Service};
 
 /// A service with alice's bucket `bucket`. Another account belongs to bob.
 #[derive(Debug)]
 pub(crate) struct Fixture {
-    pub(crate) service: Service,
+    pub(crate) service: Arc<Service>,
     pub(crate) metadata: Arc<FakeMetadata>,
     pub(crate) clock: Arc<HandClock>,
 }
@@ -47,57 +41,13 @@ pub(crate) const ALL: ListObjects<'_> = ListObjects {
     as_of: None,
 };
 
-/// No bucket is being imported.
-#[derive(Debug)]
-struct NoOldStore;
-
-#[async_trait]
-impl OldStore for NoOldStore {
-    async fn fetch(
-        &self,
-        _: &Service,
-        _: &ImportSource,
-        _: &ObjectKey,
-        _: Option<Timestamp>,
-        _: bool,
-    ) -> Result<Fetched, S3Error> {
-        Ok(Fetched::Here)
-    }
-
-    async fn list(
-        &self,
-        _: &Service,
-        _: &ImportSource,
-        _: ListObjects<'_>,
-    ) -> Result<OldPage, S3Error> {
-        Ok(OldPage::default())
-    }
-}
-
 pub(crate) fn bucket_name() -> BucketName {
     BucketName::parse("bucket").unwrap()
-}
-
-pub(crate) fn key(key: &str) -> ObjectKey {
-    ObjectKey::parse(key.to_owned()).unwrap()
 }
 
 /// Returns the error code of a result.
 pub(crate) fn refusal<T>(result: Result<T, S3Error>) -> Option<Code> {
     result.err().map(|refused| refused.code())
-}
-
-/// Returns the input for a bucket without settings.
-pub(crate) fn plain_bucket(name: &BucketName) -> CreateBucket<'_> {
-    CreateBucket {
-        name,
-        location: None,
-        signed_region: None,
-        object_ownership: None,
-        acl: None,
-        tags: None,
-        object_lock: false,
-    }
 }
 
 impl Fixture {
@@ -115,30 +65,15 @@ impl Fixture {
 
     /// Creates the service and the bucket in a cluster with this feature level.
     pub(crate) async fn at_level(level: u32, object_lock: bool) -> Self {
-        let metadata = Arc::new(FakeMetadata::new(Coding::new(1, 0).unwrap(), 1));
+        let metadata = testing::new_metadata();
         metadata.change_row(&ClusterKey, |row| row.level = level);
         metadata.add_user("alice", "alice", "alicesecret", false);
         metadata.add_user("bob", "bob", "bobsecret", false);
-        let clock = Arc::new(HandClock::new());
-        let disks = FakeDisks::new(&clock).routes(1);
-        let parts = Parts {
-            region: "us-east-1".to_owned(),
-            name: "gateway".to_owned(),
-            etags: EtagKind::Md5,
-            clock: clock.clone(),
-            entropy: Arc::new(OsEntropy),
-            metadata: metadata.clone(),
-            disks,
-            old_store: Arc::new(NoOldStore),
-            memory: cairn_data::memory::RequestMemory::default(),
-            hashing: Hashing::start(1),
-            encrypts: false,
-            vault: None,
-        };
+        let gateway = TestGateway::over(metadata, 1);
         let fixture = Self {
-            service: Service::new(parts, &Registry::default()),
-            metadata,
-            clock,
+            service: gateway.service,
+            metadata: gateway.metadata,
+            clock: gateway.clock,
         };
         let name = bucket_name();
         let create = CreateBucket {
@@ -152,11 +87,7 @@ impl Fixture {
 
     /// Returns a request of a user.
     pub(crate) async fn origin(&self, user: &str) -> Origin {
-        let user = self.service.identities.read_user(user).await.unwrap();
-        Origin {
-            user: user.unwrap(),
-            conditions: Arc::new(Unknown),
-        }
+        testing::origin_of(&self.service, user).await
     }
 
     /// Authorizes a request of a user for a key of the bucket.

@@ -62,6 +62,8 @@ mod simulated;
 pub mod storage_classes;
 mod tags;
 mod tags_and_lock;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 pub mod tuning;
 pub mod uploads;
 pub mod usage;

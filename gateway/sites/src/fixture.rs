@@ -6,36 +6,24 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cairn_data::hashing::Hashing;
-use cairn_data::memory::RequestMemory;
+use cairn_fakes::FakeMetadata;
 use cairn_fakes::keyspace::cluster::ClusterKey;
-use cairn_fakes::{FakeDisks, FakeMetadata, HandClock};
-use cairn_identity::Origin;
-use cairn_model::Coding;
-use cairn_objects::digest::EtagKind;
-use cairn_objects::settings::ImportSource;
-use cairn_objects::{BucketName, ObjectKey, S3Error, Timestamp, VersionId};
+use cairn_objects::VersionId;
 use cairn_rpc::quic::NodeKey;
 use cairn_rpc::sites::{SiteAddress, SiteNetwork, SiteServer, Unreachable};
-use cairn_service::access::Request;
-use cairn_service::buckets::CreateBucket;
-use cairn_service::listings::ListObjects;
-use cairn_service::objects::{DeleteObject, FoundFor, ReadObject, Version};
-use cairn_service::old_store::{Fetched, OldPage, OldStore};
-use cairn_service::{BucketAccess, Parts, Service};
+use cairn_service::BucketAccess;
+use cairn_service::testing::{TestGateway, new_metadata};
 use cairn_telemetry::Registry;
 use cairn_wire::frame::FrameType;
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
 use cairn_world::lock;
-use cairn_world::sim::SimEntropy;
-use futures_util::TryStreamExt as _;
 use prost::Message as _;
 use tokio::task::JoinSet;
 
 use crate::{Exchange, Joining, NewSite, OptionsChange, PeerReport, Report};
 
-const TICK: Duration = Duration::from_millis(250);
+const BUCKET: &str = "bucket";
 
 /// Lets the sites work.
 pub(crate) async fn pass(seconds: u64) {
@@ -106,40 +94,11 @@ impl SiteNetwork for FakeNetwork {
     }
 }
 
-#[derive(Debug)]
-struct NoOldStore;
-
-#[async_trait]
-impl OldStore for NoOldStore {
-    async fn fetch(
-        &self,
-        _: &Service,
-        _: &ImportSource,
-        _: &ObjectKey,
-        _: Option<Timestamp>,
-        _: bool,
-    ) -> Result<Fetched, S3Error> {
-        Ok(Fetched::Here)
-    }
-
-    async fn list(
-        &self,
-        _: &Service,
-        _: &ImportSource,
-        _: ListObjects<'_>,
-    ) -> Result<OldPage, S3Error> {
-        Ok(OldPage::default())
-    }
-}
-
-fn new_metadata() -> FakeMetadata {
-    FakeMetadata::new(Coding::new(1, 0).unwrap(), 1)
-}
-
 /// A cluster with one gateway.
 pub(crate) struct TestSite {
     pub(crate) exchange: Arc<Exchange>,
     pub(crate) metadata: Arc<FakeMetadata>,
+    gateway: TestGateway,
     _tasks: JoinSet<()>,
 }
 
@@ -162,21 +121,7 @@ impl TwoSites {
             addresses: vec!["east.example:1".to_owned()],
         };
         east.exchange.token(site).await.unwrap();
-        let create = CreateBucket {
-            name: &bucket_name(),
-            location: None,
-            signed_region: None,
-            object_ownership: None,
-            acl: None,
-            tags: None,
-            object_lock: false,
-        };
-        let root = east.root().await;
-        east.exchange
-            .service
-            .create_bucket(&root, create)
-            .await
-            .unwrap();
+        east.gateway.create_bucket(BUCKET).await;
         Self {
             east,
             west,
@@ -201,55 +146,24 @@ impl TwoSites {
     }
 }
 
-fn bucket_name() -> BucketName {
-    BucketName::parse("bucket").unwrap()
-}
-
-fn key(name: &str) -> ObjectKey {
-    ObjectKey::parse(name.to_owned()).unwrap()
-}
-
 impl TestSite {
     fn start(number: u8, network: &Arc<FakeNetwork>) -> Self {
-        let metadata = Arc::new(new_metadata());
+        let metadata = new_metadata();
         metadata.change_row(&ClusterKey, |row| {
             row.cluster = vec![number; 16].into();
             row.site = number.into();
         });
-        let clock = Arc::new(HandClock::new());
-        let parts = Parts {
-            region: "us-east-1".to_owned(),
-            name: "gateway".to_owned(),
-            etags: EtagKind::Md5,
-            clock: clock.clone(),
-            entropy: Arc::new(SimEntropy::new(number.into())),
-            metadata: metadata.clone(),
-            disks: FakeDisks::new(&clock).routes(1),
-            old_store: Arc::new(NoOldStore),
-            memory: RequestMemory::default(),
-            hashing: Hashing::start(0),
-            encrypts: false,
-            vault: None,
-        };
-        let registry = Registry::default();
-        let service = Arc::new(Service::new(parts, &registry));
-        let exchange = Arc::new(Exchange::new(Arc::clone(&service), "gateway".to_owned()));
+        let gateway = TestGateway::over(metadata, number.into());
+        let service = Arc::clone(&gateway.service);
+        let exchange = Arc::new(Exchange::new(service, "gateway".to_owned()));
         exchange.connect(network.clone());
-        let mut tasks = JoinSet::new();
-        tasks.spawn(async move { service.sessions.keep().await });
+        let mut tasks = gateway.let_time_run();
         let running = Arc::clone(&exchange);
-        tasks.spawn(async move { running.keep(&registry).await });
-        let dated = Arc::clone(&metadata);
-        tasks.spawn(async move {
-            loop {
-                tokio::time::sleep(TICK).await;
-                clock.advance(TICK);
-                dated.advance(TICK);
-            }
-        });
+        tasks.spawn(async move { running.keep(&Registry::default()).await });
         Self {
             exchange,
-            metadata,
+            metadata: Arc::clone(&gateway.metadata),
+            gateway,
             _tasks: tasks,
         }
     }
@@ -261,64 +175,21 @@ impl TestSite {
         copy
     }
 
-    async fn root(&self) -> Origin {
-        let user = self.exchange.service.identities.read_user("rootkey").await;
-        Origin {
-            user: user.unwrap().unwrap(),
-            conditions: Arc::new(cairn_policy::Unknown),
-        }
-    }
-
     pub(crate) async fn access(&self) -> BucketAccess {
-        let request = Request {
-            origin: &self.root().await,
-            actions: &["s3:PutObject"],
-            bucket: &bucket_name(),
-            key: Some(&key("key")),
-            expected_owner: None,
-        };
-        self.exchange.service.authorize(&request).await.unwrap()
+        self.gateway.access(BUCKET).await
     }
 
     pub(crate) async fn put(&self, name: &str, body: impl Into<Bytes>) -> VersionId {
-        let service = &self.exchange.service;
-        let access = self.access().await;
-        let written = service.put_text(&access, &key(name), "", body.into()).await;
-        written.unwrap().version_id.unwrap()
+        let written = self.gateway.put(BUCKET, name, body).await;
+        written.version_id.unwrap()
     }
 
     pub(crate) async fn get(&self, name: &str) -> Option<Bytes> {
-        let service = &self.exchange.service;
-        let key = key(name);
-        let request = Request {
-            origin: &self.root().await,
-            actions: &["s3:GetObject"],
-            bucket: &bucket_name(),
-            key: Some(&key),
-            expected_owner: None,
-        };
-        let found = service.find_object(&request, Version::Newest, FoundFor::Bytes);
-        let (access, found) = found.await.ok()?;
-        let read = service.get_object(&access, &key, found, ReadObject::default());
-        let (_, body) = read.await.ok()?;
-        let pieces: Vec<Bytes> = body.unwrap().try_collect().await.unwrap();
-        Some(pieces.concat().into())
+        self.gateway.get(BUCKET, name).await
     }
 
     pub(crate) async fn delete(&self, name: &str, version: VersionId) {
-        let version = version.to_string();
-        let object = DeleteObject {
-            key: &key(name),
-            version_id: Some(&version),
-            conditions: &Default::default(),
-            bypass_governance: false,
-        };
-        let access = self.access().await;
-        self.exchange
-            .service
-            .delete_object(&access, object)
-            .await
-            .unwrap();
+        self.gateway.delete(BUCKET, name, Some(version)).await;
     }
 
     pub(crate) async fn set_options(&self, change: serde_json::Value) {

@@ -3,26 +3,15 @@
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-use async_trait::async_trait;
-use cairn_data::hashing::Hashing;
 use cairn_data::origin::{self, Cause};
-use cairn_fakes::{FakeDisks, FakeMetadata, HandClock};
 use cairn_identity::{Origin, User};
-use cairn_model::Coding;
-use cairn_objects::digest::EtagKind;
-use cairn_objects::settings::{BucketEncryption, ImportSource, Setting};
-use cairn_objects::{BucketName, ObjectKey, S3Error, Timestamp};
+use cairn_objects::settings::{BucketEncryption, Setting};
+use cairn_objects::{ObjectKey, S3Error};
 use cairn_policy::Unknown;
-use cairn_service::access::Request;
-use cairn_service::buckets::CreateBucket;
-use cairn_service::listings::ListObjects;
-use cairn_service::objects::DeleteObject;
-use cairn_service::old_store::{Fetched, OldPage, OldStore};
-use cairn_service::{BucketAccess, Parts, Service};
+use cairn_service::testing::TestGateway;
+use cairn_service::{BucketAccess, Service};
 use cairn_telemetry::Registry;
-use cairn_wire::metadata::Versioning;
 use cairn_world::lock;
-use cairn_world::sim::SimEntropy;
 use serde_json::{Value, json};
 
 use super::destination::{FakeBucket, FakeStore, MARKER};
@@ -30,69 +19,27 @@ use crate::{Ask, Loopback, Replicator, RuleReport, tuning};
 
 pub(super) const DESTINATION: &str = "arn:aws:s3:::copy";
 
-/// No bucket is being imported.
-#[derive(Debug)]
-struct NoOldStore;
-
-#[async_trait]
-impl OldStore for NoOldStore {
-    async fn fetch(
-        &self,
-        _: &Service,
-        _: &ImportSource,
-        _: &ObjectKey,
-        _: Option<Timestamp>,
-        _: bool,
-    ) -> Result<Fetched, S3Error> {
-        Ok(Fetched::Here)
-    }
-
-    async fn list(
-        &self,
-        _: &Service,
-        _: &ImportSource,
-        _: ListObjects<'_>,
-    ) -> Result<OldPage, S3Error> {
-        Ok(OldPage::default())
-    }
-}
-
 pub(super) struct Fixture {
     pub(super) replicator: Arc<Replicator>,
     pub(super) service: Arc<Service>,
     pub(super) store: Arc<FakeStore>,
-    clock: Arc<HandClock>,
+    gateway: TestGateway,
 }
 
 impl Fixture {
     /// Creates the buckets without a rule, and starts the replicator.
     pub(super) async fn new() -> Self {
-        let metadata = Arc::new(FakeMetadata::new(Coding::new(1, 0).unwrap(), 1));
-        let clock = Arc::new(HandClock::new());
-        let parts = Parts {
-            region: "us-east-1".to_owned(),
-            name: "gateway".to_owned(),
-            etags: EtagKind::Md5,
-            clock: clock.clone(),
-            entropy: Arc::new(SimEntropy::new(1)),
-            metadata,
-            disks: FakeDisks::new(&clock).routes(1),
-            old_store: Arc::new(NoOldStore),
-            memory: Default::default(),
-            hashing: Hashing::start(1),
-            encrypts: false,
-            vault: None,
-        };
-        let service = Arc::new(Service::new(parts, &Registry::default()));
+        let gateway = TestGateway::new();
+        gateway.create_versioned_bucket("from").await;
+        gateway.create_versioned_bucket("copy").await;
+        let service = Arc::clone(&gateway.service);
         let replicator = Arc::new(Replicator::new(Arc::clone(&service), false));
         let fixture = Self {
             replicator: Arc::clone(&replicator),
             service,
             store: Arc::default(),
-            clock,
+            gateway,
         };
-        fixture.create_bucket("from").await;
-        fixture.create_bucket("copy").await;
         let store = fixture.store.clone();
         tokio::spawn(async move { replicator.keep(store, &Registry::default()).await });
         fixture
@@ -103,27 +50,6 @@ impl Fixture {
         let fixture = Self::new().await;
         fixture.put_rule(json!({"Prefix": ""})).await.unwrap();
         fixture
-    }
-
-    async fn create_bucket(&self, name: &str) {
-        let create = CreateBucket {
-            name: &BucketName::parse(name).unwrap(),
-            location: None,
-            signed_region: None,
-            object_ownership: None,
-            acl: None,
-            tags: None,
-            object_lock: false,
-        };
-        self.service
-            .create_bucket(&self.origin(None).await, create)
-            .await
-            .unwrap();
-        let access = self.access(name, None).await;
-        self.service
-            .put_versioning(&access, Versioning::Enabled)
-            .await
-            .unwrap();
     }
 
     async fn origin(&self, replica_of: Option<&str>) -> Origin {
@@ -139,14 +65,8 @@ impl Fixture {
     }
 
     pub(super) async fn access(&self, bucket: &str, replica_of: Option<&str>) -> BucketAccess {
-        let request = Request {
-            origin: &self.origin(replica_of).await,
-            actions: &["s3:ListBucket"],
-            bucket: &BucketName::parse(bucket).unwrap(),
-            key: None,
-            expected_owner: None,
-        };
-        self.service.authorize(&request).await.unwrap()
+        let origin = self.origin(replica_of).await;
+        self.gateway.access_as(&origin, bucket).await
     }
 
     /// Returns the ID of the source.
@@ -181,22 +101,11 @@ impl Fixture {
 
     /// Writes a version or a delete marker for each word.
     pub(super) async fn write(&self, key: &str, texts: &str) {
-        let access = self.access("from", None).await;
-        let key = ObjectKey::parse(key.to_owned()).unwrap();
         for text in texts.split_whitespace() {
             if text == MARKER {
-                let object = DeleteObject {
-                    key: &key,
-                    version_id: None,
-                    conditions: &Default::default(),
-                    bypass_governance: false,
-                };
-                self.service.delete_object(&access, object).await.unwrap();
+                self.gateway.delete("from", key, None).await;
             } else {
-                let put =
-                    self.service
-                        .put_text(&access, &key, "text/plain", text.to_owned().into());
-                put.await.unwrap();
+                self.gateway.put("from", key, text.to_owned()).await;
             }
         }
     }
@@ -215,7 +124,7 @@ impl Fixture {
     /// Lets time pass while the replicator works.
     pub(super) async fn run_for(&self, time: Duration) {
         for _ in 0..time.as_millis() / tuning::TICK.as_millis() {
-            self.clock.advance(tuning::TICK);
+            self.gateway.clock.advance(tuning::TICK);
             tokio::task::yield_now().await;
         }
     }
