@@ -1,4 +1,4 @@
-//! The rows of readers of the change log. Other documents that all gateways share are stored in the same way.
+//! The commands for the rows of readers of the change log. [`documents`](crate::documents) stores everything in such rows.
 
 use std::sync::Arc;
 

@@ -28,6 +28,7 @@ pub mod users;
 
 use std::sync::Arc;
 
+use cairn_data::documents::DocumentStore;
 use cairn_data::error;
 use cairn_data::metadata::Metadata;
 use cairn_data::session::{Entered, Sessions};
@@ -59,6 +60,7 @@ pub struct Identities {
     /// The view of the cluster, which has its feature level.
     views: Arc<Views>,
     sessions: Arc<Sessions>,
+    documents: DocumentStore,
     clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
     /// The cached users by access key.
@@ -92,6 +94,7 @@ impl Identities {
         entropy: Arc<dyn Entropy>,
     ) -> Self {
         Self {
+            documents: DocumentStore::new(&metadata, &views, &sessions),
             metadata,
             views,
             sessions,

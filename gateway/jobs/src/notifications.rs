@@ -22,7 +22,8 @@ use cairn_objects::{Code, S3Error};
 use cairn_remote::notifications::{NotificationTarget, Outlet, outlet};
 use cairn_remote::tuning::NOTIFY_PATIENCE;
 use cairn_service::Service;
-use cairn_service::notifications::{Reader, test_message};
+use cairn_service::document_lease::DocumentLease;
+use cairn_service::notifications::test_message;
 use cairn_telemetry::Registry;
 use cairn_world::Clock;
 use futures_util::future::join_all;
@@ -52,9 +53,9 @@ impl Channel {
     }
 
     /// Creates the reader of the target.
-    fn reader(&self, service: &Service) -> Reader {
+    fn reader(&self, service: &Service) -> DocumentLease {
         let name = format!("notifications/{}", self.target.name());
-        Reader::new(name, service)
+        DocumentLease::new(name, service)
     }
 
     /// Sends a message, and waits for a limited time until the target has taken it.

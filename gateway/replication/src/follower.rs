@@ -1,12 +1,11 @@
 //! Watches a destination, and begins a turn when it has work that no other gateway does.
 //!
-//! A gateway takes over if the session of the last holder has ended, or if the row has not changed for a while by its own
-//! clock. The clocks of machines need not agree.
+//! The row names the session of its holder, and has no holder once that has ended. [`cairn_data::takeover`] decides the rest.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use cairn_data::takeover::TakeoverWatch;
 use cairn_objects::S3Error;
 use cairn_service::changes::ChangeReader;
 use cairn_wire::metadata as wire;
@@ -19,9 +18,7 @@ use crate::turn::{DestinationTurn, LogMark, TurnEnd};
 
 struct Follower<'a> {
     runner: &'a GatewayRunner,
-    /// The revision of the row, and when it was first seen.
-    revision: Bytes,
-    revision_seen_at: Duration,
+    watch: TakeoverWatch,
     /// The end of the log when the destination last had nothing to do.
     quiet: LogMark,
     /// The session of the last turn. One that has ended with an error has not released the destination.
@@ -32,8 +29,7 @@ struct Follower<'a> {
 pub(crate) async fn follow(runner: Arc<GatewayRunner>, row: wire::Destination) {
     let mut follower = Follower {
         runner: &runner,
-        revision: Bytes::new(),
-        revision_seen_at: Duration::ZERO,
+        watch: TakeoverWatch::default(),
         quiet: LogMark::default(),
         session: 0,
     };
@@ -65,20 +61,18 @@ impl Follower<'_> {
             return Ok(false);
         }
         let now = service.clock.monotonic();
-        if snapshot.row.revision != self.revision {
-            self.revision = snapshot.row.revision.clone();
-            self.revision_seen_at = now;
-        }
-        let unchanged = now.saturating_sub(self.revision_seen_at);
         let is_held_by_another = snapshot.row.session != 0 && snapshot.row.session != self.session;
-        if is_held_by_another && unchanged < tuning::LAPSE {
+        if !self
+            .watch
+            .may_take(&snapshot.row.revision, is_held_by_another, now)
+        {
             runner.rest(tuning::RENEW).await;
             return Ok(true);
         }
         if snapshot.end.changes == snapshot.reading.changes {
             self.quiet = LogMark::of(&snapshot.end);
         }
-        if !self.has_work(&snapshot, unchanged).await? {
+        if !self.has_work(&snapshot, self.watch.unchanged_for()).await? {
             let mut reader = ChangeReader::of_bucket(row.bucket, snapshot.end.position);
             tokio::select! {
                 biased;

@@ -24,8 +24,6 @@ pub(crate) const TICK: Duration = Duration::from_millis(50);
 pub(crate) const RENEW: Duration = Duration::from_secs(2);
 /// A gateway sends no request if its last entry is older than this. Another gateway may soon take over.
 pub(crate) const HOLDS: Duration = Duration::from_secs(10);
-/// How long the row of a destination has to stay unchanged until another gateway takes over from an open session.
-pub(crate) const LAPSE: Duration = Duration::from_secs(20);
 /// How long a gateway waits for requests of its predecessor that may still be on their way.
 pub(crate) const SETTLE: Duration = Duration::from_secs(2);
 /// How long a gateway waits for further changes before it releases a destination.
@@ -86,8 +84,10 @@ pub(crate) const RETRY_EVERY_MS: u64 = 3_600 * 1_000;
 /// The age at which a version that waits causes an event, as on AWS.
 pub(crate) const THRESHOLD_MS: u64 = 15 * 60 * 1_000;
 
-const _: () =
-    assert!(RENEW.as_secs() * 2 < HOLDS.as_secs() && HOLDS.as_secs() * 2 <= LAPSE.as_secs());
+const _: () = assert!(
+    RENEW.as_secs() * 2 < HOLDS.as_secs()
+        && HOLDS.as_secs() * 2 <= cairn_data::takeover::LAPSE.as_secs()
+);
 const _: () = assert!(
     ENTRY_LEN
         + cairn_model::limits::REPLICATION_PROGRESS_LEN_MAX

@@ -70,9 +70,8 @@ impl Service {
         }
         for peer in &answer.peers {
             let name = peer_document(peer.member);
-            let row = self.path.metadata.reader(wire::GetReader { name }).await;
-            let times = serde_json::from_slice(&row.map_err(error::of_query)?.document);
-            heard.add(peer.until_ms, &times.unwrap_or_default(), self.clock.wall());
+            let times = self.documents.read_or_default(&name).await?.document;
+            heard.add(peer.until_ms, &times, self.clock.wall());
         }
         Ok(heard)
     }

@@ -44,6 +44,7 @@ pub mod chunks;
 pub mod cluster;
 pub mod copies;
 pub mod crypto;
+pub mod document_lease;
 #[cfg(test)]
 mod fixture;
 pub mod heard_sites;
@@ -70,6 +71,7 @@ pub mod usage;
 
 use std::sync::Arc;
 
+use cairn_data::documents::DocumentStore;
 use cairn_data::hashing::Hashing;
 use cairn_data::key_service::KeyService;
 use cairn_data::memory::RequestMemory;
@@ -106,6 +108,8 @@ pub struct Service {
     pub path: Arc<DataPath>,
     /// The sessions of this gateway.
     pub sessions: Arc<Sessions>,
+    /// The small documents that all gateways share.
+    pub documents: DocumentStore,
     /// The accounts and users of the cluster.
     pub identities: Identities,
     /// The shares of the accounts in limited resources of the gateway.
@@ -213,6 +217,7 @@ impl Service {
             region: parts.region,
             etags: parts.etags,
             entropy,
+            documents: DocumentStore::new(&path.metadata, &path.views, &sessions),
             path: Arc::new(path.with_memory(parts.memory)),
             sessions,
             identities,

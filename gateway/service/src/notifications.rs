@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   change log ──> notices_after ──> the rules of the bucket ──> Notice ──> message
-//!        position <── Reader, which one process at a time holds
+//!        position <── DocumentLease, which one process at a time holds
 //! ```
 //!
 //! The protocols send the messages. A rule that is changed affects all changes that have not been read yet.
@@ -10,13 +10,14 @@
 mod listened;
 mod message;
 mod notices;
-mod reader;
 
 pub use listened::Listened;
 pub use message::test_message;
 pub(crate) use notices::event_of;
 pub use notices::{KnownBuckets, Notice, NoticePage};
-pub use reader::Reader;
+
+/// The name that [`DocumentLease`](crate::document_lease::DocumentLease) has in release 0.1.0.
+pub type Reader = crate::document_lease::DocumentLease;
 
 use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_objects::S3Error;

@@ -27,10 +27,6 @@ pub const AMEND_TRIES: u32 = 4;
 /// The maximum number of attempts to complete an upload whose parts are being replaced.
 pub const COMPLETE_TRIES: u32 = 4;
 
-/// How long the row of a reader of the change log has to stay unchanged until another process takes over. Readers renew
-/// it more often.
-pub(crate) const READER_LAPSE: Duration = Duration::from_secs(20);
-
 /// How long the last report of a node about its disks is valid. Nodes report every two seconds.
 pub(crate) const NODE_SILENT: Duration = Duration::from_millis(cairn_model::limits::NODE_SILENT_MS);
 

@@ -1,10 +1,7 @@
-//! The documents that the gateways of a site share. They are stored like the positions of readers of the change log.
+//! The [documents](cairn_data::documents) that the gateways of a site share.
 
-use bytes::Bytes;
-use cairn_data::{error, reader_row};
-use cairn_objects::{Code, S3Error};
+use cairn_objects::S3Error;
 use cairn_service::Service;
-use cairn_wire::metadata as wire;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -25,24 +22,12 @@ pub(crate) fn of_repair(member: u32) -> String {
     format!("sites/repair/{}", crate::members::id(member))
 }
 
-async fn row(service: &Service, name: &str) -> Result<wire::ReaderAnswer, S3Error> {
-    let query = wire::GetReader {
-        name: name.to_owned(),
-    };
-    service
-        .path
-        .metadata
-        .reader(query)
-        .await
-        .map_err(error::of_query)
-}
-
 /// Reads a document. One that was never stored has its default value.
 pub(crate) async fn read<T: DeserializeOwned + Default>(
     service: &Service,
     name: &str,
 ) -> Result<T, S3Error> {
-    Ok(serde_json::from_slice(&row(service, name).await?.document).unwrap_or_default())
+    Ok(service.documents.read_or_default(name).await?.document)
 }
 
 /// Replaces a document.
@@ -51,9 +36,5 @@ pub(crate) async fn write(
     name: &str,
     document: &(impl Serialize + Sync),
 ) -> Result<(), S3Error> {
-    let known = row(service, name).await?.revision;
-    let stored = reader_row::put(&service.sessions, name, &known, document, &Bytes::new()).await?;
-    stored
-        .map(drop)
-        .ok_or_else(|| S3Error::new(Code::OperationAborted))
+    service.documents.overwrite(name, document).await
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_service::notifications::Reader;
+use cairn_service::document_lease::DocumentLease;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::error::ExchangeFault;
@@ -32,7 +32,7 @@ struct RunningLine {
 pub(crate) async fn run(exchange: Arc<Exchange>) {
     let _running = exchange.running.lock().await;
     let mut stop = exchange.stop.subscribe();
-    let mut lease = Reader::held_as(documents::HOLDER.to_owned(), exchange.name.clone());
+    let mut lease = DocumentLease::held_as(documents::HOLDER.to_owned(), exchange.name.clone());
     let service = &exchange.service;
     let mut holder = None;
     let working = async {
@@ -64,7 +64,7 @@ pub(crate) async fn run(exchange: Arc<Exchange>) {
 
 async fn step(
     exchange: &Arc<Exchange>,
-    lease: &mut Reader,
+    lease: &mut DocumentLease,
     holder: &mut Option<Holder>,
 ) -> Result<(), ExchangeFault> {
     let service = &exchange.service;

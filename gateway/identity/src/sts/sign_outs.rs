@@ -7,16 +7,13 @@
 //! ```
 //!
 //! A browser deletes its cookie at the sign-out, but there may be a copy. The first letter of its ID decides to which
-//! of 32 documents a session belongs. The metadata stores them like those of the readers of the change log.
+//! of 32 [documents](cairn_data::documents) a session belongs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use cairn_data::{error, reader_row};
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
-use cairn_wire::metadata as wire;
 
 use super::console_session::{ConsoleSession, IDLE_MS};
 use crate::Identities;
@@ -32,12 +29,8 @@ const ATTEMPTS: u32 = 8;
 /// The sessions that were ended, each with the time at which this is forgotten, in seconds since 1970.
 type Ended = BTreeMap<String, u64>;
 
-/// A document with sign-outs.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct SignOuts {
-    revision: Bytes,
-    ended: Arc<Ended>,
-}
+/// A document with sign-outs, as it is cached.
+pub(crate) type SignOuts = Arc<Ended>;
 
 /// Returns the name of the document to which a session belongs, and the name of the session in it.
 fn places(session: &str) -> (String, &str) {
@@ -67,18 +60,14 @@ impl Identities {
     /// `ServiceUnavailable`, and `InternalError` if the outcome is unknown.
     pub async fn end_console_session(&self, session: &ConsoleSession) -> Result<(), S3Error> {
         let (document, short) = places(&session.id);
-        // The row is no reader of the change log.
-        let position = Bytes::new();
         for _ in 0..ATTEMPTS {
-            let SignOuts { revision, ended } = self.read_sign_outs(&document).await?;
-            let mut ended = Arc::unwrap_or_clone(ended);
+            let mut stored = self.documents.read_or_default::<Ended>(&document).await?;
+            let mut ended = stored.document.clone();
             add(&mut ended, short, self.clock.wall() / 1_000);
             let begun = self.clock.monotonic();
-            let stored = reader_row::put(&self.sessions, &document, &revision, &ended, &position);
-            if let Some(revision) = stored.await? {
-                let ended = Arc::new(ended);
-                let stored = SignOuts { revision, ended };
-                self.sign_outs.put(&document, begun, Some(&stored));
+            if self.documents.replace(&mut stored, ended).await? {
+                let ended = Arc::new(stored.document);
+                self.sign_outs.put(&document, begun, Some(&ended));
                 return Ok(());
             }
         }
@@ -92,29 +81,12 @@ impl Identities {
             Some(known) => known,
             None => self.read_sign_outs(&document).await?,
         };
-        Ok(known.ended.contains_key(short))
+        Ok(known.contains_key(short))
     }
 
     async fn read_sign_outs(&self, document: &str) -> Result<SignOuts, S3Error> {
         let begun = self.clock.monotonic();
-        let query = wire::GetReader {
-            name: document.to_owned(),
-        };
-        let found = self.metadata.reader(query).await;
-        let found = found.map_err(error::of_query)?;
-        let ended = if found.revision.is_empty() {
-            Ended::new()
-        } else {
-            // The next sign-out replaces the document.
-            serde_json::from_slice(&found.document).unwrap_or_else(|error| {
-                tracing::error!(%error, document, "sign-outs from the console cannot be read");
-                Ended::new()
-            })
-        };
-        let read = SignOuts {
-            revision: found.revision,
-            ended: Arc::new(ended),
-        };
+        let read = Arc::new(self.documents.read_or_default(document).await?.document);
         self.sign_outs.put(document, begun, Some(&read));
         Ok(read)
     }

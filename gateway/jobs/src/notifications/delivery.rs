@@ -17,7 +17,8 @@ use bytes::Bytes;
 use cairn_objects::S3Error;
 use cairn_remote::notifications::LANES;
 use cairn_service::Service;
-use cairn_service::notifications::{KnownBuckets, Notice, NoticePage, Reader};
+use cairn_service::document_lease::DocumentLease;
+use cairn_service::notifications::{KnownBuckets, Notice, NoticePage};
 use cairn_world::{ignore_poison, lock};
 use futures_util::future::join_all;
 use tokio::sync::watch;
@@ -30,7 +31,7 @@ pub(super) struct Delivery<'a> {
     channel: &'a Channel,
     service: &'a Service,
     stop: watch::Receiver<bool>,
-    reader: Reader,
+    reader: DocumentLease,
     /// Everything up to this position was delivered, or is not for the target. `None` until it is known.
     position: Option<Bytes>,
     /// When the position was last read or stored.
