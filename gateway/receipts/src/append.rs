@@ -1,4 +1,4 @@
-//! Adds the changes of a pass to a log: first the files, then the row.
+//! Adds the changes of a batch to a log: first the files, then the row.
 //!
 //! Files beyond the size in the row count for nothing, and the next attempt replaces them.
 
@@ -8,57 +8,60 @@ use cairn_objects::Timestamp;
 use cairn_service::Service;
 use cairn_service::changes::line;
 use cairn_tlog::tile::{CHECKPOINT, Tile, WIDTH};
-use cairn_tlog::{Checkpoint, GAP, Growth, LogCopy, encode_hash};
+use cairn_tlog::{Checkpoint, Growth, LogCopy, encode_hash};
 use cairn_wire::metadata::{ChangeEvent, ChangeRecord};
 use serde::Serialize;
 
 use crate::ReceiptError;
-use crate::documents::Stored;
-use crate::folder::Folder;
-use crate::pass::Pass;
-use crate::row::{Phase, Previous, Row};
+use crate::batch::ChangeBatch;
+use crate::folder::LogFolder;
+use crate::row::{LogPhase, LogRow, PreviousHead, StoredRow};
 
 /// An entry about the log itself.
-#[derive(Clone, Copy, Serialize)]
+#[derive(Serialize)]
 struct Statement<'a> {
-    after: &'a str,
-    event: &'a str,
-    time: &'a str,
+    after: String,
+    #[serde(flatten)]
+    event: LogEvent<'a>,
+    time: String,
     bucket: &'a str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    previous: Option<&'a Previous>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    entries: Option<u64>,
 }
 
-impl Statement<'_> {
-    fn push(self, event: &str, growth: &mut Growth) -> Result<(), ReceiptError> {
-        let entry = serde_json::to_vec(&Statement { event, ..self });
-        Ok(growth.push(&entry.unwrap_or_default())?)
-    }
+#[derive(Serialize)]
+#[serde(tag = "event")]
+enum LogEvent<'a> {
+    LogBegun {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        previous: Option<&'a PreviousHead>,
+    },
+    EntriesErased {
+        entries: u64,
+    },
+    Gap,
+    LogClosed,
 }
 
-/// What a pass has for one log.
-pub(crate) struct News<'p> {
-    pass: &'p Pass,
-    changes: &'p [ChangeRecord],
+/// What a batch has for one log.
+pub(crate) struct NewEntries<'b> {
+    batch: &'b ChangeBatch,
+    changes: &'b [ChangeRecord],
     /// The position up to which the log has all changes.
-    after: &'p Bytes,
+    after: &'b Bytes,
     /// Whether the log ends after them.
     ends: bool,
 }
 
-impl<'p> News<'p> {
-    /// Returns what a log gets from a pass, unless that is nothing.
-    pub(crate) fn of(row: &Row, pass: &'p Pass, after: &'p Bytes) -> Option<Self> {
-        let changes = pass.changes(row.bucket, after);
+impl<'b> NewEntries<'b> {
+    /// Returns what a log gets from a batch, unless that is nothing.
+    pub(crate) fn of(row: &LogRow, batch: &'b ChangeBatch, after: &'b Bytes) -> Option<Self> {
+        let changes = batch.changes(row.subject, after);
         let is_deleted = changes
             .last()
             .is_some_and(|last| last.event() == ChangeEvent::BucketDeleted);
-        let ends = is_deleted || (row.phase == Phase::Closing && pass.is_complete);
-        let has_statement = ends || pass.is_gap || row.log.size == 0 || row.erased != 0;
+        let ends = is_deleted || (row.phase == LogPhase::Closing && batch.is_complete);
+        let has_statement = ends || batch.is_gap || row.log.size == 0 || row.erased != 0;
         (has_statement || !changes.is_empty()).then_some(Self {
-            pass,
+            batch,
             changes,
             after,
             ends,
@@ -67,43 +70,44 @@ impl<'p> News<'p> {
 
     async fn push(
         &self,
-        row: &Row,
+        row: &LogRow,
         now: Timestamp,
         growth: &mut Growth,
     ) -> Result<(), ReceiptError> {
-        let (after, time) = (&hex::encode(self.after), &now.to_iso8601());
-        let statement = Statement {
-            after,
-            event: "",
-            time,
-            bucket: &row.name,
-            previous: None,
-            entries: None,
+        let statement = |event, after: &Bytes| {
+            let statement = Statement {
+                after: hex::encode(after),
+                event,
+                time: now.to_iso8601(),
+                bucket: &row.name,
+            };
+            serde_json::to_vec(&statement).unwrap_or_default()
         };
         if row.log.size == 0 {
             let previous = row.previous.as_ref();
-            Statement {
-                previous,
-                ..statement
-            }
-            .push("LogBegun", growth)?;
+            growth.push(&statement(LogEvent::LogBegun { previous }, self.after))?;
         }
         if row.erased != 0 {
-            let entries = Some(row.erased);
-            Statement {
-                entries,
-                ..statement
-            }
-            .push("EntriesErased", growth)?;
+            let entries = row.erased;
+            growth.push(&statement(LogEvent::EntriesErased { entries }, self.after))?;
         }
-        if self.pass.is_gap {
-            statement.push(GAP, growth)?;
+        if self.batch.is_gap {
+            growth.push(&statement(LogEvent::Gap, self.after))?;
         }
+        self.push_changes(growth).await?;
+        if self.ends {
+            growth.push(&statement(LogEvent::LogClosed, &self.batch.end))?;
+        }
+        Ok(())
+    }
+
+    async fn push_changes(&self, growth: &mut Growth) -> Result<(), ReceiptError> {
         let mut changes: Vec<&ChangeRecord> = self.changes.iter().collect();
-        match changes.len() {
-            3.. if planted(Bug::ReceiptEntrySkipped) => drop(changes.drain(1..2)),
-            3.. if planted(Bug::ReceiptEntriesSwapped) => changes.swap(0, 1),
-            _ => {}
+        if changes.len() >= 3 && planted(Bug::ReceiptEntrySkipped) {
+            changes.remove(1);
+        }
+        if changes.len() >= 3 && planted(Bug::ReceiptEntriesSwapped) {
+            changes.swap(0, 1);
         }
         let mut entry = Vec::new();
         for bundle in changes.chunks(WIDTH as usize) {
@@ -112,11 +116,8 @@ impl<'p> News<'p> {
                 line::write_entry(change, &mut entry);
                 growth.push(&entry)?;
             }
+            // Hashing a whole batch at once would hold up the requests on this thread.
             tokio::task::yield_now().await;
-        }
-        if self.ends {
-            let after = &hex::encode(&self.pass.end);
-            Statement { after, ..statement }.push("LogClosed", growth)?;
         }
         Ok(())
     }
@@ -125,19 +126,15 @@ impl<'p> News<'p> {
     pub(crate) async fn append(
         &self,
         service: &Service,
-        stored: &mut Stored<Row>,
+        stored: &mut StoredRow,
     ) -> Result<Vec<Tile>, ReceiptError> {
-        let row = &stored.document;
-        let folder = Folder::open(service, row, &row.log).await?;
+        let row = stored.row();
+        let folder = LogFolder::open(service, row, &row.log).await?;
         let mut growth = LogCopy::new(&folder, row.log.size)
             .grow(&row.log.root()?)
             .await?;
-        self.push(
-            row,
-            Timestamp::from_millis(service.clock.wall()),
-            &mut growth,
-        )
-        .await?;
+        let now = Timestamp::from_millis(service.clock.wall());
+        self.push(row, now, &mut growth).await?;
         let grown = growth.finish();
         if planted(Bug::ReceiptSignedBeforeStored) {
             let early = Checkpoint::sign(
@@ -148,10 +145,14 @@ impl<'p> News<'p> {
             folder.write(CHECKPOINT, early.to_string().into()).await?;
         }
         folder.write_all(grown.files).await?;
-        let note = |row: &mut Row| {
-            (row.log.size, row.log.root) = (grown.size, encode_hash(&grown.root));
-            (row.position, row.erased) = (hex::encode(&self.pass.end), 0);
-            row.phase = if self.ends { Phase::Sealed } else { row.phase };
+        let note = |row: &mut LogRow| {
+            row.log.size = grown.size;
+            row.log.root = encode_hash(&grown.root);
+            row.position = hex::encode(&self.batch.end);
+            row.erased = 0;
+            if self.ends {
+                row.phase = LogPhase::Sealed;
+            }
         };
         stored.change(service, note).await?;
         Ok(grown.completed)

@@ -30,6 +30,10 @@ pub enum ReceiptError {
     Other(#[from] S3Error),
 }
 
+pub(crate) fn invalid<T>(why: impl Into<String>) -> Result<T, ReceiptError> {
+    Err(ReceiptError::Invalid(why.into()))
+}
+
 impl ReceiptError {
     /// Returns the error for a request that contains an invalid key, policy or checkpoint.
     pub(crate) fn of_request(why: Invalid) -> Self {

@@ -12,14 +12,14 @@ use cairn_tlog::witness::TEXT;
 use cairn_wire::metadata::Versioning;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
-use crate::row::{Log, Row};
+use crate::row::{LogRecord, LogRow};
 use crate::{ReceiptError, tuning};
 
 /// The versions of one tile that are listed. The writer makes at most 256, apart from those of repeated work.
 const VERSIONS_MAX: u32 = 1_000;
 
 /// The objects below the prefix of a log.
-pub(crate) struct Folder<'s> {
+pub(crate) struct LogFolder<'s> {
     service: &'s Service,
     access: BucketAccess,
     prefix: String,
@@ -27,17 +27,17 @@ pub(crate) struct Folder<'s> {
 
 /// A version of a file.
 #[derive(Clone, Debug)]
-pub(crate) struct File {
+pub(crate) struct FileVersion {
     pub(crate) path: String,
     pub(crate) version: VersionId,
     pub(crate) is_latest: bool,
 }
 
-impl<'s> Folder<'s> {
+impl<'s> LogFolder<'s> {
     pub(crate) async fn open(
         service: &'s Service,
-        row: &Row,
-        log: &Log,
+        row: &LogRow,
+        log: &LogRecord,
     ) -> Result<Self, ReceiptError> {
         let access = service
             .access_for_receipts(&BucketName::parse(&log.to)?, &row.owner)
@@ -70,7 +70,8 @@ impl<'s> Folder<'s> {
         path: &str,
         version: Version,
     ) -> Result<Option<Vec<u8>>, ReceiptError> {
-        let (service, key) = (self.service, self.key(path)?);
+        let service = self.service;
+        let key = self.key(path)?;
         let Some(found) = service.find_unchecked(&self.access, &key, version).await? else {
             return Ok(None);
         };
@@ -89,16 +90,12 @@ impl<'s> Folder<'s> {
     }
 
     pub(crate) async fn write(&self, path: &str, bytes: Vec<u8>) -> Result<(), ReceiptError> {
-        let (key, is_checkpoint) = (self.key(path)?, path == CHECKPOINT);
-        let mut put = plain(
-            &key,
-            if is_checkpoint {
-                TEXT
-            } else {
-                "application/octet-stream"
-            },
-        );
-        put.headers.cache_control = is_checkpoint.then(|| "no-cache".to_owned());
+        let key = self.key(path)?;
+        let mut put = plain(&key, "application/octet-stream");
+        if path == CHECKPOINT {
+            put = plain(&key, TEXT);
+            put.headers.cache_control = Some("no-cache".to_owned());
+        }
         self.service
             .put_made(&self.access, put, bytes.into())
             .await?;
@@ -120,7 +117,7 @@ impl<'s> Folder<'s> {
     }
 
     /// Lists the versions of the full file and of the partial files of a tile.
-    pub(crate) async fn versions(&self, tile: Tile) -> Result<Vec<File>, ReceiptError> {
+    pub(crate) async fn versions(&self, tile: Tile) -> Result<Vec<FileVersion>, ReceiptError> {
         let list = ListObjects {
             prefix: &format!("{}{}", self.prefix, tile.full_path()),
             delimiter: None,
@@ -139,40 +136,39 @@ impl<'s> Folder<'s> {
             .filter(|one| !one.is_delete_marker);
         let files = versions.filter_map(|one| {
             let path = one.object.key.strip_prefix(&self.prefix)?.to_owned();
-            let (version, is_latest) = (one.version_id, one.is_latest);
-            Some(File {
+            Some(FileVersion {
                 path,
-                version,
-                is_latest,
+                version: one.version_id,
+                is_latest: one.is_latest,
             })
         });
         Ok(files.collect())
     }
 
     /// Deletes versions for good. Returns whether Object Lock has allowed this for all of them.
-    pub(crate) async fn delete(&self, files: &[File]) -> Result<bool, ReceiptError> {
-        let named = files.iter().map(|file| {
-            self.key(&file.path)
-                .map(|key| (key, file.version.to_string()))
-        });
-        let named: Vec<_> = named.collect::<Result<_, _>>()?;
-        let (conditions, mut objects) = (DeleteConditions::default(), Vec::new());
-        for (key, version) in &named {
-            let (version_id, conditions) = (Some(version.as_str()), &conditions);
+    pub(crate) async fn delete(&self, files: &[FileVersion]) -> Result<bool, ReceiptError> {
+        let keys = files.iter().map(|file| self.key(&file.path));
+        let keys: Vec<ObjectKey> = keys.collect::<Result<_, _>>()?;
+        let versions: Vec<String> = files.iter().map(|file| file.version.to_string()).collect();
+        let conditions = DeleteConditions::default();
+        let mut objects = Vec::new();
+        for (key, version) in keys.iter().zip(&versions) {
             objects.push(DeleteObject {
                 key,
-                version_id,
-                conditions,
+                version_id: Some(version),
+                conditions: &conditions,
                 bypass_governance: false,
             });
         }
-        let outcomes = self.service.delete_objects(&self.access, &objects).await?;
-        let mut refusals = outcomes.into_iter().filter_map(Result::err).peekable();
-        let is_complete = refusals.peek().is_none();
-        match refusals.find(|refusal| refusal.code() != Code::AccessDenied) {
-            Some(error) => Err(error.into()),
-            None => Ok(is_complete),
+        let mut is_complete = true;
+        for outcome in self.service.delete_objects(&self.access, &objects).await? {
+            match outcome {
+                Ok(_) => {}
+                Err(refusal) if refusal.code() == Code::AccessDenied => is_complete = false,
+                Err(error) => return Err(error.into()),
+            }
         }
+        Ok(is_complete)
     }
 
     /// Deletes the partial files of a tile that is full now, unless they are locked.
@@ -183,7 +179,7 @@ impl<'s> Folder<'s> {
     }
 }
 
-impl Files for Folder<'_> {
+impl Files for LogFolder<'_> {
     type Error = ReceiptError;
 
     async fn read(&self, path: &str) -> Result<Option<Vec<u8>>, ReceiptError> {

@@ -1,7 +1,7 @@
 //! Receipts: a transparency log of the changes of each bucket that asks for one, stored as objects in another bucket.
 //!
 //! ```text
-//!   manage ──> row of the bucket <── writer ─┬─ pass      reads the change log once for all logs
+//!   manage ──> row of the bucket <── writer ─┬─ batch     reads the change log once for all logs
 //!                      │                     ├─ append    tiles, then the row
 //!   prove <────────────┤                     ├─ publish   signs what the row has, and asks the witnesses
 //!     ▲                                      ├─ restore   begins the next log
@@ -14,11 +14,10 @@
 
 mod append;
 mod asked;
-mod documents;
+mod batch;
 mod error;
 mod folder;
 mod manage;
-mod pass;
 mod prove;
 mod publish;
 mod removal;
@@ -32,6 +31,7 @@ mod writer;
 
 use std::sync::{Arc, OnceLock};
 
+use cairn_model::format_version::LEVEL_OF_RECEIPTS;
 use cairn_remote::witnesses::OverHttp;
 use cairn_service::{BucketAccess, Service};
 use cairn_telemetry::Registry;
@@ -44,6 +44,8 @@ pub use report::{LogReport, Report, State};
 pub use restore::Resume;
 pub use witness::{NewWitness, Trust, Witness, WitnessReport, WitnessedLog};
 pub use witnesses::Witnesses;
+
+use crate::row::LogSubject;
 
 /// The name of the job that writes the logs.
 pub const JOB_NAME: &str = "receipts";
@@ -62,11 +64,10 @@ pub enum Subject {
 }
 
 impl Subject {
-    /// Returns the ID of the bucket, or 0 for the cluster.
-    fn id(&self) -> u64 {
+    fn log_subject(&self) -> LogSubject {
         match self {
-            Self::Bucket(access) => access.bucket().id,
-            Self::Cluster(_) => 0,
+            Self::Bucket(access) => LogSubject::Bucket(access.bucket().id),
+            Self::Cluster(_) => LogSubject::Cluster,
         }
     }
 }
@@ -77,7 +78,7 @@ pub struct Receipts {
     service: Arc<Service>,
     network: OnceLock<Arc<dyn WitnessNetwork>>,
     over_http: OverHttp,
-    writer: writer::Writer,
+    writer: writer::WriterState,
 }
 
 impl Receipts {
@@ -88,7 +89,7 @@ impl Receipts {
             service,
             network: OnceLock::new(),
             over_http: OverHttp { allows_private },
-            writer: writer::Writer::new(registry),
+            writer: writer::WriterState::new(registry),
         }
     }
 
@@ -100,8 +101,22 @@ impl Receipts {
     /// Returns the cluster as a witness of other logs.
     #[must_use]
     pub fn witness(&self) -> Witness<'_> {
-        Witness(&self.service)
+        Witness {
+            service: &self.service,
+        }
     }
+}
+
+async fn require_level(service: &Service, refused: &str) -> Result<(), ReceiptError> {
+    let views = &service.path.views;
+    let required = views.require_level(LEVEL_OF_RECEIPTS, "Receipts and witnesses", refused);
+    Ok(required.await?)
+}
+
+/// Returns the generation of the cluster, which rises with each restore.
+async fn read_generation(service: &Service) -> Result<u16, ReceiptError> {
+    let cluster = service.read_cluster().await?;
+    Ok(u16::try_from(cluster.generation).unwrap_or(u16::MAX))
 }
 
 /// Returns random bytes in hexadecimal.

@@ -9,9 +9,9 @@ use cairn_tlog::audit::CLUSTER;
 use cairn_wire::metadata as wire;
 use serde::Deserialize;
 
-use crate::documents::{self, Stored};
+use crate::error::invalid;
 use crate::report::{self, Report};
-use crate::row::{Log, Phase, Row, Source};
+use crate::row::{HeadSource, LogPhase, LogRecord, LogRow, LogSubject, StoredRow};
 use crate::{ReceiptError, Receipts, Subject, removal, tuning};
 
 /// The settings of a log. Absent ones stay as they are.
@@ -34,12 +34,8 @@ pub struct Erase {
     pub key: String,
 }
 
-fn invalid<T>(why: impl Into<String>) -> Result<T, ReceiptError> {
-    Err(ReceiptError::Invalid(why.into()))
-}
-
 impl Enable {
-    fn apply_to(&self, row: &mut Row) -> Result<(), ReceiptError> {
+    fn apply_to(&self, row: &mut LogRow) -> Result<(), ReceiptError> {
         row.every_seconds = self.every_seconds.unwrap_or(row.every_seconds);
         row.keep_days = self.keep_days.unwrap_or(row.keep_days);
         if !(1..=RECEIPT_EVERY_SECS_MAX).contains(&row.every_seconds) {
@@ -47,43 +43,47 @@ impl Enable {
                 "the time between checkpoints is 1 to {RECEIPT_EVERY_SECS_MAX} seconds"
             ));
         }
-        if row.keep_days <= RECEIPT_KEEP_DAYS_MAX {
-            Ok(())
-        } else {
-            invalid(format!(
+        if row.keep_days > RECEIPT_KEEP_DAYS_MAX {
+            return invalid(format!(
                 "entries expire after at most {RECEIPT_KEEP_DAYS_MAX} days, or never"
-            ))
+            ));
         }
+        Ok(())
     }
 }
 
 /// Checks that a new log may be written to a bucket. The files of a log must not become entries, which would never end.
-fn check_target<'r>(
-    new: &Row,
+fn check_target(
+    new: &LogRow,
     target: &wire::Bucket,
-    others: impl Iterator<Item = &'r Row> + Clone,
+    all: &[StoredRow],
 ) -> Result<(), ReceiptError> {
     if target.owner != new.owner {
         return invalid("the target bucket must belong to the same account");
     }
-    let mut open = others.clone().filter(|other| other.phase != Phase::Closed);
-    if target.id == new.bucket || open.clone().any(|other| other.bucket == target.id) {
+    let mut open: Vec<&LogRow> = all.iter().map(StoredRow::row).collect();
+    open.retain(|other| other.phase != LogPhase::Closed);
+    let target = LogSubject::Bucket(target.id);
+    if target == new.subject || open.iter().any(|other| other.subject == target) {
         return invalid("the target bucket cannot have receipts itself");
     }
-    if open.any(|other| other.log.to == new.name) {
+    if open.iter().any(|other| other.log.to == new.name) {
         return invalid("the bucket stores a log, so it cannot have receipts itself");
     }
-    let of_account = others
-        .clone()
-        .filter(|other| other.owner == new.owner)
-        .count();
-    if of_account < RECEIPT_BUCKETS_OF_ACCOUNT_MAX && others.count() < RECEIPT_BUCKETS_MAX {
-        Ok(())
-    } else {
-        invalid(format!(
+    Ok(())
+}
+
+/// Checks that the account and the cluster have room for a row.
+fn check_room(new: &LogRow, all: &[StoredRow]) -> Result<(), ReceiptError> {
+    let mut others: Vec<&LogRow> = all.iter().map(StoredRow::row).collect();
+    others.retain(|other| other.subject != new.subject);
+    let of_account = others.iter().filter(|other| other.owner == new.owner);
+    if of_account.count() >= RECEIPT_BUCKETS_OF_ACCOUNT_MAX || others.len() >= RECEIPT_BUCKETS_MAX {
+        return invalid(format!(
             "at most {RECEIPT_BUCKETS_OF_ACCOUNT_MAX} buckets of an account and {RECEIPT_BUCKETS_MAX} of a cluster have receipts"
-        ))
+        ));
     }
+    Ok(())
 }
 
 impl Receipts {
@@ -98,28 +98,26 @@ impl Receipts {
         enable: &Enable,
     ) -> Result<Report, ReceiptError> {
         let service = self.service.as_ref();
-        documents::require_level(service, "enabling receipts").await?;
+        crate::require_level(service, "enabling receipts").await?;
         for _ in 0..tuning::ATTEMPTS {
-            let all = Row::all(service).await?;
-            let known = all.iter().find(|one| one.document.bucket == subject.id());
-            let mut row = match known.map(|known| &known.document) {
-                Some(row) if row.phase != Phase::Closed => with_same_target(row, target)?,
+            let all = StoredRow::all(service).await?;
+            let known = all
+                .iter()
+                .find(|one| one.row().subject == subject.log_subject());
+            let mut row = match known.map(StoredRow::row) {
+                Some(row) if row.phase != LogPhase::Closed => with_same_target(row, target)?,
                 closed => {
                     let row = self.begin(subject, target, closed).await?;
-                    let others = all.iter().map(|one| &one.document);
-                    check_target(
-                        &row,
-                        target,
-                        others.filter(|other| other.bucket != row.bucket),
-                    )?;
+                    check_target(&row, target, &all)?;
+                    check_room(&row, &all)?;
                     row
                 }
             };
             enable.apply_to(&mut row)?;
-            let new = || Stored::new(Row::name_of(row.bucket), Row::default());
+            let new = || StoredRow::absent(row.subject);
             let mut stored = known.cloned().unwrap_or_else(new);
             if stored.store(service, row).await? {
-                return report::of(service, &stored.document).await;
+                return report::of(service, stored.row()).await;
             }
         }
         Err(ReceiptError::contended())
@@ -130,36 +128,32 @@ impl Receipts {
         &self,
         subject: &Subject,
         target: &wire::Bucket,
-        closed: Option<&Row>,
-    ) -> Result<Row, ReceiptError> {
+        closed: Option<&LogRow>,
+    ) -> Result<LogRow, ReceiptError> {
         let service = self.service.as_ref();
         let cluster = service.read_cluster().await?;
         let generation = u16::try_from(cluster.generation).unwrap_or(u16::MAX);
-        let log = Log::new(service, generation, &target.name);
+        let log = LogRecord::new(service, generation, &target.name);
         let position = hex::encode(service.end_of_changes().await?);
         if let Some(closed) = closed {
-            let mut row = Row {
+            let mut row = LogRow {
                 position,
                 ..closed.clone()
             };
-            let is_restored = closed.generation != generation;
-            row.begin(
-                log,
-                generation,
-                closed.head(if is_restored {
-                    Source::Backup
-                } else {
-                    Source::Store
-                }),
-            );
+            let source = if closed.generation == generation {
+                HeadSource::Store
+            } else {
+                HeadSource::Backup
+            };
+            row.begin(log, generation, closed.head(source));
             return Ok(row);
         }
         let (name, owner) = match subject {
             Subject::Bucket(access) => (access.bucket().name.as_str(), &access.bucket().owner),
             Subject::Cluster(operator) => (CLUSTER, operator),
         };
-        Ok(Row {
-            bucket: subject.id(),
+        Ok(LogRow {
+            subject: subject.log_subject(),
             name: name.to_owned(),
             owner: owner.clone(),
             cluster: hex::encode(cluster.cluster.get(..8).unwrap_or_default()),
@@ -167,7 +161,7 @@ impl Receipts {
             generation,
             position,
             log,
-            ..Row::default()
+            ..LogRow::default()
         })
     }
 
@@ -176,10 +170,10 @@ impl Receipts {
     /// # Errors
     /// There is no log.
     pub async fn disable(&self, subject: &Subject) -> Result<Report, ReceiptError> {
-        let end = |row: &mut Row| {
+        let end = |row: &mut LogRow| {
             row.phase = match row.phase {
-                Phase::Writing => Phase::Closing,
-                Phase::Restored { .. } => Phase::Closed,
+                LogPhase::Writing => LogPhase::Closing,
+                LogPhase::Restored { .. } => LogPhase::Closed,
                 ending => ending,
             };
             Ok(())
@@ -193,7 +187,7 @@ impl Receipts {
     /// There is no log, the key is invalid, or too many keys wait.
     pub async fn erase(&self, subject: &Subject, erase: &Erase) -> Result<Report, ReceiptError> {
         let key = removal::fingerprint(ObjectKey::parse(erase.key.clone())?.as_str());
-        let add = |row: &mut Row| {
+        let add = |row: &mut LogRow| {
             if row.erasures.len() >= RECEIPT_ERASURES_MAX {
                 let why = format!(
                     "{RECEIPT_ERASURES_MAX} keys are being erased already: try again later"
@@ -210,14 +204,14 @@ impl Receipts {
     pub(crate) async fn change(
         &self,
         subject: &Subject,
-        change: impl Fn(&mut Row) -> Result<(), ReceiptError>,
+        change: impl Fn(&mut LogRow) -> Result<(), ReceiptError>,
     ) -> Result<Report, ReceiptError> {
         for _ in 0..tuning::ATTEMPTS {
-            let mut stored = Row::of(&self.service, subject.id()).await?;
-            let mut row = stored.document.clone();
+            let mut stored = StoredRow::of(&self.service, subject.log_subject()).await?;
+            let mut row = stored.row().clone();
             change(&mut row)?;
             if stored.store(&self.service, row).await? {
-                return report::of(&self.service, &stored.document).await;
+                return report::of(&self.service, stored.row()).await;
             }
         }
         Err(ReceiptError::contended())
@@ -225,16 +219,16 @@ impl Receipts {
 }
 
 /// Returns the row of an open log whose settings are to be changed.
-fn with_same_target(row: &Row, target: &wire::Bucket) -> Result<Row, ReceiptError> {
-    let why = match row.phase {
-        Phase::Closing | Phase::Sealed => {
-            "the log is being closed: try again in a few seconds".to_owned()
-        }
-        _ if row.log.to == target.name => return Ok(row.clone()),
-        _ => format!(
+fn with_same_target(row: &LogRow, target: &wire::Bucket) -> Result<LogRow, ReceiptError> {
+    if matches!(row.phase, LogPhase::Closing | LogPhase::Sealed) {
+        let why = "the log is being closed: try again in a few seconds";
+        return Err(ReceiptError::State(why.to_owned()));
+    }
+    if row.log.to != target.name {
+        return Err(ReceiptError::State(format!(
             "the log is written to {}: disable it before you choose another bucket",
             row.log.to
-        ),
-    };
-    Err(ReceiptError::State(why))
+        )));
+    }
+    Ok(row.clone())
 }

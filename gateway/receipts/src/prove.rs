@@ -5,38 +5,73 @@ use cairn_objects::{Code, ObjectKey, S3Error, VersionId};
 use cairn_service::objects::Version;
 use cairn_tlog::{Checkpoint, Files as _, LogCopy, Receipt, Wanted};
 
-use crate::asked::{Asked, Proof};
-use crate::folder::Folder;
-use crate::row::{Log, Phase, Row};
+use crate::asked::{Asked, WantedProof};
+use crate::folder::LogFolder;
+use crate::row::{LogPhase, LogRecord, LogRow, StoredRow};
 use crate::{ReceiptError, Receipts, Subject, tuning};
 
 /// What is looked for in the logs.
 enum Search {
-    /// An entry, and the position that a log must have reached to have it.
-    Entry(Wanted, String),
-    Extension(u64, Option<String>),
+    Entry {
+        wanted: Wanted,
+        /// The position that a log must have reached to have it.
+        position: String,
+    },
+    Extension {
+        size: u64,
+        origin: Option<String>,
+    },
 }
 
-fn pending(row: &Row, why: &str) -> ReceiptError {
-    ReceiptError::Pending(match (row.phase, &row.problem) {
-        (Phase::Restored { .. }, _) => {
-            "the log waits after a restore: see `cairn admin receipts resume`".to_owned()
-        }
-        (_, Some(problem)) => format!("{why}: {problem}"),
-        (_, None) => why.to_owned(),
-    })
+impl Search {
+    fn of_version(key: &ObjectKey, id: VersionId, position: String) -> Self {
+        let wanted = Wanted::Version {
+            key: key.as_str().to_owned(),
+            from: position.clone(),
+            version: id.to_string(),
+        };
+        Self::Entry { wanted, position }
+    }
+}
+
+/// The files of a log, with a checkpoint that it has signed.
+struct PublishedLog<'s> {
+    folder: LogFolder<'s>,
+    checkpoint: Checkpoint,
+}
+
+impl<'s> PublishedLog<'s> {
+    fn size(&self) -> u64 {
+        self.checkpoint.head().size
+    }
+
+    fn copy(&self) -> LogCopy<'_, LogFolder<'s>> {
+        LogCopy::new(&self.folder, self.size())
+    }
+}
+
+fn pending(row: &LogRow, why: &str) -> ReceiptError {
+    if matches!(row.phase, LogPhase::Restored { .. }) {
+        let why = "the log waits after a restore: see `cairn admin receipts resume`";
+        return ReceiptError::Pending(why.to_owned());
+    }
+    match &row.problem {
+        Some(problem) => ReceiptError::Pending(format!("{why}: {problem}")),
+        None => ReceiptError::Pending(why.to_owned()),
+    }
 }
 
 /// Returns whether a version that is looked for was written under another site number than the changes of the log.
-fn is_of_other_site(wanted: &Wanted, row: &Row) -> bool {
-    let site = |text: &str| {
-        Some(
-            RowVersion::from_bytes(&hex::decode(text).ok()?)?
-                .timed()?
-                .site,
-        )
+fn is_of_other_site(wanted: &Wanted, row: &LogRow) -> bool {
+    let Wanted::Version { from, .. } = wanted else {
+        return false;
     };
-    matches!(wanted, Wanted::Version { from, .. } if site(from).is_some_and(|own| Some(own) != site(&row.position)))
+    let site_of = |position: &str| {
+        let version = RowVersion::from_bytes(&hex::decode(position).ok()?)?;
+        Some(version.timed()?.site)
+    };
+    let writer = site_of(from);
+    writer.is_some() && writer != site_of(&row.position)
 }
 
 impl Receipts {
@@ -52,29 +87,29 @@ impl Receipts {
     ) -> Result<Receipt, ReceiptError> {
         let clock = &self.service.clock;
         let deadline = clock.monotonic() + asked.wait;
-        let mut row = Row::of(&self.service, subject.id()).await?.document;
-        let search = match &asked.proof {
-            Proof::Change(position) => {
-                Search::Entry(Wanted::Position(position.clone()), position.clone())
-            }
-            Proof::Version(key, version) => self.search_of(subject, key, *version).await?,
-            Proof::Extension(size, log) => Search::Extension(*size, log.clone()),
+        let mut stored = StoredRow::of(&self.service, subject.log_subject()).await?;
+        let search = match asked.proof.clone() {
+            WantedProof::Change(position) => Search::Entry {
+                wanted: Wanted::Position(position.clone()),
+                position,
+            },
+            WantedProof::Version { key, id } => self.search_of(subject, &key, id).await?,
+            WantedProof::Extension { size, origin } => Search::Extension { size, origin },
         };
         loop {
+            let row = stored.row();
             let found = match &search {
-                Search::Entry(wanted, position) => self.find_entry(&row, wanted, position).await,
-                Search::Extension(size, origin) => {
-                    self.find_extension(&row, *size, origin.as_deref()).await
+                Search::Entry { wanted, position } => self.find_entry(row, wanted, position).await,
+                Search::Extension { size, origin } => {
+                    self.find_extension(row, *size, origin.as_deref()).await
                 }
             };
-            if !matches!(found, Err(ReceiptError::Pending(_)))
-                || clock.monotonic() >= deadline
-                || !may_wait()
-            {
+            let is_pending = matches!(found, Err(ReceiptError::Pending(_)));
+            if !is_pending || clock.monotonic() >= deadline || !may_wait() {
                 return found;
             }
             clock.sleep(tuning::WAIT_EVERY).await;
-            row = Row::of(&self.service, subject.id()).await?.document;
+            stored = StoredRow::of(&self.service, subject.log_subject()).await?;
         }
     }
 
@@ -85,59 +120,45 @@ impl Receipts {
         key: &ObjectKey,
         id: Option<VersionId>,
     ) -> Result<Search, ReceiptError> {
-        let (from, id) = match (id, subject) {
-            (Some(id @ VersionId::Id(_)), _) => (id.to_string(), id),
-            (_, Subject::Bucket(access)) => {
-                let found = self
-                    .service
-                    .find_unchecked(access, key, id.map_or(Version::Newest, Version::Id))
-                    .await?;
-                let row = found.as_ref().and_then(|found| found.row());
-                let row = row.ok_or_else(|| S3Error::new(Code::NoSuchKey))?;
-                (
-                    hex::encode(&row.version),
-                    VersionId::of_row(row.versioned, &row.version),
-                )
-            }
-            (_, Subject::Cluster(_)) => return Err(S3Error::new(Code::NoSuchKey).into()),
+        if let Some(id @ VersionId::Id(_)) = id {
+            return Ok(Search::of_version(key, id, id.to_string()));
+        }
+        let Subject::Bucket(access) = subject else {
+            return Err(S3Error::new(Code::NoSuchKey).into());
         };
-        let (key, version) = (key.as_str().to_owned(), id.to_string());
-        Ok(Search::Entry(
-            Wanted::Version {
-                key,
-                from: from.clone(),
-                version,
-            },
-            from,
-        ))
+        let version = id.map_or(Version::Newest, Version::Id);
+        let found = self.service.find_unchecked(access, key, version).await?;
+        let object = found.as_ref().and_then(|found| found.row());
+        let object = object.ok_or_else(|| S3Error::new(Code::NoSuchKey))?;
+        let id = VersionId::of_row(object.versioned, &object.version);
+        Ok(Search::of_version(key, id, hex::encode(&object.version)))
     }
 
     /// Reads the checkpoint of a log, if it has one yet.
     async fn open(
         &self,
-        row: &Row,
-        log: &Log,
-    ) -> Result<Option<(Folder<'_>, Checkpoint)>, ReceiptError> {
-        let folder = Folder::open(&self.service, row, log).await?;
+        row: &LogRow,
+        log: &LogRecord,
+    ) -> Result<Option<PublishedLog<'_>>, ReceiptError> {
+        let folder = LogFolder::open(&self.service, row, log).await?;
         let Some(checkpoint) = folder.checkpoint().await? else {
             return Ok(None);
         };
-        if checkpoint.is_signed_by(row.signer(&self.service, log).await?.verifier()) {
-            Ok(Some((folder, checkpoint)))
-        } else {
-            Err(ReceiptError::Damaged(
-                "the checkpoint lacks the signature of its log".to_owned(),
-            ))
+        let signer = row.signer(&self.service, log).await?;
+        if !checkpoint.is_signed_by(signer.verifier()) {
+            let why = "the checkpoint lacks the signature of its log";
+            return Err(ReceiptError::Damaged(why.to_owned()));
         }
+        Ok(Some(PublishedLog { folder, checkpoint }))
     }
 
     async fn find_entry(
         &self,
-        row: &Row,
+        row: &LogRow,
         wanted: &Wanted,
         position: &str,
     ) -> Result<Receipt, ReceiptError> {
-        let is_open = row.phase != Phase::Closed;
+        let is_open = row.phase != LogPhase::Closed;
         let not_yet = || pending(row, "the log has not reached this change yet");
         if is_open && position > row.position.as_str() {
             return Err(not_yet());
@@ -149,34 +170,28 @@ impl Receipts {
                 Err(ReceiptError::Damaged(_)) if *log != row.log => None,
                 opened => opened?,
             };
-            let Some((folder, checkpoint)) = opened else {
+            let Some(published) = opened else {
                 continue;
             };
-            is_published |= *log == row.log && checkpoint.head().size >= log.size;
-            if let Some(receipt) = LogCopy::new(&folder, checkpoint.head().size)
-                .find(wanted, &checkpoint)
-                .await?
-            {
+            is_published |= *log == row.log && published.size() >= log.size;
+            if let Some(receipt) = published.copy().find(wanted, &published.checkpoint).await? {
                 return self.witnessed(row, log, receipt).await;
             }
         }
         // A version of another site enters the log later than its ID says.
         let may_follow = is_open && is_of_other_site(wanted, row) && self.is_behind(row).await?;
-        Err(if is_published && !may_follow {
-            ReceiptError::NoReceipt(
-                "the log has no such entry: the change belongs to another bucket or to a time without receipts, or its entry was removed".to_owned(),
-            )
-        } else {
-            not_yet()
-        })
+        if !is_published || may_follow {
+            return Err(not_yet());
+        }
+        let why = "the log has no such entry: the change belongs to another bucket or to a time without receipts, or its entry was removed";
+        Err(ReceiptError::NoReceipt(why.to_owned()))
     }
 
     /// Returns whether the bucket has changes that its log lacks.
-    async fn is_behind(&self, row: &Row) -> Result<bool, ReceiptError> {
-        let after = hex::decode(&row.position).unwrap_or_default().into();
+    async fn is_behind(&self, row: &LogRow) -> Result<bool, ReceiptError> {
         let query = cairn_wire::metadata::GetChanges {
-            after,
-            bucket: row.bucket,
+            after: row.position(),
+            bucket: row.subject.into(),
             limit: 1,
         };
         let page = self.service.path.metadata.changes(query).await?;
@@ -185,7 +200,7 @@ impl Receipts {
 
     async fn find_extension(
         &self,
-        row: &Row,
+        row: &LogRow,
         size: u64,
         origin: Option<&str>,
     ) -> Result<Receipt, ReceiptError> {
@@ -195,35 +210,32 @@ impl Receipts {
         let log = log.ok_or_else(|| {
             ReceiptError::NoLog("the store knows no log with this origin".to_owned())
         })?;
-        let opened = self
-            .open(row, log)
-            .await?
-            .filter(|(_, checkpoint)| checkpoint.head().size >= size);
-        let Some((folder, checkpoint)) = opened else {
-            return Err(if size <= log.size && row.grows() && *log == row.log {
-                pending(row, "the log has not published these entries yet")
-            } else {
-                ReceiptError::NoReceipt(format!("the log has fewer than {size} entries"))
-            });
-        };
-        let receipt = LogCopy::new(&folder, checkpoint.head().size)
-            .extension(size, &checkpoint)
-            .await?;
-        self.witnessed(row, log, receipt).await
+        if let Some(published) = self.open(row, log).await?
+            && published.size() >= size
+        {
+            let mut copy = published.copy();
+            let receipt = copy.extension(size, &published.checkpoint).await?;
+            return self.witnessed(row, log, receipt).await;
+        }
+        if size <= log.size && row.grows() && *log == row.log {
+            return Err(pending(row, "the log has not published these entries yet"));
+        }
+        let why = format!("the log has fewer than {size} entries");
+        Err(ReceiptError::NoReceipt(why))
     }
 
     /// Holds a receipt back while its checkpoint lacks the quorum and can still get it.
     async fn witnessed(
         &self,
-        row: &Row,
-        log: &Log,
+        row: &LogRow,
+        log: &LogRecord,
         receipt: Receipt,
     ) -> Result<Receipt, ReceiptError> {
         if *log != row.log || !row.grows() {
             return Ok(receipt);
         }
         let key = row.signer(&self.service, log).await?.verifier().clone();
-        let policy = self.policy().await?.0.with_logs([key]);
+        let policy = self.policy().await?.policy.with_logs([key]);
         match policy.verify(receipt.checkpoint()) {
             Ok(_) => Ok(receipt),
             Err(why) => Err(pending(row, &why.0)),

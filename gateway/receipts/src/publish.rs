@@ -7,21 +7,21 @@ use cairn_tlog::witness::{SUBMIT, Submission};
 use cairn_tlog::{Checkpoint, Files as _, LogCopy, Policy, Witness};
 use futures_util::future::join_all;
 
-use crate::folder::Folder;
-use crate::row::Row;
+use crate::folder::LogFolder;
+use crate::row::LogRow;
 use crate::{ReceiptError, Receipts};
 
 /// The size of the last checkpoint that each witness has signed, by its key. A wrong one costs a second request.
-pub(crate) type Sizes = BTreeMap<String, u64>;
+pub(crate) type WitnessedSizes = BTreeMap<String, u64>;
 
 impl Receipts {
     /// Publishes the checkpoint with as many signatures as there are. Returns why witnesses have not signed.
     pub(crate) async fn publish(
         &self,
-        row: &Row,
-        folder: &Folder<'_>,
+        row: &LogRow,
+        folder: &LogFolder<'_>,
         policy: &Policy,
-        sizes: &mut Sizes,
+        sizes: &mut WitnessedSizes,
     ) -> Result<Vec<String>, ReceiptError> {
         let signer = row.signer(&self.service, &row.log).await?;
         let signed = Checkpoint::sign(&signer, row.log.size, row.log.root()?);
@@ -29,31 +29,29 @@ impl Receipts {
             Err(ReceiptError::Damaged(_)) => None,
             read => read?,
         };
-        let (mut checkpoint, mut missing) = (signed.clone(), Vec::new());
+        let mut checkpoint = signed.clone();
+        let mut missing = Vec::new();
+        let mut requests = Vec::new();
         for witness in policy.witnesses() {
-            if !published
-                .as_ref()
-                .is_some_and(|known| checkpoint.add_from(&witness.key, known))
+            if let Some(published) = &published
+                && checkpoint.add_from(&witness.key, published)
             {
-                missing.push((
-                    witness,
-                    sizes.get(&witness.key.to_string()).copied().unwrap_or(0),
-                ));
+                continue;
             }
+            let old = sizes.get(&witness.key.to_string()).copied().unwrap_or(0);
+            requests.push(self.submit(witness, old, &signed, folder));
+            missing.push(witness);
         }
-        let mut asked = Vec::new();
-        for (witness, old) in &missing {
-            asked.push(self.submit(witness, *old, &signed, folder));
-        }
+        let answers = join_all(requests).await;
         let mut problems = Vec::new();
-        for (answer, (witness, _)) in join_all(asked).await.into_iter().zip(missing) {
-            match answer.map(|answer| checkpoint.add_answer(&witness.key, &answer)) {
-                Ok(true) => drop(sizes.insert(witness.key.to_string(), row.log.size)),
-                Ok(false) => problems.push(format!(
-                    "witness {}: it signs with another key",
-                    witness.name
-                )),
-                Err(why) => problems.push(format!("witness {}: {why}", witness.name)),
+        for (witness, answer) in missing.into_iter().zip(answers) {
+            let name = &witness.name;
+            match answer {
+                Ok(answer) if checkpoint.add_answer(&witness.key, &answer) => {
+                    sizes.insert(witness.key.to_string(), row.log.size);
+                }
+                Ok(_) => problems.push(format!("witness {name}: it signs with another key")),
+                Err(why) => problems.push(format!("witness {name}: {why}")),
             }
         }
         if published.as_ref() != Some(&checkpoint) {
@@ -70,12 +68,10 @@ impl Receipts {
         witness: &Witness,
         mut old: u64,
         checkpoint: &Checkpoint,
-        folder: &Folder<'_>,
+        folder: &LogFolder<'_>,
     ) -> Result<String, String> {
-        let (url, size) = (
-            witness.url.as_deref().unwrap_or_default(),
-            checkpoint.head().size,
-        );
+        let size = checkpoint.head().size;
+        // A witness that knows another size than `old` names it, and is asked once more.
         for _ in 0..2 {
             if old > size {
                 return Err(format!(
@@ -89,7 +85,10 @@ impl Receipts {
                 proof,
                 checkpoint: checkpoint.clone(),
             };
-            match self.call(url, SUBMIT, Some(submission.to_string())).await? {
+            match self
+                .call(witness, SUBMIT, Some(submission.to_string()))
+                .await?
+            {
                 (200, answer) => return Ok(answer),
                 (409, known) => {
                     old = known

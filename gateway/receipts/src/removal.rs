@@ -7,10 +7,8 @@ use cairn_service::objects::Version;
 use cairn_tlog::tile::{self, Tile, WIDTH};
 use cairn_tlog::{Entry, Files as _};
 
-use crate::documents::Stored;
-use crate::folder::Folder;
-use crate::row::{Log, Row, Sweep};
-use crate::writer::problem_text;
+use crate::folder::LogFolder;
+use crate::row::{ErasureSweep, LogRecord, LogRow, StoredRow, problem_text};
 use crate::{ReceiptError, tuning};
 
 const LOCKED: &str = "Object Lock protects files with entries that were to be removed";
@@ -46,8 +44,8 @@ fn blank(bundle: &[u8], is_due: &(impl Fn(&Entry) -> bool + Sync)) -> Option<Bla
 
 /// Removes entries from every file and version of a bundle. Returns their number, and whether no copy is left.
 async fn remove(
-    folder: &Folder<'_>,
-    log: &Log,
+    folder: &LogFolder<'_>,
+    log: &LogRecord,
     bundle: Tile,
     is_due: &(impl Fn(&Entry) -> bool + Sync),
 ) -> Result<(u64, bool), ReceiptError> {
@@ -77,10 +75,10 @@ async fn remove(
 }
 
 /// Erases entries from the next bundles. The current log must have all changes up to the request.
-pub(crate) async fn erase(service: &Service, stored: &mut Stored<Row>) -> Result<(), ReceiptError> {
-    let row = &stored.document;
+pub(crate) async fn erase(service: &Service, stored: &mut StoredRow) -> Result<(), ReceiptError> {
+    let row = stored.row();
     let mut problem = row.sweep.as_ref().and(row.removal_problem.clone());
-    let first = Sweep {
+    let first = ErasureSweep {
         keys: row.erasures.len(),
         log: String::new(),
         bundle: 0,
@@ -89,7 +87,7 @@ pub(crate) async fn erase(service: &Service, stored: &mut Stored<Row>) -> Result
     let mut sweep = row.sweep.clone().unwrap_or(first);
     // The log of a sweep can have been forgotten since.
     let done = row.logs().rev().position(|log| log.id == sweep.log);
-    let logs: Vec<&Log> = row.logs().rev().skip(done.unwrap_or(0)).collect();
+    let logs: Vec<&LogRecord> = row.logs().rev().skip(done.unwrap_or(0)).collect();
     let (log, next) = (logs.first().copied().unwrap_or(&row.log), logs.get(1));
     (sweep.log, sweep.bundle) = (
         log.id.clone(),
@@ -100,7 +98,7 @@ pub(crate) async fn erase(service: &Service, stored: &mut Stored<Row>) -> Result
     // The bundle after the last one can have files of work that was interrupted.
     let end = log.size / WIDTH + 1;
     let erasing = async {
-        let folder = Folder::open(service, row, log).await?;
+        let folder = LogFolder::open(service, row, log).await?;
         for bundle in (sweep.bundle..end).take(tuning::REMOVAL_BUNDLES) {
             let (removed, is_complete) =
                 remove(&folder, log, Tile::of_entries(bundle), &is_due).await?;
@@ -122,7 +120,7 @@ pub(crate) async fn erase(service: &Service, stored: &mut Stored<Row>) -> Result
     if let Some(next) = next.filter(|_| sweep.bundle >= end) {
         (sweep.log, sweep.bundle) = (next.id.clone(), 0);
     }
-    let note = |row: &mut Row| {
+    let note = |row: &mut LogRow| {
         if is_over {
             row.erasures.drain(..sweep.keys);
             row.erased += sweep.erased;
@@ -135,15 +133,15 @@ pub(crate) async fn erase(service: &Service, stored: &mut Stored<Row>) -> Result
 /// Removes the entries before a time from the next bundles of each log. Returns whether there are more of them.
 pub(crate) async fn expire(
     service: &Service,
-    stored: &mut Stored<Row>,
+    stored: &mut StoredRow,
     before: Timestamp,
 ) -> Result<bool, ReceiptError> {
-    let (mut row, mut has_more) = (stored.document.clone(), false);
-    let (known, before) = (&stored.document, before.to_iso8601());
+    let (mut row, mut has_more) = (stored.row().clone(), false);
+    let (known, before) = (stored.row(), before.to_iso8601());
     for log in [&mut row.log].into_iter().chain(&mut row.earlier) {
         let begun = log.expired;
         let expiring =
-            async { expire_in(&Folder::open(service, known, log).await?, log, &before).await };
+            async { expire_in(&LogFolder::open(service, known, log).await?, log, &before).await };
         match expiring.await {
             Ok(true) => {}
             Ok(false) => row.removal_problem = Some(LOCKED.to_owned()),
@@ -159,7 +157,11 @@ pub(crate) async fn expire(
 }
 
 /// Deletes the full bundles that have expired, and empties expired entries of the next one. Returns whether no copy is left.
-async fn expire_in(folder: &Folder<'_>, log: &mut Log, before: &str) -> Result<bool, ReceiptError> {
+async fn expire_in(
+    folder: &LogFolder<'_>,
+    log: &mut LogRecord,
+    before: &str,
+) -> Result<bool, ReceiptError> {
     let is_due = |entry: &Entry| entry.time.as_str() < before;
     for index in (log.expired..log.size.div_ceil(WIDTH)).take(tuning::REMOVAL_BUNDLES) {
         let bundle = Tile::of_entries(index);

@@ -3,7 +3,7 @@
 use cairn_service::Service;
 use serde::{Deserialize, Serialize};
 
-use crate::row::{Log, Phase, Row};
+use crate::row::{LogPhase, LogRecord, LogRow, StoredRow};
 use crate::{ReceiptError, Receipts, Subject};
 
 /// What happens to the current log.
@@ -56,7 +56,11 @@ pub struct LogReport {
     pub entries: u64,
 }
 
-async fn of_log(service: &Service, row: &Row, log: &Log) -> Result<LogReport, ReceiptError> {
+async fn of_log(
+    service: &Service,
+    row: &LogRow,
+    log: &LogRecord,
+) -> Result<LogReport, ReceiptError> {
     Ok(LogReport {
         key: row.signer(service, log).await?.verifier().to_string(),
         to: log.to.clone(),
@@ -65,7 +69,7 @@ async fn of_log(service: &Service, row: &Row, log: &Log) -> Result<LogReport, Re
     })
 }
 
-pub(crate) async fn of(service: &Service, row: &Row) -> Result<Report, ReceiptError> {
+pub(crate) async fn of(service: &Service, row: &LogRow) -> Result<Report, ReceiptError> {
     let mut earlier = Vec::new();
     for log in &row.earlier {
         earlier.push(of_log(service, row, log).await?);
@@ -73,10 +77,10 @@ pub(crate) async fn of(service: &Service, row: &Row) -> Result<Report, ReceiptEr
     Ok(Report {
         bucket: row.name.clone(),
         state: match row.phase {
-            Phase::Writing => State::Enabled,
-            Phase::Closing | Phase::Sealed => State::Closing,
-            Phase::Closed => State::Closed,
-            Phase::Restored { .. } => State::Restored,
+            LogPhase::Writing => State::Enabled,
+            LogPhase::Closing | LogPhase::Sealed => State::Closing,
+            LogPhase::Closed => State::Closed,
+            LogPhase::Restored { .. } => State::Restored,
         },
         every_seconds: row.every_seconds,
         keep_days: row.keep_days,
@@ -99,8 +103,8 @@ impl Receipts {
     /// # Errors
     /// There are none, or the metadata cannot be read.
     pub async fn report(&self, subject: &Subject) -> Result<Report, ReceiptError> {
-        let row = Row::of(&self.service, subject.id()).await?;
-        of(&self.service, &row.document).await
+        let stored = StoredRow::of(&self.service, subject.log_subject()).await?;
+        of(&self.service, stored.row()).await
     }
 
     /// Describes all logs.
@@ -109,8 +113,8 @@ impl Receipts {
     /// The metadata cannot be read.
     pub async fn report_all(&self) -> Result<Vec<Report>, ReceiptError> {
         let mut reports = Vec::new();
-        for row in Row::all(&self.service).await? {
-            reports.push(of(&self.service, &row.document).await?);
+        for stored in StoredRow::all(&self.service).await? {
+            reports.push(of(&self.service, stored.row()).await?);
         }
         Ok(reports)
     }

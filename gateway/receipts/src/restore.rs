@@ -7,9 +7,9 @@ use cairn_tlog::witness::origin_hash;
 use cairn_tlog::{Checkpoint, Policy, Verifier, encode_hash, tile};
 use serde::Deserialize;
 
-use crate::documents::Stored;
-use crate::row::{Log, Phase, Previous, Row, Source};
-use crate::{ReceiptError, Receipts, Report, Subject, tuning};
+use crate::error::invalid;
+use crate::row::{HeadSource, LogPhase, LogRecord, LogRow, PreviousHead, StoredRow};
+use crate::{ReceiptError, Receipts, Report, Subject, read_generation, tuning};
 
 /// The request to begin the next log now.
 #[derive(Clone, Debug, Deserialize)]
@@ -21,34 +21,43 @@ pub struct Resume {
 
 /// Takes the head of a checkpoint if the log has signed it and it is the newest so far. Returns whether it is signed.
 fn consider(
-    previous: &mut Previous,
+    previous: &mut PreviousHead,
     checkpoint: &Checkpoint,
     log: &Verifier,
-    source: Source,
+    source: HeadSource,
 ) -> bool {
     let head = checkpoint.head();
     let is_signed = head.origin == previous.origin && checkpoint.is_signed_by(log);
     if is_signed && head.size > previous.size {
-        (previous.size, previous.root, previous.source) =
-            (head.size, encode_hash(&head.root), source);
+        previous.size = head.size;
+        previous.root = encode_hash(&head.root);
+        previous.source = source;
     }
     is_signed
 }
 
-impl Row {
+impl LogRow {
+    /// Returns the newest known head of the current log, if it waits after a restore.
+    fn restored_head(&self) -> Option<PreviousHead> {
+        match self.phase {
+            LogPhase::Restored { .. } => self.previous.clone(),
+            _ => None,
+        }
+    }
+
     /// Ends the current log if it belongs to another generation of the cluster.
     fn notice_restore(&mut self, generation: u16, now_ms: u64) {
         if self.generation == generation || planted(Bug::ReceiptLogOutlivesRestore) {
             return;
         }
         match self.phase {
-            Phase::Writing => {
+            LogPhase::Writing => {
                 let until_ms = now_ms + tuning::RESUME_AFTER_MS;
-                self.phase = Phase::Restored { until_ms };
-                self.previous = Some(self.head(Source::Backup));
+                self.phase = LogPhase::Restored { until_ms };
+                self.previous = Some(self.head(HeadSource::Backup));
             }
-            Phase::Closing | Phase::Sealed => self.phase = Phase::Closed,
-            Phase::Closed | Phase::Restored { .. } => {}
+            LogPhase::Closing | LogPhase::Sealed => self.phase = LogPhase::Closed,
+            LogPhase::Closed | LogPhase::Restored { .. } => {}
         }
     }
 }
@@ -66,41 +75,31 @@ impl Receipts {
             .map(Statement::parse)
             .transpose();
         let given = given.map_err(ReceiptError::of_request)?;
-        let generation =
-            u16::try_from(service.read_cluster().await?.generation).unwrap_or(u16::MAX);
-        let mut next = Row::of(service, subject.id()).await?.document;
-        next.notice_restore(generation, 0);
-        let (Phase::Restored { .. }, Some(mut previous)) = (next.phase, next.previous.clone())
-        else {
-            return Err(ReceiptError::State(
-                "the log does not wait after a restore".to_owned(),
-            ));
+        let generation = read_generation(service).await?;
+        let stored = StoredRow::of(service, subject.log_subject()).await?;
+        let mut restored = stored.row().clone();
+        // The writer may not have seen the restore yet.
+        restored.notice_restore(generation, 0);
+        let Some(mut previous) = restored.restored_head() else {
+            let why = "the log does not wait after a restore";
+            return Err(ReceiptError::State(why.to_owned()));
         };
-        let signer = next.signer(service, &next.log).await?;
-        if given.is_some_and(|given| {
-            !consider(
-                &mut previous,
-                given.checkpoint(),
-                signer.verifier(),
-                Source::Operator,
-            )
-        }) {
-            return Err(ReceiptError::Invalid(format!(
-                "the log {} has not signed this checkpoint",
-                previous.origin
-            )));
+        let signer = restored.signer(service, &restored.log).await?;
+        let key = signer.verifier();
+        if let Some(given) = given
+            && !consider(&mut previous, given.checkpoint(), key, HeadSource::Operator)
+        {
+            let origin = previous.origin;
+            return invalid(format!("the log {origin} has not signed this checkpoint"));
         }
-        self.ask_witnesses(&self.policy().await?.0, signer.verifier(), &mut previous)
-            .await;
-        let begin = |row: &mut Row| {
-            if row.log.id != next.log.id || row.phase == Phase::Closed {
+        let policy = self.policy().await?.policy;
+        self.ask_witnesses(&policy, key, &mut previous).await;
+        let begin = |row: &mut LogRow| {
+            if row.log.id != restored.log.id || row.phase == LogPhase::Closed {
                 return Err(ReceiptError::contended());
             }
-            row.begin(
-                Log::new(service, generation, &row.log.to),
-                generation,
-                previous.clone(),
-            );
+            let log = LogRecord::new(service, generation, &row.log.to);
+            row.begin(log, generation, previous.clone());
             Ok(())
         };
         self.change(subject, begin).await
@@ -109,40 +108,41 @@ impl Receipts {
     /// Notices a restore, and begins the next log once the operator has had the time to provide a checkpoint.
     pub(crate) async fn follow_restore(
         &self,
-        stored: &mut Stored<Row>,
+        stored: &mut StoredRow,
         generation: u16,
         policy: &Policy,
     ) -> Result<(), ReceiptError> {
-        let (service, now_ms) = (self.service.as_ref(), self.service.clock.wall());
-        if stored.document.generation == generation {
+        let service = self.service.as_ref();
+        let now_ms = service.clock.wall();
+        if stored.row().generation == generation {
             return Ok(());
         }
         stored
             .change(service, |row| row.notice_restore(generation, now_ms))
             .await?;
-        let row = &stored.document;
-        let is_due = matches!(row.phase, Phase::Restored { until_ms } if until_ms <= now_ms);
-        let Some(mut previous) = row.previous.clone().filter(|_| is_due) else {
+        let row = stored.row();
+        if matches!(row.phase, LogPhase::Restored { until_ms } if now_ms < until_ms) {
+            return Ok(());
+        }
+        let Some(mut previous) = row.restored_head() else {
             return Ok(());
         };
         let signer = row.signer(service, &row.log).await?;
         self.ask_witnesses(policy, signer.verifier(), &mut previous)
             .await;
-        let log = Log::new(service, generation, &row.log.to);
+        let log = LogRecord::new(service, generation, &row.log.to);
         stored
             .change(service, |row| row.begin(log, generation, previous))
             .await
     }
 
-    async fn ask_witnesses(&self, policy: &Policy, log: &Verifier, previous: &mut Previous) {
+    async fn ask_witnesses(&self, policy: &Policy, log: &Verifier, previous: &mut PreviousHead) {
         let path = format!("{}/{}", origin_hash(log.name()), tile::CHECKPOINT);
         for witness in policy.witnesses() {
-            if let Ok((200, answer)) = self
-                .call(witness.url.as_deref().unwrap_or_default(), &path, None)
-                .await
+            if let Ok((200, answer)) = self.call(witness, &path, None).await
                 && let Ok(checkpoint) = Checkpoint::parse(&answer)
             {
-                consider(previous, &checkpoint, log, Source::Witness);
+                consider(previous, &checkpoint, log, HeadSource::Witness);
             }
         }
     }

@@ -1,22 +1,49 @@
 //! What the metadata has about the logs of a bucket. A checkpoint is signed only for a size and a root that are here.
 
 use bytes::Bytes;
+use cairn_data::documents::StoredDocument;
 use cairn_model::limits::RECEIPT_LOGS_KEPT;
 use cairn_service::Service;
 use cairn_tlog::tree::{self, Hash};
 use cairn_tlog::{Purpose, Signer, decode_hash, encode_hash};
 use serde::{Deserialize, Serialize};
 
-use crate::documents::Stored;
-use crate::{ReceiptError, random_id};
+use crate::{ReceiptError, random_id, tuning};
 
 const PREFIX: &str = "receipts/logs/";
 
+/// Whose changes a log has. Rows and the change log have the ID of the bucket, and 0 for the cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(from = "u64", into = "u64")]
+pub(crate) enum LogSubject {
+    #[default]
+    Cluster,
+    Bucket(u64),
+}
+
+impl From<u64> for LogSubject {
+    fn from(id: u64) -> Self {
+        match id {
+            0 => Self::Cluster,
+            bucket => Self::Bucket(bucket),
+        }
+    }
+}
+
+impl From<LogSubject> for u64 {
+    fn from(subject: LogSubject) -> Self {
+        match subject {
+            LogSubject::Cluster => 0,
+            LogSubject::Bucket(id) => id,
+        }
+    }
+}
+
 /// The logs of a bucket, or of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Row {
-    /// The ID of the bucket, or 0 for the cluster.
-    pub(crate) bucket: u64,
+pub(crate) struct LogRow {
+    #[serde(rename = "bucket")]
+    pub(crate) subject: LogSubject,
     pub(crate) name: String,
     /// The account that owns the bucket and all targets.
     pub(crate) owner: String,
@@ -25,20 +52,20 @@ pub(crate) struct Row {
     pub(crate) every_seconds: u64,
     /// The age at which entries expire, or 0.
     pub(crate) keep_days: u64,
-    pub(crate) phase: Phase,
+    pub(crate) phase: LogPhase,
     /// The generation of the cluster in which the current log has begun.
     pub(crate) generation: u16,
     /// The position in hexadecimal up to which the current log has all changes.
     pub(crate) position: String,
-    pub(crate) log: Log,
+    pub(crate) log: LogRecord,
     /// The logs before the current one, the newest first.
-    pub(crate) earlier: Vec<Log>,
-    /// The newest known head of the log before the current one. During [`Phase::Restored`], that of the current one.
-    pub(crate) previous: Option<Previous>,
+    pub(crate) earlier: Vec<LogRecord>,
+    /// The newest known head of the log before the current one. During [`LogPhase::Restored`], that of the current one.
+    pub(crate) previous: Option<PreviousHead>,
     /// The fingerprints of the keys whose entries are to be erased.
     pub(crate) erasures: Vec<String>,
     /// How far the erasure of the first keys is.
-    pub(crate) sweep: Option<Sweep>,
+    pub(crate) sweep: Option<ErasureSweep>,
     /// The erased entries that the log has not mentioned yet.
     pub(crate) erased: u64,
     /// Why the log does not grow, or lacks signatures.
@@ -49,7 +76,7 @@ pub(crate) struct Row {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Phase {
+pub(crate) enum LogPhase {
     /// The log gets the changes.
     #[default]
     Writing,
@@ -65,7 +92,7 @@ pub(crate) enum Phase {
 
 /// One log.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Log {
+pub(crate) struct LogRecord {
     /// The generation and a random number.
     pub(crate) id: String,
     /// The bucket that has the files.
@@ -78,17 +105,17 @@ pub(crate) struct Log {
 
 /// The head of a log, as the first entry of the next one names it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Previous {
+pub(crate) struct PreviousHead {
     pub(crate) origin: String,
     pub(crate) size: u64,
     pub(crate) root: String,
-    pub(crate) source: Source,
+    pub(crate) source: HeadSource,
 }
 
 /// Who has provided a head.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Source {
+pub(crate) enum HeadSource {
     /// The log was closed.
     Store,
     Backup,
@@ -98,7 +125,7 @@ pub(crate) enum Source {
 
 /// An erasure that is under way. It begins with the oldest log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Sweep {
+pub(crate) struct ErasureSweep {
     /// The number of the keys that it is for.
     pub(crate) keys: usize,
     /// The ID of the log and the bundle that come next.
@@ -108,7 +135,7 @@ pub(crate) struct Sweep {
     pub(crate) erased: u64,
 }
 
-impl Log {
+impl LogRecord {
     pub(crate) fn new(service: &Service, generation: u16, to: &str) -> Self {
         Self {
             id: format!("{generation}-{}", random_id::<6>(service)),
@@ -123,55 +150,50 @@ impl Log {
     }
 }
 
-impl Row {
-    pub(crate) fn name_of(bucket: u64) -> String {
-        format!("{PREFIX}{bucket:016x}")
-    }
-
-    pub(crate) async fn all(service: &Service) -> Result<Vec<Stored<Self>>, ReceiptError> {
-        Stored::list(service, PREFIX).await
-    }
-
-    pub(crate) async fn of(service: &Service, bucket: u64) -> Result<Stored<Self>, ReceiptError> {
-        let row = Stored::read(service, Self::name_of(bucket)).await?;
-        row.ok_or_else(|| {
-            ReceiptError::NoLog(
-                "receipts are not enabled: see `cairn admin receipts enable`".to_owned(),
-            )
-        })
+impl LogRow {
+    /// Returns the position up to which the current log has all changes.
+    pub(crate) fn position(&self) -> Bytes {
+        hex::decode(&self.position).unwrap_or_default().into()
     }
 
     /// Returns all logs, the newest first.
-    pub(crate) fn logs(&self) -> impl DoubleEndedIterator<Item = &Log> {
+    pub(crate) fn logs(&self) -> impl DoubleEndedIterator<Item = &LogRecord> {
         [&self.log].into_iter().chain(&self.earlier)
     }
 
     /// Returns what the keys of the files of a log begin with.
-    pub(crate) fn prefix(&self, log: &Log) -> String {
+    pub(crate) fn prefix(&self, log: &LogRecord) -> String {
         format!("{}/{}/", self.name, log.id)
     }
 
-    pub(crate) fn origin(&self, log: &Log) -> String {
+    pub(crate) fn origin(&self, log: &LogRecord) -> String {
         format!("cairn/{}/{}/{}", self.cluster, self.name, log.id)
     }
 
     pub(crate) async fn signer(
         &self,
         service: &Service,
-        log: &Log,
+        log: &LogRecord,
     ) -> Result<Signer, ReceiptError> {
-        let (master, origin) = (service.identities.master_key().await?, self.origin(log));
+        let master = service.identities.master_key().await?;
+        let origin = self.origin(log);
         Ok(Signer::new(&origin, Purpose::Log, &master.of_log(&origin))?)
     }
 
     /// Returns whether the current log gets entries.
     pub(crate) fn grows(&self) -> bool {
-        matches!(self.phase, Phase::Writing | Phase::Closing)
+        matches!(self.phase, LogPhase::Writing | LogPhase::Closing)
+    }
+
+    /// Returns whether an operator should look at the current log.
+    pub(crate) fn is_failing(&self) -> bool {
+        let waits = matches!(self.phase, LogPhase::Restored { .. });
+        waits || (self.grows() && self.problem.is_some())
     }
 
     /// Returns the head of the current log.
-    pub(crate) fn head(&self, source: Source) -> Previous {
-        Previous {
+    pub(crate) fn head(&self, source: HeadSource) -> PreviousHead {
+        PreviousHead {
             origin: self.origin(&self.log),
             size: self.log.size,
             root: self.log.root.clone(),
@@ -180,38 +202,85 @@ impl Row {
     }
 
     /// Makes a new log the current one.
-    pub(crate) fn begin(&mut self, log: Log, generation: u16, previous: Previous) {
+    pub(crate) fn begin(&mut self, log: LogRecord, generation: u16, previous: PreviousHead) {
         let ended = std::mem::replace(&mut self.log, log);
         self.earlier.insert(0, ended);
         self.earlier.truncate(RECEIPT_LOGS_KEPT - 1);
-        (self.phase, self.generation) = (Phase::Writing, generation);
-        (self.previous, self.problem) = (Some(previous), None);
+        self.phase = LogPhase::Writing;
+        self.generation = generation;
+        self.previous = Some(previous);
+        self.problem = None;
     }
 }
 
-impl Stored<Row> {
-    /// Replaces the row. The change log keeps the changes that a log still needs.
+/// Returns a text that fits into a row, even in JSON.
+pub(crate) fn problem_text(why: &str) -> String {
+    let mut text = why.replace(
+        |letter: char| letter.is_control() || matches!(letter, '"' | '\\'),
+        "'",
+    );
+    text.truncate(text.floor_char_boundary(tuning::PROBLEM_LEN));
+    text
+}
+
+fn name_of(subject: LogSubject) -> String {
+    format!("{PREFIX}{:016x}", u64::from(subject))
+}
+
+/// A row as it was last read or written.
+#[derive(Clone, Debug)]
+pub(crate) struct StoredRow(StoredDocument<LogRow>);
+
+impl StoredRow {
+    /// Stands for a row that does not exist yet.
+    pub(crate) fn absent(subject: LogSubject) -> Self {
+        Self(StoredDocument::absent(&name_of(subject)))
+    }
+
+    pub(crate) async fn all(service: &Service) -> Result<Vec<Self>, ReceiptError> {
+        let all = service.documents.list(PREFIX).await?;
+        Ok(all.into_iter().map(Self).collect())
+    }
+
+    pub(crate) async fn of(service: &Service, subject: LogSubject) -> Result<Self, ReceiptError> {
+        let Some(stored) = service.documents.read(&name_of(subject)).await? else {
+            let why = "receipts are not enabled: see `cairn admin receipts enable`";
+            return Err(ReceiptError::NoLog(why.to_owned()));
+        };
+        Ok(Self(stored))
+    }
+
+    pub(crate) fn row(&self) -> &LogRow {
+        &self.0.document
+    }
+
+    /// Replaces the row, unless somebody else was faster. The change log keeps the changes that a log still needs.
     pub(crate) async fn store(
         &mut self,
         service: &Service,
-        row: Row,
+        row: LogRow,
     ) -> Result<bool, ReceiptError> {
         let position = match row.phase {
-            Phase::Sealed | Phase::Closed => Bytes::new(),
-            _ => hex::decode(&row.position).unwrap_or_default().into(),
+            LogPhase::Sealed | LogPhase::Closed => Bytes::new(),
+            LogPhase::Writing | LogPhase::Closing | LogPhase::Restored { .. } => row.position(),
         };
-        self.replace_at(service, row, &position).await
+        let replaced = service.documents.replace_at(&mut self.0, row, &position);
+        Ok(replaced.await?)
+    }
+
+    pub(crate) async fn delete(&self, service: &Service) -> Result<(), ReceiptError> {
+        Ok(service.documents.delete(&self.0).await?)
     }
 
     /// Changes the row. It fails if a request has changed it in the meantime.
     pub(crate) async fn change(
         &mut self,
         service: &Service,
-        change: impl FnOnce(&mut Row),
+        change: impl FnOnce(&mut LogRow),
     ) -> Result<(), ReceiptError> {
-        let mut row = self.document.clone();
+        let mut row = self.row().clone();
         change(&mut row);
-        if row == self.document || self.store(service, row).await? {
+        if row == *self.row() || self.store(service, row).await? {
             Ok(())
         } else {
             Err(ReceiptError::contended())
@@ -227,24 +296,39 @@ mod tests {
     use crate::tuning::PROBLEM_LEN;
 
     #[test]
+    fn a_row_of_the_last_release_is_read_and_written_unchanged() {
+        let stored = serde_json::json!({
+            "bucket": 0, "name": "_cluster", "owner": "root", "cluster": "07", "every_seconds": 10, "keep_days": 0,
+            "phase": {"restored": {"until_ms": 5}}, "generation": 1, "position": "0a", "earlier": [],
+            "log": {"id": "1-0b", "to": "logs", "size": 3, "root": "r", "expired": 0},
+            "previous": {"origin": "o", "size": 3, "root": "r", "source": "backup"},
+            "erasures": ["0c"], "sweep": {"keys": 1, "log": "1-0b", "bundle": 0, "erased": 0}, "erased": 0,
+            "problem": null, "removal_problem": null,
+        });
+        let row: LogRow = serde_json::from_value(stored.clone()).unwrap();
+        assert_eq!(row.subject, LogSubject::Cluster);
+        assert_eq!(serde_json::to_value(row).unwrap(), stored);
+    }
+
+    #[test]
     fn the_longest_row_fits_its_limit() {
         let text = |length| "x".repeat(length);
-        let log = Log {
+        let log = LogRecord {
             id: text(18),
             to: text(63),
             size: 1 << 40,
             root: text(44),
             expired: 1 << 32,
         };
-        let mut row = Row {
-            bucket: u64::MAX,
+        let mut row = LogRow {
+            subject: LogSubject::Bucket(u64::MAX),
             name: text(63),
             owner: text(128),
             cluster: text(16),
-            phase: Phase::Restored { until_ms: 1 << 42 },
+            phase: LogPhase::Restored { until_ms: 1 << 42 },
             position: text(24),
             earlier: vec![log.clone(); RECEIPT_LOGS_KEPT - 1],
-            sweep: Some(Sweep {
+            sweep: Some(ErasureSweep {
                 keys: 16,
                 log: text(18),
                 bundle: 1 << 32,
@@ -254,9 +338,9 @@ mod tests {
             erasures: vec![text(32); RECEIPT_ERASURES_MAX],
             problem: Some(text(PROBLEM_LEN)),
             removal_problem: Some(text(PROBLEM_LEN)),
-            ..Row::default()
+            ..LogRow::default()
         };
-        row.previous = Some(row.head(Source::Operator));
+        row.previous = Some(row.head(HeadSource::Operator));
         let length = serde_json::to_vec(&row).unwrap().len();
         assert!(length + 32 <= READER_LEN_MAX, "{length}");
     }

@@ -7,9 +7,9 @@ pub(crate) const EVERY_SECS: u64 = 10;
 /// The pause between two looks at the rows.
 pub(crate) const ROUND_EVERY: Duration = Duration::from_secs(1);
 /// The changes that are in memory at the same time.
-pub(crate) const PASS_CHANGES: usize = 16_384;
-/// The queries of one pass over the change log.
-pub(crate) const PASS_QUERIES: usize = 64;
+pub(crate) const BATCH_CHANGES: usize = 16_384;
+/// The queries of one batch of the change log.
+pub(crate) const BATCH_QUERIES: usize = 64;
 /// The logs that are written at the same time.
 pub(crate) const LOGS_AT_ONCE: usize = 16;
 /// The files of a log that are written at the same time.

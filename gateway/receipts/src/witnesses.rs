@@ -5,16 +5,18 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_data::documents::StoredDocument;
 use cairn_model::limits::READER_LEN_MAX;
 use cairn_remote::witnesses::{WitnessNetwork, check_url};
-use cairn_tlog::Policy;
+use cairn_tlog::{Policy, Witness};
 use cairn_world::lock;
 use serde::{Deserialize, Serialize};
 
-use crate::documents::{self, Stored};
+use crate::error::invalid;
 use crate::{ReceiptError, Receipts, tuning};
 
 const NAME: &str = "receipts/witnesses";
+const SILENT: &str = "it does not answer in time";
 
 /// The choice of the operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,14 +38,13 @@ impl Witnesses {
     fn checked(&self) -> Result<Self, ReceiptError> {
         let policy = Policy::parse(&self.policy).map_err(ReceiptError::of_request)?;
         for witness in policy.witnesses() {
-            let url = witness
-                .url
-                .as_deref()
-                .ok_or_else(|| "its line needs a URL".to_owned());
-            let checked = url.and_then(check_url);
-            checked.map_err(|why| {
-                ReceiptError::Invalid(format!("the witness {:.80}: {why}", witness.name))
-            })?;
+            let name = &witness.name;
+            let Some(url) = &witness.url else {
+                return invalid(format!("the witness {name:.80}: its line needs a URL"));
+            };
+            if let Err(why) = check_url(url) {
+                return invalid(format!("the witness {name:.80}: {why}"));
+            }
         }
         let lines = self
             .policy
@@ -68,14 +69,35 @@ impl Witnesses {
     }
 }
 
-/// The witnesses that did not answer, by URL, with the time and the reason. One of them must not delay every log.
+/// The choice of the operator as a policy, which knows no log.
+pub(crate) struct StoredPolicy {
+    pub(crate) policy: Policy,
+    pub(crate) revision: Bytes,
+}
+
+/// The witnesses that did not answer. One of them must not delay every log.
 #[derive(Debug, Default)]
-pub(crate) struct Silent(Mutex<BTreeMap<String, (Duration, String)>>);
+pub(crate) struct SilentWitnesses {
+    /// When each URL is asked again, by the monotonic clock.
+    rest_ends: Mutex<BTreeMap<String, Duration>>,
+}
+
+impl SilentWitnesses {
+    fn add(&self, url: &str, now: Duration) {
+        lock(&self.rest_ends).insert(url.to_owned(), now + tuning::WITNESS_REST);
+    }
+
+    fn contains(&self, url: &str, now: Duration) -> bool {
+        let mut rest_ends = lock(&self.rest_ends);
+        rest_ends.retain(|_, end| now < *end);
+        rest_ends.contains_key(url)
+    }
+}
 
 impl Receipts {
-    async fn stored_witnesses(&self) -> Result<Stored<Witnesses>, ReceiptError> {
-        let stored = Stored::read(&self.service, NAME.to_owned()).await?;
-        Ok(stored.unwrap_or_else(|| Stored::new(NAME.to_owned(), Witnesses::default())))
+    async fn stored_witnesses(&self) -> Result<StoredDocument<Witnesses>, ReceiptError> {
+        let stored = self.service.documents.read(NAME).await?;
+        Ok(stored.unwrap_or_else(|| StoredDocument::absent(NAME)))
     }
 
     /// Returns the witnesses of all logs.
@@ -92,35 +114,34 @@ impl Receipts {
     /// What is wrong with the policy.
     pub async fn choose_witnesses(&self, chosen: &Witnesses) -> Result<Witnesses, ReceiptError> {
         let chosen = chosen.checked()?;
-        documents::require_level(&self.service, "choosing witnesses").await?;
+        crate::require_level(&self.service, "choosing witnesses").await?;
         let mut stored = self.stored_witnesses().await?;
-        if stored.replace(&self.service, chosen).await? {
+        if self.service.documents.replace(&mut stored, chosen).await? {
             Ok(stored.document)
         } else {
             Err(ReceiptError::contended())
         }
     }
 
-    /// Returns the policy, which knows no log, and its revision.
-    pub(crate) async fn policy(&self) -> Result<(Policy, Bytes), ReceiptError> {
+    pub(crate) async fn policy(&self) -> Result<StoredPolicy, ReceiptError> {
         let stored = self.stored_witnesses().await?;
-        Ok((Policy::parse(&stored.document.policy)?, stored.revision))
+        Ok(StoredPolicy {
+            policy: Policy::parse(&stored.document.policy)?,
+            revision: stored.revision,
+        })
     }
 
     /// Sends a request to a path below the URL of a witness.
     pub(crate) async fn call(
         &self,
-        url: &str,
+        witness: &Witness,
         path: &str,
         body: Option<String>,
     ) -> Result<(u16, String), String> {
         let clock = &self.service.clock;
-        let silent = || lock(&self.writer.silent.0);
-        silent().retain(|_, (since, _)| {
-            clock.monotonic().saturating_sub(*since) < tuning::WITNESS_REST
-        });
-        if let Some((_, why)) = silent().get(url) {
-            return Err(why.clone());
+        let url = witness.url.as_deref().unwrap_or_default();
+        if self.writer.silent.contains(url, clock.monotonic()) {
+            return Err(SILENT.to_owned());
         }
         let network: &dyn WitnessNetwork =
             self.network.get().map_or(&self.over_http, AsRef::as_ref);
@@ -129,9 +150,8 @@ impl Receipts {
             biased;
             answer = network.call(&target, body) => answer,
             () = clock.sleep(tuning::WITNESS_PATIENCE) => {
-                let why = "it does not answer in time".to_owned();
-                silent().insert(url.to_owned(), (clock.monotonic(), why.clone()));
-                Err(why)
+                self.writer.silent.add(url, clock.monotonic());
+                Err(SILENT.to_owned())
             }
         }
     }

@@ -6,26 +6,24 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_objects::{BucketName, Code, S3Error, Timestamp};
 use cairn_telemetry::{Counter, Gauge, Registry};
-use cairn_tlog::Policy;
 use cairn_tlog::tile::Tile;
 use futures_util::{StreamExt as _, stream};
 use tokio::sync::Mutex;
 
-use crate::append::News;
-use crate::documents::Stored;
-use crate::folder::Folder;
-use crate::pass::Pass;
-use crate::publish::Sizes;
-use crate::row::{Phase, Row};
-use crate::witnesses::Silent;
+use crate::append::NewEntries;
+use crate::batch::ChangeBatch;
+use crate::folder::LogFolder;
+use crate::publish::WitnessedSizes;
+use crate::row::{LogPhase, LogRow, LogSubject, StoredRow, problem_text};
+use crate::witnesses::{SilentWitnesses, StoredPolicy};
 use crate::{ReceiptError, Receipts, removal, tuning};
 
 /// What the writer keeps between rounds.
 #[derive(Debug)]
-pub(crate) struct Writer {
+pub(crate) struct WriterState {
     /// The progress by the ID of the log.
     progress: Mutex<BTreeMap<String, Progress>>,
-    pub(crate) silent: Silent,
+    pub(crate) silent: SilentWitnesses,
     entries: Counter,
     failing: Gauge,
 }
@@ -35,22 +33,35 @@ pub(crate) struct Writer {
 struct Progress {
     /// The interval of the log in which it has last been up to date, or has failed.
     interval: Option<u64>,
-    /// The position in the row, and one up to which the bucket had no further change.
-    quiet: Option<(String, Bytes)>,
+    quiet: Option<QuietStretch>,
     /// When the position was last stored without a change.
-    stored: Duration,
-    /// The size that is published with all signatures, and the revision of the policy.
-    published: Option<(u64, Bytes)>,
-    witnessed: Sizes,
+    position_stored_at: Duration,
+    published: Option<Publication>,
+    witnessed: WitnessedSizes,
     /// The tiles whose partial files are to be deleted.
     completed: Vec<Tile>,
     /// When expired entries were last looked for.
-    tidied: Option<Duration>,
+    tidied_at: Option<Duration>,
+}
+
+/// A stretch of the change log in which the bucket had no change, and which need not be read again.
+#[derive(Debug)]
+struct QuietStretch {
+    /// The position in the row.
+    from: Bytes,
+    to: Bytes,
+}
+
+/// A checkpoint that is published with the signatures of all witnesses.
+#[derive(Debug, PartialEq, Eq)]
+struct Publication {
+    size: u64,
+    policy_revision: Bytes,
 }
 
 /// A log during a round.
-struct Turn {
-    stored: Stored<Row>,
+struct LogWork {
+    stored: StoredRow,
     progress: Progress,
     /// Whether its interval has passed.
     is_due: bool,
@@ -62,37 +73,28 @@ struct Turn {
     failure: Option<ReceiptError>,
 }
 
-/// Returns a text that fits into a row, even in JSON.
-pub(crate) fn problem_text(why: &str) -> String {
-    let mut text = why.replace(
-        |letter: char| letter.is_control() || matches!(letter, '"' | '\\'),
-        "'",
-    );
-    text.truncate(text.floor_char_boundary(tuning::PROBLEM_LEN));
-    text
-}
-
-impl Writer {
+impl WriterState {
     pub(crate) fn new(registry: &Registry) -> Self {
         let entries = "Entries that this gateway has added to logs of receipts.";
         let failing = "Logs of receipts that do not grow, wait after a restore, or lack the signature of a witness. Only the gateway that writes them counts them.";
         Self {
             progress: Mutex::default(),
-            silent: Silent::default(),
+            silent: SilentWitnesses::default(),
             entries: registry.counter("cairn_receipt_entries_total", entries, &[]),
             failing: registry.gauge("cairn_receipt_logs_failing", failing, &[]),
         }
     }
 }
 
-impl Turn {
-    fn new(stored: Stored<Row>, mut progress: Progress, now: Duration) -> Self {
-        let row = &stored.document;
+impl LogWork {
+    fn new(stored: StoredRow, mut progress: Progress, now: Duration) -> Self {
+        let row = stored.row();
         let interval = now.as_secs() / row.every_seconds.max(1);
-        let is_urgent = row.problem.is_none()
-            && (row.phase == Phase::Closing || !row.erasures.is_empty() || row.erased != 0);
-        let is_due =
-            progress.interval.replace(interval) != Some(interval) || (is_urgent && row.grows());
+        let has_request =
+            row.phase == LogPhase::Closing || !row.erasures.is_empty() || row.erased != 0;
+        let is_urgent = has_request && row.grows() && row.problem.is_none();
+        let is_due = is_urgent || progress.interval != Some(interval);
+        progress.interval = Some(interval);
         let is_current = !row.grows();
         Self {
             stored,
@@ -107,12 +109,29 @@ impl Turn {
 
     /// Returns the position up to which the log has all changes.
     fn position(&self) -> Bytes {
-        let stored = &self.stored.document.position;
+        let stored = self.stored.row().position();
         match &self.progress.quiet {
-            Some((from, quiet)) if from == stored => quiet.clone(),
-            _ => hex::decode(stored).unwrap_or_default().into(),
+            Some(quiet) if quiet.from == stored => quiet.to.clone(),
+            _ => stored,
         }
     }
+
+    /// Makes the log due in a next round that begins without a pause.
+    fn repeat_at_once(&mut self) {
+        self.has_more = true;
+        self.progress.interval = None;
+    }
+
+    /// Returns whether the log cannot grow, however often that is tried.
+    fn has_failed_for_good(&self) -> bool {
+        self.failure.as_ref().is_some_and(ReceiptError::is_final)
+    }
+}
+
+/// Does the work of several logs, a few at a time.
+async fn run_together(all: Vec<impl Future<Output = ()>>) {
+    let mut running = stream::iter(all).buffer_unordered(tuning::LOGS_AT_ONCE);
+    while running.next().await.is_some() {}
 }
 
 impl Receipts {
@@ -131,37 +150,32 @@ impl Receipts {
         let service = self.service.as_ref();
         // The metadata accepts the commands of this round only while it has this generation.
         let generation = service.enter().await?.generation();
-        let (rows, (policy, revision)) = (Row::all(service).await?, self.policy().await?);
+        let rows = StoredRow::all(service).await?;
+        let witnesses = self.policy().await?;
         let mut memory = self.writer.progress.lock().await;
-        let mut turns = Vec::new();
+        let mut logs = Vec::new();
         for mut stored in rows {
-            self.follow_restore(&mut stored, generation, &policy)
+            self.follow_restore(&mut stored, generation, &witnesses.policy)
                 .await?;
-            let progress = memory.remove(&stored.document.log.id).unwrap_or_default();
-            turns.push(Turn::new(stored, progress, service.clock.monotonic()));
+            let progress = memory.remove(&stored.row().log.id).unwrap_or_default();
+            logs.push(LogWork::new(stored, progress, service.clock.monotonic()));
         }
-        let read = self.append_all(&mut turns).await;
+        // What was appended before an error is still published.
+        let read = self.append_all(&mut logs).await;
         let mut finishing = Vec::new();
-        for turn in &mut turns {
-            finishing.push(self.finish(turn, &policy, &revision));
+        for work in &mut logs {
+            finishing.push(self.finish(work, &witnesses));
         }
-        stream::iter(finishing)
-            .buffer_unordered(tuning::LOGS_AT_ONCE)
-            .count()
-            .await;
-        let rows = turns.iter().map(|turn| &turn.stored.document);
-        let failing = rows.filter(|row| {
-            matches!(row.phase, Phase::Restored { .. }) || (row.grows() && row.problem.is_some())
-        });
-        self.writer
-            .failing
-            .set(failing.count().try_into().unwrap_or(i64::MAX));
-        let entries = turns.iter().map(|turn| turn.entries).sum();
+        run_together(finishing).await;
+        let failing = logs.iter().filter(|work| work.stored.row().is_failing());
+        let failing = i64::try_from(failing.count()).unwrap_or(i64::MAX);
+        self.writer.failing.set(failing);
+        let entries = logs.iter().map(|work| work.entries).sum();
         self.writer.entries.add(entries);
-        let has_more = turns.iter().any(|turn| turn.has_more);
-        *memory = turns
+        let has_more = logs.iter().any(|work| work.has_more);
+        *memory = logs
             .into_iter()
-            .map(|turn| (turn.stored.document.log.id, turn.progress))
+            .map(|work| (work.stored.row().log.id.clone(), work.progress))
             .collect();
         read?;
         if !has_more {
@@ -170,191 +184,208 @@ impl Receipts {
         Ok((!memory.is_empty()).then_some(entries))
     }
 
-    /// Gives each log that is due the next changes. Logs at similar positions share a pass.
-    async fn append_all(&self, turns: &mut [Turn]) -> Result<(), ReceiptError> {
-        let mut waiting: Vec<&mut Turn> = turns.iter_mut().collect();
-        waiting.retain(|turn| turn.is_due && turn.stored.document.grows());
-        while let Some(from) = waiting.iter().map(|turn| turn.position()).min() {
-            let buckets: Vec<u64> = waiting
+    /// Gives each log that is due the next changes. Logs at similar positions share a batch.
+    async fn append_all(&self, logs: &mut [LogWork]) -> Result<(), ReceiptError> {
+        let mut waiting: Vec<&mut LogWork> = logs.iter_mut().collect();
+        waiting.retain(|work| work.is_due && work.stored.row().grows());
+        while let Some(from) = waiting.iter().map(|work| work.position()).min() {
+            let subjects: Vec<LogSubject> = waiting
                 .iter()
-                .map(|turn| turn.stored.document.bucket)
+                .map(|work| work.stored.row().subject)
                 .collect();
-            let pass = Pass::read(&self.service, &from, &buckets).await?;
+            let batch = ChangeBatch::read(&self.service, &from, &subjects).await?;
             let mut appending = Vec::new();
-            for turn in std::mem::take(&mut waiting) {
-                if turn.position() == from || (!pass.is_gap && turn.position() <= pass.end) {
-                    appending.push(self.append(turn, &pass))
+            for work in std::mem::take(&mut waiting) {
+                // A log that is further on may not have missed anything, so it gets no batch with a gap.
+                if work.position() == from || (!batch.is_gap && work.position() <= batch.end) {
+                    appending.push(self.append(work, &batch));
                 } else {
-                    waiting.push(turn)
+                    waiting.push(work);
                 }
             }
-            stream::iter(appending)
-                .buffer_unordered(tuning::LOGS_AT_ONCE)
-                .count()
-                .await;
+            run_together(appending).await;
         }
         Ok(())
     }
 
-    async fn append(&self, turn: &mut Turn, pass: &Pass) {
-        turn.failure = self.try_append(turn, pass).await.err();
-        turn.is_current = turn.failure.is_none() && pass.is_complete;
-        if turn.failure.is_none() && !pass.is_complete {
-            (turn.has_more, turn.progress.interval) = (true, None);
+    async fn append(&self, work: &mut LogWork, batch: &ChangeBatch) {
+        match self.try_append(work, batch).await {
+            Ok(()) if batch.is_complete => work.is_current = true,
+            Ok(()) => work.repeat_at_once(),
+            Err(error) => work.failure = Some(error),
         }
     }
 
-    async fn try_append(&self, turn: &mut Turn, pass: &Pass) -> Result<(), ReceiptError> {
-        let (service, after) = (self.service.as_ref(), turn.position());
-        let (stored, progress, now) = (
-            &mut turn.stored,
-            &mut turn.progress,
-            service.clock.monotonic(),
-        );
-        if let Some(news) = News::of(&stored.document, pass, &after) {
-            let before = stored.document.log.size;
-            progress
-                .completed
-                .extend(news.append(service, stored).await?);
-            turn.entries = stored.document.log.size - before;
-        } else if now.saturating_sub(progress.stored) >= tuning::STORE_POSITION_EVERY {
-            stored
-                .change(service, |row| row.position = hex::encode(&pass.end))
-                .await?;
-            progress.stored = now;
+    async fn try_append(
+        &self,
+        work: &mut LogWork,
+        batch: &ChangeBatch,
+    ) -> Result<(), ReceiptError> {
+        let service = self.service.as_ref();
+        let after = work.position();
+        let now = service.clock.monotonic();
+        let position_age = now.saturating_sub(work.progress.position_stored_at);
+        if let Some(entries) = NewEntries::of(work.stored.row(), batch, &after) {
+            let size_before = work.stored.row().log.size;
+            let completed = entries.append(service, &mut work.stored).await?;
+            work.progress.completed.extend(completed);
+            work.entries = work.stored.row().log.size - size_before;
+        } else if position_age >= tuning::STORE_POSITION_EVERY {
+            let advance = |row: &mut LogRow| row.position = hex::encode(&batch.end);
+            work.stored.change(service, advance).await?;
+            work.progress.position_stored_at = now;
         }
-        progress.quiet = Some((stored.document.position.clone(), pass.end.clone()));
+        work.progress.quiet = Some(QuietStretch {
+            from: work.stored.row().position(),
+            to: batch.end.clone(),
+        });
         Ok(())
     }
 
-    /// Publishes a log, notes its problem, and removes entries.
-    async fn finish(&self, turn: &mut Turn, policy: &Policy, revision: &Bytes) {
+    async fn finish(&self, work: &mut LogWork, witnesses: &StoredPolicy) {
+        if let Err(error) = self.try_finish(work, witnesses).await {
+            let bucket = work.stored.row().name.as_str();
+            tracing::debug!(bucket, %error, "the work on a log of receipts is repeated later");
+        }
+    }
+
+    /// Publishes a log, and removes entries.
+    async fn try_finish(
+        &self,
+        work: &mut LogWork,
+        witnesses: &StoredPolicy,
+    ) -> Result<(), ReceiptError> {
         // An erasure covers the changes up to its request, but does not wait for a log that cannot grow.
-        let may_erase =
-            turn.is_current || turn.failure.as_ref().is_some_and(ReceiptError::is_final);
-        let finishing = async {
-            if turn.is_due {
-                self.conclude(turn, policy, revision).await?;
-            }
-            let row = &turn.stored.document;
-            if !row.erasures.is_empty() && (may_erase || row.sweep.is_some()) {
-                removal::erase(&self.service, &mut turn.stored).await?;
-                turn.has_more = true;
-            }
-            self.tidy(turn).await
-        };
-        if let Err(error) = finishing.await {
-            tracing::debug!(bucket = turn.stored.document.name, %error, "the work on a log of receipts is repeated later");
+        let may_erase = work.is_current || work.has_failed_for_good();
+        let row = work.stored.row();
+        if work.is_due && (row.grows() || row.phase == LogPhase::Sealed) {
+            self.conclude(work, witnesses).await?;
         }
+        let row = work.stored.row();
+        if !row.erasures.is_empty() && (may_erase || row.sweep.is_some()) {
+            removal::erase(&self.service, &mut work.stored).await?;
+            work.has_more = true;
+        }
+        self.tidy(work).await
     }
 
+    /// Publishes a log, and notes in its row whether it has ended or has a problem.
     async fn conclude(
         &self,
-        turn: &mut Turn,
-        policy: &Policy,
-        revision: &Bytes,
+        work: &mut LogWork,
+        witnesses: &StoredPolicy,
     ) -> Result<(), ReceiptError> {
-        let row = &turn.stored.document;
-        if !row.grows() && row.phase != Phase::Sealed {
-            return Ok(());
+        let published = self.publish_once(work, witnesses).await;
+        if work.failure.is_none() {
+            work.failure = published.clone().err();
         }
-        let published = self
-            .publish_once(row, &mut turn.progress, policy, revision)
-            .await;
-        let (failure, is_published) = (
-            turn.failure.take().or(published.clone().err()),
-            published.is_ok(),
-        );
-        if let Some(error) = failure
-            .clone()
-            .filter(|error| *error == ReceiptError::contended())
-        {
-            turn.progress.interval = None;
-            return Err(error);
+        if work.failure == Some(ReceiptError::contended()) {
+            // A request has changed the row, which is no problem of the log.
+            work.progress.interval = None;
+            return Err(ReceiptError::contended());
         }
+        let row = work.stored.row();
+        let is_finished = row.phase == LogPhase::Sealed && published.is_ok();
         // A log whose files are lost can still be closed.
-        let is_lost = failure.as_ref().is_some_and(ReceiptError::is_final);
-        let ends = (row.phase == Phase::Sealed && is_published)
-            || (row.phase != Phase::Writing && is_lost);
-        let unsigned = published
-            .ok()
-            .filter(|all| !all.is_empty())
-            .map(|all| all.join("; "));
-        let problem = failure
-            .map(|error| error.to_string())
-            .or(unsigned)
-            .map(|why| problem_text(&why));
-        if let Some(why) = problem.as_ref().filter(|_| problem != row.problem) {
+        let is_given_up = row.phase != LogPhase::Writing && work.has_failed_for_good();
+        let reasons = match &work.failure {
+            Some(error) => vec![error.to_string()],
+            None => published.unwrap_or_default(),
+        };
+        let problem = (!reasons.is_empty()).then(|| problem_text(&reasons.join("; ")));
+        if problem != row.problem
+            && let Some(why) = &problem
+        {
             tracing::warn!(bucket = row.name, why, "a log of receipts has a problem");
         }
-        let note = |row: &mut Row| {
-            (row.phase, row.problem) = (if ends { Phase::Closed } else { row.phase }, problem)
+        let note = |row: &mut LogRow| {
+            row.problem = problem;
+            if is_finished || is_given_up {
+                row.phase = LogPhase::Closed;
+            }
         };
-        turn.stored.change(&self.service, note).await
+        work.stored.change(&self.service, note).await
     }
 
     /// Publishes the checkpoint of a row, unless that is done. Returns why witnesses have not signed.
     async fn publish_once(
         &self,
-        row: &Row,
-        progress: &mut Progress,
-        policy: &Policy,
-        revision: &Bytes,
+        work: &mut LogWork,
+        witnesses: &StoredPolicy,
     ) -> Result<Vec<String>, ReceiptError> {
-        let wanted = Some((row.log.size, revision.clone()));
-        if row.log.size == 0 || progress.published == wanted {
+        let row = work.stored.row();
+        let progress = &mut work.progress;
+        let wanted = Publication {
+            size: row.log.size,
+            policy_revision: witnesses.revision.clone(),
+        };
+        if row.log.size == 0 || progress.published.as_ref() == Some(&wanted) {
             return Ok(Vec::new());
         }
-        let folder = Folder::open(&self.service, row, &row.log).await?;
+        let folder = LogFolder::open(&self.service, row, &row.log).await?;
         let problems = self
-            .publish(row, &folder, policy, &mut progress.witnessed)
+            .publish(row, &folder, &witnesses.policy, &mut progress.witnessed)
             .await?;
-        progress.published = wanted.filter(|_| problems.is_empty());
+        progress.published = problems.is_empty().then_some(wanted);
         for tile in std::mem::take(&mut progress.completed) {
             folder.delete_partial(tile).await?;
         }
         Ok(problems)
     }
 
-    /// Removes expired entries, and forgets the logs of a bucket that was deleted.
-    async fn tidy(&self, turn: &mut Turn) -> Result<(), ReceiptError> {
-        let (service, now) = (self.service.as_ref(), self.service.clock.monotonic());
-        let day = Duration::from_millis(service.path.views.get().await?.day.millis());
-        let is_recent = |tidied: Duration| now.saturating_sub(tidied) < day / tuning::TIDY_PER_DAY;
-        if turn.progress.tidied.is_some_and(is_recent) {
+    /// From time to time, looks for expired entries and whether the bucket was deleted.
+    async fn tidy(&self, work: &mut LogWork) -> Result<(), ReceiptError> {
+        let service = self.service.as_ref();
+        let now = service.clock.monotonic();
+        let day_ms = service.path.views.get().await?.day.millis();
+        let pause = Duration::from_millis(day_ms) / tuning::TIDY_PER_DAY;
+        if work
+            .progress
+            .tidied_at
+            .is_some_and(|last| now < last + pause)
+        {
             return Ok(());
         }
-        turn.progress.tidied = Some(now);
-        let row = &turn.stored.document;
-        if row.bucket != 0
-            && service
-                .bucket(&BucketName::parse(&row.name)?)
-                .await?
-                .is_none_or(|found| found.id != row.bucket)
-        {
-            return match row.phase {
-                Phase::Closed if row.erasures.is_empty() => turn.stored.delete(service).await,
-                Phase::Writing => {
-                    turn.stored
-                        .change(service, |row| row.phase = Phase::Closing)
-                        .await
-                }
-                _ => Ok(()),
-            };
+        work.progress.tidied_at = Some(now);
+        let row = work.stored.row();
+        if self.is_of_deleted_bucket(row).await? {
+            return self.forget(&mut work.stored).await;
         }
         if row.keep_days == 0 {
             return Ok(());
         }
         // The clock of a gateway can be wrong. That of the metadata stops at a jump until an operator accepts it.
         let cluster = service.read_cluster().await?;
-        let before = cluster
-            .time_ms
-            .saturating_sub(row.keep_days.saturating_mul(day.as_millis() as u64));
-        if !cluster.clock_suspended
-            && removal::expire(service, &mut turn.stored, Timestamp::from_millis(before)).await?
-        {
-            (turn.has_more, turn.progress.tidied) = (true, None);
+        if cluster.clock_suspended {
+            return Ok(());
+        }
+        let keep_ms = row.keep_days.saturating_mul(day_ms);
+        let before = Timestamp::from_millis(cluster.time_ms.saturating_sub(keep_ms));
+        if removal::expire(service, &mut work.stored, before).await? {
+            work.has_more = true;
+            work.progress.tidied_at = None;
         }
         Ok(())
+    }
+
+    async fn is_of_deleted_bucket(&self, row: &LogRow) -> Result<bool, ReceiptError> {
+        let LogSubject::Bucket(id) = row.subject else {
+            return Ok(false);
+        };
+        let found = self.service.bucket(&BucketName::parse(&row.name)?).await?;
+        Ok(found.is_none_or(|found| found.id != id))
+    }
+
+    /// Closes the log of a deleted bucket, and deletes its row once nothing is left to do.
+    async fn forget(&self, stored: &mut StoredRow) -> Result<(), ReceiptError> {
+        let row = stored.row();
+        match row.phase {
+            LogPhase::Closed if row.erasures.is_empty() => stored.delete(&self.service).await,
+            LogPhase::Writing => {
+                let close = |row: &mut LogRow| row.phase = LogPhase::Closing;
+                stored.change(&self.service, close).await
+            }
+            _ => Ok(()),
+        }
     }
 }
