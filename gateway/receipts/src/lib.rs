@@ -24,6 +24,8 @@ mod removal;
 mod report;
 mod restore;
 mod row;
+#[cfg(test)]
+mod tests;
 mod tuning;
 mod witness;
 mod witnesses;
