@@ -8,7 +8,6 @@ use cairn_remote::body::Incoming;
 use cairn_s3::S3Error;
 use cairn_service::Service;
 use futures_util::{Stream, TryStreamExt as _, stream};
-use http::header::AUTHORIZATION;
 use http::{Method, Request};
 use http_body::Frame;
 use http_body_util::{Full, StreamBody};
@@ -17,28 +16,33 @@ use tonic::codec::{BufferSettings, HEADER_SIZE};
 use tonic::{Status, Streaming};
 use tonic_prost::ProstDecoder;
 
-use crate::counterpart::{Counterpart, Sender};
+use crate::counterpart::{CounterpartRequest, CounterpartSender, header};
 use crate::{Body, Host, refusal};
 
 /// The maximum length of a message without lists or data.
-pub(crate) const SHORT: u64 = 16 << 10;
+pub(crate) const SHORT_MESSAGE_LEN: u64 = 16 << 10;
 
 /// A call whose messages have not been read.
-pub(crate) struct Call {
-    pub(crate) sender: Sender,
+pub(crate) struct IncomingCall {
+    pub(crate) sender: CounterpartSender,
     body: Incoming<Body>,
     /// The account of the token, after it has been verified.
     account: Option<DomainId>,
 }
 
-impl Call {
+impl IncomingCall {
     pub(crate) fn new(host: Arc<dyn Host>, service: Arc<Service>, request: Request<Body>) -> Self {
         let (parts, body) = request.into_parts();
         Self {
             body: Incoming::new(body, Arc::clone(&service.clock)),
-            sender: Sender::new(host, service, &parts.headers),
+            sender: CounterpartSender::new(host, service, &parts.headers),
             account: None,
         }
+    }
+
+    fn token(&self) -> Option<&str> {
+        let (scheme, token) = header(&self.sender.headers, "authorization").split_once(' ')?;
+        scheme.eq_ignore_ascii_case("bearer").then(|| token.trim())
     }
 
     /// Verifies the token before any message is read, so that unknown clients take no memory. Returns its account.
@@ -46,10 +50,7 @@ impl Call {
     /// # Errors
     /// The refusal of a GET of `path` with the same token, which the audit log records.
     pub(crate) async fn authenticate(&mut self, path: &str) -> Result<DomainId, Status> {
-        let value = self.sender.headers.get(AUTHORIZATION);
-        let value = value.and_then(|value| value.to_str().ok()?.split_once(' '));
-        let Some((_, token)) = value.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
-        else {
+        let Some(token) = self.token() else {
             let message =
                 "Send the metadata `authorization: Bearer TOKEN`. POST /cas/token issues tokens.";
             return Err(refusal::named(
@@ -59,15 +60,21 @@ impl Call {
             ));
         };
         let identities = &self.sender.service.identities;
-        match identities.authenticate_token(token.trim()).await {
-            Ok((user, _)) => Ok(*self.account.insert(user.domain)),
+        match identities.authenticate_token(token).await {
+            Ok((user, _)) => {
+                self.account = Some(user.domain);
+                Ok(user.domain)
+            }
             Err(error) => {
-                let answer = self.sender.send(Counterpart::new(Method::GET, path)).await;
-                // The second attempt can succeed if the users could not be read at first.
-                let refused = answer
-                    .err()
-                    .filter(|refused| refused.code() == tonic::Code::Unauthenticated);
-                Err(refused.unwrap_or_else(|| refusal::of_error(&error)))
+                let answer = self
+                    .sender
+                    .send(CounterpartRequest::new(Method::GET, path))
+                    .await;
+                match answer {
+                    Err(refused) if refused.code() == tonic::Code::Unauthenticated => Err(refused),
+                    // The second attempt can succeed if the users could not be read at first.
+                    _ => Err(refusal::of_error(&error)),
+                }
             }
         }
     }
@@ -89,6 +96,7 @@ impl Call {
                 memory.take(piece.len()).map_err(failed)?;
             }
             bytes.extend_from_slice(&piece);
+            // A message begins with one byte about its compression, and four with its length.
             let Some([_, length @ ..]) = bytes.first_chunk::<HEADER_SIZE>() else {
                 continue;
             };
@@ -106,27 +114,22 @@ impl Call {
     }
 
     /// Returns the messages of the call, each of at most `longest` bytes.
-    pub(crate) fn messages<M>(self, longest: u64) -> (Sender, Streaming<M>)
+    pub(crate) fn messages<M>(self, longest: u64) -> Streaming<M>
     where
         M: Message + Default + 'static,
     {
-        let (sender, pieces) = self.pieces();
-        (
-            sender,
-            decode(StreamBody::new(pieces.map_ok(Frame::data)), longest),
-        )
+        decode(StreamBody::new(self.pieces().map_ok(Frame::data)), longest)
     }
 
     /// Returns the bytes of the call. They must arrive at the minimum rate of all bodies.
-    pub(crate) fn pieces(self) -> (Sender, impl Stream<Item = Result<Bytes, Status>> + Send) {
-        let pieces = stream::try_unfold(self.body, |mut body| async move {
+    pub(crate) fn pieces(self) -> impl Stream<Item = Result<Bytes, Status>> + Send {
+        stream::try_unfold(self.body, |mut body| async move {
             let piece = body
                 .frame()
                 .await
                 .map_err(|error| refusal::of_error(&error))?;
             Ok(piece.map(|piece| (piece, body)))
-        });
-        (self.sender, pieces)
+        })
     }
 }
 

@@ -5,17 +5,17 @@ use http::Method;
 use http_body_util::BodyExt as _;
 use tonic::Status;
 
-use crate::call::{Call, SHORT};
-use crate::counterpart::Counterpart;
+use crate::call::{IncomingCall, SHORT_MESSAGE_LEN};
+use crate::counterpart::CounterpartRequest;
 use crate::messages::{Change, ChangePage, ListChangesRequest, WatchChangesRequest};
-use crate::reply::{self, Reply};
+use crate::reply::{self, CallReply};
 use crate::{documents, refusal};
 
 pub(crate) const SERVICE: &str = "cairn.v1.Changes";
 
 const CHANGES: &str = "/v1/changes";
 
-pub(crate) async fn answer(mut call: Call, method: &str) -> Reply {
+pub(crate) async fn answer(mut call: IncomingCall, method: &str) -> CallReply {
     call.authenticate(CHANGES).await?;
     match method {
         "ListChanges" => list(call).await,
@@ -24,31 +24,33 @@ pub(crate) async fn answer(mut call: Call, method: &str) -> Reply {
     }
 }
 
-async fn list(mut call: Call) -> Reply {
-    let asked: ListChangesRequest = call.message(SHORT).await?;
-    let request = Counterpart::new(Method::GET, CHANGES)
+async fn list(mut call: IncomingCall) -> CallReply {
+    let asked: ListChangesRequest = call.message(SHORT_MESSAGE_LEN).await?;
+    let request = CounterpartRequest::new(Method::GET, CHANGES)
         .parameter("bucket", &asked.bucket)
         .parameter("after", &asked.after)
         .parameter("limit", &asked.limit)
         .parameter("wait", &asked.wait);
-    let (headers, lines) = documents::whole(call.sender.send(request).await?).await?;
-    let lines = lines
+    let response = documents::whole(call.sender.send(request).await?).await?;
+    let lines = response
+        .body()
         .split(|byte| *byte == b'\n')
         .filter(|line| !line.is_empty());
     let changes = lines.map(documents::parse).collect::<Result<_, _>>()?;
-    Ok(reply::one(&headers, ChangePage { changes }))
+    Ok(reply::one(response.headers(), ChangePage { changes }))
 }
 
-async fn watch(mut call: Call) -> Reply {
-    let asked: WatchChangesRequest = call.message(SHORT).await?;
-    let request = Counterpart::new(Method::GET, CHANGES)
+async fn watch(mut call: IncomingCall) -> CallReply {
+    let asked: WatchChangesRequest = call.message(SHORT_MESSAGE_LEN).await?;
+    let request = CounterpartRequest::new(Method::GET, CHANGES)
         .parameter("bucket", &asked.bucket)
         .parameter("after", &asked.after)
         .header("accept", "text/event-stream");
     let (parts, body) = call.sender.send(request).await?.into_parts();
-    let mut events = Events::default();
-    let changes = body.into_data_stream().flat_map(move |piece| {
-        stream::iter(piece.map_or_else(|failed| vec![Err(failed)], |piece| events.read(&piece)))
+    let mut events = EventReader::default();
+    let changes = body.into_data_stream().flat_map(move |piece| match piece {
+        Ok(piece) => stream::iter(events.read(&piece)),
+        Err(failed) => stream::iter(vec![Err(failed)]),
     });
     let ended = Status::unavailable("The stream has ended. Call again with the last position.");
     Ok(reply::many(
@@ -59,14 +61,14 @@ async fn watch(mut call: Call) -> Reply {
 
 /// Reads the server-sent events of the gateway.
 #[derive(Default)]
-struct Events {
+struct EventReader {
     /// The beginning of a line.
     rest: Vec<u8>,
     /// What the lines of the current event have said.
     event: Option<Result<Change, Status>>,
 }
 
-impl Events {
+impl EventReader {
     /// Returns the changes that these bytes complete. A sign of life has only an ID, and becomes a `Position`.
     fn read(&mut self, piece: &[u8]) -> Vec<Result<Change, Status>> {
         let mut changes = Vec::new();
@@ -100,7 +102,7 @@ mod tests {
     fn events_are_read_wherever_the_pieces_end() {
         let text = b"id: 1\ndata: {\"position\":\"1\",\"event\":\"BucketCreated\",\"key\":\"a\\n\"}\n\nid: 2\n\n";
         for length in 1..=text.len() {
-            let mut events = Events::default();
+            let mut events = EventReader::default();
             let changes = text.chunks(length).flat_map(|piece| events.read(piece));
             let changes = changes
                 .map(Result::unwrap)

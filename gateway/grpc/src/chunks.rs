@@ -5,29 +5,29 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use cairn_model::limits::{self, GRPC_FRAME_LEN};
 use futures_util::{StreamExt as _, stream};
-use http::{HeaderMap, Method, StatusCode};
+use http::{HeaderMap, Method, Response, StatusCode};
 use http_body::Frame;
 use http_body_util::StreamBody;
 use serde_json::json;
 use tonic::Status;
 
-use crate::call::{Call, SHORT};
-use crate::counterpart::{Counterpart, header};
-use crate::frames::Frames;
+use crate::call::{IncomingCall, SHORT_MESSAGE_LEN};
+use crate::counterpart::{CounterpartRequest, header, number};
+use crate::frames::ChunkFrames;
 use crate::messages::{
     Chunk, ConfirmUploadRequest, ConfirmedUpload, DescribeChunkRequest, DownloadChunkRequest,
     DownloadPlan, PlanDownloadRequest, PlanUploadRequest, StoredChunk, UploadChunkRequest,
     UploadPlan,
 };
-use crate::reply::{self, Reply};
-use crate::{Body, CHUNK_SHARDS, documents, refusal};
+use crate::reply::{self, CallReply};
+use crate::{Body, documents, refusal};
 
 pub(crate) const SERVICE: &str = "cairn.v1.Chunks";
 
 const CHUNKS: &str = "/cas/chunks";
 const OBJECTS: &str = "/cas/objects";
 
-pub(crate) async fn answer(mut call: Call, method: &str) -> Reply {
+pub(crate) async fn answer(mut call: IncomingCall, method: &str) -> CallReply {
     call.authenticate(CHUNKS).await?;
     match method {
         "PlanUpload" => plan_upload(call).await,
@@ -40,19 +40,21 @@ pub(crate) async fn answer(mut call: Call, method: &str) -> Reply {
     }
 }
 
-async fn plan_upload(mut call: Call) -> Reply {
+async fn plan_upload(mut call: IncomingCall) -> CallReply {
     let mut asked: PlanUploadRequest = call.message(limits::CAS_MISSING_LEN_MAX).await?;
     // One more than the limit is enough for the refusal.
     asked.chunks.truncate(limits::CAS_MISSING_MAX + 1);
-    let request =
-        Counterpart::new(Method::POST, "/cas/missing").json(&json!({ "chunks": asked.chunks }));
+    let request = CounterpartRequest::new(Method::POST, "/cas/missing")
+        .json(&json!({ "chunks": asked.chunks }));
+    // The list is not kept twice while the counterpart runs.
     drop(asked);
     reply::document::<UploadPlan>(call.sender.send(request).await?).await
 }
 
-async fn upload(call: Call) -> Reply {
+async fn upload(call: IncomingCall) -> CallReply {
+    let sender = call.sender.clone();
     // The first message also names the chunk.
-    let (sender, mut messages) = call.messages::<UploadChunkRequest>(GRPC_FRAME_LEN + SHORT);
+    let mut messages = call.messages::<UploadChunkRequest>(GRPC_FRAME_LEN + SHORT_MESSAGE_LEN);
     let mut first = messages
         .message()
         .await
@@ -70,19 +72,25 @@ async fn upload(call: Call) -> Reply {
             data.map(Frame::data)
                 .map_err(|refused| noted.get_or_init(|| refused).clone())
         });
-    let request = Counterpart::new(Method::PUT, CHUNKS).segment(&chunk.sha256);
+    let request = CounterpartRequest::new(Method::PUT, CHUNKS).segment(&chunk.sha256);
     let request = request.body(chunk.length, Body::new(StreamBody::new(frames)));
     let response = sender.send(request).await;
     let response = response.map_err(|refused| cause.get().cloned().unwrap_or(refused))?;
-    let headers = response.headers();
-    let stored = StoredChunk {
-        chunk: Some(chunk_of(headers)),
-        created: response.status() == StatusCode::CREATED,
-        durable_shards: shards(headers, "durable="),
-        needed_shards: shards(headers, "needed="),
-        total_shards: shards(headers, "total="),
-    };
-    Ok(reply::one(headers, stored))
+    Ok(reply::one(response.headers(), stored_chunk(&response)?))
+}
+
+fn stored_chunk(response: &Response<Body>) -> Result<StoredChunk, Status> {
+    let stored: Option<&cairn_service::chunks::StoredChunk> = response.extensions().get();
+    let stored =
+        stored.ok_or_else(|| Status::internal("An answer lacks the numbers of shards."))?;
+    let count = |shards: usize| u32::try_from(shards).unwrap_or(u32::MAX);
+    Ok(StoredChunk {
+        chunk: Some(chunk_of(response.headers())?),
+        created: stored.is_new,
+        durable_shards: count(stored.durable),
+        needed_shards: count(stored.needed),
+        total_shards: count(stored.total),
+    })
 }
 
 fn data_of(message: UploadChunkRequest) -> Result<Bytes, Status> {
@@ -90,10 +98,9 @@ fn data_of(message: UploadChunkRequest) -> Result<Bytes, Status> {
         return Err(refusal::invalid("Only the first message names the chunk."));
     }
     if message.data.len() as u64 > GRPC_FRAME_LEN {
-        Err(frame_too_long())
-    } else {
-        Ok(message.data)
+        return Err(frame_too_long());
     }
+    Ok(message.data)
 }
 
 /// Gives the refusal of a long message by tonic the form of the other refusals.
@@ -108,37 +115,30 @@ fn frame_too_long() -> Status {
     refusal::too_long(&format!("A frame has at most {GRPC_FRAME_LEN} bytes."))
 }
 
-fn shards(headers: &HeaderMap, name: &str) -> u32 {
-    let mut counts = header(headers, CHUNK_SHARDS).split(", ");
-    counts
-        .find_map(|count| count.strip_prefix(name)?.parse().ok())
-        .unwrap_or_default()
-}
-
-fn chunk_of(headers: &HeaderMap) -> Chunk {
-    Chunk {
+fn chunk_of(headers: &HeaderMap) -> Result<Chunk, Status> {
+    Ok(Chunk {
         sha256: header(headers, "x-chunk-hash").to_owned(),
-        length: header(headers, "x-chunk-size").parse().unwrap_or_default(),
-    }
+        length: number(headers, "x-chunk-size")?,
+    })
 }
 
-async fn confirm_upload(mut call: Call) -> Reply {
+async fn confirm_upload(mut call: IncomingCall) -> CallReply {
     let request = confirmation(call.message(limits::CAS_OBJECT_LEN_MAX).await?);
-    let (headers, mut confirmed) =
-        documents::read::<ConfirmedUpload>(call.sender.send(request).await?).await?;
-    confirmed.version_id = header(&headers, "x-amz-version-id").to_owned();
-    confirmed.position = header(&headers, "x-cairn-position").to_owned();
-    Ok(reply::one(&headers, confirmed))
+    let (parts, body) = call.sender.send(request).await?.into_parts();
+    let mut confirmed: ConfirmedUpload = documents::read(body).await?;
+    confirmed.version_id = header(&parts.headers, "x-amz-version-id").to_owned();
+    confirmed.position = header(&parts.headers, "x-cairn-position").to_owned();
+    Ok(reply::one(&parts.headers, confirmed))
 }
 
-fn confirmation(asked: ConfirmUploadRequest) -> Counterpart {
+fn confirmation(asked: ConfirmUploadRequest) -> CounterpartRequest {
     // One more than the limit is enough for the refusal.
     let chunks = asked.chunks.iter().take(limits::CAS_OBJECT_CHUNKS_MAX + 1);
     let chunks: Vec<_> = chunks
         .map(|chunk| json!({ "sha256": chunk.sha256, "length": chunk.length }))
         .collect();
-    let content_type = Some(asked.content_type).filter(|kind| !kind.is_empty());
-    Counterpart::new(Method::POST, OBJECTS)
+    let content_type = (!asked.content_type.is_empty()).then_some(asked.content_type);
+    CounterpartRequest::new(Method::POST, OBJECTS)
         .segment(&asked.bucket)
         .key(&asked.key)
         .parameter("uploadId", &asked.upload_id)
@@ -150,9 +150,9 @@ fn confirmation(asked: ConfirmUploadRequest) -> Counterpart {
         )
 }
 
-async fn plan_download(mut call: Call) -> Reply {
-    let asked: PlanDownloadRequest = call.message(SHORT).await?;
-    let request = Counterpart::new(Method::GET, OBJECTS)
+async fn plan_download(mut call: IncomingCall) -> CallReply {
+    let asked: PlanDownloadRequest = call.message(SHORT_MESSAGE_LEN).await?;
+    let request = CounterpartRequest::new(Method::GET, OBJECTS)
         .segment(&asked.bucket)
         .key(&asked.key)
         .parameter("versionId", &asked.version_id)
@@ -162,36 +162,40 @@ async fn plan_download(mut call: Call) -> Reply {
     reply::document::<DownloadPlan>(call.sender.send(request).await?).await
 }
 
-async fn download(mut call: Call) -> Reply {
-    let asked: DownloadChunkRequest = call.message(SHORT).await?;
-    let range = match (asked.offset, asked.length) {
-        (0, 0) => String::new(),
-        (offset, 0) => format!("bytes={offset}-"),
-        (offset, length) => format!("bytes={offset}-{}", offset.saturating_add(length - 1)),
-    };
-    let request = Counterpart::new(Method::GET, CHUNKS)
+/// Returns the header `Range`, which is empty for a whole chunk. The length 0 means the rest of the chunk.
+fn range_of(asked: &DownloadChunkRequest) -> String {
+    let first = asked.offset;
+    if asked.length != 0 {
+        let last = first.saturating_add(asked.length - 1);
+        format!("bytes={first}-{last}")
+    } else if first != 0 {
+        format!("bytes={first}-")
+    } else {
+        String::new()
+    }
+}
+
+async fn download(mut call: IncomingCall) -> CallReply {
+    let asked: DownloadChunkRequest = call.message(SHORT_MESSAGE_LEN).await?;
+    let request = CounterpartRequest::new(Method::GET, CHUNKS)
         .segment(&asked.sha256)
-        .header("range", &range);
+        .header("range", &range_of(&asked));
     let (parts, source) = call.sender.send(request).await?.into_parts();
-    let length: u64 = header(&parts.headers, "content-length")
-        .parse()
-        .unwrap_or_default();
+    let length = number(&parts.headers, "content-length")?;
+    let chunk = chunk_of(&parts.headers)?;
     let start = if parts.status == StatusCode::PARTIAL_CONTENT {
         asked.offset
     } else {
         0
     };
-    let frames = Frames::new(
-        source,
-        start..start + length,
-        chunk_of(&parts.headers).length,
-    );
+    let frames = ChunkFrames::new(source, start..start + length, chunk.length);
     Ok(reply::framed(&parts.headers, Body::new(frames)))
 }
 
-async fn describe(mut call: Call) -> Reply {
-    let asked: DescribeChunkRequest = call.message(SHORT).await?;
-    let request = Counterpart::new(Method::HEAD, CHUNKS).segment(&asked.sha256);
+async fn describe(mut call: IncomingCall) -> CallReply {
+    let asked: DescribeChunkRequest = call.message(SHORT_MESSAGE_LEN).await?;
+    let request = CounterpartRequest::new(Method::HEAD, CHUNKS).segment(&asked.sha256);
     let response = call.sender.send(request).await?;
-    Ok(reply::one(response.headers(), chunk_of(response.headers())))
+    let chunk = chunk_of(response.headers())?;
+    Ok(reply::one(response.headers(), chunk))
 }

@@ -24,14 +24,14 @@ const PASSED: [&str; 5] = [
 ];
 
 /// A request that is being built. Every text of the client is encoded, so that it cannot select another route.
-pub(crate) struct Counterpart {
+pub(crate) struct CounterpartRequest {
     method: Method,
     target: String,
     headers: Vec<(&'static str, String)>,
     body: Body,
 }
 
-impl Counterpart {
+impl CounterpartRequest {
     pub(crate) fn new(method: Method, path: &str) -> Self {
         Self {
             method,
@@ -106,14 +106,15 @@ impl Counterpart {
 }
 
 /// Sends the counterparts of one call.
-pub(crate) struct Sender {
+#[derive(Clone)]
+pub(crate) struct CounterpartSender {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) service: Arc<Service>,
     /// The headers that all of them have.
     pub(crate) headers: HeaderMap,
 }
 
-impl Sender {
+impl CounterpartSender {
     pub(crate) fn new(host: Arc<dyn Host>, service: Arc<Service>, metadata: &HeaderMap) -> Self {
         let is_passed = |name: &str| PASSED.contains(&name) || name.starts_with("x-amz-");
         let passed = metadata.iter().filter(|(name, _)| is_passed(name.as_str()));
@@ -131,7 +132,10 @@ impl Sender {
     ///
     /// # Errors
     /// Its refusal.
-    pub(crate) async fn send(&self, counterpart: Counterpart) -> Result<Response<Body>, Status> {
+    pub(crate) async fn send(
+        &self,
+        counterpart: CounterpartRequest,
+    ) -> Result<Response<Body>, Status> {
         let request = counterpart.into_request(self.headers.clone())?;
         let response = self.host.respond(request).await;
         if response.status().is_success() {
@@ -150,11 +154,17 @@ pub(crate) fn header<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
         .unwrap_or_default()
 }
 
+/// Returns the number in a header that the response to a counterpart always has.
+pub(crate) fn number(headers: &HeaderMap, name: &str) -> Result<u64, Status> {
+    let number = header(headers, name).parse();
+    number.map_err(|_| Status::internal(format!("An answer lacks the header {name}.")))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn target(counterpart: Counterpart) -> String {
+    fn target(counterpart: CounterpartRequest) -> String {
         counterpart
             .into_request(HeaderMap::new())
             .unwrap()
@@ -165,7 +175,7 @@ mod tests {
     #[test]
     fn no_text_leaves_its_place_in_the_target() {
         let text = "a/b?c=d&e#%é";
-        let built = Counterpart::new(Method::GET, "/cas")
+        let built = CounterpartRequest::new(Method::GET, "/cas")
             .segment(text)
             .key(text);
         assert_eq!(
@@ -176,7 +186,7 @@ mod tests {
 
     #[test]
     fn fields_that_are_not_set_are_left_out() {
-        let built = Counterpart::new(Method::GET, "/v1/changes").header("range", "");
+        let built = CounterpartRequest::new(Method::GET, "/v1/changes").header("range", "");
         let built = built
             .parameter("after", &String::new())
             .parameter("limit", &0);
@@ -186,7 +196,7 @@ mod tests {
 
     #[test]
     fn a_line_break_in_a_header_is_refused() {
-        let built = Counterpart::new(Method::GET, "/").header("if-match", "a\r\nb: c");
+        let built = CounterpartRequest::new(Method::GET, "/").header("if-match", "a\r\nb: c");
         let refused = built.into_request(HeaderMap::new()).unwrap_err();
         assert_eq!(refused.code(), tonic::Code::InvalidArgument);
     }

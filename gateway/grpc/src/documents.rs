@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http::{HeaderMap, Response};
+use http::Response;
 use http_body_util::BodyExt as _;
 use serde::de::{Deserialize, DeserializeOwned, Deserializer, Error};
 use serde_json::Value;
@@ -14,18 +14,16 @@ use crate::Body;
 /// The member that a message contains as JSON text.
 const VERBATIM: &str = "specification";
 
-/// Returns the headers and the whole body of a response.
-pub(crate) async fn whole(response: Response<Body>) -> Result<(HeaderMap, Bytes), Status> {
+/// Reads the whole body of a response.
+pub(crate) async fn whole(response: Response<Body>) -> Result<Response<Bytes>, Status> {
     let (parts, body) = response.into_parts();
-    Ok((parts.headers, body.collect().await?.to_bytes()))
+    let bytes = body.collect().await?.to_bytes();
+    Ok(Response::from_parts(parts, bytes))
 }
 
-/// Returns the headers of a response and the message that its document stands for.
-pub(crate) async fn read<M: DeserializeOwned>(
-    response: Response<Body>,
-) -> Result<(HeaderMap, M), Status> {
-    let (headers, document) = whole(response).await?;
-    Ok((headers, parse(&document)?))
+/// Reads the message that the document of a response stands for.
+pub(crate) async fn read<M: DeserializeOwned>(body: Body) -> Result<M, Status> {
+    parse(&body.collect().await?.to_bytes())
 }
 
 /// Parses a document. A member that is null leaves its field unset.

@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use bytes::{BufMut as _, Bytes, BytesMut};
 use cairn_model::limits::GRPC_FRAME_LEN;
 use http::HeaderMap;
-use http_body::Frame;
+use http_body::{Body as _, Frame};
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use tonic::Status;
@@ -22,7 +22,7 @@ use crate::messages::ChunkFrame;
 const DATA: u32 = 3;
 
 /// The body of the response to `DownloadChunk`.
-pub(crate) struct Frames {
+pub(crate) struct ChunkFrames {
     source: Body,
     chunk_length: u64,
     /// The bytes of the chunk that have not been sent.
@@ -34,7 +34,7 @@ pub(crate) struct Frames {
     has_ended: bool,
 }
 
-impl Frames {
+impl ChunkFrames {
     /// Creates the body for a `source` that contains this range of a chunk.
     pub(crate) fn new(source: Body, range: Range<u64>, chunk_length: u64) -> Self {
         Self {
@@ -78,19 +78,15 @@ impl Frames {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Frame<Bytes>, Status>> {
         let left = self.message_end.map_or(0, |end| end - self.unsent.start);
         while self.piece.is_empty() && !self.unsent.is_empty() {
-            match ready!(http_body::Body::poll_frame(
-                Pin::new(&mut self.source),
-                context
-            )) {
+            match ready!(Pin::new(&mut self.source).poll_frame(context)) {
                 Some(Ok(frame)) => self.piece = frame.into_data().unwrap_or_default(),
                 Some(Err(_)) | None => {
                     let failed = Status::unavailable("The chunk could not be read to its end.");
-                    // A status cannot follow half a message, so the stream is reset.
-                    return Poll::Ready(if left == 0 {
-                        self.end(&failed)
-                    } else {
-                        Err(failed)
-                    });
+                    if left != 0 {
+                        // A status cannot follow half a message, so the stream is reset.
+                        return Poll::Ready(Err(failed));
+                    }
+                    return Poll::Ready(self.end(&failed));
                 }
             }
         }
@@ -109,7 +105,7 @@ impl Frames {
     }
 }
 
-impl http_body::Body for Frames {
+impl http_body::Body for ChunkFrames {
     type Data = Bytes;
     type Error = Status;
 
@@ -152,7 +148,7 @@ mod tests {
             .chunks(piece)
             .map(|piece| Ok::<_, Status>(Frame::data(Bytes::copy_from_slice(piece))));
         let source = Body::new(StreamBody::new(stream::iter(pieces.collect::<Vec<_>>())));
-        let body = Frames::new(source, 7..7 + announced as u64, 1 << 26);
+        let body = ChunkFrames::new(source, 7..7 + announced as u64, 1 << 26);
         let decoder = ProstDecoder::new(BufferSettings::default());
         let mut messages = Streaming::new_response(decoder, body, StatusCode::OK, None, None);
         let mut frames = Vec::new();

@@ -10,9 +10,9 @@ use tonic::Status;
 use tonic_health::pb::health_check_response::ServingStatus;
 use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
-use crate::call::{Call, SHORT};
-use crate::counterpart::{Counterpart, Sender};
-use crate::reply::{self, Reply};
+use crate::call::{IncomingCall, SHORT_MESSAGE_LEN};
+use crate::counterpart::{CounterpartRequest, CounterpartSender};
+use crate::reply::{self, CallReply};
 use crate::{reflection, refusal};
 
 pub(crate) const SERVICE: &str = "grpc.health.v1.Health";
@@ -20,24 +20,28 @@ pub(crate) const SERVICE: &str = "grpc.health.v1.Health";
 /// The time between two checks for a client that watches.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
-pub(crate) async fn answer(mut call: Call, method: &str, places: &Arc<Semaphore>) -> Reply {
+pub(crate) async fn answer(
+    mut call: IncomingCall,
+    method: &str,
+    places: &Arc<Semaphore>,
+) -> CallReply {
     if !matches!(method, "Check" | "Watch") {
         return Err(refusal::unknown(method));
     }
-    let HealthCheckRequest { service } = call.message(SHORT).await?;
+    let HealthCheckRequest { service } = call.message(SHORT_MESSAGE_LEN).await?;
     let mut sender = call.sender;
     // A check needs no token, and a request with a signature would belong to a bucket named `health`.
     sender.headers.clear();
     if method == "Watch" {
-        let watch = Watch {
-            _place: refusal::unless_crowded(places)?,
+        let watch = HealthWatch {
+            _place: refusal::anonymous_place(places)?,
             sender,
             service,
             last: None,
         };
         return Ok(reply::many(
             &HeaderMap::new(),
-            stream::try_unfold(watch, Watch::next),
+            stream::try_unfold(watch, HealthWatch::next),
         ));
     }
     match check(&sender, &service).await {
@@ -46,14 +50,12 @@ pub(crate) async fn answer(mut call: Call, method: &str, places: &Arc<Semaphore>
     }
 }
 
-async fn check(sender: &Sender, service: &str) -> ServingStatus {
+async fn check(sender: &CounterpartSender, service: &str) -> ServingStatus {
     if !service.is_empty() && !reflection::SERVICES.contains(&service) {
         return ServingStatus::ServiceUnknown;
     }
-    match sender
-        .send(Counterpart::new(Method::GET, "/health/ready"))
-        .await
-    {
+    let request = CounterpartRequest::new(Method::GET, "/health/ready");
+    match sender.send(request).await {
         Ok(_) => ServingStatus::Serving,
         Err(_) => ServingStatus::NotServing,
     }
@@ -65,21 +67,22 @@ fn message(status: ServingStatus) -> HealthCheckResponse {
     }
 }
 
-struct Watch {
-    sender: Sender,
+struct HealthWatch {
+    sender: CounterpartSender,
     service: String,
     last: Option<ServingStatus>,
     _place: OwnedSemaphorePermit,
 }
 
-impl Watch {
+impl HealthWatch {
     /// Returns the status at first, and then waits until it has changed.
     async fn next(mut self) -> Result<Option<(HealthCheckResponse, Self)>, Status> {
         loop {
             // A client learns that the gateway is no longer serving before its stream ends.
             let is_stopping = self.sender.host.is_stopping();
             let status = check(&self.sender, &self.service).await;
-            if self.last.replace(status) != Some(status) {
+            if self.last != Some(status) {
+                self.last = Some(status);
                 return Ok(Some((message(status), self)));
             }
             if is_stopping {

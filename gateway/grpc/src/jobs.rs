@@ -9,10 +9,10 @@ use http::Method;
 use serde_json::{Value, json};
 use tonic::{Code, Status};
 
-use crate::call::{Call, SHORT};
-use crate::counterpart::{Counterpart, Sender};
+use crate::call::{IncomingCall, SHORT_MESSAGE_LEN};
+use crate::counterpart::{CounterpartRequest, CounterpartSender};
 use crate::messages::{Job, JobList, JobRequest, ListJobsRequest, ReportPiece, SubmitJobRequest};
-use crate::reply::{self, Reply};
+use crate::reply::{self, CallReply};
 use crate::{documents, refusal};
 
 pub(crate) const SERVICE: &str = "cairn.v1.Jobs";
@@ -21,7 +21,7 @@ const JOBS: &str = "/v1/jobs";
 /// The time between two looks at a job that is watched.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-pub(crate) async fn answer(mut call: Call, method: &str) -> Reply {
+pub(crate) async fn answer(mut call: IncomingCall, method: &str) -> CallReply {
     let account = call.authenticate(JOBS).await?;
     let request = match method {
         "SubmitJob" => submission(call.message(limits::JOB_SUBMISSION_LEN_MAX).await?)?,
@@ -38,70 +38,77 @@ pub(crate) async fn answer(mut call: Call, method: &str) -> Reply {
 }
 
 /// Reads the name of a job, and begins a request about it.
-async fn of_job(call: &mut Call, method: Method) -> Result<Counterpart, Status> {
-    let JobRequest { name } = call.message(SHORT).await?;
-    Ok(Counterpart::new(method, JOBS).segment(&name))
+async fn of_job(call: &mut IncomingCall, method: Method) -> Result<CounterpartRequest, Status> {
+    let JobRequest { name } = call.message(SHORT_MESSAGE_LEN).await?;
+    Ok(CounterpartRequest::new(method, JOBS).segment(&name))
 }
 
-fn submission(asked: SubmitJobRequest) -> Result<Counterpart, Status> {
+fn submission(asked: SubmitJobRequest) -> Result<CounterpartRequest, Status> {
     let specification = serde_json::from_str::<Value>(&asked.specification)
         .map_err(|error| refusal::invalid(&format!("The specification is not JSON: {error}")))?;
     let document = json!({
         "kind": asked.kind,
-        "name": Some(asked.name).filter(|name| !name.is_empty()),
+        "name": (!asked.name.is_empty()).then_some(asked.name),
         "specification": specification,
         "share": asked.share,
         "report": asked.report.map(|report| json!({ "bucket": report.bucket, "prefix": report.prefix })),
     });
-    Ok(Counterpart::new(Method::POST, JOBS).json(&document))
+    Ok(CounterpartRequest::new(Method::POST, JOBS).json(&document))
 }
 
-async fn list(mut call: Call) -> Reply {
-    let ListJobsRequest {} = call.message(SHORT).await?;
+async fn list(mut call: IncomingCall) -> CallReply {
+    let ListJobsRequest {} = call.message(SHORT_MESSAGE_LEN).await?;
     let response = call
         .sender
-        .send(Counterpart::new(Method::GET, JOBS))
+        .send(CounterpartRequest::new(Method::GET, JOBS))
         .await?;
     reply::document::<JobList>(response).await
 }
 
-async fn failures(mut call: Call) -> Reply {
+async fn failures(mut call: IncomingCall) -> CallReply {
     let request = of_job(&mut call, Method::GET).await?.segment("failures");
-    let (headers, mut report) = documents::whole(call.sender.send(request).await?).await?;
+    let response = call.sender.send(request).await?;
+    let (parts, mut report) = documents::whole(response).await?.into_parts();
     let longest = usize::try_from(limits::GRPC_FRAME_LEN).unwrap_or(usize::MAX);
     let pieces = std::iter::from_fn(move || {
         let data = report.split_to(report.len().min(longest));
         (!data.is_empty()).then_some(Ok(ReportPiece { data }))
     });
-    Ok(reply::many(&headers, stream::iter(pieces)))
+    Ok(reply::many(&parts.headers, stream::iter(pieces)))
 }
 
-async fn watch(mut call: Call, account: DomainId) -> Reply {
-    let JobRequest { name } = call.message(SHORT).await?;
+async fn watch(mut call: IncomingCall, account: DomainId) -> CallReply {
+    let JobRequest { name } = call.message(SHORT_MESSAGE_LEN).await?;
     let sender = call.sender;
-    let request = Counterpart::new(Method::GET, JOBS).segment(&name);
-    let (headers, first) = documents::read::<Job>(sender.send(request).await?).await?;
+    let request = CounterpartRequest::new(Method::GET, JOBS).segment(&name);
+    let (parts, body) = sender.send(request).await?.into_parts();
+    let first: Job = documents::read(body).await?;
     let place = sender.service.reserve_reader(account);
-    let watch = Watch {
+    let watch = JobWatch {
         _place: place.map_err(|error| refusal::of_error(&error))?,
         sender,
         last: first.clone(),
     };
-    let later = stream::try_unfold(watch, Watch::next);
+    let later = stream::try_unfold(watch, JobWatch::next);
     Ok(reply::many(
-        &headers,
+        &parts.headers,
         stream::iter([Ok(first)]).chain(later),
     ))
 }
 
+/// Returns whether the next look at a job can succeed.
+fn is_passing(refused: &Status) -> bool {
+    matches!(refused.code(), Code::Unavailable | Code::ResourceExhausted)
+}
+
 /// A job that is watched. Every look is a request of its own, so a client that loses its permission loses the stream.
-struct Watch {
-    sender: Sender,
+struct JobWatch {
+    sender: CounterpartSender,
     last: Job,
     _place: Place,
 }
 
-impl Watch {
+impl JobWatch {
     /// Waits until the job has changed. Returns `None` after it has ended.
     async fn next(mut self) -> Result<Option<(Job, Self)>, Status> {
         while !matches!(self.last.status.as_str(), "cancelled" | "done" | "failed") {
@@ -109,14 +116,10 @@ impl Watch {
             if self.sender.host.is_stopping() {
                 return Err(reply::stopping());
             }
-            let request = Counterpart::new(Method::GET, JOBS).segment(&self.last.name);
-            let (_, job) = match self.sender.send(request).await {
-                Ok(response) => documents::read::<Job>(response).await?,
-                Err(refused)
-                    if matches!(refused.code(), Code::Unavailable | Code::ResourceExhausted) =>
-                {
-                    continue;
-                }
+            let request = CounterpartRequest::new(Method::GET, JOBS).segment(&self.last.name);
+            let job: Job = match self.sender.send(request).await {
+                Ok(response) => documents::read(response.into_body()).await?,
+                Err(refused) if is_passing(&refused) => continue,
                 Err(refused) => return Err(refused),
             };
             if job != self.last {

@@ -19,6 +19,8 @@ mod jobs;
 mod reflection;
 mod refusal;
 mod reply;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 
@@ -31,7 +33,7 @@ use tokio::sync::Semaphore;
 use tonic::Status;
 pub use tonic::body::Body;
 
-use self::call::Call;
+use self::call::IncomingCall;
 
 /// The messages of the package `cairn.v1`.
 #[expect(
@@ -44,7 +46,8 @@ pub mod messages {
 
 /// The header that names the error of a response without a body, and of a call.
 pub const ERROR_CODE: &str = "x-cairn-error-code";
-/// The header of the answer to an upload of a chunk that counts its shards: `durable=5, needed=4, total=6`.
+/// The header of the answer to an upload of a chunk that counts its shards: `durable=5, needed=4, total=6`. The
+/// services take these numbers from the [`StoredChunk`](cairn_service::chunks::StoredChunk) in the extensions of the response.
 pub const CHUNK_SHARDS: &str = "x-chunk-shards";
 
 /// The gateway in which the services run.
@@ -65,12 +68,12 @@ pub fn is_call<B>(request: &Request<B>) -> bool {
     }
     let kind = request.headers().get(CONTENT_TYPE);
     let kind = kind.and_then(|kind| kind.as_bytes().strip_prefix(b"application/grpc"));
+    if !matches!(kind, Some([] | [b'+' | b';', ..])) {
+        return false;
+    }
     let mut segments = request.uri().path().split('/').skip(1);
-    matches!(kind, Some([] | [b'+' | b';', ..]))
-        && segments
-            .next()
-            .is_some_and(|service| service.bytes().any(|byte| byte.is_ascii_uppercase()))
-        && segments.count() == 1
+    let service = segments.next().unwrap_or_default();
+    service.bytes().any(|byte| byte.is_ascii_uppercase()) && segments.count() == 1
 }
 
 /// The gRPC services of a gateway.
@@ -95,7 +98,7 @@ impl Server {
         answered.unwrap_or_else(Status::into_http)
     }
 
-    async fn route(&self, host: Arc<dyn Host>, request: Request<Body>) -> reply::Reply {
+    async fn route(&self, host: Arc<dyn Host>, request: Request<Body>) -> reply::CallReply {
         check_protocol(&request)?;
         let uri = request.uri().clone();
         let (service, method) = uri
@@ -103,7 +106,7 @@ impl Server {
             .trim_start_matches('/')
             .split_once('/')
             .unwrap_or_default();
-        let call = Call::new(host, Arc::clone(&self.service), request);
+        let call = IncomingCall::new(host, Arc::clone(&self.service), request);
         match service {
             chunks::SERVICE => chunks::answer(call, method).await,
             changes::SERVICE => changes::answer(call, method).await,
@@ -138,32 +141,4 @@ fn check_protocol(request: &Request<Body>) -> Result<(), Status> {
         return Err(refused);
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn is(method: &str, target: &str, kind: &str) -> bool {
-        let request = Request::builder().method(method).uri(target);
-        is_call(&request.header(CONTENT_TYPE, kind).body(()).unwrap())
-    }
-
-    #[test]
-    fn no_request_of_s3_is_taken_for_a_call() {
-        for kind in ["application/grpc", "application/grpc+proto"] {
-            assert!(is("POST", "/cairn.v1.Chunks/PlanUpload", kind));
-            assert!(!is("PUT", "/cairn.v1.Chunks/PlanUpload", kind));
-            assert!(!is("POST", "/cairn.v1.Chunks/PlanUpload?uploads", kind));
-            assert!(!is("POST", "/bucket/Key", kind));
-            assert!(!is("POST", "/Folder/folder/key", kind));
-            assert!(!is("POST", "/", kind));
-        }
-        assert!(!is(
-            "POST",
-            "/cairn.v1.Chunks/PlanUpload",
-            "application/grpc-web"
-        ));
-        assert!(!is("POST", "/cairn.v1.Chunks/PlanUpload", "text/plain"));
-    }
 }

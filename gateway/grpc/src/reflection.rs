@@ -12,8 +12,8 @@ use tonic::Status;
 use tonic_reflection::server::{Builder, Error};
 use tower::ServiceExt as _;
 
-use crate::call::Call;
-use crate::reply::Reply;
+use crate::call::IncomingCall;
+use crate::reply::CallReply;
 use crate::{Body, changes, chunks, health, jobs, refusal};
 
 pub(crate) const SERVICE: &str = "grpc.reflection.v1.ServerReflection";
@@ -41,11 +41,15 @@ const DESCRIPTORS: [&[u8]; 4] = [
 const QUESTIONS_LEN_MAX: usize = 64 << 10;
 
 /// Answers questions until the client ends the call, falls silent, or has asked too much.
-pub(crate) async fn answer(call: Call, service: &str, uri: Uri, places: &Arc<Semaphore>) -> Reply {
-    let place = refusal::unless_crowded(places)?;
-    let (_, pieces) = call.pieces();
+pub(crate) async fn answer(
+    call: IncomingCall,
+    service: &str,
+    uri: Uri,
+    places: &Arc<Semaphore>,
+) -> CallReply {
+    let place = refusal::anonymous_place(places)?;
     let mut received = 0;
-    let pieces = pieces.take_while(move |piece| {
+    let pieces = call.pieces().take_while(move |piece| {
         received += piece.as_ref().map_or(0, |piece| piece.len());
         ready(received <= QUESTIONS_LEN_MAX)
     });

@@ -22,12 +22,12 @@ const DETAILS_LEN_MAX: usize = 2 << 10;
 const DETAIL_ITEMS_MAX: usize = 20;
 
 #[derive(Deserialize)]
-struct Document {
-    error: Error,
+struct ErrorDocument {
+    error: ErrorMembers,
 }
 
 #[derive(Deserialize)]
-struct Error {
+struct ErrorMembers {
     code: String,
     message: String,
     details: Map<String, Value>,
@@ -36,31 +36,33 @@ struct Error {
 /// Returns the status of a response that is no success.
 pub(crate) async fn of_response(response: Response<Body>) -> Status {
     let status = response.status();
-    let (headers, document) = documents::whole(response).await.unwrap_or_default();
-    let mut refused = match serde_json::from_slice(&document) {
-        Ok(Document { error }) => {
+    let response = documents::whole(response).await.unwrap_or_default();
+    let mut refused = match serde_json::from_slice(response.body()) {
+        Ok(ErrorDocument { error }) => {
             let mut refused = named(status, &error.code, &error.message);
             add_details(refused.metadata_mut(), error.details);
             refused
         }
         Err(_) => {
             let reason = status.canonical_reason().unwrap_or_default();
-            named(status, header(&headers, ERROR_CODE), reason)
+            named(status, header(response.headers(), ERROR_CODE), reason)
         }
     };
     let mut metadata = std::mem::take(refused.metadata_mut()).into_headers();
-    reply::pass_on(&headers, &mut metadata);
+    reply::pass_on(response.headers(), &mut metadata);
     *refused.metadata_mut() = MetadataMap::from_headers(metadata);
     refused
 }
 
 fn add_details(metadata: &mut MetadataMap, mut details: Map<String, Value>) {
+    if details.is_empty() {
+        return;
+    }
     for items in details.values_mut().filter_map(Value::as_array_mut) {
         items.truncate(DETAIL_ITEMS_MAX);
     }
-    let is_empty = details.is_empty();
     let text = Value::Object(details).to_string();
-    if !is_empty && text.len() <= DETAILS_LEN_MAX {
+    if text.len() <= DETAILS_LEN_MAX {
         metadata.insert_bin(DETAILS, MetadataValue::from_bytes(text.as_bytes()));
     }
 }
@@ -89,7 +91,7 @@ pub(crate) fn unknown(name: &str) -> Status {
 }
 
 /// Takes a place among the streams that need no token.
-pub(crate) fn unless_crowded(places: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Status> {
+pub(crate) fn anonymous_place(places: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Status> {
     let message = "The gateway has too many streams without a token.";
     let place = Arc::clone(places).try_acquire_owned();
     place.map_err(|_| named(StatusCode::SERVICE_UNAVAILABLE, "SlowDown", message))
@@ -109,19 +111,26 @@ pub(crate) fn named(status: StatusCode, name: &str, message: &str) -> Status {
 }
 
 fn code(status: StatusCode, name: &str) -> Code {
-    match (status.as_u16(), name) {
-        (_, "RequestTimeout") => Code::DeadlineExceeded,
-        (_, "JobExists") => Code::AlreadyExists,
-        (_, "ConditionalRequestConflict" | "OperationAborted") => Code::Aborted,
-        (_, "TooManyJobs" | "QuotaExceeded") | (429 | 507, _) => Code::ResourceExhausted,
-        (401, _) => Code::Unauthenticated,
-        (403, _) => Code::PermissionDenied,
-        (404, _) => Code::NotFound,
-        (405 | 409 | 412, _) => Code::FailedPrecondition,
-        (416, _) => Code::OutOfRange,
-        (400..=499, _) => Code::InvalidArgument,
-        (501, _) => Code::Unimplemented,
-        (502..=504, _) => Code::Unavailable,
+    match name {
+        "RequestTimeout" => Code::DeadlineExceeded,
+        "JobExists" => Code::AlreadyExists,
+        "ConditionalRequestConflict" | "OperationAborted" => Code::Aborted,
+        "TooManyJobs" | "QuotaExceeded" => Code::ResourceExhausted,
+        _ => code_of_status(status),
+    }
+}
+
+fn code_of_status(status: StatusCode) -> Code {
+    match status.as_u16() {
+        401 => Code::Unauthenticated,
+        403 => Code::PermissionDenied,
+        404 => Code::NotFound,
+        405 | 409 | 412 => Code::FailedPrecondition,
+        416 => Code::OutOfRange,
+        429 | 507 => Code::ResourceExhausted,
+        400..=499 => Code::InvalidArgument,
+        501 => Code::Unimplemented,
+        502..=504 => Code::Unavailable,
         _ => Code::Internal,
     }
 }

@@ -12,7 +12,7 @@ use tonic_prost::ProstEncoder;
 use crate::{Body, documents};
 
 /// A response, or the status of a call that has no messages.
-pub(crate) type Reply = Result<Response<Body>, Status>;
+pub(crate) type CallReply = Result<Response<Body>, Status>;
 
 /// Copies the headers of a counterpart's response that mean something for the call.
 pub(crate) fn pass_on(from: &HeaderMap, to: &mut HeaderMap) {
@@ -56,9 +56,10 @@ pub(crate) fn one<M: Message + 'static>(headers: &HeaderMap, message: M) -> Resp
 /// Converts the JSON response of a counterpart to a response with one message.
 pub(crate) async fn document<M: Message + DeserializeOwned + 'static>(
     response: Response<Body>,
-) -> Reply {
-    let (headers, message) = documents::read::<M>(response).await?;
-    Ok(one(&headers, message))
+) -> CallReply {
+    let (parts, body) = response.into_parts();
+    let message: M = documents::read(body).await?;
+    Ok(one(&parts.headers, message))
 }
 
 /// Returns the status of a stream that the gateway ends because it stops.

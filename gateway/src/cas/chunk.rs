@@ -83,12 +83,13 @@ pub(super) async fn put(
         length,
         caller.incoming(body),
     );
+    let stored = stored.await?;
     let StoredChunk {
         is_new,
         durable,
         needed,
         total,
-    } = stored.await?;
+    } = stored;
     let status = if is_new {
         StatusCode::CREATED
     } else {
@@ -102,6 +103,8 @@ pub(super) async fn put(
             .headers_mut()
             .insert(cairn_grpc::CHUNK_SHARDS, shards);
     }
+    // The gRPC service reports the same numbers.
+    response.extensions_mut().insert(stored);
     if let Some(index) = index {
         response.headers_mut().insert(CHUNK_INDEX, index.into());
     }
