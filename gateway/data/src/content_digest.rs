@@ -7,10 +7,11 @@
 //!   encrypted                              SHA-256 of the bytes, if the client has sent it
 //! ```
 //!
-//! No byte is hashed a second time: the names of the chunks are their SHA-256s.
+//! An upload hashes no byte a second time: the names of the chunks are their SHA-256s.
 
 use bytes::Bytes;
 use cairn_digest::Sha256;
+use cairn_model::limits::CHUNK_LEN_DEFAULT;
 
 /// Returns the digest of a content that consists of whole chunks with these SHA-256s.
 #[must_use]
@@ -36,9 +37,54 @@ pub fn of_chunks<'a>(mut chunks: impl Iterator<Item = &'a [u8]>) -> Bytes {
     }
 }
 
+/// The digest that an upload of some bytes would get. A copied range needs it, because nobody who has only the bytes knows
+/// the borders of the chunks of its source.
+#[derive(Debug, Default)]
+pub struct UploadDigest {
+    complete: Vec<[u8; 32]>,
+    chunk: Sha256,
+}
+
+impl UploadDigest {
+    /// Adds the next bytes.
+    pub fn update(&mut self, mut bytes: &[u8]) {
+        while !bytes.is_empty() {
+            if self.chunk.length() == CHUNK_LEN_DEFAULT {
+                self.complete.push(std::mem::take(&mut self.chunk).finish());
+            }
+            let room = CHUNK_LEN_DEFAULT - self.chunk.length();
+            let (piece, rest) = bytes.split_at(bytes.len().min(room as usize));
+            self.chunk.update(piece);
+            bytes = rest;
+        }
+    }
+
+    /// Returns the digest.
+    #[must_use]
+    pub fn finish(mut self) -> Bytes {
+        self.complete.push(self.chunk.finish());
+        of_chunks(self.complete.iter().map(<[u8; 32]>::as_slice))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn bytes_in_any_pieces_get_the_digest_of_their_upload() {
+        let chunk = CHUNK_LEN_DEFAULT as usize;
+        for length in [0, 1, chunk, chunk + 1] {
+            let bytes = vec![7; length];
+            let mut digest = UploadDigest::default();
+            for piece in bytes.chunks(1_000_003) {
+                digest.update(piece);
+            }
+            let names: Vec<[u8; 32]> = bytes.chunks(chunk).map(Sha256::of).collect();
+            let expected = of_chunks(names.iter().map(<[u8; 32]>::as_slice));
+            assert_eq!(digest.finish(), expected, "{length}");
+        }
+    }
 
     #[test]
     fn the_digest_of_one_chunk_is_its_name() {

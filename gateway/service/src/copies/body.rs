@@ -46,14 +46,19 @@ impl CopyBody {
         }
     }
 
-    /// Reads the whole body and returns its digests.
+    /// Reads the whole body and returns its digests. `observe` sees all bytes in their order.
     ///
     /// # Errors
     /// `ServiceUnavailable`.
-    pub(super) async fn read_through(mut self, hashing: &Hashing) -> Result<Verified, S3Error> {
+    pub(super) async fn read_through(
+        mut self,
+        hashing: &Hashing,
+        mut observe: impl FnMut(&[u8]),
+    ) -> Result<Verified, S3Error> {
         while let Some(piece) = self.piece().await? {
             self.digests.update_checksums(&piece);
             hashing.push(&mut self.hashes, &piece).await;
+            observe(&piece);
         }
         self.end().await
     }

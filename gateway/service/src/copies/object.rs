@@ -221,7 +221,7 @@ impl Service {
         let (_place, body) = self.read_source(source, &session, 0..length, algorithm)?;
         // The reader leaves its own copy of the session during a long read.
         drop(session);
-        let verified = body.read_through(&self.path.hashing).await;
+        let verified = body.read_through(&self.path.hashing, |_| ()).await;
         let verified = verified.map_err(Failure::Transfer)?;
         Ok(verified.checksum().clone())
     }

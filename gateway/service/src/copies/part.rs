@@ -1,12 +1,13 @@
 //! Copies a range of an object into a part of a multipart upload.
 //!
 //! Inside a domain, the part refers to the chunks of the source. The range is still read once, for
-//! the ETag and the checksum of the part, unless the source is stored with both. If the source or the
-//! upload is encrypted, the bytes are written again.
+//! the ETag, the checksum and the digest of the part, unless the source is stored with them. If the
+//! source or the upload is encrypted, the bytes are written again.
 
 use std::ops::Range;
 
 use bytes::Bytes;
+use cairn_data::content_digest::UploadDigest;
 use cairn_data::manifest::{self, ReferError, Referred};
 use cairn_data::session::Entered;
 use cairn_data::{error, writer};
@@ -51,12 +52,13 @@ struct To<'a> {
 struct RangeDigests {
     etag: String,
     checksum: Checksum,
+    /// The [digest of the content](cairn_data::content_digest).
+    content: Bytes,
 }
 
 /// A part that can be committed.
 struct Part {
     content: wire::Content,
-    digest: Bytes,
     digests: RangeDigests,
     checksums: Vec<wire::Checksum>,
 }
@@ -117,12 +119,11 @@ impl Service {
         let (session, part) = match referred {
             Some(Referred { content, digest }) => {
                 let digests = self
-                    .range_digests(&session, source, range, algorithm)
+                    .range_digests(&session, source, range, algorithm, digest)
                     .await?;
                 let checksum = ObjectChecksum::full(digests.checksum.clone());
                 let part = Part {
                     content,
-                    digest,
                     digests,
                     checksums: vec![attributes::to_row(&checksum)],
                 };
@@ -141,7 +142,7 @@ impl Service {
             content: Some(part.content),
             etag: part.digests.etag.clone(),
             checksums: part.checksums,
-            digest: part.digest,
+            digest: part.digests.content,
         };
         let reply = session.propose(Command::PutPart(command)).await?;
         Ok(CopyOutput {
@@ -180,14 +181,15 @@ impl Service {
         })
     }
 
-    /// Returns the ETag and the checksum of a range. They are stored if the range is a whole object
-    /// that was uploaded in one piece. Otherwise the range is read.
+    /// Returns the digests of a range. They are known if the range is a whole object that was uploaded
+    /// in one piece, whose content has the digest `of_chunks`. Otherwise the range is read.
     async fn range_digests(
         &self,
         session: &Entered,
         source: &Source<'_>,
         range: Range<u64>,
         algorithm: Algorithm,
+        of_chunks: Bytes,
     ) -> Result<RangeDigests, Failure> {
         let row = source.attributes();
         let stored = attributes::of_whole(&row.checksums, algorithm);
@@ -196,14 +198,17 @@ impl Service {
             return Ok(RangeDigests {
                 etag: row.etag,
                 checksum,
+                content: of_chunks,
             });
         }
         let (_place, body) = self.read_source(source, session, range, algorithm)?;
-        let verified = body.read_through(&self.path.hashing).await;
-        let verified = verified.map_err(Failure::Transfer)?;
+        let mut content = UploadDigest::default();
+        let verified = body.read_through(&self.path.hashing, |piece| content.update(piece));
+        let verified = verified.await.map_err(Failure::Transfer)?;
         Ok(RangeDigests {
             etag: verified.etag(),
             checksum: verified.checksum().clone(),
+            content: content.finish(),
         })
     }
 
@@ -227,9 +232,9 @@ impl Service {
         let digests = RangeDigests {
             etag: crypto::part_etag(to.encryption, verified.etag()),
             checksum: verified.checksum().clone(),
+            content: written.digest.clone(),
         };
         let part = Part {
-            digest: written.digest.clone(),
             content: self.content(access, &session, written).await?,
             digests,
             checksums,
