@@ -10,6 +10,7 @@ use crate::tree::Hash;
 const USUAL_PARTS_MIB: [u64; 8] = [8, 5, 16, 15, 50, 64, 100, 128];
 /// The number of lengths of parts that are tried. Each one needs a pass over the file.
 const GUESSES_MAX: usize = 8;
+const HASH_LEN: u64 = size_of::<Hash>() as u64;
 
 /// How the bytes of an object were cut when its digest was computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,16 +23,29 @@ pub enum Cut {
     Parts(u64),
 }
 
+/// Returns the number of parts or chunks that the ETag of an entry names.
+fn pieces(entry: &Entry) -> Option<u64> {
+    let (_, count) = entry.etag.rsplit_once('-')?;
+    count.parse().ok()
+}
+
+/// Returns whether the hashes of the pieces of an object are together as long as the object. Their SHA-256 is its digest, so
+/// that of a whole file must not be compared with it.
+#[must_use]
+pub fn is_as_long_as_its_hashes(entry: &Entry) -> bool {
+    pieces(entry)
+        .is_some_and(|count| count > 1 && entry.size == Some(count.saturating_mul(HASH_LEN)))
+}
+
 /// Returns the cuts that can have led to the digest in an entry, the most likely one first.
 #[must_use]
 pub fn likely_cuts(entry: &Entry) -> Vec<Cut> {
+    if is_as_long_as_its_hashes(entry) {
+        return vec![Cut::Parts(HASH_LEN)];
+    }
     let size = entry.size.unwrap_or(0);
-    let parts = entry
-        .etag
-        .rsplit_once('-')
-        .and_then(|(_, count)| count.parse::<u64>().ok());
     let mut cuts = Vec::new();
-    match parts {
+    match pieces(entry) {
         None | Some(0) => {}
         Some(1) => cuts.push(Cut::Parts(u64::MAX)),
         Some(parts) => {

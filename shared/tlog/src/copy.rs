@@ -147,6 +147,43 @@ impl<'f, F: Files> LogCopy<'f, F> {
         self.hashes(tree::consistency_nodes(old, self.size)).await
     }
 
+    /// Returns whether the log with this root has an entry at an index.
+    ///
+    /// # Errors
+    /// A tile cannot be read.
+    pub async fn has_entry(
+        &mut self,
+        index: u64,
+        entry: &[u8],
+        root: &Hash,
+    ) -> Result<bool, F::Error> {
+        let mut hash = tree::leaf_hash(entry);
+        for node in tree::inclusion_nodes(index, self.size) {
+            let is_left = node.start < index;
+            let sibling = self.hash(node).await?;
+            hash = if is_left {
+                tree::node_hash(&sibling, &hash)
+            } else {
+                tree::node_hash(&hash, &sibling)
+            };
+        }
+        Ok(index < self.size && hash == *root)
+    }
+
+    /// Returns the path of a file with later entries than those of this copy, if there is one.
+    pub(crate) async fn later_file(&self) -> Result<Option<String>, F::Error> {
+        let index = self.size / WIDTH;
+        for size in self.size + 1..=(index + 1) * WIDTH {
+            for tile in [Tile::of_entries(index), Tile::of_hashes(0, index)] {
+                let path = tile.path(size);
+                if self.files.read(&path).await?.is_some() {
+                    return Ok(Some(path));
+                }
+            }
+        }
+        Ok(None)
+    }
+
     /// Prepares the log for more entries, after a check of its edge against the root that it must have.
     ///
     /// # Errors

@@ -43,6 +43,12 @@ impl Entry {
         read.or_else(|error| invalid(format!("an entry cannot be read: {error}")))
     }
 
+    /// Returns whether this is a change, and not a statement about the log.
+    #[must_use]
+    pub fn is_change(&self) -> bool {
+        !self.position.is_empty()
+    }
+
     /// Returns whether the change has written an object with this key.
     pub(crate) fn has_written(&self, key: &str) -> bool {
         self.key == key && self.event.starts_with("ObjectCreated:")

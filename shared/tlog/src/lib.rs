@@ -8,6 +8,7 @@
 //! `docs/formats/receipts.md` has the formats, and `docs/design/receipts.md` the reasons.
 
 pub mod audit;
+pub mod chain;
 mod checkpoint;
 pub mod conflict;
 pub mod content;
@@ -17,6 +18,7 @@ mod growth;
 mod key;
 mod policy;
 mod receipt;
+mod removals;
 mod text;
 pub mod tile;
 pub mod tree;

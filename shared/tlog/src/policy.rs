@@ -181,6 +181,12 @@ impl Policy {
         self
     }
 
+    /// Returns the keys of the logs.
+    #[must_use]
+    pub fn logs(&self) -> &[Verifier] {
+        &self.logs
+    }
+
     /// Returns the witnesses.
     #[must_use]
     pub fn witnesses(&self) -> &[Witness] {

@@ -48,3 +48,24 @@ fn the_length_of_parts_is_guessed_from_their_number() {
         [&parts[..], &[Cut::Chunks, Cut::Whole]].concat()
     );
 }
+
+#[test]
+fn the_hashes_of_the_chunks_of_an_object_do_not_pass_for_its_content() {
+    let chunks = [[1; 32], [2; 32]];
+    let hashes: Vec<u8> = chunks.map(Sha256::of).concat();
+    let digest = hex::encode(Sha256::of(&hashes));
+    let entry = Entry {
+        size: Some(64),
+        etag: format!("{digest}-2"),
+        ..Entry::default()
+    };
+    let fits = |file: &[u8]| {
+        likely_cuts(&entry).into_iter().any(|cut| {
+            let mut of_file = Digest::new(cut);
+            of_file.update(file);
+            of_file.finish() == digest
+        })
+    };
+    assert!(fits(&chunks.concat()));
+    assert!(!fits(&hashes));
+}

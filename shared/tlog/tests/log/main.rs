@@ -5,6 +5,7 @@
     reason = "this is a test, and an unexpected error must end it"
 )]
 
+mod chains;
 mod contents;
 mod memory;
 mod policies;
