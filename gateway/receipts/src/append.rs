@@ -2,6 +2,8 @@
 //!
 //! Files beyond the size in the row count for nothing, and the next attempt replaces them.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use cairn_model::planted::{Bug, planted};
 use cairn_objects::Timestamp;
@@ -25,6 +27,8 @@ struct Statement<'a> {
     event: LogEvent<'a>,
     time: String,
     bucket: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    keep_days: Option<u64>,
 }
 
 #[derive(Serialize)]
@@ -37,8 +41,16 @@ enum LogEvent<'a> {
     EntriesErased {
         entries: u64,
     },
+    EntriesExpired {
+        /// The index before which changes have expired, by the ID of the log.
+        expired: BTreeMap<&'a str, u64>,
+    },
     Gap,
-    LogClosed,
+    LogClosed {
+        /// When all changes will have expired. A closed log cannot say so later.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        expires: Option<String>,
+    },
 }
 
 /// What a batch has for one log.
@@ -59,7 +71,7 @@ impl<'b> NewEntries<'b> {
             .last()
             .is_some_and(|last| last.event() == ChangeEvent::BucketDeleted);
         let ends = is_deleted || (row.phase == LogPhase::Closing && batch.is_complete);
-        let has_statement = ends || batch.is_gap || row.log.size == 0 || row.erased != 0;
+        let has_statement = ends || batch.is_gap || row.log.size == 0 || row.has_unsigned_removal();
         (has_statement || !changes.is_empty()).then_some(Self {
             batch,
             changes,
@@ -72,14 +84,17 @@ impl<'b> NewEntries<'b> {
         &self,
         row: &LogRow,
         now: Timestamp,
+        day_ms: u64,
         growth: &mut Growth,
     ) -> Result<(), ReceiptError> {
+        let keep_days = (row.keep_days != 0).then_some(row.keep_days);
         let statement = |event, after: &Bytes| {
             let statement = Statement {
                 after: hex::encode(after),
                 event,
                 time: now.to_iso8601(),
                 bucket: &row.name,
+                keep_days,
             };
             serde_json::to_vec(&statement).unwrap_or_default()
         };
@@ -91,12 +106,20 @@ impl<'b> NewEntries<'b> {
             let entries = row.erased;
             growth.push(&statement(LogEvent::EntriesErased { entries }, self.after))?;
         }
+        if row.has_expiry {
+            let logs = row.logs().filter(|log| log.border != 0);
+            let expired = logs.map(|log| (log.id.as_str(), log.border)).collect();
+            growth.push(&statement(LogEvent::EntriesExpired { expired }, self.after))?;
+        }
         if self.batch.is_gap {
             growth.push(&statement(LogEvent::Gap, self.after))?;
         }
         self.push_changes(growth).await?;
         if self.ends {
-            growth.push(&statement(LogEvent::LogClosed, &self.batch.end))?;
+            let end_ms =
+                keep_days.map(|days| now.millis().saturating_add(days.saturating_mul(day_ms)));
+            let expires = end_ms.map(|end_ms| Timestamp::from_millis(end_ms).to_iso8601());
+            growth.push(&statement(LogEvent::LogClosed { expires }, &self.batch.end))?;
         }
         Ok(())
     }
@@ -134,7 +157,8 @@ impl<'b> NewEntries<'b> {
             .grow(&row.log.root()?)
             .await?;
         let now = Timestamp::from_millis(service.clock.wall());
-        self.push(row, now, &mut growth).await?;
+        let day_ms = service.path.views.get().await?.day.millis();
+        self.push(row, now, day_ms, &mut growth).await?;
         let grown = growth.finish();
         if planted(Bug::ReceiptSignedBeforeStored) {
             let early = Checkpoint::sign(
@@ -150,6 +174,7 @@ impl<'b> NewEntries<'b> {
             row.log.root = encode_hash(&grown.root);
             row.position = hex::encode(&self.batch.end);
             row.erased = 0;
+            row.has_expiry = false;
             if self.ends {
                 row.phase = LogPhase::Sealed;
             }

@@ -5,7 +5,7 @@
 //!                      │                     ├─ append    tiles, then the row
 //!   prove <────────────┤                     ├─ publish   signs what the row has, and asks the witnesses
 //!     ▲                                      ├─ restore   begins the next log
-//!     └──────────── folder <─────────────────┴─ removal   of expired and erased entries
+//!     └──────────── folder <─────────────────┴─ removal   of entries, for erasure and expiry
 //!
 //!   witness   signs the checkpoints of other logs
 //! ```
@@ -15,7 +15,9 @@
 mod append;
 mod asked;
 mod batch;
+mod erasure;
 mod error;
+mod expiry;
 mod folder;
 mod manage;
 mod prove;

@@ -12,7 +12,7 @@ use serde::Deserialize;
 use crate::error::invalid;
 use crate::report::{self, Report};
 use crate::row::{HeadSource, LogPhase, LogRecord, LogRow, LogSubject, StoredRow};
-use crate::{ReceiptError, Receipts, Subject, removal, tuning};
+use crate::{ReceiptError, Receipts, Subject, erasure, tuning};
 
 /// The settings of a log. Absent ones stay as they are.
 #[derive(Clone, Debug, Deserialize)]
@@ -186,7 +186,7 @@ impl Receipts {
     /// # Errors
     /// There is no log, the key is invalid, or too many keys wait.
     pub async fn erase(&self, subject: &Subject, erase: &Erase) -> Result<Report, ReceiptError> {
-        let key = removal::fingerprint(ObjectKey::parse(erase.key.clone())?.as_str());
+        let key = erasure::fingerprint(ObjectKey::parse(erase.key.clone())?.as_str());
         let add = |row: &mut LogRow| {
             if row.erasures.len() >= RECEIPT_ERASURES_MAX {
                 let why = format!(

@@ -12,6 +12,10 @@ use crate::{ReceiptError, random_id, tuning};
 
 const PREFIX: &str = "receipts/logs/";
 
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
 /// Whose changes a log has. Rows and the change log have the ID of the bucket, and 0 for the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(from = "u64", into = "u64")]
@@ -68,6 +72,9 @@ pub(crate) struct LogRow {
     pub(crate) sweep: Option<ErasureSweep>,
     /// The erased entries that the log has not mentioned yet.
     pub(crate) erased: u64,
+    /// Whether changes have expired that the log has not mentioned yet.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) has_expiry: bool,
     /// Why the log does not grow, or lacks signatures.
     pub(crate) problem: Option<String>,
     /// Why the last erasure or expiry has left entries.
@@ -99,8 +106,11 @@ pub(crate) struct LogRecord {
     pub(crate) to: String,
     pub(crate) size: u64,
     pub(crate) root: String,
-    /// The bundles before this one have expired.
+    /// The bundles before this one have no changes left.
     pub(crate) expired: u64,
+    /// The changes before this index have expired, and may be removed.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) border: u64,
 }
 
 /// The head of a log, as the first entry of the next one names it.
@@ -124,14 +134,17 @@ pub(crate) enum HeadSource {
 }
 
 /// An erasure that is under way. It begins with the oldest log.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ErasureSweep {
     /// The number of the keys that it is for.
     pub(crate) keys: usize,
     /// The ID of the log and the bundle that come next.
     pub(crate) log: String,
     pub(crate) bundle: u64,
-    /// The entries that it has erased so far.
+    /// The bundle of that log up to which `erased` counts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) counted: u64,
+    /// The entries that it has found so far.
     pub(crate) erased: u64,
 }
 
@@ -183,6 +196,16 @@ impl LogRow {
     /// Returns whether the current log gets entries.
     pub(crate) fn grows(&self) -> bool {
         matches!(self.phase, LogPhase::Writing | LogPhase::Closing)
+    }
+
+    /// Returns whether the next entries have to mention an erasure or an expiry.
+    pub(crate) fn has_unsigned_removal(&self) -> bool {
+        self.erased != 0 || self.has_expiry
+    }
+
+    /// Returns all logs for a change.
+    pub(crate) fn logs_mut(&mut self) -> impl Iterator<Item = &mut LogRecord> {
+        [&mut self.log].into_iter().chain(&mut self.earlier)
     }
 
     /// Returns whether an operator should look at the current log.
@@ -319,11 +342,13 @@ mod tests {
             size: 1 << 40,
             root: text(44),
             expired: 1 << 32,
+            border: 1 << 40,
         };
         let mut row = LogRow {
             subject: LogSubject::Bucket(u64::MAX),
             name: text(63),
             owner: text(128),
+            has_expiry: true,
             cluster: text(16),
             phase: LogPhase::Restored { until_ms: 1 << 42 },
             position: text(24),
@@ -332,6 +357,7 @@ mod tests {
                 keys: 16,
                 log: text(18),
                 bundle: 1 << 32,
+                counted: 1 << 32,
                 erased: 1 << 40,
             }),
             log,

@@ -16,7 +16,7 @@ use crate::folder::LogFolder;
 use crate::publish::WitnessedSizes;
 use crate::row::{LogPhase, LogRow, LogSubject, StoredRow, problem_text};
 use crate::witnesses::{SilentWitnesses, StoredPolicy};
-use crate::{ReceiptError, Receipts, removal, tuning};
+use crate::{ReceiptError, Receipts, erasure, expiry, tuning};
 
 /// What the writer keeps between rounds.
 #[derive(Debug)]
@@ -42,6 +42,8 @@ struct Progress {
     completed: Vec<Tile>,
     /// When expired entries were last looked for.
     tidied_at: Option<Duration>,
+    /// Whether the files may still have expired changes.
+    removes_expired: bool,
 }
 
 /// A stretch of the change log in which the bucket had no change, and which need not be read again.
@@ -90,8 +92,9 @@ impl LogWork {
     fn new(stored: StoredRow, mut progress: Progress, now: Duration) -> Self {
         let row = stored.row();
         let interval = now.as_secs() / row.every_seconds.max(1);
-        let has_request =
-            row.phase == LogPhase::Closing || !row.erasures.is_empty() || row.erased != 0;
+        let has_request = row.phase == LogPhase::Closing
+            || !row.erasures.is_empty()
+            || row.has_unsigned_removal();
         let is_urgent = has_request && row.grows() && row.problem.is_none();
         let is_due = is_urgent || progress.interval != Some(interval);
         progress.interval = Some(interval);
@@ -263,8 +266,13 @@ impl Receipts {
         }
         let row = work.stored.row();
         if !row.erasures.is_empty() && (may_erase || row.sweep.is_some()) {
-            removal::erase(&self.service, &mut work.stored).await?;
+            erasure::advance(&self.service, &mut work.stored).await?;
             work.has_more = true;
+        }
+        if work.progress.removes_expired {
+            let has_more = expiry::remove_expired(&self.service, &mut work.stored).await?;
+            work.progress.removes_expired = has_more;
+            work.has_more |= has_more;
         }
         self.tidy(work).await
     }
@@ -361,7 +369,10 @@ impl Receipts {
         }
         let keep_ms = row.keep_days.saturating_mul(day_ms);
         let before = Timestamp::from_millis(cluster.time_ms.saturating_sub(keep_ms));
-        if removal::expire(service, &mut work.stored, before).await? {
+        let has_more = expiry::move_borders(service, &mut work.stored, before).await?;
+        // The next round signs the new borders first, so that no copy lacks entries without a reason.
+        work.progress.removes_expired = true;
+        if has_more {
             work.has_more = true;
             work.progress.tidied_at = None;
         }
