@@ -1,13 +1,14 @@
 //! `cairn verify`. It needs no store.
 
+mod folders;
+
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 
 use cairn_objects::Timestamp;
-use cairn_tlog::audit::audit;
 use cairn_tlog::conflict::{Evidence, Statement};
-use cairn_tlog::content::{Cut, Digest, likely_cuts};
+use cairn_tlog::content::{Cut, Digest, is_as_long_as_its_hashes, likely_cuts};
 use cairn_tlog::{Checkpoint, Entry, Policy, Purpose, Receipt, Verifier};
 
 use crate::admin::printable;
@@ -21,6 +22,7 @@ const READ_AT_ONCE: usize = 1 << 20;
 pub(crate) fn run(args: &VerifyArgs) -> Result<(), Fatal> {
     let policy = policy(args)?;
     let lines = match &args.receipt {
+        Some(path) if path.is_dir() => folders::verify(path, &policy, args)?,
         Some(path) => verify(path, &policy, args)?,
         None => conflict(&args.conflict, &policy, args.evidence.as_deref())?,
     };
@@ -46,9 +48,13 @@ fn policy(args: &VerifyArgs) -> Result<Policy, Fatal> {
     Ok(policy.with_logs(keys.map_err(|why| Fatal::new("--key", why))?))
 }
 
-fn verify(path: &Path, policy: &Policy, args: &VerifyArgs) -> Result<Vec<String>, Fatal> {
-    let statement = read_statement(path)?;
-    let (checkpoint, head) = (statement.checkpoint(), statement.checkpoint().head());
+/// Verifies the signatures of a checkpoint, and describes it.
+fn signed_lines(
+    path: &Path,
+    checkpoint: &Checkpoint,
+    policy: &Policy,
+) -> Result<Vec<String>, Fatal> {
+    let head = checkpoint.head();
     let witnesses = policy
         .verify(checkpoint)
         .map_err(|why| Fatal::new(path.display(), why))?;
@@ -60,14 +66,18 @@ fn verify(path: &Path, policy: &Policy, args: &VerifyArgs) -> Result<Vec<String>
         let time = Timestamp::from_millis(seconds.saturating_mul(1_000)).to_iso8601();
         lines.push(format!("witness\t{}\t{time}", printable(&witness.name)));
     }
-    if path.is_dir() {
-        let folder = LogFolder(path.to_owned());
-        let found = folder.run(audit(&folder, head))?;
-        lines.extend([
-            format!("removed\t{}", found.removed),
-            format!("gaps\t{}", found.gaps),
-        ]);
+    Ok(lines)
+}
+
+/// Verifies a receipt or a checkpoint.
+fn verify(path: &Path, policy: &Policy, args: &VerifyArgs) -> Result<Vec<String>, Fatal> {
+    let statement = read_statement(path)?;
+    if args.allow_removed || args.allow_lost || args.allow_newer_files {
+        let why =
+            "it is no folder, which --allow-removed, --allow-lost and --allow-newer-files are for";
+        return Err(Fatal::new(path.display(), why));
     }
+    let mut lines = signed_lines(path, statement.checkpoint(), policy)?;
     if let Some(earlier) = &args.extends {
         let earlier = read_statement(earlier)?;
         check_extends(path, &statement, earlier.checkpoint(), policy)?;
@@ -88,12 +98,23 @@ fn verify(path: &Path, policy: &Policy, args: &VerifyArgs) -> Result<Vec<String>
             .ok_or_else(|| Fatal::new(path.display(), "it has no entry that a file could fit"))?;
         let entry = Entry::parse(entry).map_err(|why| Fatal::new(path.display(), why))?;
         check_file(file, &entry, args.part_size)?;
-        lines.push(format!(
-            "file\t{} has this content",
-            printable(&file.to_string_lossy())
-        ));
+        lines.push(file_line(file, &entry));
     }
     Ok(lines)
+}
+
+/// Says what it means that a file fits an entry. The receipt of a deletion must not read like that of an upload.
+fn file_line(file: &Path, entry: &Entry) -> String {
+    let file = file.to_string_lossy();
+    let file = printable(&file);
+    if matches!(
+        entry.event.as_str(),
+        "ObjectRemoved:Delete" | "LifecycleExpiration:Delete" | "ObjectAnnotation:Delete"
+    ) {
+        format!("deleted\t{file} is the content that this change has deleted")
+    } else {
+        format!("file\t{file} has this content")
+    }
 }
 
 fn check_extends(
@@ -125,11 +146,17 @@ fn check_extends(
 
 fn check_file(path: &Path, entry: &Entry, part_size: Option<u64>) -> Result<(), Fatal> {
     let failed = |why: &dyn std::fmt::Display| Fatal::new(path.display(), why);
-    let Some(size) = entry.size.filter(|_| !entry.digest.is_empty()) else {
-        return Err(failed(
-            &"the entry has no digest of a content. An encrypted object has one only if its client has sent x-amz-checksum-sha256",
-        ));
+    let Some(size) = entry.size else {
+        let event = printable(&entry.event);
+        return Err(failed(&format_args!(
+            "the entry is about {event}, and has no content"
+        )));
     };
+    if entry.digest.is_empty() {
+        return Err(failed(
+            &"the entry has no digest of its content: the object is encrypted and its client has sent no x-amz-checksum-sha256, or an older release has written it",
+        ));
+    }
     let found = path.metadata().map_err(|error| failed(&error))?;
     if !found.is_file() || found.len() != size {
         return Err(failed(&format_args!(
@@ -142,7 +169,7 @@ fn check_file(path: &Path, entry: &Entry, part_size: Option<u64>) -> Result<(), 
         }
     }
     let by_rule = || cp::digest_by_rule(path).map_err(|error| failed(&error));
-    if entry.etag.contains('-') && by_rule()? == entry.digest {
+    if entry.etag.contains('-') && !is_as_long_as_its_hashes(entry) && by_rule()? == entry.digest {
         return Ok(());
     }
     Err(if entry.etag.contains('-') && part_size.is_none() {
@@ -155,10 +182,8 @@ fn check_file(path: &Path, entry: &Entry, part_size: Option<u64>) -> Result<(), 
 }
 
 fn digest(path: &Path, cut: Cut) -> std::io::Result<String> {
-    let (mut file, mut digest) = (
-        BufReader::with_capacity(READ_AT_ONCE, File::open(path)?),
-        Digest::new(cut),
-    );
+    let mut file = BufReader::with_capacity(READ_AT_ONCE, File::open(path)?);
+    let mut digest = Digest::new(cut);
     loop {
         let bytes = file.fill_buf()?;
         if bytes.is_empty() {
@@ -208,10 +233,8 @@ fn conflict(
         std::fs::write(path, evidence.to_string())
             .map_err(|error| Fatal::new(path.display(), error))?;
     }
-    let (first, last) = (
-        conflict.entries.start,
-        conflict.entries.end.saturating_sub(1),
-    );
+    let first = conflict.entries.start;
+    let last = conflict.entries.end.saturating_sub(1);
     let mut lines = vec![format!(
         "conflict\tthe log {} has signed two histories of its entries {first} to {last}",
         conflict.origin

@@ -123,7 +123,7 @@ pub(crate) struct GetReceiptArgs {
 #[derive(Debug, Parser)]
 #[command(group(ArgGroup::new("trust").required(true).multiple(true)))]
 pub(crate) struct VerifyArgs {
-    /// A receipt, a checkpoint, or the folder of a log, all of whose files are then checked
+    /// A receipt, a checkpoint, the folder of a log, or the folder with all logs of a bucket. All files of a folder are checked
     #[arg(required_unless_present = "conflict", value_parser = setting::path())]
     pub(crate) receipt: Option<PathBuf>,
     /// A file that must have the content which the receipt names
@@ -141,6 +141,15 @@ pub(crate) struct VerifyArgs {
     /// An earlier checkpoint or receipt whose entries the log must still have
     #[arg(long, value_name = "FILE", value_parser = setting::path())]
     pub(crate) extends: Option<PathBuf>,
+    /// Accept a folder that lacks entries or logs for which no signed erasure or expiry accounts
+    #[arg(long, conflicts_with = "conflict")]
+    pub(crate) allow_removed: bool,
+    /// Accept a folder that shows signed entries which a restore has lost
+    #[arg(long, conflicts_with = "conflict")]
+    pub(crate) allow_lost: bool,
+    /// Accept a folder with files that are newer than its checkpoint. They are not checked
+    #[arg(long, conflicts_with = "conflict")]
+    pub(crate) allow_newer_files: bool,
     /// Prove that a log has signed two histories, with two receipts, checkpoints or folders, or with saved evidence
     #[arg(long, value_name = "PATH", num_args = 1..=2, action = clap::ArgAction::Set, conflicts_with_all = ["receipt", "extends"], value_parser = setting::path())]
     pub(crate) conflict: Vec<PathBuf>,

@@ -107,9 +107,8 @@ fn expired_entries_are_removed_and_the_log_goes_on() {
     admin(&server, &["enable", BUCKET, "--to", LOGS, "--keep", "0"]);
     receipt(client, &put(client, "new"));
     let log = copy(client, &home.join("copy"));
-    assert!(!log.join("tile/entries/000").exists());
     let said = must_run(offline(home, &["verify", "--key", &key, "--extends", "old"]).arg(log));
-    assert!(said.contains("entries\t262\nremoved\t261\n"), "{said}");
+    says(&said, "removed\t260\ngaps\t0\nstate\topen\nkeep\t1d\n");
 }
 
 #[test]

@@ -177,6 +177,14 @@ fn a_restore_begins_a_log_that_names_the_checkpoint_of_a_witness_and_silences_th
         [&json!(5), &json!("witness")]
     );
     says(&lost, previous["root"].as_str().unwrap());
+
+    copy(client, &home.join("copy"));
+    let line = format!("verify copy/photos --key {key} --key {next}");
+    refuses(home, &line, "a restore has lost signed entries");
+    says(
+        &cairn(home, &format!("{line} --allow-lost")),
+        "state\treplaced",
+    );
 }
 
 #[test]

@@ -1,0 +1,148 @@
+//! `cairn verify FOLDER`: the audit of one log, or of all logs of a bucket.
+
+use std::path::{Path, PathBuf};
+
+use cairn_objects::Timestamp;
+use cairn_tlog::Policy;
+use cairn_tlog::chain::{AuditFinding, AuditedLog, ChainAudit, FindingKind, SignedCopy};
+use cairn_tlog::conflict::Statement;
+use cairn_tlog::tile::CHECKPOINT;
+use cairn_world::Clock as _;
+use cairn_world::real::RealClock;
+
+use super::{check_extends, signed_lines};
+use crate::Fatal;
+use crate::admin::printable;
+use crate::args::VerifyArgs;
+use crate::log_files::{LogFolder, read_statement};
+
+pub(super) fn verify(
+    path: &Path,
+    policy: &Policy,
+    args: &VerifyArgs,
+) -> Result<Vec<String>, Fatal> {
+    if args.file.is_some() {
+        let why = "it has no entry that a file could fit. To check several logs, name the folder that contains them";
+        return Err(Fatal::new(path.display(), why));
+    }
+    let mut copies = Vec::new();
+    let mut descriptions = Vec::new();
+    for folder in log_folders(path)? {
+        let checkpoint = read_statement(&folder)?.checkpoint().clone();
+        descriptions.push(signed_lines(&folder, &checkpoint, policy)?);
+        let files = LogFolder(folder);
+        copies.push(SignedCopy { files, checkpoint });
+    }
+    let now = Timestamp::from_millis(RealClock::new().wall()).to_iso8601();
+    let mut audit = LogFolder(path.to_owned()).run(ChainAudit::of(&copies, &now))?;
+    if !is_log(path) {
+        audit.require_all_logs(policy);
+    }
+    let refusals: Vec<String> = audit
+        .findings
+        .iter()
+        .filter_map(|finding| refusal(finding, args))
+        .collect();
+    if !refusals.is_empty() {
+        return Err(Fatal::new(path.display(), refusals.join("\n")));
+    }
+    let mut lines = Vec::new();
+    for (description, log) in descriptions.into_iter().zip(&audit.logs) {
+        lines.extend(description);
+        lines.extend(summary_lines(log, &audit.logs));
+    }
+    for finding in &audit.findings {
+        lines.push(format!("allowed\t{}", printable(&finding.text)));
+    }
+    if let Some(earlier) = &args.extends {
+        lines.push(extends_line(&copies, earlier, policy)?);
+    }
+    Ok(lines)
+}
+
+fn is_log(folder: &Path) -> bool {
+    folder.join(CHECKPOINT).is_file() || folder.join("tile").is_dir()
+}
+
+/// Returns the folder itself if it has a log, and otherwise the logs in it.
+fn log_folders(path: &Path) -> Result<Vec<PathBuf>, Fatal> {
+    if is_log(path) {
+        return Ok(vec![path.to_owned()]);
+    }
+    let failed = |error: std::io::Error| Fatal::new(path.display(), error);
+    let mut folders = Vec::new();
+    for entry in path.read_dir().map_err(failed)? {
+        let folder = entry.map_err(failed)?.path();
+        if is_log(&folder) {
+            folders.push(folder);
+        }
+    }
+    if folders.is_empty() {
+        let why =
+            "it has no checkpoint and no logs: name the folder BUCKET or BUCKET/LOG-ID of the copy";
+        return Err(Fatal::new(path.display(), why));
+    }
+    folders.sort();
+    Ok(folders)
+}
+
+/// Returns why a finding fails the audit, unless the auditor has allowed it.
+fn refusal(finding: &AuditFinding, args: &VerifyArgs) -> Option<String> {
+    let advice = match finding.kind {
+        FindingKind::Removed if !args.allow_removed => {
+            "Check a new copy of all logs of the bucket, or accept this with --allow-removed"
+        }
+        FindingKind::NewerFiles if !args.allow_newer_files => {
+            "Copy the log again with `aws s3 sync --exact-timestamps`, or accept this with --allow-newer-files"
+        }
+        FindingKind::Lost if !args.allow_lost => "Accept this with --allow-lost",
+        FindingKind::Removed | FindingKind::NewerFiles | FindingKind::Lost => return None,
+    };
+    Some(format!("{}. {advice}", printable(&finding.text)))
+}
+
+fn summary_lines(log: &AuditedLog, all: &[AuditedLog]) -> Vec<String> {
+    let summary = &log.summary;
+    let mut named = all.iter().filter_map(|one| one.summary.previous.as_ref());
+    let state = if summary.is_closed {
+        "closed"
+    } else if named.any(|previous| previous.origin == log.head.origin) {
+        "replaced"
+    } else {
+        "open"
+    };
+    let mut lines = vec![
+        format!("removed\t{}", summary.lacks.removed),
+        format!("gaps\t{}", summary.lacks.gaps),
+        format!("state\t{state}"),
+    ];
+    if let Some(days) = summary.keep_days {
+        lines.push(format!("keep\t{days}d"));
+    }
+    if let Some(previous) = &summary.previous {
+        let origin = printable(&previous.origin);
+        let source = printable(&previous.source);
+        lines.push(format!("previous\t{origin}\t{}\t{source}", previous.size));
+    }
+    lines
+}
+
+/// Checks that the log of an earlier checkpoint still has its entries.
+fn extends_line(
+    copies: &[SignedCopy<LogFolder>],
+    earlier: &Path,
+    policy: &Policy,
+) -> Result<String, Fatal> {
+    let earlier = read_statement(earlier)?;
+    let head = earlier.checkpoint().head();
+    let Some(copy) = copies
+        .iter()
+        .find(|copy| copy.checkpoint.head().origin == head.origin)
+    else {
+        let why = format!("there is no copy of its log {}", printable(&head.origin));
+        return Err(Fatal::new("--extends", why));
+    };
+    let later = Statement::Checkpoint(copy.checkpoint.clone());
+    check_extends(&copy.files.0, &later, earlier.checkpoint(), policy)?;
+    Ok(format!("extends\t{}", head.size))
+}
