@@ -1,0 +1,90 @@
+//! What the headers of a stored object say about it.
+
+use std::time::{Duration, SystemTime};
+
+use cairn_objects::Timestamp;
+use cairn_objects::digest::{Algorithm, Checksum, Digests, Expect};
+
+use crate::attributes::{self, CUSTOMER_ALGORITHM, ENCRYPTION, FILE_TIME};
+use crate::{HeaderList, Result, StoreAnswer, TransferError};
+
+pub(crate) struct ObjectHead {
+    pub(crate) size: u64,
+    pub(crate) etag: String,
+    pub(crate) headers: HeaderList,
+}
+
+impl ObjectHead {
+    pub(crate) fn of(answer: &StoreAnswer) -> Result<Self> {
+        let size = answer
+            .headers
+            .get("content-length")
+            .and_then(|text| text.parse().ok());
+        Ok(Self {
+            size: size.ok_or_else(|| TransferError::new("the answer", "it lacks the length"))?,
+            etag: answer.etag()?,
+            headers: answer.headers.clone(),
+        })
+    }
+
+    pub(crate) fn has_customer_key(&self) -> bool {
+        self.headers.contains_key(CUSTOMER_ALGORITHM)
+    }
+
+    pub(crate) fn is_encrypted(&self) -> bool {
+        self.has_customer_key() || self.headers.contains_key(ENCRYPTION)
+    }
+
+    /// Begins a check against the checksum of the whole content. One that is composed of those of parts is of no use.
+    pub(crate) fn checksum(&self) -> Option<ChecksumCheck> {
+        let stored = |algorithm: Algorithm| {
+            Checksum::from_base64(algorithm, self.headers.get(algorithm.header())?)
+        };
+        let expected = Algorithm::ALL.into_iter().find_map(stored)?;
+        Some(ChecksumCheck {
+            digests: Box::new(Digests::new(Expect::nothing(expected.algorithm()))),
+            expected,
+        })
+    }
+
+    /// Returns the time of the uploaded file, or else that of the object.
+    pub(crate) fn file_time(&self) -> Option<SystemTime> {
+        let of_file = self
+            .headers
+            .get(FILE_TIME)
+            .and_then(|text| attributes::parse_time(text));
+        of_file.or_else(|| {
+            let written = Timestamp::from_http_date(self.headers.get("last-modified")?)?;
+            SystemTime::UNIX_EPOCH.checked_add(Duration::from_millis(written.millis()))
+        })
+    }
+}
+
+/// Compares bytes with the checksum of an object.
+pub(crate) struct ChecksumCheck {
+    expected: Checksum,
+    digests: Box<Digests>,
+}
+
+impl ChecksumCheck {
+    /// Whether a match shows that two files are equal. All files of one length that end with their own CRC-32 have the
+    /// same CRC-32.
+    pub(crate) fn is_conclusive(&self) -> bool {
+        self.expected.bytes().len() > size_of::<u32>()
+    }
+
+    pub(crate) fn update(&mut self, bytes: &[u8]) {
+        self.digests.update(bytes);
+    }
+
+    pub(crate) fn finish(self) -> Result<()> {
+        let found = self.digests.finish(&[]);
+        if found.is_ok_and(|found| *found.checksum() == self.expected) {
+            return Ok(());
+        }
+        Err(TransferError::new(
+            "BadDigest",
+            "the bytes do not have the checksum of the object",
+        ))
+    }
+}

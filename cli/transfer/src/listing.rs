@@ -1,0 +1,228 @@
+//! Lists buckets, objects, and the chunks of an object.
+
+use cairn_model::limits::CHUNK_LEN_MAX;
+use percent_encoding::percent_decode_str;
+use serde::Deserialize;
+
+use crate::store::NO_HEADERS;
+use crate::{ObjectName, RemoteStore, Result, TransferError, escaped};
+
+pub(crate) const IS_ENCRYPTED: &str = "it travels whole, because it is encrypted";
+const IS_DENIED: &str = "it travels whole, because chunks need the permissions cairn:UseChunks and s3:GetObject, and a bucket of your own account";
+const IS_UNLISTED: &str = "it travels whole, because the store does not list its chunks";
+
+/// A bucket of the account.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ListedBucket {
+    /// Its name.
+    pub name: String,
+    /// When it was created.
+    pub creation_date: String,
+}
+
+/// An object in a listing.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ListedObject {
+    /// The whole key.
+    pub key: String,
+    /// The length in bytes.
+    pub size: u64,
+    /// The ETag, without quotes.
+    #[serde(rename = "ETag")]
+    pub etag: String,
+    /// When it was written.
+    pub last_modified: String,
+    /// The storage class.
+    #[serde(default)]
+    pub storage_class: String,
+}
+
+/// A page of a listing.
+#[derive(Debug)]
+pub struct ListingPage {
+    /// The prefixes that end with the next slash.
+    pub folders: Vec<String>,
+    /// The objects.
+    pub objects: Vec<ListedObject>,
+    /// Where the next page begins.
+    pub next: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct PageDocument {
+    #[serde(default)]
+    contents: Vec<ListedObject>,
+    #[serde(default)]
+    common_prefixes: Vec<CommonPrefix>,
+    is_truncated: bool,
+    next_continuation_token: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct CommonPrefix {
+    prefix: String,
+}
+
+/// Bytes of an object that are all or a range of one chunk.
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(crate) struct ObjectPiece {
+    pub(crate) offset: u64,
+    pub(crate) length: u64,
+    pub(crate) sha256: String,
+    pub(crate) chunk_offset: Option<u64>,
+    pub(crate) data: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct ChunkPage {
+    accepts_chunks: bool,
+    etag: String,
+    size: u64,
+    chunks: Vec<ObjectPiece>,
+    encrypted: bool,
+    next: Option<u64>,
+}
+
+/// What the chunk API says about a key.
+#[derive(Debug, Default)]
+pub(crate) struct ChunkList {
+    /// Why a new object cannot be made of chunks.
+    pub(crate) obstacle: Option<&'static str>,
+    /// The pieces that cover the object. There are none if they are not known.
+    pub(crate) pieces: Vec<ObjectPiece>,
+}
+
+fn decoded(key: &str) -> String {
+    percent_decode_str(&key.replace('+', " "))
+        .decode_utf8_lossy()
+        .into_owned()
+}
+
+impl RemoteStore<'_> {
+    /// Lists the buckets of the account.
+    ///
+    /// # Errors
+    /// A refusal, or no answer.
+    pub fn buckets(&self) -> Result<Vec<ListedBucket>> {
+        #[derive(Deserialize)]
+        struct Buckets {
+            #[serde(default, rename = "Bucket")]
+            all: Vec<ListedBucket>,
+        }
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Page {
+            buckets: Buckets,
+            continuation_token: Option<String>,
+        }
+        let first = "/?max-buckets=1000";
+        let mut all = Vec::new();
+        let mut next = Some(first.to_owned());
+        while let Some(path) = next {
+            let page: Page = self
+                .send("GET", &path, NO_HEADERS, &[])?
+                .document("ListAllMyBucketsResult")?;
+            all.extend(page.buckets.all);
+            next = page
+                .continuation_token
+                .map(|token| format!("{first}&continuation-token={}", escaped(&token)));
+        }
+        Ok(all)
+    }
+
+    /// Lists a page of the objects with a prefix. `token` comes from the page before.
+    ///
+    /// # Errors
+    /// A refusal, no answer, or an answer that would end the listing too early.
+    pub fn page(
+        &self,
+        prefix: &ObjectName,
+        is_recursive: bool,
+        token: Option<&str>,
+    ) -> Result<ListingPage> {
+        let mut path = format!(
+            "/{}/?list-type=2&encoding-type=url&prefix={}",
+            escaped(&prefix.bucket),
+            escaped(&prefix.key)
+        );
+        if !is_recursive {
+            path.push_str("&delimiter=%2F");
+        }
+        path.extend(token.map(|token| format!("&continuation-token={}", escaped(token))));
+        let mut page: PageDocument = self
+            .send("GET", &path, NO_HEADERS, &[])?
+            .document("ListBucketResult")?;
+        let next = page
+            .next_continuation_token
+            .filter(|next| !next.is_empty() && Some(next.as_str()) != token);
+        if page.is_truncated && next.is_none() {
+            return Err(TransferError::new(
+                "the listing",
+                "it is incomplete, and names no next page",
+            ));
+        }
+        for object in &mut page.contents {
+            object.key = decoded(&object.key);
+            object.etag = object.etag.trim_matches('"').to_owned();
+        }
+        Ok(ListingPage {
+            folders: page
+                .common_prefixes
+                .iter()
+                .map(|one| decoded(&one.prefix))
+                .collect(),
+            objects: page.contents,
+            next,
+        })
+    }
+
+    /// Lists the chunks of an object, if it still has this ETag. A refusal leads to S3, whose answer names the cause.
+    pub(crate) fn chunks(&self, object: &ObjectName, etag: Option<&str>) -> Result<ChunkList> {
+        let without_pieces = |obstacle| ChunkList {
+            obstacle,
+            pieces: Vec::new(),
+        };
+        let mut pieces = Vec::new();
+        let mut end = 0;
+        loop {
+            let path = format!("/cas/objects{}offset={end}", self.path_to_read(object));
+            let answer = self.send("GET", &path, NO_HEADERS, &[])?;
+            let Ok(page) = serde_json::from_slice::<ChunkPage>(&answer.body) else {
+                return Ok(without_pieces(
+                    match answer.json("/error/details/accepts_chunks") {
+                        Some(accepts) => (accepts.as_bool() != Some(true)).then_some(IS_ENCRYPTED),
+                        None if answer.status == 403 => Some(IS_DENIED),
+                        None => Some(IS_UNLISTED),
+                    },
+                ));
+            };
+            if page.encrypted {
+                return Ok(without_pieces(Some(IS_ENCRYPTED)));
+            }
+            let obstacle = (!page.accepts_chunks).then_some(IS_ENCRYPTED);
+            if Some(page.etag.as_str()) != etag {
+                return Ok(without_pieces(obstacle));
+            }
+            let follow = |end, piece: &ObjectPiece| {
+                (piece.offset == end && piece.length <= CHUNK_LEN_MAX).then(|| end + piece.length)
+            };
+            let page_end = page.next.unwrap_or(page.size);
+            if page.chunks.iter().try_fold(end, follow) != Some(page_end) || page.next == Some(end)
+            {
+                return Err(TransferError::new(
+                    "the answer",
+                    "its chunks do not cover the object",
+                ));
+            }
+            pieces.extend(page.chunks);
+            if page.next.is_none() {
+                return Ok(ChunkList { obstacle, pieces });
+            }
+            end = page_end;
+        }
+    }
+}

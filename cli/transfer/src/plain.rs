@@ -1,0 +1,277 @@
+//! The operations of S3 on objects that transfers need.
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use cairn_digest::Md5;
+use serde::Deserialize;
+
+use crate::head::ObjectHead;
+use crate::store::NO_HEADERS;
+use crate::{HeaderList, ObjectName, Result, StoreAnswer, TransferError, TransferRun, escaped};
+
+/// The length of the parts and ranges of objects that do not travel as chunks.
+pub(crate) const PART_LEN: u64 = 8 << 20;
+
+/// What an upload would replace.
+pub(crate) enum OldObject {
+    Absent,
+    /// The user may not know whether there is one.
+    Hidden,
+    Found(ObjectHead),
+}
+
+#[derive(Deserialize)]
+struct Written {
+    #[serde(rename = "ETag")]
+    etag: String,
+}
+
+fn written_etag(answer: &StoreAnswer, root: &str) -> Result<String> {
+    let written: Written = answer.document(root)?;
+    Ok(written.etag.trim_matches('"').to_owned())
+}
+
+impl TransferRun<'_> {
+    /// Sends a HEAD or a GET that asks for the checksum.
+    pub(crate) fn read(&self, method: &str, object: &ObjectName) -> Result<StoreAnswer> {
+        let mut headers = self.wanted.key_headers();
+        headers.insert("x-amz-checksum-mode".into(), "ENABLED".into());
+        self.store
+            .send(method, &self.store.path_to_read(object), &headers, &[])
+    }
+
+    /// Returns why a HEAD was refused. Only the answer to a GET names the cause.
+    fn cause(&self, object: &ObjectName, refused: &StoreAnswer) -> TransferError {
+        let mut headers = self.wanted.key_headers();
+        headers.insert("range".into(), "bytes=0-0".into());
+        let answer = self
+            .store
+            .send("GET", &self.store.path_to_read(object), &headers, &[]);
+        answer
+            .and_then(StoreAnswer::success)
+            .err()
+            .unwrap_or_else(|| refused.refusal())
+    }
+
+    pub(crate) fn head(&self, object: &ObjectName) -> Result<ObjectHead> {
+        let answer = self.read("HEAD", object)?;
+        if !answer.is_success() {
+            return Err(self.cause(object, &answer));
+        }
+        ObjectHead::of(&answer)
+    }
+
+    pub(crate) fn old_object(&self, object: &ObjectName) -> Result<OldObject> {
+        let mut answer = self.read("HEAD", object)?;
+        if matches!(answer.status, 400 | 403) {
+            // The checksum can need a KMS key, and an object without SSE-C refuses the customer's key.
+            answer = self.store.send("HEAD", &object.path(), NO_HEADERS, &[])?;
+        }
+        if answer.is_success() {
+            return ObjectHead::of(&answer).map(OldObject::Found);
+        }
+        // A dry run sends no PUT, which would tell a missing bucket from a missing key.
+        if answer.status == 404 && !self.is_dry {
+            return Ok(OldObject::Absent);
+        }
+        let cause = self.cause(object, &answer);
+        match answer.status {
+            404 if cause.what == "NoSuchKey" => Ok(OldObject::Absent),
+            403 if cause.is_denied() => Ok(OldObject::Hidden),
+            _ => Err(cause),
+        }
+    }
+
+    /// Reads a range of an object, if the object still has this head.
+    pub(crate) fn range(
+        &self,
+        object: &ObjectName,
+        head: &ObjectHead,
+        offset: u64,
+        length: u64,
+    ) -> Result<Vec<u8>> {
+        let last = (offset + length).saturating_sub(1);
+        let mut headers = HeaderList::from([
+            ("range".into(), format!("bytes={offset}-{last}")),
+            ("if-match".into(), format!("\"{}\"", head.etag)),
+        ]);
+        if head.has_customer_key() {
+            headers.extend(self.wanted.key_headers());
+        }
+        let answer = self
+            .store
+            .send("GET", &self.store.path_to_read(object), &headers, &[])?;
+        if answer.status == 412 {
+            return Err(TransferError::new(
+                "PreconditionFailed",
+                "the object was replaced during the download",
+            ));
+        }
+        let bytes = answer.success()?.body;
+        if bytes.len() as u64 != length {
+            return Err(TransferError::new(
+                "the answer",
+                "it is not the range that was asked for",
+            ));
+        }
+        Ok(bytes)
+    }
+
+    /// Gives an object the wanted attributes. It keeps its tags, and no content travels. Returns the new ETag.
+    pub(crate) fn copy_onto_itself(&self, object: &ObjectName, old: &ObjectHead) -> Result<String> {
+        let mut headers = self.wanted.for_same_content(&old.headers);
+        headers.insert("x-amz-copy-source".into(), object.path());
+        headers.insert(
+            "x-amz-copy-source-if-match".into(),
+            format!("\"{}\"", old.etag),
+        );
+        headers.insert("x-amz-metadata-directive".into(), "REPLACE".into());
+        if old.has_customer_key() {
+            for (name, value) in self.wanted.key_headers() {
+                headers.insert(name.replace("x-amz-", "x-amz-copy-source-"), value);
+            }
+        }
+        written_etag(
+            &self.store.send("PUT", &object.path(), &headers, &[])?,
+            "CopyObjectResult",
+        )
+    }
+
+    /// Returns the tags of an object, as a value of `x-amz-tagging`.
+    pub(crate) fn tags(&self, object: &ObjectName) -> Result<String> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Tag {
+            key: String,
+            value: String,
+        }
+        #[derive(Deserialize)]
+        struct TagSet {
+            #[serde(default, rename = "Tag")]
+            tags: Vec<Tag>,
+        }
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Tagging {
+            tag_set: TagSet,
+        }
+        let path = format!("{}?tagging", object.path());
+        let found: Tagging = self
+            .store
+            .send("GET", &path, NO_HEADERS, &[])?
+            .document("Tagging")?;
+        let pair = |tag: &Tag| format!("{}={}", escaped(&tag.key), escaped(&tag.value));
+        Ok(found
+            .tag_set
+            .tags
+            .iter()
+            .map(pair)
+            .collect::<Vec<_>>()
+            .join("&"))
+    }
+
+    /// Deletes up to 1,000 objects with one request. Returns whether the store has confirmed all of them.
+    pub(crate) fn delete_together(&self, objects: &[ObjectName]) -> Result<bool> {
+        #[derive(Deserialize)]
+        struct Outcome {
+            #[serde(default, rename = "Error")]
+            errors: Vec<serde::de::IgnoredAny>,
+        }
+        let Some(first) = objects.first() else {
+            return Ok(true);
+        };
+        let mut document = String::from("<Delete><Quiet>true</Quiet>");
+        for object in objects {
+            document.push_str("<Object><Key>");
+            for letter in object.key.chars() {
+                // A parser would turn a carriage return into a line feed, which names another object.
+                if letter.is_control() || letter.is_whitespace() || "<>&".contains(letter) {
+                    document.push_str(&format!("&#{};", u32::from(letter)));
+                } else {
+                    document.push(letter);
+                }
+            }
+            document.push_str("</Key></Object>");
+        }
+        document.push_str("</Delete>");
+        let headers =
+            HeaderList::from([("content-md5".into(), STANDARD.encode(Md5::of(&document)))]);
+        let path = format!("/{}?delete", escaped(&first.bucket));
+        let answer = self
+            .store
+            .send("POST", &path, &headers, document.as_bytes())?;
+        Ok(answer
+            .document::<Outcome>("DeleteResult")
+            .is_ok_and(|outcome| outcome.errors.is_empty()))
+    }
+}
+
+/// A multipart upload, which is aborted unless it is completed.
+pub(crate) struct MultipartUpload<'a> {
+    run: &'a TransferRun<'a>,
+    path: String,
+    is_complete: bool,
+}
+
+impl<'a> MultipartUpload<'a> {
+    pub(crate) fn begin(
+        run: &'a TransferRun<'a>,
+        object: &ObjectName,
+        headers: &HeaderList,
+    ) -> Result<Self> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "PascalCase")]
+        struct Begun {
+            upload_id: String,
+        }
+        let answer = run
+            .store
+            .send("POST", &format!("{}?uploads", object.path()), headers, &[])?;
+        let begun: Begun = answer.document("InitiateMultipartUploadResult")?;
+        Ok(Self {
+            run,
+            path: format!("{}?uploadId={}", object.path(), escaped(&begun.upload_id)),
+            is_complete: false,
+        })
+    }
+
+    /// Returns the path of a part. The first one has the index 0.
+    pub(crate) fn part(&self, index: usize) -> String {
+        format!("{}&partNumber={}", self.path, index + 1)
+    }
+
+    /// Makes the object of the parts with these ETags, and returns its own.
+    pub(crate) fn complete(mut self, etags: &[String]) -> Result<String> {
+        let part = |(etag, number)| {
+            format!("<Part><PartNumber>{number}</PartNumber><ETag>\"{etag}\"</ETag></Part>")
+        };
+        let parts: String = etags.iter().zip(1..).map(part).collect();
+        let document = format!("<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>");
+        let headers = self.run.wanted.key_headers();
+        let answer = self
+            .run
+            .store
+            .send("POST", &self.path, &headers, document.as_bytes())?;
+        let etag = written_etag(&answer, "CompleteMultipartUploadResult")?;
+        self.is_complete = true;
+        Ok(etag)
+    }
+}
+
+impl Drop for MultipartUpload<'_> {
+    fn drop(&mut self) {
+        if self.is_complete {
+            return;
+        }
+        let aborted = self
+            .run
+            .store
+            .send_at_most(2, "DELETE", &self.path, NO_HEADERS, &[]);
+        if let Err(error) = aborted.and_then(StoreAnswer::success) {
+            self.run.store.output.note(&format!(
+                "the upload {} could not be aborted: {error}",
+                self.path
+            ));
+        }
+    }
+}

@@ -1,0 +1,335 @@
+//! Sends the requests of a transfer, and repeats those that fail on the way.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::{Mutex, Once};
+use std::time::Duration;
+
+use cairn_world::real::{OsEntropy, RealClock};
+use cairn_world::{Clock as _, Entropy as _, lock};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use quick_xml::events::Event;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::files::sha256;
+use crate::retries::{self, StoreOutage};
+use crate::{Result, TransferError, TransferOutput};
+
+/// After this many attempts the user learns what the command waits for.
+const SILENT_ATTEMPTS: u32 = 4;
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+pub(crate) const NO_HEADERS: &HeaderList = &HeaderList::new();
+
+/// Headers by their names in lower case.
+pub type HeaderList = BTreeMap<String, String>;
+
+/// Encodes a value of a query, or a segment of a path.
+#[must_use]
+pub fn escaped(text: &str) -> String {
+    utf8_percent_encode(text, ESCAPED).to_string()
+}
+
+/// An object, or the prefix of several.
+#[derive(Clone, Debug)]
+pub struct ObjectName {
+    /// The bucket.
+    pub bucket: String,
+    /// The key, or its beginning.
+    pub key: String,
+}
+
+impl ObjectName {
+    pub(crate) fn path(&self) -> String {
+        let parts: Vec<_> = self.key.split('/').map(escaped).collect();
+        format!("/{}/{}", escaped(&self.bucket), parts.join("/"))
+    }
+
+    pub(crate) fn is_folder(&self) -> bool {
+        self.key.is_empty() || self.key.ends_with('/')
+    }
+
+    pub(crate) fn as_folder(&self) -> Self {
+        self.joined(if self.is_folder() { "" } else { "/" })
+    }
+
+    pub(crate) fn joined(&self, rest: &str) -> Self {
+        Self {
+            bucket: self.bucket.clone(),
+            key: format!("{}{rest}", self.key),
+        }
+    }
+
+    pub(crate) fn check_is_object(&self) -> Result<()> {
+        if self.is_folder() {
+            return Err(TransferError::new(self, "a prefix needs --recursive"));
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for ObjectName {
+    fn fmt(&self, to: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(to, "s3://{}/{}", self.bucket, self.key)
+    }
+}
+
+/// A request without its signature.
+pub struct StoreRequest<'a> {
+    /// The method.
+    pub method: &'a str,
+    /// The encoded path and query.
+    pub path: &'a str,
+    /// The headers.
+    pub headers: &'a HeaderList,
+    /// The body.
+    pub body: &'a [u8],
+    /// The SHA-256 of the body, in hexadecimal.
+    pub sha256: &'a str,
+}
+
+/// Whether another attempt can help.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FaultKind {
+    /// No connection was made. That holds for all requests alike.
+    Unreachable,
+    /// The connection broke or was silent.
+    Interrupted,
+    /// Another attempt would end the same way, as with an unknown certificate.
+    Lasting,
+}
+
+/// Why a request got no answer.
+#[derive(Debug)]
+pub struct LineFault {
+    /// Whether another attempt can help.
+    pub kind: FaultKind,
+    /// The cause.
+    pub why: String,
+}
+
+/// The connections to a store.
+pub trait StoreLine: Sync {
+    /// Signs a request and sends it once.
+    ///
+    /// # Errors
+    /// No complete answer has arrived.
+    fn exchange(&self, request: &StoreRequest<'_>) -> Result<StoreAnswer, LineFault>;
+}
+
+/// A complete answer.
+pub struct StoreAnswer {
+    /// The status.
+    pub status: u16,
+    /// The headers.
+    pub headers: HeaderList,
+    /// The body.
+    pub body: Vec<u8>,
+}
+
+impl StoreAnswer {
+    pub(crate) fn is_success(&self) -> bool {
+        (200..300).contains(&self.status)
+    }
+
+    /// Whether another attempt can get another answer.
+    #[must_use]
+    pub fn is_temporary(&self) -> bool {
+        matches!(self.status, 408 | 429 | 500 | 502..=504)
+    }
+
+    pub(crate) fn etag(&self) -> Result<String> {
+        let etag = self.headers.get("etag");
+        let etag = etag.ok_or_else(|| TransferError::new("the answer", "it lacks the ETag"))?;
+        Ok(etag.trim_matches('"').to_owned())
+    }
+
+    pub(crate) fn json(&self, pointer: &str) -> Option<Value> {
+        let document: Value = serde_json::from_slice(&self.body).ok()?;
+        document.pointer(pointer).cloned()
+    }
+
+    /// Returns the error in the body, which is JSON or XML.
+    pub(crate) fn refusal(&self) -> TransferError {
+        #[derive(Deserialize)]
+        struct Refusal {
+            #[serde(alias = "Code")]
+            code: String,
+            #[serde(alias = "Message", default)]
+            message: String,
+        }
+        let refusal = match self.json("/error") {
+            Some(error) => serde_json::from_value(error).ok(),
+            None => quick_xml::de::from_reader(&self.body[..]).ok(),
+        };
+        match refusal {
+            Some(Refusal { code, message }) => TransferError::new(code, message),
+            None => TransferError::new("an unexpected answer", format!("status {}", self.status)),
+        }
+    }
+
+    pub(crate) fn success(self) -> Result<Self> {
+        if self.is_success() {
+            Ok(self)
+        } else {
+            Err(self.refusal())
+        }
+    }
+
+    /// Reads the XML document with this root. The status 200 also comes with late errors and with pages of proxies.
+    pub(crate) fn document<T: DeserializeOwned>(&self, root: &str) -> Result<T> {
+        let mut reader = quick_xml::Reader::from_reader(&self.body[..]);
+        let has_root = loop {
+            match reader.read_event() {
+                Ok(Event::Start(tag) | Event::Empty(tag)) => {
+                    break tag.local_name().as_ref() == root;
+                }
+                Ok(Event::Eof) | Err(_) => break false,
+                Ok(_) => {}
+            }
+        };
+        if !self.is_success() || !has_root {
+            return Err(self.refusal());
+        }
+        quick_xml::de::from_reader(&self.body[..])
+            .map_err(|error| TransferError::new("the answer", error))
+    }
+}
+
+/// What holds for all requests of a command.
+#[derive(Default)]
+pub struct StoreOptions {
+    /// For how long a failed request is repeated.
+    pub retry_for: Duration,
+    /// How often a request is sent at most.
+    pub attempts_max: Option<u32>,
+    /// The time at which the bucket is read.
+    pub as_of: Option<String>,
+    /// The version that is read.
+    pub version_id: Option<String>,
+}
+
+/// A store whose requests are repeated.
+pub struct RemoteStore<'a> {
+    line: &'a dyn StoreLine,
+    pub(crate) output: &'a dyn TransferOutput,
+    options: StoreOptions,
+    clock: RealClock,
+    outage: Mutex<StoreOutage>,
+    waiting_noted: Once,
+}
+
+impl<'a> RemoteStore<'a> {
+    /// Sends nothing yet.
+    pub fn new(
+        line: &'a dyn StoreLine,
+        output: &'a dyn TransferOutput,
+        options: StoreOptions,
+    ) -> Self {
+        Self {
+            line,
+            output,
+            options,
+            clock: RealClock::new(),
+            outage: Mutex::default(),
+            waiting_noted: Once::new(),
+        }
+    }
+
+    /// Returns the path that reads an object. Further parameters can be appended.
+    pub(crate) fn path_to_read(&self, object: &ObjectName) -> String {
+        match &self.options.version_id {
+            Some(id) => format!("{}?versionId={}&", object.path(), escaped(id)),
+            None => format!("{}?", object.path()),
+        }
+    }
+
+    pub(crate) fn is_given_up(&self) -> bool {
+        lock(&self.outage).is_lasting()
+    }
+
+    /// Sends a request until it gets an answer that another attempt would not change.
+    pub(crate) fn send(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &HeaderList,
+        body: &[u8],
+    ) -> Result<StoreAnswer> {
+        self.send_at_most(u32::MAX, method, path, headers, body)
+    }
+
+    /// Also limits the number of attempts, for a request that the transfer can do without.
+    pub(crate) fn send_at_most(
+        &self,
+        attempts_max: u32,
+        method: &str,
+        path: &str,
+        headers: &HeaderList,
+        body: &[u8],
+    ) -> Result<StoreAnswer> {
+        let mut headers = headers.clone();
+        if let Some(time) = &self.options.as_of
+            && !path.starts_with("/cas/chunks/")
+        {
+            headers.insert("x-cairn-as-of".into(), time.clone());
+        }
+        let request = StoreRequest {
+            method,
+            path: path.trim_end_matches(['?', '&']),
+            headers: &headers,
+            body,
+            sha256: &sha256(body),
+        };
+        let mut first_failure = None;
+        let mut attempts = 0;
+        loop {
+            let mut asked = None;
+            let mut kind = FaultKind::Interrupted;
+            let error = match self.line.exchange(&request) {
+                Ok(answer) if answer.is_temporary() => {
+                    let header = answer.headers.get("retry-after");
+                    asked = header.and_then(|text| retries::asked_pause(text, self.clock.wall()));
+                    answer.refusal()
+                }
+                Ok(answer) => {
+                    *lock(&self.outage) = StoreOutage::default();
+                    return Ok(answer);
+                }
+                Err(fault) => {
+                    kind = fault.kind;
+                    TransferError::new("the request failed", fault.why)
+                }
+            };
+            attempts += 1;
+            if kind == FaultKind::Lasting || attempts == attempts_max {
+                return Err(error);
+            }
+            let now = self.clock.monotonic();
+            let began = *first_failure.get_or_insert(now);
+            let left = if self
+                .options
+                .attempts_max
+                .is_some_and(|most| attempts >= most)
+            {
+                Duration::ZERO
+            } else {
+                self.options.retry_for.saturating_sub(now - began)
+            };
+            let Some(pause) = retries::pause(attempts, asked, left, OsEntropy.next_u64()) else {
+                lock(&self.outage).add(began, now, kind == FaultKind::Unreachable);
+                return Err(error);
+            };
+            if attempts == SILENT_ATTEMPTS {
+                let text = format!("{error} (trying again for {} s)", left.as_secs());
+                self.waiting_noted.call_once(|| self.output.note(&text));
+            }
+            std::thread::sleep(pause);
+        }
+    }
+}
