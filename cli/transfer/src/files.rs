@@ -1,0 +1,135 @@
+//! The local side of a transfer.
+
+use std::fs::{File, Metadata};
+use std::io::{self, Read, Seek as _};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+use cairn_digest::Sha256;
+
+use crate::listing::ObjectPiece;
+use crate::{Result, TransferError};
+
+const PARTIAL_PREFIX: &str = ".cairn-";
+const PARTIAL_SUFFIX: &str = ".partial";
+
+pub(crate) fn sha256(bytes: &[u8]) -> String {
+    hex::encode(Sha256::of(bytes))
+}
+
+/// Returns a function that adds a path to an error.
+pub(crate) fn about(path: &Path) -> impl Fn(io::Error) -> TransferError {
+    move |error| TransferError::new(path.display(), error)
+}
+
+pub(crate) fn read(file: &File, offset: u64, length: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; length as usize];
+    file.read_exact_at(&mut bytes, offset).map(|()| bytes)
+}
+
+pub(crate) fn name(path: &Path) -> Result<&str> {
+    let name = path.file_name().and_then(|name| name.to_str());
+    name.ok_or_else(|| about(path)(io::Error::other("its name is not UTF-8")))
+}
+
+/// Returns where a download collects its bytes. All downloads that share this file write the same bytes.
+pub(crate) fn partial(target: &Path, etag: &str) -> Result<PathBuf> {
+    let digest = Sha256::of(format!("{}/{etag}", name(target)?));
+    let digits: String = hex::encode(digest).chars().take(32).collect();
+    Ok(target.with_file_name(format!("{PARTIAL_PREFIX}{digits}{PARTIAL_SUFFIX}")))
+}
+
+/// Returns the path for the rest of a key, which must not lead out of the folder.
+pub(crate) fn inside(folder: &Path, name: &str) -> Result<PathBuf> {
+    if name.split('/').any(|part| matches!(part, "" | "." | "..")) {
+        Err(TransferError::new(
+            name,
+            "this key cannot be a path inside of the folder",
+        ))
+    } else {
+        Ok(folder.join(name))
+    }
+}
+
+pub(crate) fn is_partial(name: &str) -> bool {
+    name.starts_with(PARTIAL_PREFIX) && name.ends_with(PARTIAL_SUFFIX)
+}
+
+/// Returns the bytes at an offset if they are those of the piece.
+pub(crate) fn found(file: &File, offset: u64, piece: &ObjectPiece) -> Option<Vec<u8>> {
+    let bytes = read(file, offset, piece.length).ok()?;
+    (sha256(&bytes) == piece.sha256).then_some(bytes)
+}
+
+/// Reads a content in blocks. `length_of` gets the number of a block, from 0.
+pub(crate) fn blocks(
+    mut content: impl Read,
+    length_of: impl Fn(u64) -> u64,
+) -> impl Iterator<Item = io::Result<Vec<u8>>> {
+    (0..).map_while(move |number| {
+        let mut block = Vec::new();
+        match content
+            .by_ref()
+            .take(length_of(number))
+            .read_to_end(&mut block)
+        {
+            Ok(0) => None,
+            read => Some(read.map(|_| block)),
+        }
+    })
+}
+
+/// A file, and its state when it was opened.
+pub(crate) struct OpenFile<'a> {
+    pub(crate) path: &'a Path,
+    pub(crate) file: File,
+    pub(crate) opened: Metadata,
+}
+
+impl<'a> OpenFile<'a> {
+    pub(crate) fn new(path: &'a Path) -> io::Result<Self> {
+        // Opening a pipe would wait for a writer.
+        if !path.metadata()?.is_file() {
+            return Err(io::Error::other("it is not a file"));
+        }
+        let file = File::open(path)?;
+        let opened = file.metadata()?;
+        // The files of `/proc` claim to be empty.
+        if opened.len() == 0 && file.read_at(&mut [0], 0)? > 0 && file.metadata()?.len() == 0 {
+            return Err(io::Error::other(
+                "its length is not known: pass it on standard input",
+            ));
+        }
+        Ok(Self { path, file, opened })
+    }
+
+    pub(crate) fn size(&self) -> u64 {
+        self.opened.len()
+    }
+
+    /// Reads from the start, without what was appended since the file was opened.
+    pub(crate) fn content(&self) -> Result<io::Take<&File>> {
+        (&self.file).rewind().map_err(about(self.path))?;
+        Ok((&self.file).take(self.size()))
+    }
+
+    pub(crate) fn has(&self, piece: &ObjectPiece) -> bool {
+        found(&self.file, piece.offset, piece).is_some()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_key_leads_out_of_the_folder() {
+        for name in ["../a", "a/../../b", "/etc/a", "a//b", ".", ""] {
+            assert!(inside(Path::new("to"), name).is_err(), "{name}");
+        }
+        assert_eq!(
+            inside(Path::new("to"), "a/..b").unwrap(),
+            Path::new("to/a/..b")
+        );
+    }
+}

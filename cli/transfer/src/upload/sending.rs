@@ -1,0 +1,238 @@
+//! Sends a content, and in a second step makes the object of it.
+
+use std::collections::BTreeSet;
+use std::io::{self, Read};
+use std::path::Path;
+use std::sync::Mutex;
+
+use cairn_cutting::{Chunks, PART_CHUNKS};
+use cairn_model::limits::CAS_OBJECT_CHUNKS_MAX;
+use cairn_world::lock;
+use serde_json::json;
+
+use super::ObjectUpload;
+use crate::attributes::{CONTENT_TYPE, METADATA};
+use crate::files::{self, about, sha256};
+use crate::listing::ObjectPiece;
+use crate::plain::MultipartUpload;
+use crate::store::NO_HEADERS;
+use crate::{HeaderList, Result, TransferError, workers};
+
+/// The parts of a stream get twice as long after this many, so that 10,000 of them hold 484 GiB.
+const PARTS_OF_ONE_LENGTH: u64 = 2_000;
+
+#[derive(Clone, Copy)]
+pub(super) enum UploadRoute {
+    /// One PutObject.
+    AtOnce,
+    /// A multipart upload with parts of this length.
+    Parts(u64),
+    /// The missing chunks, cut by the rule.
+    Chunks,
+    /// The missing chunks, which all have this length.
+    Blocks(u64),
+}
+
+/// A content that has been read completely, and is no object yet.
+pub(super) struct SentContent<'a> {
+    pub(super) pieces: Vec<ObjectPiece>,
+    pending: Pending<'a>,
+}
+
+enum Pending<'a> {
+    Bytes(Vec<u8>),
+    Parts {
+        upload: MultipartUpload<'a>,
+        etags: Vec<String>,
+    },
+    Chunks {
+        in_each_part: usize,
+    },
+}
+
+pub(super) fn piece_of(bytes: &[u8]) -> ObjectPiece {
+    ObjectPiece {
+        sha256: sha256(bytes),
+        length: bytes.len() as u64,
+        ..ObjectPiece::default()
+    }
+}
+
+impl<'a> ObjectUpload<'a> {
+    fn unread(&self, error: io::Error) -> TransferError {
+        about(
+            self.file
+                .map_or(Path::new("standard input"), |file| file.path),
+        )(error)
+    }
+
+    pub(super) fn send(
+        &self,
+        mut content: impl Read + Send,
+        route: UploadRoute,
+    ) -> Result<SentContent<'a>> {
+        let mut sent = match route {
+            UploadRoute::AtOnce => {
+                let mut bytes = Vec::with_capacity(self.size as usize);
+                content
+                    .read_to_end(&mut bytes)
+                    .map_err(|error| self.unread(error))?;
+                self.run.progress.add(self.size, 0);
+                SentContent {
+                    pieces: vec![piece_of(&bytes)],
+                    pending: Pending::Bytes(bytes),
+                }
+            }
+            UploadRoute::Parts(length) => self.send_parts(content, length)?,
+            UploadRoute::Chunks => SentContent {
+                pieces: self.send_missing(Chunks::of(content))?,
+                pending: Pending::Chunks {
+                    in_each_part: PART_CHUNKS,
+                },
+            },
+            UploadRoute::Blocks(length) => SentContent {
+                pieces: self.send_missing(files::blocks(content, |_| length))?,
+                pending: Pending::Chunks { in_each_part: 1 },
+            },
+        };
+        let mut end = 0;
+        for piece in &mut sent.pieces {
+            piece.offset = end;
+            end += piece.length;
+        }
+        Ok(sent)
+    }
+
+    fn send_parts(&self, content: impl Read + Send, length: u64) -> Result<SentContent<'a>> {
+        let upload = MultipartUpload::begin(self.run, self.object, &self.headers)?;
+        let headers = self.run.wanted.key_headers();
+        let length_of = |index| match self.file {
+            Some(_) => length,
+            None => length << (index / PARTS_OF_ONE_LENGTH),
+        };
+        let parts = workers::map(
+            files::blocks(content, length_of).enumerate(),
+            |(index, bytes)| {
+                let bytes = bytes.map_err(|error| self.unread(error))?;
+                let answer = self
+                    .run
+                    .store
+                    .send("PUT", &upload.part(index), &headers, &bytes)?
+                    .success()?;
+                let piece = piece_of(&bytes);
+                self.run.progress.add(piece.length, piece.length);
+                Ok((piece, answer.etag()?))
+            },
+        )?;
+        let (pieces, etags) = parts.into_iter().unzip();
+        Ok(SentContent {
+            pieces,
+            pending: Pending::Parts { upload, etags },
+        })
+    }
+
+    /// Uploads the chunks that the account lacks.
+    fn send_missing(
+        &self,
+        chunks: impl Iterator<Item = io::Result<Vec<u8>>> + Send,
+    ) -> Result<Vec<ObjectPiece>> {
+        let mut known = BTreeSet::new();
+        // A stream could not send a chunk later, so it asks for each one, which leases it.
+        if self.file.is_some() {
+            known.extend(self.chunks.pieces.iter().map(|piece| piece.sha256.clone()));
+        }
+        let known = Mutex::new(known);
+        workers::map(chunks, |bytes| {
+            let bytes = bytes.map_err(|error| self.unread(error))?;
+            let piece = piece_of(&bytes);
+            let is_new = lock(&known).insert(piece.sha256.clone());
+            if is_new {
+                let question = json!({ "chunks": [piece.sha256] }).to_string();
+                let answer =
+                    self.run
+                        .store
+                        .send("POST", "/cas/missing", NO_HEADERS, question.as_bytes())?;
+                if answer.success()?.json("/missing/0").is_some() {
+                    self.put_chunk(&piece, &bytes)?;
+                }
+            }
+            self.run.progress.add(piece.length, 0);
+            Ok(piece)
+        })
+    }
+
+    fn put_chunk(&self, piece: &ObjectPiece, bytes: &[u8]) -> Result<()> {
+        let path = format!("/cas/chunks/{}", piece.sha256);
+        self.run
+            .store
+            .send("PUT", &path, NO_HEADERS, bytes)?
+            .success()?;
+        self.run.progress.add(0, piece.length);
+        Ok(())
+    }
+
+    /// Makes the object, and returns its ETag.
+    pub(super) fn commit(&self, sent: SentContent<'_>) -> Result<String> {
+        let path = self.object.path();
+        match sent.pending {
+            Pending::Bytes(bytes) => {
+                let answer = self
+                    .run
+                    .store
+                    .send("PUT", &path, &self.headers, &bytes)?
+                    .success()?;
+                self.run.progress.add(0, self.size);
+                answer.etag()
+            }
+            Pending::Parts { upload, etags } => upload.complete(&etags),
+            Pending::Chunks { in_each_part } => {
+                if sent.pieces.len() <= CAS_OBJECT_CHUNKS_MAX && !self.has_headers_of_s3() {
+                    return self.join(&path, &sent.pieces, &self.headers);
+                }
+                let upload = MultipartUpload::begin(self.run, self.object, &self.headers)?;
+                let parts = sent.pieces.chunks(in_each_part).enumerate();
+                let etags = workers::map(parts, |(index, part)| {
+                    self.join(&upload.part(index), part, NO_HEADERS)
+                })?;
+                upload.complete(&etags)
+            }
+        }
+    }
+
+    /// Makes an object or a part of chunks, and returns its ETag. Chunks of the old object can be gone by now.
+    fn join(&self, target: &str, pieces: &[ObjectPiece], headers: &HeaderList) -> Result<String> {
+        let chunks: Vec<_> = pieces
+            .iter()
+            .map(|piece| json!({ "sha256": piece.sha256, "length": piece.length }))
+            .collect();
+        let metadata: HeaderList = headers
+            .iter()
+            .filter_map(|(name, value)| {
+                Some((name.strip_prefix(METADATA)?.to_owned(), value.clone()))
+            })
+            .collect();
+        let content_type = headers.get(CONTENT_TYPE);
+        let document =
+            json!({ "chunks": chunks, "content_type": content_type, "metadata": metadata })
+                .to_string();
+        let path = format!("/cas/objects{target}");
+        let send = || {
+            self.run
+                .store
+                .send("POST", &path, NO_HEADERS, document.as_bytes())
+        };
+        let mut answer = send()?;
+        if let Some(missing) = answer.json("/error/details/missing")
+            && let Some(file) = self.file
+        {
+            let mut missing: BTreeSet<String> = serde_json::from_value(missing).unwrap_or_default();
+            let missing = pieces.iter().filter(|piece| missing.remove(&piece.sha256));
+            workers::map(missing, |piece| {
+                let bytes = files::read(&file.file, piece.offset, piece.length);
+                self.put_chunk(piece, &bytes.map_err(about(file.path))?)
+            })?;
+            answer = send()?;
+        }
+        answer.success()?.etag()
+    }
+}
