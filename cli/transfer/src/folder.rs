@@ -1,0 +1,311 @@
+//! Copies everything in a folder, or below a prefix.
+
+mod deletion;
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use crate::equal_files::{EqualFile, EqualFiles};
+use crate::files::{self, OpenFile, about};
+use crate::plain::PART_LEN;
+use crate::upload::SMALL_LEN_MAX;
+use crate::walk::{LinkRule, LocalTree, folders_of};
+use crate::workers::{self, REQUESTS_MAX, WORKERS};
+use crate::{
+    ListedObject, NameFilter, ObjectName, Result, TransferError, TransferRun, comparison, download,
+    upload,
+};
+
+/// A page of a listing takes about as long as asking for this many single objects.
+const FILES_PER_PAGE: usize = 20;
+
+/// How a folder is copied.
+pub struct FolderOptions {
+    /// The names that take part, on both sides.
+    pub filter: NameFilter,
+    /// Whether to delete what the source lacks.
+    pub deletes: bool,
+    /// Whether an upload leaves out symbolic links.
+    pub skips_links: bool,
+    /// Where runs remember equal files. Without it, each run reads all files.
+    pub cache: Option<PathBuf>,
+}
+
+struct FolderCopy<'a> {
+    run: &'a TransferRun<'a>,
+    options: &'a FolderOptions,
+    root: &'a Path,
+    prefix: ObjectName,
+    /// The listed objects by their relative names, also the excluded ones.
+    objects: BTreeMap<String, ListedObject>,
+    equal: EqualFiles,
+}
+
+impl TransferRun<'_> {
+    /// Uploads a folder. Files that fail are reported and [counted](Self::failures).
+    ///
+    /// # Errors
+    /// The folder, the bucket or the store cannot be used at all.
+    pub fn upload_folder(
+        &self,
+        from: &Path,
+        to: &ObjectName,
+        options: &FolderOptions,
+    ) -> Result<()> {
+        let links = if options.skips_links {
+            LinkRule::Skip
+        } else {
+            LinkRule::Follow
+        };
+        let tree = LocalTree::read(self, from, &options.filter, links)?;
+        let mut copy = FolderCopy::new(self, options, from, to);
+        // A few files must not cost the listing of a huge bucket.
+        let pages_max = if options.deletes {
+            usize::MAX
+        } else {
+            2 + tree.sizes.len() / FILES_PER_PAGE
+        };
+        let is_complete = match copy.list(pages_max) {
+            Err(error) if error.is_denied() && !options.deletes => false,
+            listed => listed.map_err(|error| TransferError::new(to, error))?,
+        };
+        copy.each(&tree.sizes, |name| {
+            let path = from.join(name);
+            let listed = copy.objects.get(name);
+            if let Some(listed) = listed
+                && self.wanted.are_shown_by(&listed.storage_class)
+                && let Some(equal) = copy.equal_by_listing(&path, listed)?
+            {
+                return Ok(Some(equal));
+            }
+            upload::file(
+                self,
+                &path,
+                &copy.prefix.joined(name),
+                is_complete && listed.is_none(),
+            )
+        })?;
+        if copy.may_delete() {
+            copy.delete_objects(&tree)?;
+        }
+        Ok(())
+    }
+
+    /// Downloads the objects below a prefix. Those that fail are reported and [counted](Self::failures).
+    ///
+    /// # Errors
+    /// The folder, the bucket or the store cannot be used at all.
+    pub fn download_folder(
+        &self,
+        from: &ObjectName,
+        to: &Path,
+        options: &FolderOptions,
+    ) -> Result<()> {
+        let mut copy = FolderCopy::new(self, options, to, from);
+        copy.list(usize::MAX)
+            .map_err(|error| TransferError::new(from, error))?;
+        let surplus = copy.surplus_files()?;
+        if copy.objects.is_empty() && !from.key.is_empty() {
+            if !surplus.is_empty() {
+                return Err(TransferError::new(
+                    &copy.prefix,
+                    "no object has this prefix, so nothing is deleted",
+                ));
+            }
+            self.store
+                .output
+                .note(&format!("{}: no object has this prefix", copy.prefix));
+        }
+        let (obstacles, surplus): (Vec<_>, Vec<_>) = surplus
+            .into_iter()
+            .partition(|name| copy.is_in_the_way(name));
+        copy.delete_files(&obstacles);
+        copy.each(&copy.prepare_downloads(), |name| {
+            let path = files::inside(to, name)?;
+            let listed = copy.objects.get(name);
+            if let Some(listed) = listed {
+                let is_obstacle = |other: &String| {
+                    folders_of(name).any(|folder| folder == other)
+                        || folders_of(other).any(|folder| folder == name)
+                };
+                if self.is_dry && obstacles.iter().any(is_obstacle) {
+                    return Ok(download::pretend(self, &path, listed.size));
+                }
+                if let Some(equal) = copy.equal_by_listing(&path, listed)? {
+                    return Ok(Some(equal));
+                }
+            }
+            download::file(
+                self,
+                &copy.prefix.joined(name),
+                &path,
+                listed.map(|listed| listed.size),
+            )
+        })?;
+        if copy.may_delete() {
+            copy.delete_files(&surplus);
+        }
+        Ok(())
+    }
+}
+
+impl<'a> FolderCopy<'a> {
+    fn new(
+        run: &'a TransferRun<'a>,
+        options: &'a FolderOptions,
+        root: &'a Path,
+        prefix: &ObjectName,
+    ) -> Self {
+        let prefix = prefix.as_folder();
+        Self {
+            run,
+            options,
+            root,
+            objects: BTreeMap::new(),
+            equal: EqualFiles::load(options.cache.as_deref(), root, &prefix),
+            prefix,
+        }
+    }
+
+    /// Lists the objects, and returns whether these are all. If a later page fails, the run goes on with a failure.
+    fn list(&mut self, pages_max: usize) -> Result<bool> {
+        let mut token = None;
+        for _ in 0..pages_max {
+            let page = match self.run.store.page(&self.prefix, true, token.as_deref()) {
+                Ok(page) => page,
+                Err(error) if token.is_none() => return Err(error),
+                Err(error) => {
+                    let what = format!("the listing of {} is incomplete", self.prefix);
+                    self.run.progress.fail(&TransferError::new(what, error));
+                    break;
+                }
+            };
+            for object in page.objects {
+                let name = object.key.strip_prefix(&self.prefix.key);
+                let name = name.ok_or_else(|| {
+                    TransferError::new("the listing", "it has a key without the prefix")
+                })?;
+                self.objects.insert(name.to_owned(), object);
+            }
+            token = page.next;
+            if token.is_none() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Whether an included object needs a folder with this name.
+    fn has_folder(&self, name: &str) -> bool {
+        let prefix = format!("{name}/");
+        let later = self.objects.range(prefix.clone()..).map(|(name, _)| name);
+        later
+            .take_while(|name| name.starts_with(&prefix))
+            .any(|name| self.options.filter.includes(name))
+    }
+
+    /// Creates the folders that empty objects stand for, and returns the sizes of the objects that become files.
+    fn prepare_downloads(&self) -> BTreeMap<String, u64> {
+        let mut sizes = BTreeMap::new();
+        for (name, object) in &self.objects {
+            if !self.options.filter.includes(name) || (name.is_empty() && object.size == 0) {
+                continue;
+            }
+            if let Some(folder) = name.strip_suffix('/')
+                && object.size == 0
+            {
+                let created = files::inside(self.root, folder).and_then(|path| {
+                    if self.run.is_dry {
+                        Ok(())
+                    } else {
+                        std::fs::create_dir_all(&path).map_err(about(&path))
+                    }
+                });
+                created.unwrap_or_else(|error| self.run.progress.fail(&error));
+            } else if self.has_folder(name) {
+                let why = "it cannot be a file, because other keys need a folder with its name";
+                self.run
+                    .progress
+                    .fail(&TransferError::new(self.prefix.joined(name), why));
+            } else {
+                sizes.insert(name.clone(), object.size);
+            }
+        }
+        sizes
+    }
+
+    /// Finds out without a request that a file has the content of an object.
+    fn equal_by_listing(&self, path: &Path, listed: &ListedObject) -> Result<Option<EqualFile>> {
+        // The transfer opens the file again, and reports why it cannot.
+        let Some(file) = OpenFile::new(path)
+            .ok()
+            .filter(|file| file.size() == listed.size)
+        else {
+            return Ok(None);
+        };
+        let fact = EqualFile::new(&file.opened, &listed.etag);
+        if !self.equal.contains(&fact) && !comparison::has_etag(&file, &listed.etag)? {
+            return Ok(None);
+        }
+        self.run.progress.add(listed.size, 0);
+        Ok(Some(fact))
+    }
+
+    /// Runs a step for each name. A failure does not stop the others.
+    fn each(
+        &self,
+        sizes: &BTreeMap<String, u64>,
+        step: impl Fn(&str) -> Result<Option<EqualFile>> + Sync,
+    ) -> Result<()> {
+        let progress = &self.run.progress;
+        progress.expect(sizes.values().sum());
+        let copy = |name: &String| {
+            self.check_store()?;
+            match step(name) {
+                Ok(equal) => {
+                    progress.add_file();
+                    if let Some(equal) = equal {
+                        self.equal.insert(&equal);
+                    }
+                }
+                Err(error) => progress.fail(&TransferError::new(self.prefix.joined(name), error)),
+            }
+            Ok(())
+        };
+        // A large file keeps several connections busy by itself.
+        let threads_for = |size: u64| {
+            if size <= SMALL_LEN_MAX {
+                REQUESTS_MAX
+            } else if size <= PART_LEN {
+                WORKERS
+            } else {
+                1
+            }
+        };
+        for threads in [REQUESTS_MAX, WORKERS, 1] {
+            let group = sizes
+                .iter()
+                .filter(|(_, size)| threads_for(**size) == threads);
+            workers::map_on(threads, group.map(|(name, _)| name), copy)?;
+        }
+        if !self.run.is_dry
+            && let Err(error) = self.equal.save()
+        {
+            let text = format!(
+                "the next run reads all files again, because the cache cannot be written: {error}"
+            );
+            self.run.store.output.note(&text);
+        }
+        Ok(())
+    }
+
+    fn check_store(&self) -> Result<()> {
+        if self.run.store.is_given_up() {
+            return Err(TransferError::new(
+                &self.prefix,
+                "the store stays unavailable, so the rest was not tried",
+            ));
+        }
+        Ok(())
+    }
+}
