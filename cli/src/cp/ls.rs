@@ -1,0 +1,94 @@
+//! `cairn ls`.
+
+use std::io::{ErrorKind, Write as _};
+
+use cairn_transfer::{ListingPage, RemoteStore};
+use serde_json::json;
+
+use super::connection::SignedLine;
+use super::output::TerminalOutput;
+use super::{fatal, store_options};
+use crate::admin::printable;
+use crate::args::LsArgs;
+use crate::{Fatal, console};
+
+/// Prints the buckets, or the objects with a prefix.
+pub(crate) fn list(args: &LsArgs) -> Result<(), Fatal> {
+    let line = SignedLine::new(&args.access)?;
+    let output = TerminalOutput::default();
+    let store = RemoteStore::new(&line, &output, store_options(&args.access, &line, None));
+    if args.prefix.bucket.is_empty() {
+        return buckets(&store, args);
+    }
+    let mut token = None;
+    let mut is_empty = true;
+    loop {
+        let page = store
+            .page(&args.prefix, args.recursive, token.as_deref())
+            .map_err(|error| fatal(&error))?;
+        let lines = lines_of(&page, args.json);
+        is_empty &= lines.is_empty();
+        token = page.next;
+        if !print(&lines)? || token.is_none() {
+            break;
+        }
+    }
+    if is_empty && !args.prefix.key.is_empty() {
+        return Err(Fatal::new(&args.prefix, "no object has this prefix"));
+    }
+    Ok(())
+}
+
+fn buckets(store: &RemoteStore<'_>, args: &LsArgs) -> Result<(), Fatal> {
+    if args.recursive || args.access.as_of.is_some() {
+        return Err(Fatal::new("ls", "--recursive and --as-of need a bucket"));
+    }
+    let mut lines = String::new();
+    for bucket in store.buckets().map_err(|error| fatal(&error))? {
+        lines += &if args.json {
+            format!(
+                "{}\n",
+                json!({ "bucket": bucket.name, "created": bucket.creation_date })
+            )
+        } else {
+            format!("{}\t{}\n", bucket.creation_date, printable(&bucket.name))
+        };
+    }
+    print(&lines).map(drop)
+}
+
+fn lines_of(page: &ListingPage, is_json: bool) -> String {
+    let folders = page.folders.iter().map(|prefix| {
+        if is_json {
+            json!({ "prefix": prefix }).to_string()
+        } else {
+            format!("{:24}\tPRE\t{}", "", printable(prefix))
+        }
+    });
+    let objects = page.objects.iter().map(|one| {
+        if is_json {
+            let document = json!({
+                "key": one.key, "size": one.size, "modified": one.last_modified,
+                "etag": one.etag, "storage_class": one.storage_class,
+            });
+            document.to_string()
+        } else {
+            format!(
+                "{}\t{}\t{}",
+                one.last_modified,
+                one.size,
+                printable(&one.key)
+            )
+        }
+    });
+    folders.chain(objects).map(|line| line + "\n").collect()
+}
+
+/// Returns whether anybody is still reading.
+fn print(lines: &str) -> Result<bool, Fatal> {
+    match console::output().write_all(lines.as_bytes()) {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(false),
+        Err(error) => Err(Fatal::new("standard output", error)),
+    }
+}

@@ -1,0 +1,78 @@
+//! Prints what a transfer reports: changes to standard output, and everything else to standard error.
+
+use std::io::IsTerminal as _;
+
+use cairn_transfer::{TransferError, TransferOutput};
+
+use crate::admin::printable;
+use crate::args::TransferArgs;
+use crate::console;
+
+#[derive(Default, PartialEq, Eq)]
+enum StatusStyle {
+    #[default]
+    Hidden,
+    LastLine,
+    Lines,
+}
+
+#[derive(Default)]
+pub(super) struct TerminalOutput {
+    style: StatusStyle,
+    lists_changes: bool,
+    is_dry: bool,
+}
+
+impl TerminalOutput {
+    pub(super) fn new(args: &TransferArgs, lists_changes: bool) -> Self {
+        let style = if std::io::stderr().is_terminal() && !args.quiet && !args.no_progress {
+            StatusStyle::LastLine
+        } else if args.progress {
+            StatusStyle::Lines
+        } else {
+            StatusStyle::Hidden
+        };
+        Self {
+            style,
+            lists_changes: lists_changes && !args.quiet,
+            is_dry: args.dry_run,
+        }
+    }
+
+    pub(super) fn clear_status(&self) {
+        if self.style == StatusStyle::LastLine {
+            console::status("");
+        }
+    }
+
+    pub(super) fn result(&self, text: &str) {
+        self.clear_status();
+        let mark = if self.is_dry { "(dry run) " } else { "" };
+        console::line(format_args!("{mark}{}", printable(text)));
+    }
+}
+
+impl TransferOutput for TerminalOutput {
+    fn change(&self, action: &str, subject: &str) {
+        if self.lists_changes {
+            self.result(&format!("{action}: {subject}"));
+        }
+    }
+
+    fn note(&self, text: &str) {
+        self.clear_status();
+        console::notice(format_args!("cairn: {}", printable(text)));
+    }
+
+    fn failure(&self, error: &TransferError) {
+        self.note(&format!("failed: {error}"));
+    }
+
+    fn status(&self, text: &str) {
+        match self.style {
+            StatusStyle::Hidden => {}
+            StatusStyle::LastLine => console::status(text),
+            StatusStyle::Lines => console::notice(text),
+        }
+    }
+}

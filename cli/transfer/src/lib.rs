@@ -1,0 +1,168 @@
+//! Copies files and folders to and from a store, for `cairn cp`, `cairn sync` and `cairn ls`.
+//!
+//! ```text
+//!   folder    walk and list ─ filter ─ for each file: upload or download ─ delete what the source lacks
+//!   file      compare ─ equal: change only what an option names
+//!                     └ different: transfer the missing chunks, or everything through S3
+//! ```
+//!
+//! The program signs and sends the requests ([`StoreLine`]) and prints ([`TransferOutput`]). `docs/design/transfers.md`
+//! gives the reasons for the steps.
+
+mod attributes;
+mod comparison;
+mod content_types;
+mod download;
+mod equal_files;
+mod files;
+mod filter;
+mod folder;
+mod head;
+mod listing;
+mod plain;
+mod progress;
+mod retries;
+mod store;
+mod upload;
+mod walk;
+mod workers;
+
+use std::fmt::Display;
+use std::io::{Read, Write};
+use std::path::Path;
+
+pub use attributes::WantedAttributes;
+pub use filter::{NameFilter, NameRule};
+pub use folder::FolderOptions;
+pub use listing::{ListedBucket, ListedObject, ListingPage};
+pub use progress::TransferOutput;
+pub use store::{
+    FaultKind, HeaderList, LineFault, ObjectName, RemoteStore, StoreAnswer, StoreLine,
+    StoreOptions, StoreRequest, escaped,
+};
+pub use upload::digest_by_rule;
+pub use workers::REQUESTS_MAX;
+
+use self::files::about;
+use self::progress::TransferProgress;
+
+/// Why something was not transferred, in a sentence for the user.
+#[derive(Debug, thiserror::Error)]
+#[error("{what}: {why}")]
+pub struct TransferError {
+    /// What has failed, or the code of the store's refusal.
+    pub what: String,
+    /// The cause.
+    pub why: String,
+}
+
+impl TransferError {
+    fn new(what: impl Display, why: impl Display) -> Self {
+        Self {
+            what: what.to_string(),
+            why: why.to_string(),
+        }
+    }
+
+    fn is_denied(&self) -> bool {
+        self.what == "AccessDenied"
+    }
+}
+
+type Result<T, E = TransferError> = std::result::Result<T, E>;
+
+/// What the transfers of one command share.
+pub struct TransferRun<'a> {
+    store: &'a RemoteStore<'a>,
+    wanted: WantedAttributes,
+    is_dry: bool,
+    progress: TransferProgress<'a>,
+}
+
+impl<'a> TransferRun<'a> {
+    /// Begins a run. A dry one reports its changes without making them.
+    #[must_use]
+    pub fn new(store: &'a RemoteStore<'a>, wanted: WantedAttributes, is_dry: bool) -> Self {
+        Self {
+            store,
+            wanted,
+            is_dry,
+            progress: TransferProgress::new(store.output),
+        }
+    }
+
+    /// Uploads a file. A prefix gets the name of the file.
+    ///
+    /// # Errors
+    /// The object does not have the content of the file.
+    pub fn upload_file(&self, from: &Path, to: &ObjectName) -> Result<()> {
+        let found = from.metadata().map_err(about(from))?;
+        if !found.is_file() {
+            let why = "it is not a file. A folder needs --recursive, and - reads standard input";
+            return Err(TransferError::new(from.display(), why));
+        }
+        let name = if to.is_folder() {
+            files::name(from)?
+        } else {
+            ""
+        };
+        let object = to.joined(name);
+        self.progress.expect(found.len());
+        self.count(&object, upload::file(self, from, &object, false))
+    }
+
+    /// Uploads a content of unknown length.
+    ///
+    /// # Errors
+    /// The object does not have the content.
+    pub fn upload_stream(&self, from: impl Read + Send, to: &ObjectName) -> Result<()> {
+        if to.is_folder() {
+            return Err(TransferError::new(to, "standard input needs a whole key"));
+        }
+        self.count(to, upload::stream(self, from, to))
+    }
+
+    /// Downloads an object. A folder gets the name of the object.
+    ///
+    /// # Errors
+    /// The file does not have the content of the object.
+    pub fn download_file(&self, from: &ObjectName, to: &Path) -> Result<()> {
+        from.check_is_object()?;
+        let path = if to.is_dir() || to.to_string_lossy().ends_with('/') {
+            files::inside(to, from.key.rsplit('/').next().unwrap_or_default())?
+        } else {
+            to.to_owned()
+        };
+        self.count(from, download::file(self, from, &path, None))
+    }
+
+    /// Writes the content of an object.
+    ///
+    /// # Errors
+    /// What was written is not the whole content.
+    pub fn download_stream(&self, from: &ObjectName, to: impl Write) -> Result<()> {
+        from.check_is_object()?;
+        self.count(from, download::stream(self, from, to))
+    }
+
+    fn count<T>(&self, object: &ObjectName, outcome: Result<T>) -> Result<()> {
+        outcome.map_err(|error| TransferError::new(object, error))?;
+        self.progress.add_file();
+        Ok(())
+    }
+
+    /// Reports a change, which has been made unless the run is dry.
+    fn report(&self, action: &str, subject: impl Display) {
+        self.store.output.change(action, &subject.to_string());
+    }
+
+    /// Returns the number of files that are in place, their bytes, and the bytes that have travelled.
+    pub fn summary(&self) -> String {
+        self.progress.to_string()
+    }
+
+    /// Returns the number of failures within folders. Each one was reported.
+    pub fn failures(&self) -> u64 {
+        self.progress.failures()
+    }
+}
