@@ -46,7 +46,7 @@ pub(crate) use admin::{
 };
 pub(crate) use bench::{BenchArgs, Work};
 pub(crate) use console::ConsoleArgs;
-pub(crate) use cp::{CpArgs, Place};
+pub(crate) use cp::{AccessArgs, CpArgs, LsArgs, Place, SyncArgs, TransferArgs};
 pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};
 pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
 use new_store::NewStoreArgs;
@@ -105,6 +105,10 @@ pub(crate) enum Command {
     Site(AdminArgs<SiteCommand>),
     /// Upload or download a file or a folder, and transfer only what the other side lacks
     Cp(CpArgs),
+    /// Make a prefix equal to a folder, or a folder equal to a prefix
+    Sync(SyncArgs),
+    /// List buckets or objects
+    Ls(LsArgs),
     /// Get the proof that an object was stored, changed or deleted
     Receipt(AdminArgs<ReceiptCommand>),
     /// Check a receipt or the copy of a log, without the store. Exit code 1 if it proves nothing

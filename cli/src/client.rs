@@ -25,6 +25,7 @@ use crate::Fatal;
 use crate::args::ConnectArgs;
 use crate::trust::StoreTrust;
 
+pub(crate) const USUAL_REGION: &str = "us-east-1";
 /// Timeout of a call.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -33,13 +34,10 @@ struct Refusal {
     error: RefusalBody,
 }
 
-/// An error of the JSON APIs or of S3.
 #[derive(Debug, Deserialize)]
-pub(crate) struct RefusalBody {
-    #[serde(alias = "Code")]
-    pub(crate) code: String,
-    #[serde(alias = "Message")]
-    pub(crate) message: String,
+struct RefusalBody {
+    code: String,
+    message: String,
 }
 
 /// The address of a store, and the credentials for it.
@@ -132,20 +130,13 @@ impl Client {
         request: http::Request<Vec<u8>>,
         whole: Option<Duration>,
     ) -> Result<http::Response<ureq::Body>, Fatal> {
-        let agent = self
-            .trust
-            .agent(self.settings(TIMEOUT).timeout_global(whole).build());
+        let agent = self.trust.agent(
+            connection_settings(TIMEOUT)
+                .proxy(self.proxy())
+                .timeout_global(whole)
+                .build(),
+        );
         agent.run(request).map_err(|error| self.unreached(&error))
-    }
-
-    /// Returns the settings of connections that are given up when they are silent for a time.
-    pub(crate) fn settings(&self, silence: Duration) -> ConfigBuilder<AgentScope> {
-        ureq::Agent::config_builder()
-            .proxy(self.proxy())
-            .http_status_as_error(false)
-            .timeout_connect(Some(silence))
-            .timeout_per_read(Some(silence))
-            .allow_non_standard_methods(false)
     }
 
     /// Returns the proxy that the environment names for the store.
@@ -170,19 +161,7 @@ impl Client {
     }
 
     pub(crate) fn unreached(&self, error: &ureq::Error) -> Fatal {
-        let why = error.to_string();
-        if why.contains("certificate") {
-            let hint = "trust the certificate with --cacert FILE, or use a name from the certificate in --endpoint";
-            return Fatal::new(&self.endpoint.url, format_args!("{why}; {hint}"));
-        }
-        let Some(proxy) = self.proxy() else {
-            return self.endpoint.unreached(why);
-        };
-        self.endpoint.unreached(format_args!(
-            "{why}; the request went to the proxy {}:{} of the environment. To call the store directly, add its host to NO_PROXY",
-            proxy.host(),
-            proxy.port()
-        ))
+        unreached(&self.endpoint, self.proxy().as_ref(), error)
     }
 
     pub(crate) fn sign(
@@ -191,10 +170,60 @@ impl Client {
         path: &str,
         body: Vec<u8>,
     ) -> Result<http::Request<Vec<u8>>, Fatal> {
-        let head = self.signed_head(method, path, &[], SignableBody::Bytes(&body))?;
+        let Credentials {
+            access_key,
+            secret_key,
+        } = &self.credentials;
+        let signer = RequestSigner {
+            endpoint: &self.endpoint,
+            keys: SigningCredentials::new(access_key, secret_key, None, None, "cairn"),
+            region: USUAL_REGION,
+            service: "s3",
+        };
+        let head = signer.signed_head(method, path, &[], SignableBody::Bytes(&body))?;
         Ok(head.map(|()| body))
     }
+}
 
+/// Returns the settings of connections that are given up when they are silent for a time.
+pub(crate) fn connection_settings(silence: Duration) -> ConfigBuilder<AgentScope> {
+    ureq::Agent::config_builder()
+        .http_status_as_error(false)
+        .timeout_connect(Some(silence))
+        .timeout_per_read(Some(silence))
+        .allow_non_standard_methods(false)
+}
+
+/// Explains why a request got no answer.
+pub(crate) fn unreached(
+    endpoint: &Endpoint,
+    proxy: Option<&ureq::Proxy>,
+    error: &ureq::Error,
+) -> Fatal {
+    let why = error.to_string();
+    if why.contains("certificate") {
+        let hint = "trust the certificate with --cacert FILE, or use a name from the certificate in --endpoint";
+        return Fatal::new(&endpoint.url, format_args!("{why}; {hint}"));
+    }
+    let Some(proxy) = proxy else {
+        return endpoint.unreached(why);
+    };
+    endpoint.unreached(format_args!(
+            "{why}; the request went to the proxy {}:{} of the environment. To call the store directly, add its host to NO_PROXY",
+            proxy.host(),
+            proxy.port()
+        ))
+}
+
+/// What a signature depends on besides the request.
+pub(crate) struct RequestSigner<'a> {
+    pub(crate) endpoint: &'a Endpoint,
+    pub(crate) keys: SigningCredentials,
+    pub(crate) region: &'a str,
+    pub(crate) service: &'a str,
+}
+
+impl RequestSigner<'_> {
     /// Returns the head of a request, whose signature covers the headers.
     pub(crate) fn signed_head(
         &self,
@@ -211,20 +240,15 @@ impl Client {
             .map_err(|error| Fatal::new(&self.endpoint.url, error))?;
         let host = parsed.authority().map(ToString::to_string);
         let host = host.ok_or_else(|| Fatal::new(&self.endpoint.url, "it names no host"))?;
-        let Credentials {
-            access_key,
-            secret_key,
-        } = &self.credentials;
-        let identity: Identity =
-            SigningCredentials::new(access_key, secret_key, None, None, "cairn").into();
+        let identity: Identity = self.keys.clone().into();
         let mut settings = SigningSettings::default();
         settings.payload_checksum_kind = PayloadChecksumKind::XAmzSha256;
         settings.percent_encoding_mode = PercentEncodingMode::Single;
         settings.uri_path_normalization_mode = UriPathNormalizationMode::Disabled;
         let params = v4::SigningParams::builder()
             .identity(&identity)
-            .region("us-east-1")
-            .name("s3")
+            .region(self.region)
+            .name(self.service)
             .time(SystemTime::UNIX_EPOCH + Duration::from_millis(RealClock::new().wall()))
             .settings(settings)
             .build()

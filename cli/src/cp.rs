@@ -1,147 +1,208 @@
-//! `cairn cp`. `docs/design/transfers.md` describes the steps, which the client libraries share.
+//! `cairn cp`, `cairn sync` and `cairn ls`. The crate `cairn-transfer` does the work; this module connects and prints.
 
-mod download;
-mod files;
-mod plain;
-mod progress;
-mod store;
-mod upload;
-mod workers;
+mod connection;
+mod keys;
+mod ls;
+mod output;
+mod profiles;
+mod proxy;
 
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use cairn_cutting::CHUNK_LEN_MAX;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use cairn_model::typed;
+pub(crate) use cairn_transfer::digest_by_rule;
+use cairn_transfer::{
+    FolderOptions, RemoteStore, StoreOptions, TransferError, TransferRun, WantedAttributes,
+};
 
-pub(crate) use self::upload::digest_by_rule;
-
-use self::files::about;
-use self::progress::Progress;
-use self::store::{Object, Store};
-use crate::args::{CpArgs, Location, Place};
+use self::connection::SignedLine;
+pub(crate) use self::ls::list;
+use self::output::TerminalOutput;
+use crate::admin::printable;
+use crate::args::{AccessArgs, CpArgs, Place, SyncArgs, TransferArgs};
 use crate::{Fatal, console};
 
-/// What the transfers of one command share.
-struct Transfer<'a> {
-    args: &'a CpArgs,
-    store: Store,
-    progress: Progress,
-}
+/// No more is read of a file with a key.
+const KEY_FILE_LEN_MAX: u64 = 1_024;
 
-/// A file and its object.
-struct Pair {
-    path: PathBuf,
-    object: Object,
-    size: u64,
+/// What `cairn cp` or `cairn sync` was asked to do.
+struct Order<'a> {
+    command: &'static str,
+    from: &'a Place,
+    to: &'a Place,
+    args: &'a TransferArgs,
+    version_id: Option<String>,
+    /// `None` for a single file.
+    folder: Option<FolderOptions>,
+    lists_changes: bool,
 }
-
-type Step = fn(&Transfer<'_>, &Path, &Object) -> Result<(), Fatal>;
 
 /// Copies, and prints how much has travelled.
 pub(crate) fn run(args: &CpArgs) -> Result<(), Fatal> {
-    let store = Store::new(args)?;
-    let (pairs, step): (_, Step) = match (&args.from, &args.to) {
-        (Place::Local(from), Place::Stored(to)) => (uploads(args, from, to)?, upload::file),
-        (Place::Stored(from), Place::Local(to)) => {
-            (downloads(args, &store, from, to)?, download::file)
-        }
-        _ => {
-            return Err(Fatal::new(
-                "cp",
-                "exactly one side must begin with s3://. `cairn admin job submit copy` copies inside of the store",
-            ));
-        }
+    let order = Order {
+        command: "cp",
+        from: &args.from,
+        to: &args.to,
+        args: &args.transfer,
+        version_id: args.version_id.clone(),
+        folder: args.recursive.then(|| folder_options(&args.transfer)),
+        lists_changes: args.transfer.dry_run,
     };
-    let transfer = Transfer {
-        args,
-        store,
-        progress: Progress::default(),
-    };
-    let copy = |pair: &Pair| {
-        let copied = step(&transfer, &pair.path, &pair.object);
-        copied.map_err(|error| Fatal::new(&pair.object, error))
-    };
-    // A large file keeps all workers busy by itself.
-    let (large, small): (Vec<_>, Vec<_>) = pairs
-        .iter()
-        .partition(|pair| pair.size > CHUNK_LEN_MAX as u64);
-    let copied =
-        workers::map(small.into_iter(), copy).and_then(|_| large.into_iter().try_for_each(copy));
-    console::status("");
-    copied.map(|()| console::line(&transfer.progress))
+    order.carry_out()
 }
 
-fn uploads(args: &CpArgs, from: &Path, to: &Location) -> Result<Vec<Pair>, Fatal> {
-    if args.version_id.is_some() || args.as_of.is_some() {
-        return Err(Fatal::new(
-            "cp",
-            "--version-id and --as-of are for downloads",
-        ));
-    }
-    let pair = |path: PathBuf, key, size| Pair {
-        path,
-        object: Object::new(to, key),
-        size,
+/// Makes one side equal to the other, and prints each change.
+pub(crate) fn sync(args: &SyncArgs) -> Result<(), Fatal> {
+    let named = std::env::var_os("XDG_CACHE_HOME")
+        .map(PathBuf::from)
+        .filter(|path| path.is_absolute());
+    let caches = named.or_else(|| Some(std::env::home_dir()?.join(".cache")));
+    let order = Order {
+        command: "sync",
+        from: &args.from,
+        to: &args.to,
+        args: &args.transfer,
+        version_id: None,
+        folder: Some(FolderOptions {
+            deletes: args.delete,
+            cache: if args.checksum {
+                None
+            } else {
+                caches.map(|caches| caches.join("cairn/sync"))
+            },
+            ..folder_options(&args.transfer)
+        }),
+        lists_changes: true,
     };
-    if args.recursive {
-        let files = files::below(from)?.into_iter();
-        return Ok(files
-            .map(|(name, size)| pair(from.join(&name), as_folder(to) + &name, size))
-            .collect());
-    }
-    if !from.metadata().map_err(about(from))?.is_file() {
-        return Err(Fatal::new(
-            from.display(),
-            "it is not a file. A folder needs --recursive",
-        ));
-    }
-    let key = if as_folder(to) == to.prefix {
-        as_folder(to) + files::name(from)?
-    } else {
-        to.prefix.clone()
-    };
-    Ok(vec![pair(from.to_owned(), key, 0)])
+    order.carry_out()
 }
 
-fn downloads(args: &CpArgs, store: &Store, from: &Location, to: &Path) -> Result<Vec<Pair>, Fatal> {
-    if args.content_type.is_some() {
-        return Err(Fatal::new("cp", "--content-type is for uploads"));
+fn folder_options(args: &TransferArgs) -> FolderOptions {
+    FolderOptions {
+        filter: args.filter.0.clone(),
+        deletes: false,
+        skips_links: args.no_follow_symlinks,
+        cache: None,
     }
-    let prefix = as_folder(from);
-    if args.recursive {
-        let listed = plain::list(store, &Object::new(from, String::new()), &prefix)?.into_iter();
-        let pair = |(key, size): (String, u64)| {
-            let path = files::inside(to, key.strip_prefix(&prefix).unwrap_or(&key))?;
-            Ok(Pair {
-                path,
-                object: Object::new(from, key),
-                size,
-            })
+}
+
+fn store_options(args: &AccessArgs, line: &SignedLine, version_id: Option<String>) -> StoreOptions {
+    StoreOptions {
+        retry_for: Duration::from_secs(args.retry_for),
+        attempts_max: line.attempts_max,
+        as_of: args.as_of.clone(),
+        version_id,
+    }
+}
+
+fn fatal(error: &TransferError) -> Fatal {
+    Fatal::new(printable(&error.what), printable(&error.why))
+}
+
+fn customer_key(path: &Path) -> Result<[u8; 32], Fatal> {
+    // The errors do not repeat the value, which may be the key itself.
+    let refuse = |why: &dyn std::fmt::Display| Fatal::new("the file of --sse-c-key", why);
+    let of_aws_cli = path.to_str().and_then(|path| path.strip_prefix("fileb://"));
+    let file = std::fs::File::open(of_aws_cli.map_or(path, Path::new));
+    let mut bytes = Vec::new();
+    file.and_then(|file| file.take(KEY_FILE_LEN_MAX).read_to_end(&mut bytes))
+        .map_err(|error| refuse(&error))?;
+    let decoded = || {
+        STANDARD
+            .decode(typed::trim(str::from_utf8(&bytes).ok()?))
+            .ok()?
+            .try_into()
+            .ok()
+    };
+    let key = bytes.as_slice().try_into().ok().or_else(decoded);
+    key.ok_or_else(|| refuse(&"it must have 32 bytes, or their base64"))
+}
+
+impl Order<'_> {
+    fn is_upload(&self) -> bool {
+        matches!(self.to, Place::Stored(_))
+    }
+
+    /// Returns why an option would have no effect.
+    fn objection(&self) -> Option<&'static str> {
+        if self.is_upload() && (self.version_id.is_some() || self.args.access.as_of.is_some()) {
+            Some("--version-id and --as-of are for downloads")
+        } else if self.args.no_follow_symlinks && !(self.is_upload() && self.folder.is_some()) {
+            Some("--no-follow-symlinks is for uploads of folders")
+        } else if self.folder.is_none() && !self.args.filter.0.is_empty() {
+            Some("--exclude and --include need --recursive")
+        } else {
+            None
+        }
+    }
+
+    fn carry_out(&self) -> Result<(), Fatal> {
+        let refuse = |why: &str| Fatal::new(self.command, why);
+        if let Some(why) = self.objection() {
+            return Err(refuse(why));
+        }
+        let wanted = WantedAttributes {
+            headers: self
+                .args
+                .headers(self.is_upload())
+                .map_err(|why| refuse(&why))?,
+            customer_key: self
+                .args
+                .sse_c_key
+                .as_deref()
+                .map(customer_key)
+                .transpose()?,
         };
-        return listed
-            .filter(|(key, _)| !key.ends_with('/'))
-            .map(pair)
-            .collect();
-    }
-    let object = Object::new(from, from.prefix.clone());
-    if prefix == from.prefix {
-        return Err(Fatal::new(object, "a prefix needs --recursive"));
-    }
-    let path = if to.is_dir() || to.to_string_lossy().ends_with('/') {
-        files::inside(to, from.prefix.rsplit('/').next().unwrap_or_default())?
-    } else {
-        to.to_owned()
-    };
-    Ok(vec![Pair {
-        path,
-        object,
-        size: 0,
-    }])
-}
-
-fn as_folder(Location { prefix, .. }: &Location) -> String {
-    if prefix.is_empty() || prefix.ends_with('/') {
-        prefix.clone()
-    } else {
-        format!("{prefix}/")
+        if self.args.filter.0.only_includes() {
+            console::notice(
+                "cairn: everything is included anyway. To copy only some names, put --exclude '*' before --include",
+            );
+        }
+        let line = SignedLine::new(&self.args.access)?;
+        let output = TerminalOutput::new(self.args, self.lists_changes);
+        let store = RemoteStore::new(
+            &line,
+            &output,
+            store_options(&self.args.access, &line, self.version_id.clone()),
+        );
+        let run = TransferRun::new(&store, wanted, self.args.dry_run);
+        let copied = match (self.from, self.to, &self.folder) {
+            (Place::Local(from), Place::Stored(to), None) => run.upload_file(from, to),
+            (Place::Local(from), Place::Stored(to), Some(options)) => {
+                run.upload_folder(from, to, options)
+            }
+            (Place::Stream, Place::Stored(to), None) => run.upload_stream(std::io::stdin(), to),
+            (Place::Stored(from), Place::Local(to), None) => run.download_file(from, to),
+            (Place::Stored(from), Place::Local(to), Some(options)) => {
+                run.download_folder(from, to, options)
+            }
+            (Place::Stored(from), Place::Stream, None) => {
+                run.download_stream(from, console::output())
+            }
+            (Place::Stream, _, Some(_)) | (_, Place::Stream, Some(_)) => {
+                return Err(refuse("- stands for one content, and not for a folder"));
+            }
+            _ => {
+                return Err(refuse(
+                    "exactly one side must begin with s3://. `cairn admin job submit copy` copies inside of the store",
+                ));
+            }
+        };
+        output.clear_status();
+        copied.map_err(|error| fatal(&error))?;
+        if !self.args.quiet && !matches!(self.to, Place::Stream) {
+            output.result(&run.summary());
+        }
+        match run.failures() {
+            0 => Ok(()),
+            1 => Err(refuse("1 failure, which is named above")),
+            failures => Err(refuse(&format!(
+                "{failures} failures, which are named above"
+            ))),
+        }
     }
 }

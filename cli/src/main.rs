@@ -74,6 +74,8 @@ fn main() -> ExitCode {
         Command::Admin(arguments) => admin::run(arguments),
         Command::Site(arguments) => admin::sites::run(arguments),
         Command::Cp(arguments) => cp::run(&arguments),
+        Command::Sync(arguments) => cp::sync(&arguments),
+        Command::Ls(arguments) => cp::list(&arguments),
         Command::Receipt(arguments) => admin::receipt::run(&arguments),
         Command::Verify(arguments) => verify::run(&arguments),
         Command::Witness(arguments) => {

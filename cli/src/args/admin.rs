@@ -25,10 +25,10 @@ pub(crate) struct AdminArgs<C: Subcommand = AdminCommand> {
 #[derive(Debug, Parser)]
 pub(crate) struct ConnectArgs {
     /// Address of the store. By default the address in --dir, or http://127.0.0.1:9000
-    #[arg(long, global = true, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
+    #[arg(long, alias = "endpoint-url", global = true, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
     pub(crate) endpoint: Option<String>,
     /// Trusted certificates for https (PEM). By default the self-signed one in --dir, or those that the system trusts
-    #[arg(long, global = true, value_name = "FILE", env = "CAIRN_CACERT", value_parser = setting::path())]
+    #[arg(long, alias = "ca-bundle", global = true, value_name = "FILE", env = "CAIRN_CACERT", value_parser = setting::path())]
     pub(crate) cacert: Option<PathBuf>,
     /// Data directory of the server, which has its address and the root credentials. By default the credentials come
     /// from `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY` (or `_FILE`), or from `AWS_ACCESS_KEY_ID` and

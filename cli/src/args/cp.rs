@@ -1,20 +1,21 @@
-//! Arguments of `cairn cp`.
+//! Arguments of `cairn cp`, `cairn sync` and `cairn ls`.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use clap::Parser;
+use cairn_transfer::{HeaderList, NameFilter, NameRule, ObjectName};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, Parser};
+use ureq::http::HeaderName;
 
 use super::setting::{self, Setting};
-use super::{ConnectArgs, Location, parse};
+use super::{ConnectArgs, parse};
 
 #[derive(Debug, Parser)]
 pub(crate) struct CpArgs {
-    #[command(flatten)]
-    pub(crate) store: ConnectArgs,
-    /// A file, or an object such as s3://models/large.bin
+    /// A file, an object such as s3://models/large.bin, or - for standard input
     #[arg(value_parser = place)]
     pub(crate) from: Place,
-    /// An object or a file. A folder, or a key that ends with a slash, gets the name of the source
+    /// An object, a file, or - for standard output. A folder, or a key that ends with a slash, gets the name of the source
     #[arg(value_parser = place)]
     pub(crate) to: Place,
     /// Copy everything in a folder, or below a prefix
@@ -23,32 +24,276 @@ pub(crate) struct CpArgs {
     /// Download this version
     #[arg(long, value_name = "ID", conflicts_with_all = ["recursive", "as_of"], value_parser = setting::word())]
     pub(crate) version_id: Option<String>,
-    /// Download what the bucket had at this time, for example 2026-03-01T12:00:00Z
+    #[command(flatten)]
+    pub(crate) transfer: TransferArgs,
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct SyncArgs {
+    /// A folder, or a prefix such as s3://photos/2026
+    #[arg(value_parser = place)]
+    pub(crate) from: Place,
+    /// A prefix or a folder
+    #[arg(value_parser = place)]
+    pub(crate) to: Place,
+    /// Delete what the source lacks, unless it is excluded or something has failed
+    #[arg(long)]
+    pub(crate) delete: bool,
+    /// Also read the files that have not been written to since the last run
+    #[arg(long)]
+    pub(crate) checksum: bool,
+    #[command(flatten)]
+    pub(crate) transfer: TransferArgs,
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct LsArgs {
+    /// A bucket or a prefix such as s3://photos/2026/. Without one, the buckets are listed
+    #[arg(value_parser = listed_prefix, default_value = "s3://", hide_default_value = true)]
+    pub(crate) prefix: ObjectName,
+    /// List all objects with the prefix, instead of folders
+    #[arg(long, short)]
+    pub(crate) recursive: bool,
+    /// Print a JSON object in each line, with the ETag and the storage class
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) access: AccessArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct AccessArgs {
+    /// Read what the bucket had at this time, for example 2026-03-01T12:00:00Z
     #[arg(long, value_name = "TIME", value_parser = setting::word())]
     pub(crate) as_of: Option<String>,
-    /// Content type of the uploaded objects, which are then written even if their content is the same
-    #[arg(long, value_name = "TYPE")]
-    pub(crate) content_type: Option<String>,
+    #[command(flatten)]
+    pub(crate) store: ConnectArgs,
+    /// Profile of aws-cli with the keys, the address and the certificates. By default `AWS_PROFILE`, or `default`
+    #[arg(long, value_name = "NAME")]
+    pub(crate) profile: Option<String>,
     /// Repeat a request whose connection is silent for this time
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = Setting(parse::seconds))]
     pub(crate) timeout: u64,
+    /// Repeat a failed request for this time
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = Setting(parse::seconds))]
+    pub(crate) retry_for: u64,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TransferArgs {
+    #[command(flatten)]
+    pub(crate) filter: FilterArgs,
+    /// Print the changes without making them
+    #[arg(long, alias = "dryrun")]
+    pub(crate) dry_run: bool,
+    /// Print only warnings and failures
+    #[arg(long, short, alias = "only-show-errors")]
+    pub(crate) quiet: bool,
+    /// Show the progress also if standard error is no terminal
+    #[arg(long, conflicts_with_all = ["quiet", "no_progress"])]
+    pub(crate) progress: bool,
+    /// Show no progress
+    #[arg(long)]
+    pub(crate) no_progress: bool,
+    /// Leave out the symbolic links in an uploaded folder
+    #[arg(long)]
+    pub(crate) no_follow_symlinks: bool,
+    /// Content type of the objects. By default it is guessed from the name
+    #[arg(long, value_name = "TYPE", value_parser = header_value)]
+    content_type: Option<String>,
+    /// Cache-Control of the objects
+    #[arg(long, value_name = "TEXT", value_parser = header_value)]
+    cache_control: Option<String>,
+    /// Content-Disposition of the objects
+    #[arg(long, value_name = "TEXT", value_parser = header_value)]
+    content_disposition: Option<String>,
+    /// Content-Encoding of the objects
+    #[arg(long, value_name = "TEXT", value_parser = header_value)]
+    content_encoding: Option<String>,
+    /// Metadata of the objects: NAME=VALUE,NAME=VALUE or a JSON object. It may be given several times
+    #[arg(long, value_name = "PAIRS", value_parser = metadata)]
+    metadata: Vec<HeaderList>,
+    /// Storage class of the objects
+    #[arg(long, value_name = "CLASS", value_parser = header_value)]
+    storage_class: Option<String>,
+    /// Encrypt the objects. By default an object keeps its encryption, and a new one gets that of its bucket
+    #[arg(long, value_name = "KIND", num_args = 0..=1, default_missing_value = "AES256", value_parser = ["AES256", "aws:kms"])]
+    sse: Option<String>,
+    /// Encrypt the objects with this KMS key
+    #[arg(long, value_name = "ID", value_parser = header_value)]
+    sse_kms_key_id: Option<String>,
+    /// Write or read the objects with the key in this file (SSE-C): 32 bytes, or their base64
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["sse", "sse_kms_key_id"])]
+    pub(crate) sse_c_key: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) access: AccessArgs,
+}
+
+impl TransferArgs {
+    /// Returns the headers that the options ask for, or why they cannot be honoured.
+    pub(crate) fn headers(&self, is_upload: bool) -> Result<HeaderList, String> {
+        let of_key = self.sse_kms_key_id.as_ref().map(|_| "aws:kms".to_owned());
+        let sse = self.sse.clone().or(of_key.clone());
+        if of_key.is_some() && sse != of_key {
+            return Err("--sse-kms-key-id needs --sse aws:kms".to_owned());
+        }
+        let mut headers = HeaderList::new();
+        let mut add = |option: &str, name: &str, value: Option<&String>| match value {
+            Some(_) if !is_upload => Err(format!("--{option} is for uploads")),
+            Some(value) if headers.insert(name.to_owned(), value.clone()).is_some() => {
+                Err(format!("--{option} sets {name} twice"))
+            }
+            _ => Ok(()),
+        };
+        for (name, value) in [
+            ("content-type", &self.content_type),
+            ("cache-control", &self.cache_control),
+            ("content-disposition", &self.content_disposition),
+            ("content-encoding", &self.content_encoding),
+        ] {
+            add(name, name, value.as_ref())?;
+        }
+        add(
+            "storage-class",
+            "x-amz-storage-class",
+            self.storage_class.as_ref(),
+        )?;
+        add(
+            "sse-kms-key-id",
+            "x-amz-server-side-encryption-aws-kms-key-id",
+            self.sse_kms_key_id.as_ref(),
+        )?;
+        add("sse", "x-amz-server-side-encryption", sse.as_ref())?;
+        for (name, value) in self.metadata.iter().flatten() {
+            add("metadata", name, Some(value))?;
+        }
+        Ok(headers)
+    }
+}
+
+/// `--exclude` and `--include`. Derived arguments would lose the order between the two.
+#[derive(Debug)]
+pub(crate) struct FilterArgs(pub(crate) NameFilter);
+
+impl Args for FilterArgs {
+    fn augment_args(command: Command) -> Command {
+        let option = |name: &'static str| {
+            Arg::new(name)
+                .long(name)
+                .value_name("PATTERN")
+                .action(ArgAction::Append)
+                .value_parser(move |text: &str| NameRule::new(text, name == "include"))
+        };
+        command
+            .arg(
+                option("exclude").help(
+                    "Leave out the names in a folder that match, such as '*.tmp' or 'logs/*'",
+                ),
+            )
+            .arg(option("include").help("Take names that an earlier --exclude has left out"))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for FilterArgs {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let mut rules = BTreeMap::new();
+        for name in ["exclude", "include"] {
+            let given = matches.get_many::<NameRule>(name).into_iter().flatten();
+            rules.extend(
+                matches
+                    .indices_of(name)
+                    .into_iter()
+                    .flatten()
+                    .zip(given.cloned()),
+            );
+        }
+        Ok(Self(NameFilter(rules.into_values().collect())))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
 }
 
 /// One side of a transfer.
 #[derive(Clone, Debug)]
 pub(crate) enum Place {
     Local(PathBuf),
-    Stored(Location),
+    Stored(ObjectName),
+    /// Standard input or standard output.
+    Stream,
+}
+
+fn after_scheme(text: &str) -> Option<&str> {
+    let (scheme, rest) = text.split_at_checked("s3://".len())?;
+    scheme.eq_ignore_ascii_case("s3://").then_some(rest)
+}
+
+fn object_name(text: &str) -> Result<ObjectName, String> {
+    parse::location(text).map(|location| ObjectName {
+        bucket: location.bucket,
+        key: location.prefix,
+    })
 }
 
 fn place(text: &str) -> Result<Place, String> {
-    match text.split_at_checked("s3://".len()) {
-        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("s3://") => {
-            parse::location(rest).map(Place::Stored)
-        }
-        _ if text.is_empty() => {
+    match after_scheme(text) {
+        Some(rest) => object_name(rest).map(Place::Stored),
+        None if text.is_empty() => {
             Err("a path, or an object such as s3://models/large.bin".to_owned())
         }
-        _ => Ok(Place::Local(text.into())),
+        None if text == "-" => Ok(Place::Stream),
+        None => Ok(Place::Local(text.into())),
     }
+}
+
+/// Parses what is listed. A name without a bucket stands for all buckets.
+fn listed_prefix(text: &str) -> Result<ObjectName, String> {
+    match after_scheme(text) {
+        Some("") => Ok(ObjectName {
+            bucket: String::new(),
+            key: String::new(),
+        }),
+        rest => object_name(rest.unwrap_or(text)),
+    }
+}
+
+fn header_value(text: &str) -> Result<String, String> {
+    if text.trim().is_empty() || text.trim().contains(char::is_control) {
+        return Err("a text that is not empty and has no control characters".to_owned());
+    }
+    Ok(text.trim().to_owned())
+}
+
+fn metadata(text: &str) -> Result<HeaderList, String> {
+    const FORMS: &str = r#"NAME=VALUE,NAME=VALUE, or for values with commas {"NAME":"VALUE"}"#;
+    let pairs: Option<Vec<_>> = if text.trim_start().starts_with('{') {
+        serde_json::from_str::<HeaderList>(text)
+            .ok()
+            .map(Vec::from_iter)
+    } else {
+        text.split(',').map(|pair| parse::pair(pair).ok()).collect()
+    };
+    let mut headers = HeaderList::new();
+    for (name, value) in pairs.filter(|pairs| !pairs.is_empty()).ok_or(FORMS)? {
+        let name = HeaderName::try_from(name.trim())
+            .map_err(|_| format!("{name:?} cannot be the name of a header"))?;
+        let value = if value.is_empty() {
+            value
+        } else {
+            header_value(&value)?
+        };
+        if headers
+            .insert(format!("x-amz-meta-{name}"), value)
+            .is_some()
+        {
+            return Err(format!("{name} is given twice"));
+        }
+    }
+    Ok(headers)
 }

@@ -85,7 +85,9 @@ impl TestSelection {
             .map(|file| &file.path);
         let mut selection = Self {
             compat_suite: is_changed("compat-suite"),
-            libraries: is_changed("clients") || is_changed("cli/src/cp"),
+            libraries: ["clients", "cli/src/cp", "cli/src/cp.rs", "cli/transfer"]
+                .into_iter()
+                .any(is_changed),
             ..Self::default()
         };
         let mut crates = BTreeSet::new();
