@@ -1,0 +1,331 @@
+"""What only `cairn cp`, `cairn sync` and `cairn ls` do."""
+
+import base64
+import json
+import os
+import subprocess
+import time
+import zlib
+from datetime import timedelta
+
+import boto3
+import pytest
+from programs import MIB, cairn, noise
+
+KMS = {"ServerSideEncryption": "aws:kms"}
+NO_SETTINGS = dict.fromkeys(
+    ["CAIRN_ENDPOINT", "CAIRN_ROOT_ACCESS_KEY", "CAIRN_ROOT_SECRET_KEY", "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"]
+)
+
+
+@pytest.fixture
+def command(proxy, tmp_path):
+    """Runs the program in `tmp_path`, and checks its exit code. The proxy then has the requests of this run."""
+
+    def run(*arguments, code=0, stdin=b"", **variables):
+        usual = {"CAIRN_ENDPOINT": proxy.endpoint, "HOME": tmp_path, "XDG_CACHE_HOME": None}
+        usual |= {"AWS_CONFIG_FILE": None, "AWS_SHARED_CREDENTIALS_FILE": None}
+        environment = {name: value for name, value in (os.environ | usual | variables).items() if value is not None}
+        proxy.requests.clear()
+        proxy.take_bytes()
+        line = [os.environ["CAIRN_BIN"], *arguments]
+        done = subprocess.run(line, env=environment, cwd=tmp_path, input=stdin, capture_output=True, timeout=300)
+        done.stderr = done.stderr.decode()
+        assert done.returncode == code, done.stderr
+        return done
+
+    return run
+
+
+@pytest.fixture
+def url(bucket):
+    return f"s3://{bucket}/"
+
+
+@pytest.fixture
+def keys(s3, bucket):
+    return lambda: {one["Key"] for one in s3.list_objects_v2(Bucket=bucket).get("Contents", [])}
+
+
+def write(folder, files):
+    for name, content in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(content)
+        os.utime(folder / name, (1e9, 1e9))
+
+
+def read(folder):
+    return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def only_reads(proxy):
+    return all(request.startswith(("GET", "HEAD")) for request in proxy.requests)
+
+
+def policy(**statement):
+    return json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", **statement}]})
+
+
+@pytest.fixture(scope="module")
+def iam():
+    return boto3.client("iam", endpoint_url=os.environ["CAIRN_ENDPOINT"])
+
+
+def user(iam, name, action):
+    iam.create_user(UserName=name)
+    iam.put_user_policy(UserName=name, PolicyName="p", PolicyDocument=policy(Action=action, Resource="*"))
+    key = iam.create_access_key(UserName=name)["AccessKey"]
+    return {"CAIRN_ROOT_ACCESS_KEY": key["AccessKeyId"], "CAIRN_ROOT_SECRET_KEY": key["SecretAccessKey"]}
+
+
+@pytest.mark.parametrize("encryption", [{}, KMS])
+def test_an_equal_file_is_not_written_again(command, proxy, s3, iam, bucket, url, tmp_path, encryption):
+    files = {"empty": b"", "small": b"x", "one": noise(bucket, MIB), "parts": noise(bucket, 9 * MIB)}
+    write(tmp_path, files)
+    without_chunks = user(iam, bucket, "s3:*")
+    for name in files:
+        s3.upload_file(tmp_path / name, bucket, name, encryption)
+        for caller in [{}, without_chunks]:
+            command("cp", name, url, **caller)
+            assert only_reads(proxy)
+    write(tmp_path, {"one": bytes(MIB)})
+    assert ("encrypted" if encryption else "cairn:UseChunks") in command("cp", "one", url, **without_chunks).stderr
+
+
+def test_an_equal_crc32_does_not_hide_a_change(command, s3, bucket, url, stored, tmp_path):
+    old, new = (text + zlib.crc32(text).to_bytes(4, "little") for text in [b"old", b"new"])
+    s3.put_object(Bucket=bucket, Key="a", Body=old, ChecksumAlgorithm="CRC32", **KMS)
+    write(tmp_path, {"a": new})
+    command("cp", "a", url)
+    assert stored("a") == new
+
+
+def test_an_option_changes_only_what_it_names_and_encryption_stays(command, proxy, s3, bucket, url, tmp_path):
+    cairn("admin", "kms-key", "create", bucket)
+    name = {"Bucket": bucket, "Key": "a"}
+    s3.put_object(**name, Body=b"a", ContentType="a/b", Metadata={"k": "v"}, Tagging="t=1", SSEKMSKeyId=bucket, **KMS)
+    write(tmp_path, {"a": b"a"})
+    command("cp", "a", url, "--content-type=a/b", "--metadata=K=v", "--sse-kms-key-id", bucket)
+    assert only_reads(proxy)
+    command("cp", "a", url, "--storage-class=STANDARD_IA")
+    found = s3.get_object(**name)
+    kept = [found[field] for field in ["StorageClass", "ContentType", "Metadata", "TagCount"]]
+    assert kept == ["STANDARD_IA", "a/b", {"k": "v"}, 1]
+    write(tmp_path, {"a": bytes(9 * MIB)})
+    assert "content-type, x-amz-meta-k, x-amz-storage-class, tags" in command("cp", "a", url).stderr
+    assert s3.head_object(**name)["SSEKMSKeyId"].endswith(bucket)
+
+
+@pytest.mark.parametrize("option", ["--no-progress", "--storage-class=ONEZONE_IA", "--sse"])
+def test_attributes_and_times_arrive_on_every_route(command, proxy, s3, bucket, url, tmp_path, option):
+    write(tmp_path / "up", files := {"a.PNG": b"a", "b.png": bytes(MIB), "c.png": bytes(9 * MIB)})
+    for _ in range(2):
+        command("sync", "up", url, '--metadata={"k":"1,2","name":"é"}', option)
+    assert only_reads(proxy)
+    command("sync", url, "down")
+    assert read(tmp_path / "down") == files
+    for name in files:
+        head = s3.head_object(Bucket=bucket, Key=name)
+        assert head["ContentType"] == "image/png" and head["Metadata"]["k"] == "1,2"
+        assert ("ServerSideEncryption" in head) == ("sse" in option) and ("StorageClass" in head) == ("class" in option)
+        assert (tmp_path / "down" / name).stat().st_mtime == 1e9
+
+
+def test_the_blocks_of_an_s3_client_are_kept_and_fit_the_receipt(command, proxy, s3, bucket, url, stored, tmp_path):
+    s3.create_bucket(Bucket=f"{bucket}-log")
+    said = cairn("admin", "receipts", "enable", bucket, "--to", f"{bucket}-log", "--every=1s")
+    key = next(word for word in said.split() if word.count("+") >= 2)
+    write(tmp_path / "up", {"a": (content := noise(bucket, 20 * MIB))})
+    s3.upload_file(tmp_path / "up/a", bucket, "a")
+    for option in ["--quiet", "--storage-class=STANDARD_IA"]:
+        write(tmp_path / "up", {"a": (changed := option.encode() + content[len(option) :])})
+        command("cp", "up/a", url, option)
+        assert proxy.take_bytes() < 8.1 * MIB and stored("a") == changed
+        (tmp_path / "receipt").write_text(cairn("receipt", "get", bucket, "a") + "\n")
+        command("verify", "receipt", "--key", key, "up/a")
+    write(tmp_path / "up", {"a": content[1:MIB]})
+    assert "travels whole this time" in command("cp", "up/a", url).stderr
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True])
+def test_a_small_file_needs_one_request_and_then_none(command, proxy, url, stored, tmp_path, is_encrypted):
+    write(tmp_path / "up", {f"{n % 3}/{n}": bytes([n]) for n in range(40)})
+    for sides, options in [(["up", url], ["--sse=aws:kms"] * is_encrypted), ([url, "down"], [])]:
+        command("sync", *sides, *options)
+        assert len(proxy.requests) == 41
+        assert command("sync", *sides).stdout == b"40 files, 40 bytes, 0 transferred\n"
+        assert len(proxy.requests) == 1
+    # Neither the length nor the time shows this change.
+    write(tmp_path / "up", {"0/0": b"x"})
+    command("sync", "up", url)
+    command("sync", url, "down")
+    assert stored("0/0") == read(tmp_path / "down")["0/0"] == b"x"
+
+
+def test_sync_deletes_only_what_is_included_and_gone(command, proxy, s3, bucket, url, keys, tmp_path):
+    for key in ["p/a ", "p/a\r", "p/<&", "p/old.tmp", "p/gone/", "p/d/", "p2"]:
+        s3.put_object(Bucket=bucket, Key=key)
+    write(tmp_path / "up", {"a": b"a", "d/b": b"b", "x.tmp": b"", "keep.tmp": b""})
+    options = ["--delete", "--exclude=*.tmp", "--include=keep*"]
+    planned = command("sync", "up", f"{url}p", *options, "--dry-run").stdout
+    assert only_reads(proxy) and planned.count(b"upload: ") == 3 and planned.count(b"delete: ") == 4
+    command("sync", "up", f"{url}p", *options)
+    assert keys() == {"p/a", "p/d/", "p/d/b", "p/keep.tmp", "p/old.tmp", "p2"}
+    write(tmp_path / "down", {"a/in": b"", "d": b"", "e/f": b"", "own.tmp": b""})
+    (tmp_path / "down/link").symlink_to("../up")
+    before = read(tmp_path)
+    command("sync", f"{url}p", "down", *options, "--dry-run")
+    assert "nothing is deleted" in command("sync", f"{url}typo", "down", "--delete", code=1).stderr
+    assert read(tmp_path) == before
+    command("sync", f"{url}p", "down", *options)
+    assert sorted(os.listdir(tmp_path / "down")) == ["a", "d", "keep.tmp", "own.tmp"]
+    assert len(read(tmp_path / "up")) == 4
+
+
+@pytest.mark.parametrize("fault", ["later page", "no token", "other document", "cut"])
+def test_an_incomplete_listing_deletes_nothing(command, proxy, s3, bucket, url, keys, tmp_path, fault):
+    def damage(exchange):
+        token = b"<NextContinuationToken>t</NextContinuationToken>" * (fault == "later page")
+        if "continuation-token" in exchange.path:
+            exchange.reply(503, b"")
+        elif "list-type" in exchange.path:
+            truncated = exchange.answer.replace(b"false</IsTruncated>", b"true</IsTruncated>" + token)
+            cut = exchange.answer.removesuffix(b"</ListBucketResult>")
+            exchange.reply(200, {"other document": b"<html/>", "cut": cut}.get(fault, truncated))
+
+    s3.put_object(Bucket=bucket, Key="remote")
+    write(tmp_path, {"up/a": b"", "down/local": b""})
+    proxy.after = damage
+    for sides in [["up", url], [url, "down"]]:
+        command("sync", *sides, "--delete", "--retry-for=0", code=1)
+    assert "remote" in keys() and "local" in read(tmp_path / "down")
+
+
+def test_what_cannot_travel_is_named_and_the_rest_goes_on(command, s3, bucket, url, keys, tmp_path):
+    for key in ["x//y", "broken/a", "both", "both/a"]:
+        s3.put_object(Bucket=bucket, Key=key)
+    write(tmp_path, {"up/a": b"", "up/latin\udce9": b"", "disk/b": b""})
+    (tmp_path / "up/linked").symlink_to("../disk")
+    (tmp_path / "up/broken").symlink_to("nowhere")
+    os.mkfifo(tmp_path / "up/fifo")
+    said = command("sync", "up", url, "--delete", code=1).stderr
+    assert all(name in said for name in ["up/latin", "up/broken", "up/fifo", "3 failures"])
+    command("sync", "up", url, "--delete", "--no-follow-symlinks", "--exclude=*", "--include=li*", "--include=br*")
+    said = command("cp", "-r", url, "down", code=1).stderr
+    assert "x//y" in said and "both:" in said
+    assert read(tmp_path / "down").keys() == {"a", "linked/b", "broken/a", "both/a"}
+    assert "no object has this prefix" in command("cp", "-r", f"{url}typo", "down").stderr
+
+
+def test_an_error_is_not_taken_for_an_absent_object(command, proxy, iam, bucket, url, keys, tmp_path):
+    write(tmp_path, {"up/a": b""})
+    for status in [400, 403, 500]:
+        proxy.before = lambda exchange, status=status: exchange.command == "HEAD" and exchange.reply(status, b"")
+        command("cp", "up/a", url, "--retry-for=0", code=1)
+        assert only_reads(proxy)
+    proxy.before = lambda _: None
+    assert "you may not read it" in command("cp", "-r", "up", url, **user(iam, bucket, "s3:PutObject")).stderr
+    assert keys() == {"a"}
+
+
+def test_an_object_that_appears_after_the_listing_stays_encrypted(command, proxy, s3, bucket, url, tmp_path):
+    write(tmp_path, {"up/a": b"new"})
+    proxy.after = lambda exchange: "list-type" in exchange.path and s3.put_object(Bucket=bucket, Key="a", **KMS)
+    command("sync", "up", url)
+    assert (KMS | {"ContentLength": 3}).items() <= s3.head_object(Bucket=bucket, Key="a").items()
+
+
+def test_a_file_that_hides_its_length_is_not_stored_empty(command, url, keys):
+    assert "standard input" in command("cp", "/proc/version", url, code=1).stderr and not keys()
+
+
+def test_a_growing_log_is_stored_as_it_was(command, proxy, bucket, url, stored, tmp_path):
+    write(tmp_path, {"log": (content := noise(bucket, MIB))})
+    with open(tmp_path / "log", "ab", buffering=0) as log:
+        proxy.after = lambda _: log.write(b"line\n")
+        assert "growing" in command("cp", "log", url).stderr
+    assert stored("log") == content
+
+
+@pytest.mark.parametrize("options", [[], ["--sse"]])
+def test_standard_input_and_output_carry_only_the_content(command, s3, bucket, url, options):
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    large = noise(bucket, 9 * MIB)
+    for content in [b"", b"", large, large, large[:9]]:
+        command("cp", "-", f"{url}a", *options, stdin=content)
+        assert command("cp", f"{url}a", "-").stdout == content
+    assert len(s3.list_object_versions(Bucket=bucket)["Versions"]) == 3
+    assert "Uploads" not in s3.list_multipart_uploads(Bucket=bucket)
+
+
+def test_an_option_without_effect_is_refused(command, proxy, url):
+    for option in ["--sse", "--metadata=a=b", "--storage-class=GLACIER", "--exclude=a", "--no-follow-symlinks"]:
+        assert option.split("=")[0] in command("cp", f"{url}a", "a", option, code=1).stderr
+        assert proxy.requests == []
+
+
+def test_ls_shows_buckets_folders_and_objects(command, s3, bucket, url):
+    def names(*arguments):
+        return [line.split("\t")[-1] for line in command("ls", *arguments).stdout.decode().splitlines()]
+
+    assert bucket in names() and names(url) == []
+    for key in ["a\n", "d +/b"]:
+        s3.put_object(Bucket=bucket, Key=key)
+    assert names(url) == ["d +/", "a\\n"] and names("-r", f"{bucket}/d") == ["d +/b"]
+    assert json.loads(command("ls", "--json", f"{url}a").stdout)["key"] == "a\n"
+    command("ls", f"{url}typo", code=1)
+
+
+def test_retry_after_and_the_limit_of_attempts_are_obeyed(command, proxy, url):
+    times = []
+
+    def refuse_once(exchange):
+        times.append(time.monotonic())
+        if len(times) == 1:
+            exchange.reply(429, b"", [("Retry-After", "1")])
+
+    proxy.before = refuse_once
+    command("ls", url)
+    assert times[1] - times[0] >= 1
+    proxy.before = lambda exchange: exchange.reply(503, b"")
+    command("ls", url, code=1, AWS_MAX_ATTEMPTS="2")
+    assert len(proxy.requests) == 2
+
+
+def test_settings_are_found_where_aws_cli_finds_them(command, proxy, iam, bucket, url, tmp_path):
+    access, secret = user(iam, bucket, "sts:AssumeRole").values()
+    trust = policy(Action="sts:AssumeRole", Principal={"AWS": iam.get_user(UserName=bucket)["User"]["Arn"]})
+    role = iam.create_role(RoleName=bucket, AssumeRolePolicyDocument=trust)["Role"]
+    iam.put_role_policy(RoleName=bucket, PolicyName="p", PolicyDocument=policy(Action="s3:*", Resource="*"))
+    issued = {"AccessKeyId": os.environ["CAIRN_ACCESS_KEY"], "SecretAccessKey": os.environ["CAIRN_SECRET_KEY"]}
+    issued["Expiration"] = (role["CreateDate"] + timedelta(hours=1)).isoformat()
+    config = f"""\ufeff; a comment
+        [default]
+        endpoint_url = {proxy.endpoint}  # another one
+        [profile "a role"]
+        role_arn={role["Arn"]}
+        source_profile = default
+        services = own
+        [services own]
+        s3 =
+          endpoint_url = {proxy.endpoint}
+        [profile process]
+        credential_process = echo '{json.dumps(issued)}'
+    """.replace("\n", "\r\n")
+    credentials = f"[default]\nAWS_ACCESS_KEY_ID = {access}\naws_secret_access_key = {secret}"
+    write(tmp_path / ".aws", {"config": config.encode(), "credentials": credentials.encode()})
+    assert "AccessDenied" in command("ls", url, code=1, **NO_SETTINGS).stderr
+    command("ls", url, **NO_SETTINGS, AWS_PROFILE="a role")
+    command("ls", url, **NO_SETTINGS, AWS_PROFILE="process", AWS_ENDPOINT_URL=proxy.endpoint)
+    command("ls", url, AWS_PROFILE="default")
+    assert "AccessDenied" in command("ls", url, "--profile=default", code=1).stderr
+    assert "profile typo" in command("ls", url, AWS_PROFILE="typo", code=1).stderr
+
+
+def test_plain_http_goes_through_its_proxy_without_a_tunnel(command, proxy, bucket, url, stored):
+    seen = set()
+    proxy.before = lambda exchange: seen.add(exchange.headers["proxy-authorization"])
+    variables = {"CAIRN_ENDPOINT": "http://store.invalid", "http_proxy": proxy.endpoint.replace("//", "//a:b@")}
+    command("cp", "-", f"{url}a", stdin=(content := noise(bucket, MIB)), no_proxy="other", **variables)
+    assert stored("a") == content and seen == {"Basic " + base64.b64encode(b"a:b").decode()}
+    assert all(" http://store.invalid/" in request for request in proxy.requests)
