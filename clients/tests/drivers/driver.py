@@ -16,7 +16,9 @@ def call(order):
         client = client.as_of(order["as_of"])
     seen = [cairnstore.Progress()]
     if order["do"] == "upload":
-        total = client.upload(order["path"], order["url"], content_type=order.get("type"), progress=seen.append)
+        options = {name: order.get(name) for name in ["metadata", "storage_class", "encryption", "kms_key_id"]}
+        options["content_type"] = order.get("type")
+        total = client.upload(order["path"], order["url"], **options, progress=seen.append)
     elif order["do"] == "download":
         total = client.download(order["url"], order["path"], version_id=order.get("version"), progress=seen.append)
     elif order["do"] == "changes":

@@ -2,9 +2,9 @@
 
 from ._changes import Changes
 from ._client import Client
-from ._errors import CairnError
+from ._errors import CairnError, TransferError
 from ._jobs import Jobs
 from ._progress import Progress
 from ._receipts import verify
 
-__all__ = ["CairnError", "Changes", "Client", "Jobs", "Progress", "verify"]
+__all__ = ["CairnError", "Changes", "Client", "Jobs", "Progress", "TransferError", "verify"]

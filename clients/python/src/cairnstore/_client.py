@@ -3,57 +3,45 @@
 import copy
 import os
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-import boto3
-
-from . import _files
+from . import _files, _settings
+from ._attributes import ENCRYPTION, KMS_KEY, STORAGE_CLASS, Attributes
+from ._batch import FileTask, run_all
 from ._changes import Changes
 from ._download import Download
-from ._errors import CairnError
+from ._errors import CairnError, TransferError
 from ._jobs import Jobs
 from ._objects import Object
 from ._progress import Counter, Progress
 from ._store import Store
 from ._upload import Upload
-from ._workers import each
-from .cutting import CHUNK_MAX
-
-_Pair = tuple[Path, Object, int]
-
-
-def _copy_all(pairs: list[_Pair], step: Callable[[_Pair], None]) -> None:
-    # A large file keeps all workers busy by itself.
-    each([pair for pair in pairs if pair[2] <= CHUNK_MAX], step)
-    for pair in pairs:
-        if pair[2] > CHUNK_MAX:
-            step(pair)
 
 
 class Client:
-    """A connection to a store. Threads can share it.
+    """A connection to a store. Threads can share it, and it can be pickled with the keys that it has then.
 
     The credentials are those of a boto3 `session`, by default of a new one. The endpoint is by default that of
-    `CAIRN_ENDPOINT`, or that of S3 in the settings of boto3. A request is repeated if its connection is silent for
-    `timeout` seconds. `ca_bundle` names a file with trusted certificates.
+    `CAIRN_ENDPOINT`, or that of S3 in the settings of boto3. A request is repeated if the store is unavailable or its
+    connection is silent for `timeout` seconds: for a minute, or until it was sent `max_attempts` times. `ca_bundle`
+    names a file with trusted certificates.
     """
 
     def __init__(
-        self, endpoint: str | None = None, *, session: Any = None, timeout: float = 30, ca_bundle: str | None = None
+        self,
+        endpoint: str | None = None,
+        *,
+        session: Any = None,
+        timeout: float = 30,
+        ca_bundle: str | None = None,
+        max_attempts: int | None = None,
     ) -> None:
-        session = session or boto3.Session()
-        credentials = session.get_credentials()
-        if credentials is None:
-            raise CairnError("NoCredentials", "boto3 finds none: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
-        endpoint = endpoint or os.environ.get("CAIRN_ENDPOINT") or session.client("s3").meta.endpoint_url
-        if endpoint.endswith(".amazonaws.com") or not endpoint.strip().startswith(("http://", "https://")):
-            raise CairnError("NoEndpoint", "pass a URL such as http://127.0.0.1:9000, or set CAIRN_ENDPOINT")
-        ca_bundle = ca_bundle or os.environ.get("CAIRN_CACERT") or os.environ.get("AWS_CA_BUNDLE")
-        self._store = Store(endpoint.strip().rstrip("/"), credentials, timeout, ca_bundle)
+        self._store = Store(_settings.find(endpoint, session, timeout, ca_bundle, max_attempts))
         self.jobs = Jobs(self._store)
 
     def as_of(self, when: datetime | str) -> "Client":
@@ -69,22 +57,38 @@ class Client:
         url: str,
         *,
         content_type: str | None = None,
+        metadata: Mapping[str, str] | None = None,
+        storage_class: str | None = None,
+        encryption: str | None = None,
+        kms_key_id: str | None = None,
         progress: Callable[[Progress], object] | None = None,
+        notice: Callable[[str], object] | None = None,
     ) -> Progress:
-        """Upload a file, or everything in a folder. A URL that ends with a slash gets the name of the file."""
-        source, target, counter = Path(path), Object.at(self._store, url), Counter(progress)
-        if source.is_dir():
-            keys = {source / name: target.folder + name for name in _files.below(source)}
-        elif source.exists() and not source.is_file():
-            raise CairnError("InvalidArgument", f"{source}: it is neither a file nor a folder")
-        else:
-            keys = {source: target.key + source.name if target.key == target.folder else target.key}
+        """Upload a file, or everything in a folder. A URL that ends with a slash gets the name of the file.
 
-        def step(pair: _Pair) -> None:
-            with pair[0].open("rb") as file:
-                Upload(file, pair[1], content_type, counter).run()
+        An object with the same content is written only if an option changes it. `encryption` is `AES256` or `aws:kms`,
+        by default that of the old object. `notice` gets the warnings that otherwise go to the logger `cairnstore`.
+        """
+        source = Path(path)
+        target = Object.at(self._store, url)
+        counter = Counter(progress, notice)
+        headers = {"content-type": content_type, STORAGE_CLASS: storage_class}
+        attributes = Attributes.of(headers | {ENCRYPTION: encryption, KMS_KEY: kms_key_id}, metadata)
 
-        _copy_all([(file, replace(target, key=key), file.stat().st_size) for file, key in keys.items()], step)
+        def step(file: Path, key: str) -> None:
+            with _files.open_regular(file) as content:
+                Upload(content, replace(target, key=key), attributes, counter).run()
+
+        if not source.is_dir():
+            step(source, target.key + source.name if target.key == target.folder else target.key)
+            return counter.total
+        scan = _files.FolderScan(source, counter.notice)
+        tasks = [
+            FileTask(str(file), size, partial(step, file, target.folder + file.relative_to(source).as_posix()))
+            for file, size in scan.sizes.items()
+        ]
+        if failures := scan.failures | run_all(tasks):
+            raise TransferError(failures, counter.total)
         return counter.total
 
     def download(
@@ -94,22 +98,32 @@ class Client:
         *,
         version_id: str | None = None,
         progress: Callable[[Progress], object] | None = None,
+        notice: Callable[[str], object] | None = None,
     ) -> Progress:
         """Download an object, or everything below a URL that ends with a slash."""
-        source, target, counter = Object.at(self._store, url, version_id), Path(path), Counter(progress)
+        source = Object.at(self._store, url, version_id)
+        target = Path(path)
+        counter = Counter(progress, notice)
         if source.key != source.folder:
             if target.is_dir() or os.fspath(path).endswith("/"):
                 target = _files.inside(target, source.key.rpartition("/")[2])
-            pairs = [(target, source, 0)]
-        elif version_id:
+            Download(source, target, counter).run()
+            return counter.total
+        if version_id:
             raise CairnError("InvalidArgument", "a version belongs to one object, and not to a prefix")
-        else:
-            sizes = {found["key"]: found["size"] for found in source.below() if not found["key"].endswith("/")}
-            pairs = [
-                (_files.inside(target, key.removeprefix(source.key)), replace(source, key=key), size)
-                for key, size in sizes.items()
-            ]
-        _copy_all(pairs, lambda pair: Download(pair[1], pair[0], counter).run())
+
+        def step(key: str) -> None:
+            Download(replace(source, key=key), _files.inside(target, key.removeprefix(source.key)), counter).run()
+
+        tasks = [
+            FileTask(f"s3://{source.bucket}/{found['key']}", found["size"], partial(step, found["key"]))
+            for found in source.below()
+            if found["size"] or not found["key"].endswith("/")
+        ]
+        if not tasks:
+            counter.notice(f"there are no files below {url}")
+        if failures := run_all(tasks):
+            raise TransferError(failures, counter.total)
         return counter.total
 
     def changes(

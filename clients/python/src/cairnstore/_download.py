@@ -1,23 +1,30 @@
 """Downloads one object."""
 
 import base64
+import io
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import IO
 
-from awscrt.checksums import crc32, crc32c, crc64nvme
-
 from . import cutting
+from ._comparison import contradicts_checksum, is_equal
 from ._errors import CairnError
 from ._files import Shared, partial, sha256
 from ._objects import PART_LENGTH, Listing, Object
 from ._progress import Counter
+from ._retries import PASSING
 from ._store import Json
 from ._workers import each
 
-_CHECKSUMS = {"crc32": (crc32, 4), "crc32c": (crc32c, 4), "crc64nvme": (crc64nvme, 8)}
+# So many bytes travel in vain if an object of unknown size is larger.
+_SMALL = 1 << 20
+
+
+def _check(content: Shared, size: int, headers: Mapping[str, str]) -> None:
+    if contradicts_checksum(content, size, headers):
+        raise CairnError("BadDigest", "the bytes do not have the checksum of the object")
 
 
 def _found(file: Shared | None, offset: int, piece: Json) -> bytes | None:
@@ -57,10 +64,42 @@ class Download:
             raise CairnError("InvalidArgument", f"{self._target}: it is not a file")
         listing = self._source.listing()
         if listing.etag is None:
-            self._in_ranges()
+            self._in_ranges(listing)
         else:
             self._in_chunks(listing.etag, listing)
         self._counter.add(files=1)
+
+    def run_listed(self, etag: str | None, size: int) -> None:
+        """Download an object with one request if chunks would save little, and it still has this ETag."""
+        has_old = self._target.exists()
+        if not etag or size > (cutting.CHUNK_MIN if has_old else PART_LENGTH) or has_old != self._target.is_file():
+            return self.run()
+        answer = self._source.read("GET", {"if-match": f'"{etag}"', "x-amz-checksum-mode": "ENABLED"})
+        if answer.status == 412 or len(answer.success().body) != size:
+            return self.run()
+        _check(Shared(io.BytesIO(answer.body)), size, answer.headers)
+        self._save(etag, answer.body)
+
+    def try_as_small(self) -> bool:
+        """Download an object of unknown size with one request. Return whether it was small enough and is verified."""
+        if self._target.exists() and (not self._target.is_file() or self._target.stat().st_size > cutting.CHUNK_MIN):
+            return False
+        answer = self._source.read("GET", {"range": f"bytes=0-{_SMALL - 1}", "x-amz-checksum-mode": "ENABLED"})
+        if answer.status in PASSING:
+            raise answer.refusal()
+        size = len(answer.body)
+        is_whole = answer.status == 206 and answer.headers.get("content-range", "").endswith(f"/{size}")
+        if not is_whole or not is_equal(Shared(io.BytesIO(answer.body)), size, answer.headers):
+            return False
+        self._save(answer.headers["etag"].strip('"'), answer.body)
+        return True
+
+    def _save(self, etag: str, content: bytes) -> None:
+        size = len(content)
+        if not self._target.exists() or self._target.stat().st_size != size or self._target.read_bytes() != content:
+            with self._replacing(etag, size) as new:
+                new.write(0, content)
+        self._counter.add(files=1, done=size, transferred=size)
 
     @contextmanager
     def _replacing(self, etag: str, size: int) -> Iterator[Shared]:
@@ -77,7 +116,11 @@ class Download:
             os.fsync(file.fileno())
         if mode is not None:
             path.chmod(mode)
-        path.replace(self._target)
+        try:
+            path.replace(self._target)
+        except OSError:
+            path.unlink(missing_ok=True)
+            raise
 
     def _in_chunks(self, etag: str, listing: Listing) -> None:
         groups, is_resumed = _by_chunk(listing), partial(self._target, etag).exists()
@@ -115,9 +158,14 @@ class Download:
         if "data" in piece:
             chunk = base64.b64decode(piece["data"])
         else:
+            # What S3 delivers of a range of a chunk could not be verified.
+            is_whole = "chunk_length" not in piece
             try:
-                chunk = self._source.store.send("GET", f"/cas/chunks/{piece['sha256']}").success().body
+                path = f"/cas/chunks/{piece['sha256']}"
+                chunk = self._source.store.send("GET", path, has_alternative=is_whole).success().body
             except CairnError:
+                if not is_whole:
+                    raise
                 return None
         self._counter.add(transferred=len(chunk))
         return chunk if sha256(chunk) == piece["sha256"] else None
@@ -130,10 +178,16 @@ class Download:
             raise CairnError("BadDigest", message)
         return content
 
-    def _in_ranges(self) -> None:
+    def _in_ranges(self, listing: Listing) -> None:
         headers = self._source.head().headers
         etag, size = headers["etag"].strip('"'), int(headers["content-length"])
-        offsets = range(0, size, PART_LENGTH)
+        if self._target.exists():
+            with self._target.open("rb") as old:
+                if is_equal(Shared(old), os.fstat(old.fileno()).st_size, headers):
+                    self._counter.add(done=size)
+                    return
+            if size > cutting.CHUNK_MIN:
+                self._counter.travels_whole(self._source.url, listing.obstacle)
         with self._replacing(etag, size) as new:
 
             def fill(offset: int) -> None:
@@ -141,13 +195,5 @@ class Download:
                 new.write(offset, content)
                 self._counter.add(done=len(content), transferred=len(content))
 
-            each(offsets, fill)
-            for name, (update, length) in _CHECKSUMS.items():
-                # The checksum of a multipart upload can be composed of those of its parts, and is then skipped.
-                if "-" in (expected := headers.get(f"x-amz-checksum-{name}", "-")):
-                    continue
-                checksum = 0
-                for offset in offsets:
-                    checksum = update(new.read(offset, PART_LENGTH), checksum)
-                if checksum.to_bytes(length) != base64.b64decode(expected):
-                    raise CairnError("BadDigest", "the bytes do not have the checksum of the object")
+            each(range(0, size, PART_LENGTH), fill)
+            _check(new, size, headers)

@@ -2,8 +2,9 @@
 
 import hashlib
 import os
+import stat
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable
 from pathlib import Path, PureWindowsPath
 from typing import IO
 
@@ -40,15 +41,47 @@ def partial(target: Path, etag: str) -> Path:
 def inside(folder: Path, name: str) -> Path:
     """Return the path for the rest of a key, which must not lead out of the folder."""
     is_foreign = os.name == "nt" and ("\\" in name or ":" in name or PureWindowsPath(name).is_reserved())
-    if is_foreign or {"", ".", ".."} & set(name.split("/")):
+    if is_foreign or "\0" in name or {"", ".", ".."} & set(name.split("/")):
         raise CairnError("InvalidArgument", f"{name!r}: this key cannot be a path inside of the folder")
     return folder / name
 
 
-def below(folder: Path, prefix: str = "") -> Iterator[str]:
-    """Yield the relative names of all files. It follows links to files, and no links to folders."""
-    for path in sorted(folder.iterdir()):
-        if path.is_dir() and not path.is_symlink():
-            yield from below(path, f"{prefix}{path.name}/")
-        elif path.is_file() and not path.match(".cairn-*.partial"):
-            yield prefix + path.name
+def contained(folder: str, path: str) -> str:
+    """Check a path that consists of a folder and the rest of a key. Repeated slashes count as one."""
+    name = "/".join(filter(None, path.removeprefix(folder.rstrip("/")).split("/")))
+    return str(inside(Path(folder), name)) if name else path
+
+
+def open_regular(path: Path) -> IO[bytes]:
+    # Opening a pipe would wait for a writer.
+    if not stat.S_ISREG(path.stat().st_mode):
+        raise CairnError("InvalidArgument", f"{path}: it is neither a file nor a folder")
+    return path.open("rb")
+
+
+class FolderScan:
+    """The sizes of all files in a folder, and the errors of what cannot be read. It follows links."""
+
+    def __init__(self, folder: Path, notice: Callable[[str], None]) -> None:
+        self.sizes: dict[Path, int] = {}
+        self.failures: dict[str, Exception] = {}
+        self._notice = notice
+        self._visit(folder, [])
+
+    def _visit(self, path: Path, entered: list[Path]) -> None:
+        try:
+            found = path.stat()
+            if stat.S_ISDIR(found.st_mode):
+                self._enter(path, entered)
+            elif not path.match(".cairn-*.partial"):
+                self.sizes[path] = found.st_size
+        except OSError as error:
+            self.failures[str(path)] = error
+
+    def _enter(self, folder: Path, entered: list[Path]) -> None:
+        real = folder.resolve()
+        if any(outer.is_relative_to(real) for outer in entered):
+            self._notice(f"{folder} is left out, because it links to a folder that contains it")
+            return
+        for path in sorted(folder.iterdir()):
+            self._visit(path, [*entered, real])

@@ -1,10 +1,11 @@
 """Reads objects and listings."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from urllib.parse import unquote_plus
+from urllib.parse import quote, unquote_plus
 
 from ._errors import CairnError
+from ._retries import PASSING
 from ._store import Answer, Json, Query, Store
 
 # The length of the parts and ranges of objects that do not travel as chunks.
@@ -19,6 +20,18 @@ class Listing:
     etag: str | None = None
     size: int = 0
     chunks: list[Json] = field(default_factory=list)
+    status: int = 200
+    is_encrypted: bool = False
+    is_absent: bool = False
+
+    @property
+    def obstacle(self) -> str:
+        """Why chunks cannot be used, if that is so."""
+        if self.status == 403:
+            return "the user lacks cairn:UseChunks or s3:GetObject, or the bucket belongs to another account"
+        if self.is_encrypted or (not self.accepts_chunks and (self.is_absent or self.status == 200)):
+            return "it is encrypted"
+        return "the store does not list its chunks"
 
 
 @dataclass(frozen=True)
@@ -41,6 +54,10 @@ class Object:
         return f"/{self.bucket}/{self.key}"
 
     @property
+    def url(self) -> str:
+        return f"s3:/{self.path}"
+
+    @property
     def folder(self) -> str:
         """The key as a prefix."""
         return self.key if not self.key or self.key.endswith("/") else self.key + "/"
@@ -55,6 +72,23 @@ class Object:
             self.read("GET", {"range": "bytes=0-0"}).success()
         return answer.success()
 
+    def before_write(self, names_encryption: bool = False, is_encrypted: bool = False) -> Mapping[str, str]:
+        """Return the headers of the object that a write replaces, or none if it is absent or hidden from the user."""
+        answer = self.read("HEAD", {"x-amz-checksum-mode": "ENABLED"})
+        if answer.status == 403:
+            # Only the checksum needs the permission to use the KMS key.
+            answer = self.read("HEAD", {})
+        if not names_encryption and (answer.status == 400 or (answer.status == 403 and is_encrypted)):
+            cause = self.read("GET", {"range": "bytes=0-0"}).refusal()
+            message = f"the encryption of the old object cannot be kept, so name one: {cause.message}"
+            raise CairnError(cause.code, message, cause.status) if cause.code == "InvalidRequest" else cause
+        return {} if answer.status in (400, 403, 404) else answer.success().headers
+
+    def copy_from(self, source: "Object", etag: str, headers: Mapping[str, str]) -> None:
+        name = quote(source.path) + (f"?versionId={quote(source.version_id)}" if source.version_id else "")
+        headers = {**headers, "x-amz-copy-source": name, "x-amz-copy-source-if-match": etag}
+        self.store.send("PUT", self.path, None, headers).document("CopyObjectResult")
+
     def range(self, etag: str, offset: int, length: int) -> bytes:
         """Read a range, if the object still has this ETag."""
         answer = self.read("GET", {"range": f"bytes={offset}-{offset + length - 1}", "if-match": f'"{etag}"'})
@@ -65,17 +99,21 @@ class Object:
         return answer.body
 
     def listing(self) -> Listing:
-        """List all chunks. Any refusal leads to S3, whose answer then names the cause."""
+        """List all chunks. A lasting refusal leads to S3, whose answer then names the cause."""
         chunks: list[Json] = []
         etag, offset = None, 0
         while offset is not None:
             query = {"versionId": self.version_id, "offset": str(offset)}
             answer = self.store.send("GET", f"/cas/objects{self.path}", query)
             page = answer.json()
+            if answer.status in PASSING:
+                raise answer.refusal()
             if answer.status != 200 or "chunks" not in page:
-                return Listing(answer.detail("accepts_chunks") is True)
+                accepts = answer.detail("accepts_chunks")
+                is_absent = answer.status == 404 and accepts is not None
+                return Listing(accepts is True, status=answer.status, is_absent=is_absent)
             if page["encrypted"] or etag not in (None, page["etag"]):
-                return Listing(page["accepts_chunks"])
+                return Listing(page["accepts_chunks"], is_encrypted=page["encrypted"])
             chunks += page["chunks"]
             etag, offset = page["etag"], page["next"]
         return Listing(page["accepts_chunks"], etag, page["size"], chunks)
@@ -85,7 +123,7 @@ class Object:
         query: Query = {"list-type": 2, "encoding-type": "url", "max-keys": limit}
         names = {"prefix": self.folder, "delimiter": delimiter}
         while True:
-            page = self.store.send("GET", f"/{self.bucket}", {**query, **names}).success().xml()
+            page = self.store.send("GET", f"/{self.bucket}", {**query, **names}).document("ListBucketResult")
             for found in page.iterfind("{*}Contents"):
                 yield {
                     "key": unquote_plus(found.findtext("{*}Key", "")),

@@ -11,12 +11,14 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from . import _upload, cutting
+from ._comparison import likely_part_lengths
 from ._errors import CairnError
 from ._store import Json
 
 _RECEIPT_MAX = 1 << 20
 # The length of the chunks into which the store cuts what arrives through S3.
 _STORE_CHUNK = 16 << 20
+_HASH_LENGTH = 32
 _LOG, _WITNESS = 1, 4
 
 
@@ -32,7 +34,7 @@ def verify(
     """Return the entry that a receipt proves, or raise `CairnError`.
 
     `key` is the public key of the log. `quorum` of the `witnesses` must have signed too, by default all. `file` must
-    have the content that the entry names. `part_size` is that of a multipart upload, by default 8 MiB.
+    have the content that the entry names. `part_size` is that of a multipart upload, which is otherwise guessed.
     """
     try:
         _require(len(receipt) <= _RECEIPT_MAX, "it is too long")
@@ -47,9 +49,12 @@ def verify(
     except (ValueError, IndexError) as error:
         raise CairnError("InvalidReceipt", f"the receipt or a key is malformed: {error}") from error
     if file is not None:
+        is_deletion = entry["event"].startswith(("ObjectRemoved:", "LifecycleExpiration:"))
+        _require(not is_deletion, "it proves a deletion, and not that a content is stored")
         _require("digest" in entry, "its entry has no digest of a content")
         path = Path(file)
-        is_same = path.stat().st_size == entry["size"] and entry["digest"] in _digests(path, part_size)
+        digests = _digests(path, entry.get("etag", ""), part_size)
+        is_same = path.stat().st_size == entry["size"] and entry["digest"] in digests
         _require(is_same, f"{path} does not have the content of its entry")
     return entry
 
@@ -71,7 +76,7 @@ def _signer(key: str, kind: int, body: str, signatures: str) -> bytes | None:
     """Return the public key if it has signed the checkpoint."""
     name, key_id, encoded = key.strip().split("+", 2)
     public = _decode(encoded)
-    _require(public[0] == kind, f"{name} is not the key of a {'log' if kind == _LOG else 'witness'}")
+    _require(public[0] == kind, f"{name} is not an Ed25519 key of a {'log' if kind == _LOG else 'witness'}")
     for line in signatures.split("\n"):
         _, signer, encoded = line.split(" ")
         signature, message = _decode(encoded), body + "\n"
@@ -113,10 +118,15 @@ def _joined(hashes: list[bytes]) -> bytes:
     return hashes[0] if len(hashes) == 1 else _hash(*hashes)
 
 
-def _digests(path: Path, part_size: int | None) -> Iterator[str]:
+def _digests(path: Path, etag: str, part_size: int | None) -> Iterator[str]:
     """Yield the digests that a file has after each kind of upload."""
     size = path.stat().st_size
     with path.open("rb") as file:
+        count, rest = divmod(size, _HASH_LENGTH)
+        if count > 1 and not rest and etag.endswith(f"-{count}"):
+            # The digest is the SHA-256 of the hashes of the chunks, which would pass for a content of this size.
+            yield _hash(*(_hash(file.read(_HASH_LENGTH)) for _ in range(count))).hex()
+            return
         hashes, group = [_hash(chunk) for chunk in cutting.chunks(file)], _upload.PART_CHUNKS
         if len(hashes) > _upload.OBJECT_CHUNKS_MAX:
             hashes = [_joined(hashes[first : first + group]) for first in range(0, len(hashes), group)]
@@ -127,7 +137,8 @@ def _digests(path: Path, part_size: int | None) -> Iterator[str]:
             return _joined([_hash(file.read(min(_STORE_CHUNK, end - at))) for at in range(start, end, _STORE_CHUNK)])
 
         yield part(0, size).hex()
-        step = part_size or _upload.part_length(size)
-        yield _hash(*(part(start, min(start + step, size)) for start in range(0, size, step))).hex()
+        steps = [part_size] if part_size else likely_part_lengths(size, etag)
+        for step in steps or [_upload.part_length(size)]:
+            yield _hash(*(part(start, min(start + step, size)) for start in range(0, max(size, 1), step))).hex()
         file.seek(0)
         yield hashlib.file_digest(file, "sha256").hexdigest()

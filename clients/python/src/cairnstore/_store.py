@@ -2,11 +2,13 @@
 
 import json
 import os
+import re
+import ssl
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
-from urllib.parse import quote, urlencode
+from urllib.parse import quote, unquote, urlencode
 from xml.etree import ElementTree
 
 import urllib3
@@ -14,10 +16,10 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 
 from ._errors import CairnError
+from ._retries import FEW_ATTEMPTS, PASSING, next_pause, requested_pause
+from ._settings import Settings
 from ._workers import WORKERS
 
-_ATTEMPTS = 5
-_PASSING = {408, 429, 500, 502, 503, 504}
 _ANSWER_MAX = 64 << 20
 
 Json = dict[str, Any]
@@ -58,21 +60,48 @@ class Answer:
             raise self.refusal()
         return self
 
+    def document(self, name: str) -> ElementTree.Element:
+        """Return the XML result with this name. A request can fail, or be cut off, after its status was sent."""
+        root = self.success().xml()
+        if root.tag == "Error":
+            raise self.refusal()
+        if root.tag.rpartition("}")[2] != name:
+            raise CairnError("InvalidAnswer", f"the answer is no complete {name}")
+        return root
+
+
+def _connect(settings: Settings) -> urllib3.PoolManager:
+    options: Json = {"maxsize": WORKERS, "ca_certs": settings.ca_bundle, "retries": False}
+    if not settings.proxy:
+        return urllib3.PoolManager(**options)
+    proxy = urllib3.util.parse_url(settings.proxy)
+    headers = urllib3.make_headers(proxy_basic_auth=unquote(proxy.auth)) if proxy.auth else None
+    return urllib3.ProxyManager(proxy._replace(auth=None).url, proxy_headers=headers, **options)
+
+
+def _header_text(value: str) -> str:
+    """Undo the decoding as Latin-1, so that a stored header can be signed and sent back."""
+    try:
+        return value.encode("latin-1").decode()
+    except UnicodeError:
+        return value
+
 
 @dataclass(frozen=True)
 class Store:
-    endpoint: str
-    credentials: Any
-    timeout: float
-    ca_bundle: str | None
+    settings: Settings
     as_of: str | None = None
     # A process must not use the connections of its parent.
     _pools: dict[int, urllib3.PoolManager] = field(default_factory=dict, repr=False)
 
-    def _pool(self) -> urllib3.PoolManager:
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Store, (self.settings, self.as_of)
+
+    def _pool(self) -> urllib3.HTTPConnectionPool:
         if os.getpid() not in self._pools:
-            self._pools[os.getpid()] = urllib3.PoolManager(maxsize=WORKERS, ca_certs=self.ca_bundle, retries=False)
-        return self._pools[os.getpid()]
+            self._pools[os.getpid()] = _connect(self.settings)
+        # The pool manager itself would remove dots from the path, which are part of a key.
+        return self._pools[os.getpid()].connection_from_url(self.settings.endpoint)
 
     def send(
         self,
@@ -81,43 +110,55 @@ class Store:
         query: Query | None = None,
         headers: Mapping[str, str] | None = None,
         body: bytes = b"",
+        has_alternative: bool = False,
     ) -> Answer:
         """Send a request until it gets an answer that another attempt would not change."""
         given = {name: value for name, value in (query or {}).items() if value is not None}
-        url = self.endpoint + quote(path) + ("?" + urlencode(given, quote_via=quote) if given else "")
+        try:
+            url = self.settings.endpoint + quote(path) + ("?" + urlencode(given, quote_via=quote) if given else "")
+        except UnicodeError as error:
+            raise CairnError("InvalidArgument", "a name that is not UTF-8 cannot be a key") from error
         headers = dict(headers or {})
         if self.as_of and not path.startswith(("/cas/chunks/", "/v1/")):
             if method not in ("GET", "HEAD"):
                 raise CairnError("InvalidRequest", "a client for a point in time can only read")
             headers["x-cairn-as-of"] = self.as_of
-        silence = self.timeout + float(given.get("wait", 0))
-        for attempt in range(_ATTEMPTS - 1):
+        silence = self.settings.timeout + float(given.get("wait", 0))
+        max_attempts = self.settings.max_attempts or (FEW_ATTEMPTS if has_alternative else None)
+        start = time.monotonic()
+        attempts = 0
+        while True:
+            attempts += 1
             try:
                 answer = self._once(AWSRequest(method, url, headers, body), silence)
-                if answer.status not in _PASSING:
+                requested = requested_pause(answer.headers.get("retry-after", ""), time.time())
+                pause = next_pause(attempts, max_attempts, time.monotonic() - start, requested)
+                if answer.status not in PASSING or pause is None:
                     return answer
-            except CairnError:
-                pass
-            time.sleep(0.2 * 2**attempt)
-        return self._once(AWSRequest(method, url, headers, body), silence)
+            except CairnError as error:
+                pause = next_pause(attempts, max_attempts, time.monotonic() - start, 0)
+                if error.code != "ConnectionFailed" or pause is None:
+                    raise
+            time.sleep(pause)
 
     def _once(self, request: Any, silence: float) -> Answer:
-        S3SigV4Auth(self.credentials.get_frozen_credentials(), "s3", "us-east-1").add_auth(request)
+        endpoint = self.settings.endpoint
+        S3SigV4Auth(self.settings.keys.current(), "s3", "us-east-1").add_auth(request)
+        target = request.url.removeprefix(endpoint)
+        if self.settings.proxy and endpoint.startswith("http:"):
+            # A proxy gets the whole URL, in which urllib3 would resolve the dots of a key.
+            target = endpoint + re.sub(r"/\.(?=\.?(/|\?|$))", "/%2E", target)
         try:
-            # The pool manager itself would remove dots from the path, which are part of a key.
-            response = (
-                self._pool()
-                .connection_from_url(self.endpoint)
-                .urlopen(
-                    request.method,
-                    request.url.removeprefix(self.endpoint),
-                    body=request.data or None,
-                    headers=dict(request.headers),
-                    timeout=silence,
-                    redirect=False,
-                    preload_content=False,
-                    decode_content=False,
-                )
+            response = self._pool().urlopen(
+                request.method,
+                target,
+                body=request.data or None,
+                headers={name: value.encode().decode("latin-1") for name, value in request.headers.items()},
+                timeout=silence,
+                redirect=False,
+                assert_same_host=False,
+                preload_content=False,
+                decode_content=False,
             )
             body = bytearray()
             for piece in response.stream(1 << 20, decode_content=False):
@@ -127,8 +168,12 @@ class Store:
                     raise CairnError("InvalidAnswer", f"an answer has more than {_ANSWER_MAX} bytes")
             response.release_conn()
         except urllib3.exceptions.HTTPError as error:
-            raise CairnError("ConnectionFailed", f"{self.endpoint}: {error}") from error
-        return Answer(response.status, response.headers, bytes(body))
+            is_untrusted = any(isinstance(cause, ssl.SSLCertVerificationError) for cause in error.args)
+            code = "UntrustedCertificate" if is_untrusted else "ConnectionFailed"
+            raise CairnError(code, f"{endpoint}: {error}") from error
+        headers = {name.lower(): _header_text(value) for name, value in response.headers.items()}
+        return Answer(response.status, headers, bytes(body))
 
-    def submit(self, path: str, document: Json, query: Query | None = None) -> Answer:
-        return self.send("POST", path, query, {"content-type": "application/json"}, json.dumps(document).encode())
+    def submit(self, path: str, document: Json, query: Query | None = None, headers: Json | None = None) -> Answer:
+        headers = {"content-type": "application/json", **(headers or {})}
+        return self.send("POST", path, query, headers, json.dumps(document).encode())

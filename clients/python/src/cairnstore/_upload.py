@@ -2,11 +2,13 @@
 
 import os
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import IO
 
 from . import cutting
+from ._attributes import ENCRYPTION, Attributes
+from ._comparison import PART_MIN, fits, is_equal, likely_part_lengths
 from ._errors import CairnError
 from ._files import Shared, sha256
 from ._objects import PART_LENGTH, Object
@@ -25,57 +27,116 @@ def part_length(size: int) -> int:
 
 
 class Upload:
-    def __init__(self, file: IO[bytes], target: Object, content_type: str | None, counter: Counter) -> None:
-        self._file, self._shared = file, Shared(file)
-        self._target, self._store = target, target.store
-        self._content_type, self._counter = content_type, counter
-        self._headers = {"content-type": content_type} if content_type else {}
+    def __init__(
+        self, file: IO[bytes], target: Object, attributes: Attributes, counter: Counter, is_exclusive: bool = False
+    ) -> None:
+        self._file = file
+        self._shared = Shared(file)
+        self._target = target
+        self._store = target.store
+        self._attributes = attributes
+        self._counter = counter
+        self._conditions = {"if-none-match": "*"} if is_exclusive else {}
         self._opened = os.fstat(file.fileno())
         self._size = self._opened.st_size
         self._listing = target.listing()
+        pieces = self._listing.chunks
+        self._has_hashes = self._listing.etag is not None and all("chunk_length" not in piece for piece in pieces)
+        self._old: Mapping[str, str] = {}
+        if not self._listing.is_absent and not (self._has_hashes and attributes.is_empty):
+            self._old = target.before_write(ENCRYPTION in attributes.headers, self._listing.is_encrypted)
+            # The object can have been replaced between the two requests.
+            self._has_hashes = self._has_hashes and self._old.get("etag") == f'"{self._listing.etag}"'
+        self._headers = attributes.for_new_content(self._old)
 
     def run(self) -> None:
-        if self._listing.accepts_chunks and self._size > cutting.CHUNK_MIN:
-            self._in_chunks()
-        elif self._size > PART_LENGTH:
-            self._multipart(self._send_parts)
-        else:
-            self._at_once()
+        try:
+            if not self._conditions and self._is_stored():
+                self._keep()
+            else:
+                self._write()
+        except CairnError as error:
+            if self._conditions and error.status == 412:
+                raise CairnError("KeyExists", "the object exists already", 412) from error
+            raise
         self._counter.add(files=1)
+
+    def _keep(self) -> None:
+        self._check_unchanged()
+        if not self._attributes.are_those_of(self._old):
+            self._target.copy_from(self._target, self._old["etag"], self._attributes.for_same_content(self._old))
+        self._counter.add(done=self._size)
+
+    def _write(self) -> None:
+        if self._size <= cutting.CHUNK_MIN:
+            self._at_once()
+        elif obstacle := self._obstacle():
+            if self._size > PART_LENGTH:
+                self._multipart(self._send_parts)
+            else:
+                self._at_once()
+            self._counter.travels_whole(self._target.url, obstacle)
+        else:
+            self._in_chunks()
+
+    def _obstacle(self) -> str | None:
+        if ENCRYPTION in self._headers:
+            return "it is encrypted"
+        if not self._listing.accepts_chunks:
+            return self._listing.obstacle
+        if others := sorted(self._attributes.headers.keys() - {"content-type"}):
+            return f"the chunk API cannot set {others[0]}"
+        return None
 
     def _check_unchanged(self) -> None:
         now = os.fstat(self._file.fileno())
         if (now.st_size, now.st_mtime_ns) != (self._size, self._opened.st_mtime_ns):
             raise CairnError("FileChanged", f"{self._file.name}: the file has changed during the upload")
 
-    def _is_stored(self, hashes: list[str]) -> bool:
-        old = self._listing
-        is_same = old.size == self._size and [piece["sha256"] for piece in old.chunks] == hashes
-        return is_same and old.etag is not None and self._content_type is None
+    def _is_stored(self) -> bool:
+        if self._has_hashes:
+            return self._listing.size == self._size and all(fits(self._shared, piece) for piece in self._listing.chunks)
+        if not self._old:
+            return False
+        verdict = is_equal(self._shared, self._size, self._old)
+        return self._reads_equal() if verdict is None else verdict
+
+    def _reads_equal(self) -> bool:
+        """Read the object up to its first difference from the file."""
+        for offset in range(0, self._size, PART_LENGTH):
+            try:
+                stored = self._target.range(self._old["etag"].strip('"'), offset, min(PART_LENGTH, self._size - offset))
+            except CairnError as error:
+                if error.status in (403, 404, 412):
+                    return False
+                raise
+            self._counter.add(transferred=len(stored))
+            if stored != self._shared.read(offset, PART_LENGTH):
+                return False
+        if self._size > cutting.CHUNK_MIN:
+            self._counter.travels_whole(self._target.url, "only reading it shows that it equals the file")
+        return True
 
     def _at_once(self) -> None:
         content = self._shared.read(0, self._size)
         self._check_unchanged()
-        if not self._is_stored([sha256(content)] if content else []):
-            self._store.send("PUT", self._target.path, None, self._headers, content).success()
-            self._counter.add(transferred=self._size)
-        self._counter.add(done=self._size)
+        self._store.send("PUT", self._target.path, None, self._headers | self._conditions, content).success()
+        self._counter.add(done=self._size, transferred=self._size)
 
     def _multipart(self, send: Callable[[Query], list[str]]) -> None:
         path = self._target.path
-        begun = self._store.send("POST", path, {"uploads": ""}, self._headers).success()
-        upload = {"uploadId": begun.xml().findtext("{*}UploadId")}
+        begun = self._store.send("POST", path, {"uploads": ""}, self._headers).document("InitiateMultipartUploadResult")
+        upload = {"uploadId": begun.findtext("{*}UploadId")}
         try:
             etags = enumerate(send(upload), 1)
             parts = "".join(f"<Part><PartNumber>{n}</PartNumber><ETag>{etag}</ETag></Part>" for n, etag in etags)
             document = f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>"
-            answer = self._store.send("POST", path, upload, None, document.encode()).success()
-            # A completion can fail after its status was sent.
-            if answer.xml().tag == "Error":
-                raise answer.refusal()
+            answer = self._store.send("POST", path, upload, self._conditions, document.encode())
+            answer.document("CompleteMultipartUploadResult")
         except BaseException:
+            # A lifecycle rule can abort the upload too.
             with suppress(CairnError):
-                self._store.send("DELETE", path, upload)
+                self._store.send("DELETE", path, upload, has_alternative=True)
             raise
 
     def _send_parts(self, upload: Query) -> list[str]:
@@ -94,15 +155,36 @@ class Upload:
     def _in_chunks(self) -> None:
         pieces = self._send_missing()
         self._check_unchanged()
-        if self._is_stored([piece["sha256"] for piece in pieces]):
-            return
         if len(pieces) <= OBJECT_CHUNKS_MAX:
-            self._commit(pieces, {}, self._content_type)
+            self._commit(pieces, {})
             return
         parts = [pieces[first : first + PART_CHUNKS] for first in range(0, len(pieces), PART_CHUNKS)]
         self._multipart(
-            lambda upload: [self._commit(part, {**upload, "partNumber": n}, None) for n, part in enumerate(parts, 1)]
+            lambda upload: [self._commit(part, {**upload, "partNumber": n}) for n, part in enumerate(parts, 1)]
         )
+
+    def _old_step(self) -> int | None:
+        """Return the length of the blocks of an object from an S3 client, if half of the file still fits them.
+
+        All borders are kept then. With a mix of old and new ones, nobody could compare the file with its receipt.
+        """
+        old = self._listing.chunks
+        if not old or (step := int(old[0]["length"])) < PART_MIN:
+            return None
+        count = -(-self._size // step)
+        is_usable = count <= OBJECT_CHUNKS_MAX and step in likely_part_lengths(self._size, f"-{count}")
+        aligned = (piece for piece in old if is_usable and piece["offset"] % step == 0)
+        whole = (piece for piece in aligned if piece["length"] == min(step, self._size - piece["offset"]))
+        if 2 * sum(piece["length"] for piece in whole if fits(self._shared, piece)) >= self._size:
+            return step
+        self._counter.travels_whole(self._target.url, "an S3 client wrote it, and too few of its blocks still fit")
+        return None
+
+    def _chunks(self) -> Iterator[bytes]:
+        if step := self._old_step():
+            return (self._shared.read(offset, step) for offset in range(0, self._size, step))
+        self._file.seek(0)
+        return cutting.chunks(self._file)
 
     def _send_missing(self) -> list[Json]:
         """Cut the file, and upload the chunks that the account lacks."""
@@ -118,8 +200,8 @@ class Upload:
             self._counter.add(done=len(chunk))
             return {"sha256": digest, "length": len(chunk)}
 
-        self._file.seek(0)
-        pieces, end = each(cutting.chunks(self._file), send), 0
+        pieces = each(self._chunks(), send)
+        end = 0
         for piece in pieces:
             piece["offset"], end = end, end + piece["length"]
         return pieces
@@ -128,13 +210,18 @@ class Upload:
         self._store.send("PUT", f"/cas/chunks/{digest}", body=chunk).success()
         self._counter.add(transferred=len(chunk))
 
-    def _commit(self, pieces: list[Json], query: Query, content_type: str | None) -> str:
+    def _commit(self, pieces: list[Json], query: Query) -> str:
         """Make an object or a part of chunks, and return its ETag. Chunks of the old object can be gone by now."""
         chunks = [{"sha256": piece["sha256"], "length": piece["length"]} for piece in pieces]
-        path, document = f"/cas/objects{self._target.path}", {"chunks": chunks, "content_type": content_type}
-        answer = self._store.submit(path, document, query)
+        path = f"/cas/objects{self._target.path}"
+        document: Json = {"chunks": chunks}
+        conditions = {}
+        if "partNumber" not in query:
+            document |= {"content_type": self._headers.get("content-type"), "metadata": self._attributes.metadata or {}}
+            conditions = self._conditions
+        answer = self._store.submit(path, document, query, conditions)
         if missing := set(answer.detail("missing") or []):
             wanted = {piece["sha256"]: piece for piece in pieces if piece["sha256"] in missing}
             each(wanted.values(), lambda p: self._put(p["sha256"], self._shared.read(p["offset"], p["length"])))
-            answer = self._store.submit(path, document, query)
+            answer = self._store.submit(path, document, query, conditions)
         return answer.success().headers["etag"]

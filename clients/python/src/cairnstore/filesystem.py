@@ -15,6 +15,7 @@ from fsspec import AbstractFileSystem
 from fsspec.spec import AbstractBufferedFile
 
 from . import _ranges
+from ._attributes import Attributes
 from ._client import Client
 from ._errors import CairnError
 from ._objects import Object
@@ -199,7 +200,7 @@ class CairnFile(AbstractBufferedFile):
     def commit(self) -> None:
         with self._spool, _as_os_errors(self.path):
             self._spool.flush()
-            Upload(self._spool, self.fs._object(self.path), None, Counter(None)).run()
+            Upload(self._spool, self.fs._object(self.path), Attributes({}, None), Counter(None)).run()
 
     def discard(self) -> None:
         self._spool.close()

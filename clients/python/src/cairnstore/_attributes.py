@@ -1,0 +1,64 @@
+"""What an object has besides its content."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from ._errors import CairnError
+
+ENCRYPTION = "x-amz-server-side-encryption"
+KMS_KEY = f"{ENCRYPTION}-aws-kms-key-id"
+STORAGE_CLASS = "x-amz-storage-class"
+_METADATA = "x-amz-meta-"
+_KEPT = {"cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires"}
+_KEPT |= {STORAGE_CLASS, "x-amz-website-redirect-location"}
+
+
+def _metadata_in(headers: Mapping[str, str]) -> dict[str, str]:
+    return {name.removeprefix(_METADATA): value for name, value in headers.items() if name.startswith(_METADATA)}
+
+
+@dataclass(frozen=True)
+class Attributes:
+    """The headers and the metadata that the caller has asked for. `old` are the headers of a stored object."""
+
+    headers: dict[str, str]
+    metadata: dict[str, str] | None
+
+    @classmethod
+    def of(cls, headers: Mapping[str, str | None], metadata: Mapping[str, str] | None) -> "Attributes":
+        given = {name: value for name, value in headers.items() if value}
+        if KMS_KEY in given and not given.setdefault(ENCRYPTION, "aws:kms").startswith("aws:kms"):
+            raise CairnError("InvalidArgument", "a KMS key needs the encryption aws:kms")
+        for name, value in [*given.items(), *(metadata or {}).items()]:
+            if not re.fullmatch(r"[\w!#$%&'*+.^`|~-]+", name, re.ASCII) or not re.fullmatch("[ -~]*", value):
+                raise CairnError("InvalidArgument", f"{name!r}: its name or its value does not fit into a header")
+        if metadata is None:
+            return cls(given, None)
+        return cls(given, {name.lower(): value.strip() for name, value in metadata.items()})
+
+    @property
+    def is_empty(self) -> bool:
+        return not self.headers and self.metadata is None
+
+    def are_those_of(self, old: Mapping[str, str]) -> bool:
+        known = {STORAGE_CLASS: "STANDARD", **old}
+        # The store names a key by its ARN.
+        if known.get(KMS_KEY, "").endswith(f":key/{self.headers.get(KMS_KEY)}"):
+            known[KMS_KEY] = self.headers[KMS_KEY]
+        return self.headers.items() <= known.items() and self.metadata in (None, _metadata_in(old))
+
+    def for_new_content(self, old: Mapping[str, str]) -> dict[str, str]:
+        """Return the headers of an upload, which keeps the encryption unless another one is asked for."""
+        keeps = self.headers.get(ENCRYPTION) in (None, old.get(ENCRYPTION))
+        encryption = {name: value for name, value in old.items() if keeps and name.startswith(ENCRYPTION)}
+        return encryption | self.headers | {_METADATA + name: value for name, value in (self.metadata or {}).items()}
+
+    def for_same_content(self, old: Mapping[str, str]) -> dict[str, str]:
+        """Return the headers of a copy, which changes only what is asked for."""
+        kept = {
+            name: value
+            for name, value in old.items()
+            if name in _KEPT or (self.metadata is None and name.startswith(_METADATA))
+        }
+        return kept | self.for_new_content(old) | {"x-amz-metadata-directive": "REPLACE"}
