@@ -39,6 +39,20 @@ export class Answer {
     return new CairnError(code, message, this.status);
   }
 
+  get fields(): Record<string, string> {
+    const fields: Record<string, string> = {};
+    this.headers.forEach((value, name) => {
+      fields[name] = value;
+    });
+    return fields;
+  }
+
+  /** Demands the XML result with this name. A request can fail, or be cut off, after its status was sent. */
+  document(name: string): this {
+    if (text(this.success().body).trimEnd().endsWith(`</${name}>`)) return this;
+    throw this.refusal().code ? this.failure() : new CairnError("InvalidAnswer", `the answer is no complete ${name}`);
+  }
+
   success(): this {
     if (this.status < 200 || this.status >= 300) throw this.failure();
     return this;

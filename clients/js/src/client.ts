@@ -1,23 +1,31 @@
+import { Attributes, type ObjectOptions } from "./attributes.js";
 import { type Bytes, text } from "./bytes.js";
 import { Changes } from "./changes.js";
 import { Download, type Target } from "./download.js";
 import { Jobs } from "./jobs.js";
 import { StoredObject } from "./object.js";
-import { Counter, type Progress } from "./progress.js";
+import { allowOnly } from "./options.js";
+import { Counter, type Listeners, type Progress } from "./progress.js";
 import { type Source, sourceOf } from "./source.js";
 import { type Settings, Store } from "./store.js";
 import { Upload } from "./upload.js";
 
-export interface UploadOptions {
-  /** With a content type, the object is written even if its content is the same. */
-  contentType?: string;
-  progress?: (progress: Progress) => void;
+export interface UploadOptions extends ObjectOptions, Listeners {}
+
+export interface DownloadOptions extends Listeners {
+  versionId?: string;
 }
 
-export interface DownloadOptions {
-  versionId?: string;
-  progress?: (progress: Progress) => void;
-}
+export const UPLOAD_OPTIONS = [
+  "contentType",
+  "metadata",
+  "storageClass",
+  "encryption",
+  "kmsKeyId",
+  "progress",
+  "notice",
+] as const;
+export const DOWNLOAD_OPTIONS = ["versionId", "progress", "notice"] as const;
 
 export interface ReceiptOptions {
   versionId?: string;
@@ -44,13 +52,15 @@ export class Client {
 
   /** Uploads a `Blob` or a `File` to an address such as `s3://bucket/key`. */
   async upload(content: Blob | Source, url: string, options: UploadOptions = {}): Promise<Progress> {
-    const counter = new Counter(options.progress);
-    await new Upload(sourceOf(content), StoredObject.at(this.store, url), counter, options.contentType).run();
+    allowOnly(options, UPLOAD_OPTIONS);
+    const counter = new Counter(options);
+    await new Upload(sourceOf(content), StoredObject.at(this.store, url), counter, new Attributes(options)).run();
     return counter.total;
   }
 
   /** Downloads an object into memory. The chunks that `old` contains do not travel. */
   async download(url: string, options: DownloadOptions & { old?: Blob } = {}): Promise<Blob> {
+    allowOnly(options, [...DOWNLOAD_OPTIONS, "old"]);
     let content = options.old ?? new Blob();
     const replace: Target["replace"] = async (_, size, fill) => {
       const all = new Uint8Array(size);
@@ -64,17 +74,20 @@ export class Client {
       content = new Blob([all]);
     };
     const source = StoredObject.at(this.store, url, options.versionId);
-    await new Download(source, { old: sourceOf(content), replace }, new Counter(options.progress)).run();
+    await new Download(source, { old: sourceOf(content), replace }, new Counter(options)).run();
     return content;
   }
 
   /** Iterates over the changes after a position, or after `"now"`. Without `follow`, it ends at the end of the log. */
-  changes(bucket?: string, { after, follow = true }: { after?: string; follow?: boolean } = {}): Changes {
-    return new Changes(this.store, bucket, after, follow);
+  changes(bucket?: string, options: { after?: string; follow?: boolean } = {}): Changes {
+    allowOnly(options, ["after", "follow"]);
+    return new Changes(this.store, bucket, options.after, options.follow ?? true);
   }
 
   /** Returns the receipt of an object, or that of the change at a position in a bucket. */
-  async receipt(url: string, { versionId, position, wait = 30 }: ReceiptOptions = {}): Promise<string> {
+  async receipt(url: string, options: ReceiptOptions = {}): Promise<string> {
+    allowOnly(options, ["versionId", "position", "wait"]);
+    const { versionId, position, wait = 30 } = options;
     const { bucket, key } = StoredObject.at(this.store, url);
     for (let left = wait; ; left -= 20) {
       const query = { bucket, key: key || undefined, version: versionId, position, wait: Math.min(left, 20) };

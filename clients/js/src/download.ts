@@ -1,8 +1,8 @@
-import { type Bytes, fromBase64, hex, sha256 } from "./bytes.js";
-import { Crc, POLYNOMIALS } from "./crc.js";
-import { chunks } from "./cutting.js";
+import { type Bytes, fromBase64, sha256 } from "./bytes.js";
+import { contradictsChecksum, hasAllChunks, isEqual } from "./comparison.js";
+import { CHUNK_MIN, chunks } from "./cutting.js";
 import { CairnError } from "./error.js";
-import { type Listing, PART_LENGTH, type Piece, type StoredObject } from "./object.js";
+import { type Listing, obstacleIn, PART_LENGTH, type Piece, type StoredObject } from "./object.js";
 import type { Counter } from "./progress.js";
 import { type Source, spans } from "./source.js";
 import { each } from "./workers.js";
@@ -27,12 +27,6 @@ async function found(source: Source | undefined, offset: number, piece: Piece): 
   return bytes && (await sha256(bytes)) === piece.sha256 ? bytes : undefined;
 }
 
-async function isEqual(old: Source | undefined, listing: Listing): Promise<boolean> {
-  let isSame = old?.size === listing.size;
-  for (const piece of listing.chunks) isSame &&= (await found(old, piece.offset, piece)) !== undefined;
-  return isSame;
-}
-
 /** Returns the pieces of each chunk. */
 function byChunk(listing: Listing): Iterable<[Piece, ...Piece[]]> {
   const groups = new Map<string, [Piece, ...Piece[]]>();
@@ -54,8 +48,9 @@ export class Download {
 
   async run(): Promise<void> {
     const listing = await this.source.listing();
-    if (listing.etag === undefined) await this.#inRanges();
-    else if (await isEqual(this.target.old, listing)) this.counter.add({ bytes: listing.size });
+    if (listing.etag === undefined) await this.#inRanges(listing);
+    else if (this.target.old && (await hasAllChunks(this.target.old, listing)))
+      this.counter.add({ bytes: listing.size });
     else await this.#inChunks(listing.etag, listing);
     this.counter.add({ files: 1 });
   }
@@ -81,8 +76,12 @@ export class Download {
 
   /** Returns the verified chunk of a piece, if the chunk API delivers it. */
   async #fetch(piece: Piece): Promise<Bytes | undefined> {
-    const get = async () => (await this.source.store.send("GET", `/cas/chunks/${piece.sha256}`)).success().body;
-    const chunk = piece.data === undefined ? await get().catch(() => undefined) : fromBase64(piece.data);
+    // What S3 delivers of a range of a chunk could not be verified.
+    const hasAlternative = piece.chunk_length === undefined;
+    const get = async () =>
+      (await this.source.store.send("GET", `/cas/chunks/${piece.sha256}`, { hasAlternative })).success().body;
+    const giveUp = (error: unknown) => (hasAlternative ? undefined : Promise.reject(error));
+    const chunk = piece.data === undefined ? await get().catch(giveUp) : fromBase64(piece.data);
     this.counter.add({ transferred: chunk?.length });
     return chunk && (await sha256(chunk)) === piece.sha256 ? chunk : undefined;
   }
@@ -94,25 +93,22 @@ export class Download {
     throw new CairnError("BadDigest", `the bytes at offset ${piece.offset} do not have the SHA-256 of their chunk`);
   }
 
-  async #inRanges(): Promise<void> {
+  async #inRanges(listing: Listing): Promise<void> {
     const headers = await this.source.head();
-    const [etag, size] = [headers.get("etag")?.replaceAll('"', ""), Number(headers.get("content-length"))];
+    const etag = headers.etag?.replaceAll('"', "");
+    const size = Number(headers["content-length"]);
     if (!etag)
       throw new CairnError("InvalidAnswer", "the answer has no ETag. Do the CORS rules of the bucket expose it?");
+    const { old } = this.target;
+    if (old && (await isEqual(old, headers))) return this.counter.add({ bytes: size });
+    if (old?.size && size > CHUNK_MIN) this.counter.travelsWhole(this.source.url, obstacleIn(listing));
     await this.target.replace(etag, size, async (sink) => {
       await each(spans(size, PART_LENGTH), async (span) => {
         await sink.write(span.offset, await this.source.range(etag, span));
         this.counter.add({ bytes: span.length, transferred: span.length });
       });
-      for (const [name, polynomial] of Object.entries(POLYNOMIALS)) {
-        // The checksum of a multipart upload can be composed of those of its parts, and is then skipped.
-        const expected = headers.get(`x-amz-checksum-${name}`);
-        if (!expected || expected.includes("-")) continue;
-        const checksum = new Crc(polynomial);
-        for (const { offset, length } of spans(size, PART_LENGTH)) checksum.update(await sink.read(offset, length));
-        if (checksum.hex() !== hex(fromBase64(expected))) {
-          throw new CairnError("BadDigest", "the bytes do not have the checksum of the object");
-        }
+      if (await contradictsChecksum(sink, headers)) {
+        throw new CairnError("BadDigest", "the bytes do not have the checksum of the object");
       }
     });
   }

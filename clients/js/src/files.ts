@@ -1,12 +1,17 @@
+import { isUtf8 } from "node:buffer";
+import { createHash } from "node:crypto";
 import { constants, type Stats } from "node:fs";
-import { type FileHandle, mkdir, open, readdir, rename, stat } from "node:fs/promises";
-import { basename, dirname, join } from "node:path";
+import { type FileHandle, mkdir, open, readdir, realpath, rename, rm, stat } from "node:fs/promises";
+import { basename, dirname, join, sep } from "node:path";
 import { type Bytes, sha256, utf8 } from "./bytes.js";
 import type { Sink } from "./download.js";
 import { CairnError } from "./error.js";
-import type { Source } from "./source.js";
+import { PART_LENGTH } from "./object.js";
+import type { Counter } from "./progress.js";
+import { type Source, type Span, spans } from "./source.js";
 
-export const statIfAny = (path: string): Promise<Stats | undefined> => stat(path).catch(() => undefined);
+export const statIfAny = (path: string): Promise<Stats | undefined> =>
+  stat(path).catch((error) => (error.code === "ENOENT" ? undefined : Promise.reject(error)));
 
 async function readAt(file: FileHandle, offset: number, length: number): Promise<Bytes> {
   const bytes = new Uint8Array(length);
@@ -23,6 +28,20 @@ async function writeAt(file: FileHandle, offset: number, bytes: Bytes): Promise<
   }
 }
 
+async function md5(file: FileHandle, part: Span): Promise<Buffer> {
+  const digest = createHash("md5");
+  for (const { offset, length } of spans(part.length, PART_LENGTH))
+    digest.update(await readAt(file, part.offset + offset, length));
+  return digest.digest();
+}
+
+async function etagOf(file: FileHandle, size: number, partLength?: number): Promise<string> {
+  if (!partLength) return (await md5(file, { offset: 0, length: size })).toString("hex");
+  const digest = createHash("md5");
+  for (const part of spans(size, partLength)) digest.update(await md5(file, part));
+  return `${digest.digest("hex")}-${Math.ceil(size / partLength)}`;
+}
+
 /** Opens a file for the time of a step, as the content of an upload or of `verify`. */
 export async function withFile<R>(path: string, step: (source: Source) => Promise<R>): Promise<R> {
   if (!(await stat(path)).isFile()) throw new CairnError("InvalidArgument", `${path} is not a file`);
@@ -34,7 +53,8 @@ export async function withFile<R>(path: string, step: (source: Source) => Promis
       if (now.size !== size || now.mtimeMs !== mtimeMs)
         throw new CairnError("FileChanged", `${path} has changed during the upload`);
     };
-    return await step({ size, read: (offset, length) => readAt(file, offset, length), checkUnchanged });
+    const etag = (partLength?: number) => etagOf(file, size, partLength);
+    return await step({ size, read: (offset, length) => readAt(file, offset, length), checkUnchanged, etag });
   } finally {
     await file.close();
   }
@@ -62,24 +82,57 @@ export async function replaceFile(
   } finally {
     await file.close();
   }
-  await rename(path, target);
+  try {
+    await rename(path, target);
+  } catch (error) {
+    await rm(path, { force: true });
+    throw error;
+  }
 }
 
 /** Returns the path for the rest of a key, which must not lead out of the folder. */
 export function inside(folder: string, name: string): string {
-  if (/(^|\/)\.{0,2}(\/|$)/.test(name) || (process.platform === "win32" && /[\\:]/.test(name))) {
+  if (/(^|\/)\.{0,2}(\/|$)/.test(name) || name.includes("\0") || (process.platform === "win32" && /[\\:]/.test(name))) {
     throw new CairnError("InvalidArgument", `${name}: this key cannot be a path inside of the folder`);
   }
   return join(folder, name);
 }
 
-/** Yields the relative names and the sizes of all files. It follows links to files, and no links to folders. */
-export async function* filesBelow(folder: string, prefix = ""): AsyncGenerator<{ name: string; size: number }> {
-  for (const entry of await readdir(folder, { withFileTypes: true })) {
-    const path = join(folder, entry.name);
-    const found = entry.isSymbolicLink() ? await statIfAny(path) : await stat(path);
-    if (entry.isDirectory()) yield* filesBelow(path, `${prefix}${entry.name}/`);
-    else if (found?.isFile() && !/^\.cairn-.*\.partial$/.test(entry.name))
-      yield { name: prefix + entry.name, size: found.size };
+interface FoundFile {
+  name: string;
+  size: number;
+  error?: unknown;
+}
+
+/** Yields the relative names of all files, and those of what cannot be read with their errors. It follows links. */
+export async function* filesBelow(
+  root: string,
+  counter: Counter,
+  name = "",
+  entered: string[] = [],
+): AsyncGenerator<FoundFile> {
+  const path = join(root, name);
+  try {
+    const found = await stat(path);
+    if (!found.isDirectory()) {
+      if (!/^\.cairn-.*\.partial$/.test(basename(name))) yield { name, size: found.size };
+      return;
+    }
+    const real = join(await realpath(path), sep);
+    if (entered.some((outer) => outer.startsWith(real))) {
+      return counter.notice(`${path} is left out, because it links to a folder that contains it`);
+    }
+    for (const entry of await readdir(path, "buffer")) {
+      const inner = name ? `${name}/${entry}` : `${entry}`;
+      if (isUtf8(entry)) yield* filesBelow(root, counter, inner, [...entered, real]);
+      else
+        yield {
+          name: inner,
+          size: 0,
+          error: new CairnError("InvalidArgument", "a name that is not UTF-8 cannot be a key"),
+        };
+    }
+  } catch (error) {
+    yield { name, size: 0, error };
   }
 }

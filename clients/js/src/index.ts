@@ -1,7 +1,7 @@
 export { type Change, Changes } from "./changes.js";
 export { Client, type DownloadOptions, type ReceiptOptions, type UploadOptions } from "./client.js";
 export { chunks } from "./cutting.js";
-export { CairnError } from "./error.js";
+export { CairnError, TransferError } from "./error.js";
 export { type Job, Jobs, type Submission } from "./jobs.js";
 export type { Progress } from "./progress.js";
 export { type VerifyOptions, verify } from "./receipts.js";

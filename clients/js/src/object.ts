@@ -1,6 +1,8 @@
 import type { Answer } from "./answer.js";
+import type { Fields } from "./attributes.js";
 import type { Bytes } from "./bytes.js";
 import { CairnError } from "./error.js";
+import { PASSING } from "./retries.js";
 import type { Span } from "./source.js";
 import type { Store, Values } from "./store.js";
 
@@ -11,6 +13,7 @@ export const PART_LENGTH = 8 << 20;
 export interface Piece extends Span {
   sha256: string;
   chunk_offset?: number;
+  chunk_length?: number;
   data?: string;
 }
 
@@ -20,6 +23,20 @@ export interface Listing {
   etag?: string;
   size?: number;
   chunks: Piece[];
+  /** That of a refusal. */
+  status?: number;
+  encrypted?: boolean;
+  isAbsent?: boolean;
+  isOfOtherOrigin?: boolean;
+}
+
+/** Returns why chunks cannot be used, if that is so. */
+export function obstacleIn(listing: Listing): string {
+  if (listing.isOfOtherOrigin) return "the page has another origin than the store";
+  if (listing.status === 403)
+    return "the user lacks cairn:UseChunks or s3:GetObject, or the bucket belongs to another account";
+  if (listing.encrypted || (!listing.accepts_chunks && (listing.isAbsent || !listing.status))) return "it is encrypted";
+  return "the store does not list its chunks";
 }
 
 export class StoredObject {
@@ -41,6 +58,10 @@ export class StoredObject {
     return `/${this.bucket}/${this.key}`;
   }
 
+  get url(): string {
+    return `s3:/${this.path}`;
+  }
+
   /** The key as a prefix. */
   get folder(): string {
     return this.key.replace(/([^/])$/, "$1/");
@@ -50,17 +71,35 @@ export class StoredObject {
     return new StoredObject(this.store, this.bucket, key, this.versionId);
   }
 
-  #read(method: string, headers: Values): Promise<Answer> {
+  #read(method: string, headers: Values, hasAlternative = false): Promise<Answer> {
     // fetch would otherwise decompress an object that was stored with a content encoding.
-    const query = { versionId: this.versionId, "response-content-encoding": "identity" };
-    return this.store.send(method, this.path, { query, headers });
+    const query = { versionId: this.versionId, "response-content-encoding": method === "GET" ? "identity" : undefined };
+    return this.store.send(method, this.path, { query, headers, hasAlternative });
   }
 
-  async head(): Promise<Headers> {
+  async head(): Promise<Fields> {
     const answer = await this.#read("HEAD", { "x-amz-checksum-mode": "ENABLED" });
     // Only the answer to a GET names the cause.
     if (answer.status !== 200) (await this.#read("GET", { range: "bytes=0-0" })).success();
-    return answer.success().headers;
+    return answer.success().fields;
+  }
+
+  /** Returns the headers of the object that a write replaces, or none if it is absent or hidden from the user. */
+  async beforeWrite(namesEncryption: boolean, listing: Listing): Promise<Fields> {
+    let answer = await this.#read("HEAD", { "x-amz-checksum-mode": "ENABLED" }, listing.isOfOtherOrigin);
+    // Only the checksum needs the permission to use the KMS key.
+    if (answer.status === 403) answer = await this.#read("HEAD", {});
+    if (!namesEncryption && (answer.status === 400 || (answer.status === 403 && listing.encrypted))) {
+      const cause = await this.#read("GET", { range: "bytes=0-0" });
+      const { code, message } = cause.refusal();
+      if (code !== "InvalidRequest") throw cause.failure();
+      throw new CairnError(
+        code,
+        `the encryption of the old object cannot be kept, so name one: ${message}`,
+        cause.status,
+      );
+    }
+    return [400, 403, 404].includes(answer.status) ? {} : answer.success().fields;
   }
 
   /** Reads a range, if the object still has this ETag. */
@@ -75,20 +114,25 @@ export class StoredObject {
     throw new CairnError("InvalidAnswer", "the answer is not the range that was asked for");
   }
 
-  /** Lists all chunks. Any refusal leads to S3, whose answer then names the cause. */
+  /** Lists all chunks. A lasting refusal leads to S3, whose answer then names the cause. */
   async listing(): Promise<Listing> {
     let whole: Listing = { accepts_chunks: false, chunks: [] };
     // The chunk API does not answer pages of other origins.
-    if ((globalThis.location?.origin ?? this.store.origin) !== this.store.origin) return whole;
+    if ((globalThis.location?.origin ?? this.store.origin) !== this.store.origin)
+      return { ...whole, isOfOtherOrigin: true };
     for (let offset: number | null = 0; offset !== null; ) {
       const answer = await this.store.send("GET", `/cas/objects${this.path}`, {
         query: { versionId: this.versionId, offset },
       });
-      if (answer.status !== 200)
-        return { accepts_chunks: answer.refusal().details?.accepts_chunks === true, chunks: [] };
-      const page: Listing & { encrypted: boolean; next: number | null } = answer.json();
+      if (PASSING.includes(answer.status)) throw answer.failure();
+      if (answer.status !== 200) {
+        const accepts = answer.refusal().details?.accepts_chunks;
+        const isAbsent = answer.status === 404 && accepts !== undefined;
+        return { accepts_chunks: accepts === true, chunks: [], status: answer.status, isAbsent };
+      }
+      const page: Listing & { next: number | null } = answer.json();
       if (page.encrypted || (offset > 0 && page.etag !== whole.etag))
-        return { accepts_chunks: page.accepts_chunks, chunks: [] };
+        return { accepts_chunks: page.accepts_chunks, chunks: [], encrypted: page.encrypted };
       whole = { ...page, chunks: whole.chunks.concat(page.chunks) };
       offset = page.next;
     }
@@ -99,7 +143,7 @@ export class StoredObject {
   async *below(): AsyncGenerator<{ key: string; size: number }> {
     const query: Values = { "list-type": 2, "encoding-type": "url", prefix: this.key };
     do {
-      const page = (await this.store.send("GET", `/${this.bucket}`, { query })).success();
+      const page = (await this.store.send("GET", `/${this.bucket}`, { query })).document("ListBucketResult");
       const sizes = page.elements("Size");
       for (const [index, key] of page.elements("Key").entries()) {
         yield { key: decodeURIComponent(key.replaceAll("+", " ")), size: Number(sizes[index]) };

@@ -2,6 +2,7 @@ import { type Bytes, concat, fromBase64, hash, hex, text, utf8 } from "./bytes.j
 import type { Change } from "./changes.js";
 import { digests } from "./content.js";
 import { CairnError } from "./error.js";
+import { allowOnly } from "./options.js";
 import { type Source, sourceOf } from "./source.js";
 
 const RECEIPT_MAX = 1 << 20;
@@ -11,7 +12,7 @@ const [LOG, WITNESS] = [1, 4];
 export interface VerifyOptions {
   /** It must be the content that the entry names. */
   content?: Blob | Source;
-  /** The length of the parts of a multipart upload of the content, by default 8 MiB. */
+  /** The length of the parts of a multipart upload of the content, which is otherwise guessed. */
   partSize?: number;
   /** Public keys, of which `quorum` must have signed, by default all. */
   witnesses?: string[];
@@ -32,6 +33,7 @@ function decode(encoded = ""): Bytes {
 
 /** Returns the entry that a receipt proves, or throws. It needs only the public key of the log. */
 export async function verify(receipt: string, key: string, options: VerifyOptions = {}): Promise<Change> {
+  allowOnly(options, ["content", "partSize", "witnesses", "quorum"]);
   const { content, partSize, witnesses = [], quorum = witnesses.length } = options;
   demand(receipt.length <= RECEIPT_MAX, "it is too long");
   const lines = receipt
@@ -46,8 +48,10 @@ export async function verify(receipt: string, key: string, options: VerifyOption
   demand(signers >= quorum, `${signers} witnesses have signed it, and ${quorum} are needed`);
   const entry: Change = JSON.parse(text(await proven(proof, body)));
   if (!content) return entry;
+  const isDeletion = /^(ObjectRemoved|LifecycleExpiration):/.test(entry.event);
+  demand(!isDeletion, "it proves a deletion, and not that a content is stored");
   demand(entry.digest, "its entry has no digest of a content");
-  for await (const digest of content.size === entry.size ? digests(sourceOf(content), partSize) : []) {
+  for await (const digest of content.size === entry.size ? digests(sourceOf(content), entry.etag, partSize) : []) {
     if (hex(digest) === entry.digest) return entry;
   }
   throw new CairnError("InvalidReceipt", "the content is not that of its entry");
@@ -57,7 +61,10 @@ export async function verify(receipt: string, key: string, options: VerifyOption
 async function signer(key: string, kind: number, body: string, signatures: string): Promise<string | undefined> {
   const [name, id, ...encoded] = key.trim().split("+");
   const [bytes, start] = [decode(encoded.join("+")), `— ${name} `];
-  demand(bytes.length === 33 && bytes[0] === kind, `${name} is not the key of a ${kind === LOG ? "log" : "witness"}`);
+  demand(
+    bytes.length === 33 && bytes[0] === kind,
+    `${name} is not an Ed25519 key of a ${kind === LOG ? "log" : "witness"}`,
+  );
   const imported = await crypto.subtle.importKey("raw", bytes.subarray(1), "Ed25519", false, ["verify"]);
   for (const line of signatures.split("\n").filter((line) => line.startsWith(start))) {
     const [signature, skipped] = [decode(line.slice(start.length)), kind === LOG ? 4 : 12];

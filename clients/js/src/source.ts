@@ -7,6 +7,8 @@ export interface Source {
   read(offset: number, length: number): Promise<Bytes>;
   /** Throws if the content has changed since it was opened. */
   checkUnchanged?(): Promise<void>;
+  /** Returns the ETag after an upload at once, or in parts of this length. Web Crypto lacks the MD5 for it. */
+  etag?(partLength?: number): Promise<string>;
 }
 
 export interface Span {

@@ -1,12 +1,24 @@
 import { Answer } from "./answer.js";
 import { type Bytes, concat, sha256, utf8 } from "./bytes.js";
 import { CairnError } from "./error.js";
-import { type Credentials, percentEncoded, signed } from "./sign.js";
+import { allowOnly } from "./options.js";
+import { FEW_ATTEMPTS, nextPause, PASSING, requestedPause } from "./retries.js";
+import { type Credentials, encodedPath, percentEncoded, signed } from "./sign.js";
 import { pause } from "./workers.js";
 
-const ATTEMPTS = 5;
-const PASSING = [408, 429, 500, 502, 503, 504];
+export const TIMEOUT = 30_000;
 const ANSWER_MAX = 64 << 20;
+
+interface Outgoing {
+  method: string;
+  headers: Record<string, string>;
+  body?: Bytes;
+}
+
+export type Fetch = (
+  url: URL,
+  request: Outgoing & { signal: AbortSignal; cache: "no-store"; redirect: "manual" },
+) => Promise<Pick<Response, "status" | "headers" | "body">>;
 
 export interface Settings {
   /** A URL such as `http://127.0.0.1:9000`. */
@@ -15,6 +27,10 @@ export interface Settings {
   credentials: Credentials | (() => Promise<Credentials>);
   /** How many milliseconds a connection may be silent before its request is repeated, by default 30,000. */
   timeout?: number;
+  /** How often a request is sent at most. By default it is repeated for a minute. */
+  maxAttempts?: number;
+  /** Replaces the global `fetch`. */
+  fetch?: Fetch;
   /** Ends all requests of the client. */
   signal?: AbortSignal;
 }
@@ -25,6 +41,20 @@ export interface Call {
   query?: Values;
   headers?: Values;
   body?: Bytes;
+  /** Whether the caller has another way, so that a few attempts are enough. */
+  hasAlternative?: boolean;
+  service?: "sts";
+}
+
+export function endpointUrl(endpoint: string): URL {
+  if (/^\s*https?:\/\/[^/]/i.test(endpoint)) return new URL(endpoint);
+  throw new CairnError("NoEndpoint", "pass a URL such as http://127.0.0.1:9000, or set CAIRN_ENDPOINT");
+}
+
+function connectionError(endpoint: string, error: unknown): CairnError {
+  const cause = ((error as Error).cause ?? error) as { code?: string };
+  const isUntrusted = /CERT|UNABLE_TO_VERIFY/.test(String(cause.code));
+  return new CairnError(isUntrusted ? "UntrustedCertificate" : "ConnectionFailed", `${endpoint}: ${cause}`);
 }
 
 const given = (values: Values = {}): [string, string][] =>
@@ -37,17 +67,24 @@ export class Store {
   constructor(
     readonly settings: Settings,
     private readonly asOf?: string,
-  ) {}
+  ) {
+    allowOnly(settings, ["endpoint", "credentials", "timeout", "maxAttempts", "fetch", "signal"]);
+    if (!((settings.maxAttempts ?? 1) >= 1)) throw new CairnError("InvalidSettings", "max_attempts must be at least 1");
+  }
 
   get origin(): string {
-    return new URL(this.settings.endpoint).origin;
+    return endpointUrl(this.settings.endpoint).origin;
   }
 
   /** Sends a request until it gets an answer that another attempt would not change. */
-  async send(method: string, path: string, { query, headers, body }: Call = {}): Promise<Answer> {
+  async send(
+    method: string,
+    path: string,
+    { query, headers, body, hasAlternative, service }: Call = {},
+  ): Promise<Answer> {
     if (/\/\.\.?(\/|$)/.test(path)) throw new CairnError("InvalidArgument", `${path}: fetch cannot send this key`);
-    const { endpoint, credentials, timeout = 30_000, signal } = this.settings;
-    const url = new URL(endpoint.trim().replace(/\/+$/, "") + path.split("/").map(percentEncoded).join("/"));
+    const { endpoint, credentials, timeout = TIMEOUT, signal } = this.settings;
+    const url = new URL(endpoint.trim().replace(/\/+$/, "") + encodedPath(path));
     url.search = given(query)
       .map((pair) => pair.map(percentEncoded).join("="))
       .join("&");
@@ -57,20 +94,34 @@ export class Store {
     }
     const plain = Object.fromEntries(given({ ...headers, "x-cairn-as-of": asOf }));
     const digest = await sha256(body ?? new Uint8Array());
+    const maxAttempts = this.settings.maxAttempts ?? (hasAlternative ? FEW_ATTEMPTS : undefined);
+    const start = performance.now();
     for (let attempt = 1; ; attempt++) {
       const keys = typeof credentials === "function" ? await credentials() : credentials;
-      const request = { method, body, headers: await signed(method, url, plain, digest, keys) };
+      // A web identity is exchanged without keys.
+      const isAnonymous = service && !keys.accessKeyId;
+      const request = {
+        method,
+        body,
+        headers: isAnonymous ? plain : await signed(method, url, plain, digest, keys, service),
+      };
       // fetch does not show the progress of an upload, so each attempt gets twice the time.
-      const silence = timeout * (body ? 2 ** (attempt - 1) : 1) + 1000 * Number(query?.wait ?? 0);
+      const silence =
+        timeout * (body ? 2 ** (Math.min(attempt, FEW_ATTEMPTS) - 1) : 1) + 1000 * Number(query?.wait ?? 0);
+      let wait: number | undefined;
       try {
-        const answer = await once(url, request, silence, signal);
-        if (attempt === ATTEMPTS || !PASSING.includes(answer.status)) return answer;
+        const answer = await once(url, request, silence, this.settings);
+        const requested = requestedPause(answer.headers.get("retry-after") ?? "", Date.now());
+        wait = nextPause(attempt, maxAttempts, performance.now() - start, requested);
+        if (wait === undefined || !PASSING.includes(answer.status)) return answer;
       } catch (error) {
         signal?.throwIfAborted();
-        if (attempt === ATTEMPTS)
-          throw new CairnError("ConnectionFailed", `${endpoint}: ${(error as Error).cause ?? error}`);
+        const failure = error instanceof CairnError ? error : connectionError(endpoint, error);
+        wait = nextPause(attempt, maxAttempts, performance.now() - start, 0);
+        if (wait === undefined || failure.code !== "ConnectionFailed") throw failure;
       }
-      await pause(100 * 2 ** attempt);
+      await pause(wait, signal);
+      signal?.throwIfAborted();
     }
   }
 
@@ -79,7 +130,8 @@ export class Store {
   }
 }
 
-async function once(url: URL, request: RequestInit, silence: number, outer?: AbortSignal): Promise<Answer> {
+async function once(url: URL, request: Outgoing, silence: number, settings: Settings): Promise<Answer> {
+  const { signal: outer, fetch = globalThis.fetch } = settings;
   const controller = new AbortController();
   const watch = () => setTimeout(() => controller.abort(new Error(`silent for ${silence} ms`)), silence);
   const signal = outer ? AbortSignal.any([outer, controller.signal]) : controller.signal;
@@ -92,7 +144,8 @@ async function once(url: URL, request: RequestInit, silence: number, outer?: Abo
       timer = watch();
       parts.push(part.value);
       length += part.value.length;
-      if (length > ANSWER_MAX) controller.abort(new Error(`an answer has more than ${ANSWER_MAX} bytes`));
+      if (length > ANSWER_MAX)
+        controller.abort(new CairnError("InvalidAnswer", `an answer has more than ${ANSWER_MAX} bytes`));
       signal.throwIfAborted();
     }
     return new Answer(response.status, response.headers, concat(parts));

@@ -1,7 +1,11 @@
+import { type Attributes, ENCRYPTION, type Fields, STORAGE_CLASS } from "./attributes.js";
 import { type Bytes, sha256, utf8 } from "./bytes.js";
+import { fits, hasAllChunks, isEqual, likelyPartLengths, PART_MIN } from "./comparison.js";
 import { CHUNK_MIN, chunks } from "./cutting.js";
-import { type Listing, PART_LENGTH, type Piece, type StoredObject } from "./object.js";
+import { CairnError } from "./error.js";
+import { type Listing, obstacleIn, PART_LENGTH, type Piece, type StoredObject } from "./object.js";
 import type { Counter } from "./progress.js";
+import { encodedPath } from "./sign.js";
 import { type Source, spans } from "./source.js";
 import type { Values } from "./store.js";
 import { batches, each } from "./workers.js";
@@ -13,36 +17,93 @@ export const chunkLimits = { object: 10_000, part: 1_000 };
 export const partLength = (size: number): number => Math.max(PART_LENGTH, Math.ceil(size / 10_000 / 2 ** 20) * 2 ** 20);
 
 export class Upload {
+  #headers: Fields = {};
+
   constructor(
     private readonly source: Source,
     private readonly target: StoredObject,
     private readonly counter: Counter,
-    private readonly contentType?: string,
+    private readonly attributes: Attributes,
   ) {}
 
   async run(): Promise<void> {
-    const [old, size] = [await this.target.listing(), this.source.size];
-    if (old.accepts_chunks && size > CHUNK_MIN) await this.#inChunks(old);
-    else if (size > PART_LENGTH) await this.#inParts();
-    else await this.#atOnce(old);
+    const listing = await this.target.listing();
+    let hasHashes = listing.etag !== undefined && listing.chunks.every((piece) => piece.chunk_length === undefined);
+    let old: Fields = {};
+    let isHidden = false;
+    if (!listing.isAbsent && !(hasHashes && this.attributes.isEmpty)) {
+      old = await this.target.beforeWrite(ENCRYPTION in this.attributes.headers, listing).catch((error) => {
+        // A CORS rule that allows only writes looks like a broken connection.
+        if (!listing.isOfOtherOrigin || error.code !== "ConnectionFailed") throw error;
+        isHidden = true;
+        return {};
+      });
+      // The object can have been replaced between the two requests.
+      hasHashes &&= old.etag === `"${listing.etag}"`;
+    }
+    this.#headers = this.attributes.forNewContent(old);
+    // Every answer has this header, so CORS hides those of the object if it is missing.
+    isHidden ||= listing.isOfOtherOrigin === true && "last-modified" in old && !old["x-amz-request-id"];
+    const isStored = await (hasHashes ? hasAllChunks(this.source, listing) : this.#isStored(old));
+    if (isHidden && !(isStored && this.attributes.isEmpty)) {
+      this.counter.notice(
+        `an old object at ${this.target.url} loses the encryption and metadata that the CORS rule does not expose`,
+      );
+    }
+    await (isStored ? this.#keep(old) : this.#write(listing));
     this.counter.add({ files: 1 });
   }
 
-  #isStored(old: Listing, hashes: string[]): boolean {
-    const isSame = old.size === this.source.size && old.chunks.map((piece) => piece.sha256).join() === hashes.join();
-    return isSame && this.contentType === undefined;
+  /** Compares by the headers. If they do not tell, it reads the object up to its first difference. */
+  async #isStored(old: Fields): Promise<boolean> {
+    if (!old.etag) return false;
+    const verdict = await isEqual(this.source, old);
+    if (verdict !== undefined) return verdict;
+    for (const span of spans(this.source.size, PART_LENGTH)) {
+      try {
+        const stored = await this.target.range(old.etag.replaceAll('"', ""), span);
+        this.counter.add({ transferred: stored.length });
+        if (!(await fits(this.source, { ...span, sha256: await sha256(stored) }))) return false;
+      } catch (error) {
+        if (error instanceof CairnError && [403, 404, 412].includes(error.status ?? 0)) return false;
+        throw error;
+      }
+    }
+    if (this.source.size > CHUNK_MIN)
+      this.counter.travelsWhole(this.target.url, "only reading it shows that it equals the file");
+    return true;
   }
 
-  async #atOnce(old: Listing): Promise<void> {
+  async #keep(old: Fields): Promise<void> {
+    await this.source.checkUnchanged?.();
+    if (!this.attributes.areThoseOf(old)) {
+      const { store, path } = this.target;
+      const source = { "x-amz-copy-source": encodedPath(path), "x-amz-copy-source-if-match": old.etag };
+      const answer = await store.send("PUT", path, { headers: { ...this.attributes.forSameContent(old), ...source } });
+      answer.document("CopyObjectResult");
+    }
+    this.counter.add({ bytes: this.source.size });
+  }
+
+  async #write(listing: Listing): Promise<void> {
+    if (this.source.size <= CHUNK_MIN) return this.#atOnce();
+    const obstacle = this.#obstacle(listing);
+    if (!obstacle) return this.#inChunks(listing);
+    await (this.source.size > PART_LENGTH ? this.#inParts() : this.#atOnce());
+    this.counter.travelsWhole(this.target.url, obstacle);
+  }
+
+  #obstacle(listing: Listing): string | undefined {
+    if (this.#headers[ENCRYPTION]) return "it is encrypted";
+    if (!listing.accepts_chunks) return obstacleIn(listing);
+    return this.#headers[STORAGE_CLASS] && `the chunk API cannot set ${STORAGE_CLASS}`;
+  }
+
+  async #atOnce(): Promise<void> {
     const body = await this.source.read(0, this.source.size);
     await this.source.checkUnchanged?.();
-    if (!this.#isStored(old, body.length > 0 ? [await sha256(body)] : [])) {
-      (
-        await this.target.store.send("PUT", this.target.path, { headers: { "content-type": this.contentType }, body })
-      ).success();
-      this.counter.add({ transferred: body.length });
-    }
-    this.counter.add({ bytes: body.length });
+    (await this.target.store.send("PUT", this.target.path, { headers: this.#headers, body })).success();
+    this.counter.add({ bytes: body.length, transferred: body.length });
   }
 
   /** Runs a multipart upload. `send` gets a part and its query, and returns its ETag. */
@@ -50,9 +111,9 @@ export class Upload {
     const { store, path } = this.target;
     const begun = await store.send("POST", path, {
       query: { uploads: "" },
-      headers: { "content-type": this.contentType },
+      headers: this.#headers,
     });
-    const query = { uploadId: begun.success().elements("UploadId")[0] };
+    const query = { uploadId: begun.document("InitiateMultipartUploadResult").elements("UploadId")[0] };
     try {
       const etags = await each(parts, (part, index) => send(part, { ...query, partNumber: index + 1 }));
       await this.source.checkUnchanged?.();
@@ -61,10 +122,10 @@ export class Upload {
       );
       const body = utf8(`<CompleteMultipartUpload>${elements.join("")}</CompleteMultipartUpload>`);
       const answer = await store.send("POST", path, { query, body });
-      // A completion can fail after its status was sent.
-      if (answer.success().refusal().code) throw answer.failure();
+      answer.document("CompleteMultipartUploadResult");
     } catch (error) {
-      await store.send("DELETE", path, { query }).catch(() => undefined);
+      // A lifecycle rule can abort the upload too.
+      await store.send("DELETE", path, { query, hasAlternative: true }).catch(() => undefined);
       throw error;
     }
   }
@@ -78,9 +139,37 @@ export class Upload {
     });
   }
 
+  /**
+   * Returns the length of the blocks of an object from an S3 client, if half of the content still fits them.
+   *
+   * All borders are kept then. With a mix of old and new ones, nobody could compare the content with its receipt.
+   */
+  async #oldStep(old: Listing): Promise<number | undefined> {
+    const { size } = this.source;
+    const step = old.chunks[0]?.length ?? 0;
+    if (step < PART_MIN) return undefined;
+    const count = Math.ceil(size / step);
+    const isUsable = count <= chunkLimits.object && likelyPartLengths(size, `-${count}`).includes(step);
+    let fitting = 0;
+    for (const piece of isUsable ? old.chunks : []) {
+      const isBlock = piece.offset % step === 0 && piece.length === Math.min(step, size - piece.offset);
+      if (isBlock && (await fits(this.source, piece))) fitting += piece.length;
+      if (2 * fitting >= size) return step;
+    }
+    this.counter.travelsWhole(this.target.url, "an S3 client wrote it, and too few of its blocks still fit");
+    return undefined;
+  }
+
+  async *#chunks(old: Listing): AsyncGenerator<{ offset: number; bytes: Bytes }> {
+    const step = await this.#oldStep(old);
+    if (!step) return yield* chunks(this.source);
+    for (const { offset, length } of spans(this.source.size, step))
+      yield { offset, bytes: await this.source.read(offset, length) };
+  }
+
   async #inChunks(old: Listing): Promise<void> {
     const known = new Set(old.chunks.map((piece) => piece.sha256));
-    const pieces = await each(chunks(this.source), async ({ offset, bytes }) => {
+    const pieces = await each(this.#chunks(old), async ({ offset, bytes }) => {
       const digest = await sha256(bytes);
       if (!known.has(digest)) {
         known.add(digest);
@@ -91,9 +180,8 @@ export class Upload {
       return { offset, length: bytes.length, sha256: digest };
     });
     await this.source.checkUnchanged?.();
-    const hashes = pieces.map((piece) => piece.sha256);
-    if (this.#isStored(old, hashes)) return;
-    if (pieces.length <= chunkLimits.object) await this.#commit(pieces, {}, this.contentType);
+    const attributes = { content_type: this.#headers["content-type"], metadata: this.attributes.metadata };
+    if (pieces.length <= chunkLimits.object) await this.#commit(pieces, {}, attributes);
     else await this.#multipart(batches(pieces, chunkLimits.part), (part, query) => this.#commit(part, query));
   }
 
@@ -103,8 +191,8 @@ export class Upload {
   }
 
   /** Makes an object or a part of chunks, and returns its ETag. Chunks of the old object can be gone by now. */
-  async #commit(pieces: Piece[], query: Values, contentType?: string): Promise<string> {
-    const document = { chunks: pieces.map(({ sha256, length }) => ({ sha256, length })), content_type: contentType };
+  async #commit(pieces: Piece[], query: Values, attributes?: object): Promise<string> {
+    const document = { chunks: pieces.map(({ sha256, length }) => ({ sha256, length })), ...attributes };
     const send = () => this.target.store.submit(`/cas/objects${this.target.path}`, document, query);
     let answer = await send();
     const missing = new Set(answer.refusal().details?.missing);

@@ -1,5 +1,5 @@
 /** The number of requests that are sent at the same time. */
-const WORKERS = 8;
+export const WORKERS = 8;
 
 /** Returns the results in the order of the items. No step begins after one has failed. */
 export async function each<T, R>(
@@ -27,8 +27,17 @@ export async function each<T, R>(
   return results;
 }
 
-export const pause = (milliseconds: number): Promise<void> =>
-  new Promise((resolve) => setTimeout(resolve, milliseconds));
+export function pause(milliseconds: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", end);
+      resolve();
+    };
+    const timer = setTimeout(end, signal?.aborted ? 0 : milliseconds);
+    signal?.addEventListener("abort", end);
+  });
+}
 
 export function batches<T>(items: T[], length: number): T[][] {
   return Array.from({ length: Math.ceil(items.length / length) }, (_, n) => items.slice(n * length, (n + 1) * length));

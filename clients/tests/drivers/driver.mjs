@@ -21,6 +21,8 @@ async function call({ do: what, path, url, bucket, ...order }) {
   }
   const seen = [];
   const options = { contentType: order.type, versionId: order.version, progress: (total) => seen.push(total) };
+  const { metadata, encryption, storage_class: storageClass, kms_key_id: kmsKeyId } = order;
+  Object.assign(options, { metadata, encryption, storageClass, kmsKeyId });
   const total = await (what === "upload" ? client.uploadPath(path, url, options) : client.downloadPath(url, path, options));
   assert.deepEqual(seen.at(-1), total);
   return total;

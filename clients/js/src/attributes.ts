@@ -1,0 +1,77 @@
+import { CairnError } from "./error.js";
+
+export const ENCRYPTION = "x-amz-server-side-encryption";
+export const KMS_KEY = `${ENCRYPTION}-aws-kms-key-id`;
+export const STORAGE_CLASS = "x-amz-storage-class";
+const METADATA = "x-amz-meta-";
+const KEPT = /^(cache-control|content-(disposition|encoding|language|type)|expires|x-amz-(storage-class|website-.*))$/;
+
+/** Headers by their names in lower case. */
+export type Fields = Record<string, string>;
+
+/** An object with the same content is written only if one of these changes it. */
+export interface ObjectOptions {
+  contentType?: string;
+  metadata?: Record<string, string>;
+  storageClass?: string;
+  /** `AES256` or `aws:kms`, by default that of the old object. */
+  encryption?: string;
+  kmsKeyId?: string;
+}
+
+const selected = (fields: Fields, isWanted: (name: string) => boolean): Fields =>
+  Object.fromEntries(Object.entries(fields).filter(([name]) => isWanted(name)));
+
+/** What the caller wants an object to have besides its content. `old` are the headers of a stored object. */
+export class Attributes {
+  readonly headers: Fields = {};
+  readonly metadata?: Fields;
+
+  constructor({ contentType, metadata, storageClass, encryption, kmsKeyId }: ObjectOptions) {
+    if (kmsKeyId) encryption ||= "aws:kms";
+    if (kmsKeyId && !encryption?.startsWith("aws:kms")) {
+      throw new CairnError("InvalidArgument", "a KMS key needs the encryption aws:kms");
+    }
+    const given = {
+      "content-type": contentType,
+      [STORAGE_CLASS]: storageClass,
+      [ENCRYPTION]: encryption,
+      [KMS_KEY]: kmsKeyId,
+    };
+    for (const [name, value] of Object.entries(given)) if (value) this.headers[name] = value;
+    this.metadata =
+      metadata &&
+      Object.fromEntries(Object.entries(metadata).map(([name, value]) => [name.toLowerCase(), value.trim()]));
+    for (const [name, value] of Object.entries(this.metadata ?? {})) this.headers[METADATA + name] = value;
+    for (const [name, value] of Object.entries(this.headers)) {
+      if (!/^[\w!#$%&'*+.^`|~-]+$/.test(name) || !/^[ -~]*$/.test(value)) {
+        throw new CairnError("InvalidArgument", `${name}: its name or its value does not fit into a header`);
+      }
+    }
+  }
+
+  get isEmpty(): boolean {
+    return !this.metadata && Object.keys(this.headers).length === 0;
+  }
+
+  areThoseOf(old: Fields): boolean {
+    const known: Fields = { [STORAGE_CLASS]: "STANDARD", ...old };
+    // The store names a key by its ARN.
+    const has = ([name, value]: [string, string]) =>
+      known[name] === value || (name === KMS_KEY && known[name]?.endsWith(`:key/${value}`));
+    const isSurplus = (name: string) => this.metadata && name.startsWith(METADATA) && !(name in this.headers);
+    return Object.entries(this.headers).every(has) && !Object.keys(old).some(isSurplus);
+  }
+
+  /** Returns the headers of an upload, which keeps the encryption unless another one is asked for. */
+  forNewContent(old: Fields): Fields {
+    const keeps = [undefined, old[ENCRYPTION]].includes(this.headers[ENCRYPTION]);
+    return { ...selected(old, (name) => keeps && name.startsWith(ENCRYPTION)), ...this.headers };
+  }
+
+  /** Returns the headers of a copy, which changes only what is asked for. */
+  forSameContent(old: Fields): Fields {
+    const kept = selected(old, (name) => KEPT.test(name) || (!this.metadata && name.startsWith(METADATA)));
+    return { ...kept, ...this.forNewContent(old), "x-amz-metadata-directive": "REPLACE" };
+  }
+}
