@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"io"
 	"os"
+	"strings"
 )
 
 // storeChunk is the length of the chunks into which the store cuts what arrives through S3.
@@ -51,6 +52,10 @@ func (c *content) inSteps(part piece, step int64) []byte {
 }
 
 func (c *content) inParts(size, step int64) []byte {
+	if size == 0 {
+		// An empty upload has one empty part.
+		return hashOf(hashOf())
+	}
 	var hashes [][]byte
 	for _, part := range spans(size, step) {
 		hashes = append(hashes, c.inSteps(part, storeChunk))
@@ -59,6 +64,9 @@ func (c *content) inParts(size, step int64) []byte {
 }
 
 func checkContent(path string, entry Change, partSize int64) error {
+	if strings.HasPrefix(entry.Event, "ObjectRemoved:") || strings.HasPrefix(entry.Event, "LifecycleExpiration:") {
+		return invalid("it proves a deletion, and not that a content is stored")
+	}
 	if entry.Digest == "" {
 		return invalid("its entry has no digest of a content")
 	}
@@ -67,8 +75,11 @@ func checkContent(path string, entry Change, partSize int64) error {
 		return err
 	}
 	defer file.Close()
-	if partSize <= 0 {
-		partSize = partLengthFor(entry.Size)
+	steps := likelyPartLengths(entry.Size, partsIn(entry.Etag))
+	if partSize > 0 {
+		steps = []int64{partSize}
+	} else if len(steps) == 0 {
+		steps = []int64{partLengthFor(entry.Size)}
 	}
 	own, whole := &content{file: file}, piece{Length: entry.Size}
 	is := func(found []byte) bool { return own.err == nil && hex.EncodeToString(found) == entry.Digest }
@@ -76,9 +87,20 @@ func checkContent(path string, entry Change, partSize int64) error {
 	if err != nil {
 		return err
 	}
-	if info.Size() == entry.Size && (is(own.byRule()) || is(own.inSteps(whole, storeChunk)) ||
-		is(own.inParts(entry.Size, partSize)) || is(own.inSteps(whole, entry.Size))) {
-		return nil
+	count := partsIn(entry.Etag)
+	if count > 1 && entry.Size == count*sha256.Size {
+		// The digest is the SHA-256 of the hashes of the chunks, which would pass for a content of this size.
+		if info.Size() == entry.Size && is(own.inSteps(whole, sha256.Size)) {
+			return nil
+		}
+	} else if info.Size() == entry.Size {
+		isSame := is(own.byRule()) || is(own.inSteps(whole, storeChunk))
+		for _, step := range steps {
+			isSame = isSame || is(own.inParts(entry.Size, step))
+		}
+		if isSame || is(own.inSteps(whole, entry.Size)) {
+			return nil
+		}
 	}
 	if own.err != nil {
 		return own.err

@@ -39,6 +39,19 @@ func firstChunk(ahead []byte, isEnd bool) (int, []byte, error) {
 	return len(ahead), ahead, nil
 }
 
+// blocks cuts a content into pieces of one length.
+func blocks(content io.Reader, length int) *bufio.Scanner {
+	scanner := bufio.NewScanner(content)
+	scanner.Buffer(make([]byte, length), length)
+	scanner.Split(func(ahead []byte, isEnd bool) (int, []byte, error) {
+		if len(ahead) == 0 || (len(ahead) < length && !isEnd) {
+			return 0, nil, nil
+		}
+		return len(ahead), ahead, nil
+	})
+	return scanner
+}
+
 // Chunks cuts a content by the rule that all clients of Cairn follow. Each token of the scanner is a chunk.
 func Chunks(content io.Reader) *bufio.Scanner {
 	scanner := bufio.NewScanner(content)

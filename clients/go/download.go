@@ -1,20 +1,14 @@
 package cairnstore
 
 import (
-	"bytes"
 	"context"
-	"hash"
-	"hash/crc32"
-	"hash/crc64"
-	"io"
-	"net/http"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 )
-
-var crc32C, crc64NVME = crc32.MakeTable(crc32.Castagnoli), crc64.MakeTable(0x9A6C9329AC4BC9B5)
 
 type download struct {
 	object
@@ -36,13 +30,15 @@ func downloadFile(ctx context.Context, next pair, count *counter) (err error) {
 		}
 		defer d.old.Close()
 		d.info = info
+	} else if !errors.Is(absent, fs.ErrNotExist) {
+		return absent
 	}
 	listed, err := d.list(ctx)
 	switch {
 	case err != nil:
 		return err
 	case listed.Etag == "":
-		return d.inRanges(ctx)
+		return d.inRanges(ctx, listed)
 	}
 	return d.inChunks(ctx, listed)
 }
@@ -83,7 +79,10 @@ func (d download) replace(etag string, size int64, fill func(*os.File) error) er
 			return err
 		}
 	}
-	return os.Rename(path, d.target)
+	if err = os.Rename(path, d.target); err != nil {
+		_ = os.Remove(path)
+	}
+	return err
 }
 
 // byChunk returns the pieces of each chunk.
@@ -104,20 +103,12 @@ func byChunk(listed listing) (groups [][]piece, _ error) {
 	return groups, nil
 }
 
-func (d download) isEqual(listed listing) bool {
-	isEqual := d.info != nil && d.info.Size() == listed.Size
-	for _, next := range listed.Chunks {
-		isEqual = isEqual && found(d.old, next.Offset, next) != nil
-	}
-	return isEqual
-}
-
 func (d download) inChunks(ctx context.Context, listed listing) error {
 	groups, err := byChunk(listed)
 	if err != nil {
 		return err
 	}
-	if d.isEqual(listed) {
+	if d.info != nil && hasAllChunks(d.old, d.info.Size(), listed) {
 		d.count.add(Progress{Bytes: listed.Size})
 		return nil
 	}
@@ -129,7 +120,7 @@ func (d download) inChunks(ctx context.Context, listed listing) error {
 	}
 	_, absent := os.Stat(partialPath(d.target, listed.Etag))
 	return d.replace(listed.Etag, listed.Size, func(partial *os.File) error {
-		return each(groups, func(_ int, pieces []piece) error {
+		return each(groups, func(_ int, pieces []piece) (err error) {
 			var chunk []byte
 			first := pieces[0]
 			offset, isCut := offsets[first.Sha256]
@@ -143,7 +134,9 @@ func (d download) inChunks(ctx context.Context, listed listing) error {
 				chunk = found(d.old, offset, first)
 			}
 			if chunk == nil {
-				chunk = d.fetch(ctx, first)
+				if chunk, err = d.fetch(ctx, first); err != nil {
+					return err
+				}
 			}
 			return d.place(ctx, partial, listed.Etag, pieces, chunk)
 		})
@@ -151,20 +144,25 @@ func (d download) inChunks(ctx context.Context, listed listing) error {
 }
 
 // fetch returns the verified chunk of a piece, if the chunk API delivers it.
-func (d download) fetch(ctx context.Context, wanted piece) []byte {
+func (d download) fetch(ctx context.Context, wanted piece) ([]byte, error) {
 	chunk := wanted.Data
 	if chunk == nil {
-		got, err := d.client.send(ctx, call{method: "GET", path: "/cas/chunks/" + wanted.Sha256})
+		// What S3 delivers of a range of a chunk could not be verified.
+		isWhole := wanted.ChunkLength == 0
+		got, err := d.client.send(ctx, call{method: "GET", path: "/cas/chunks/" + wanted.Sha256, hasAlternative: isWhole})
+		if err != nil && isWhole {
+			return nil, nil
+		}
 		if err != nil {
-			return nil
+			return nil, err
 		}
 		chunk = got.body
 	}
 	d.count.add(Progress{Transferred: int64(len(chunk))})
 	if digest(chunk) != wanted.Sha256 {
-		return nil
+		return nil, nil
 	}
-	return chunk
+	return chunk, nil
 }
 
 func (d download) place(ctx context.Context, partial *os.File, etag string, pieces []piece, chunk []byte) (err error) {
@@ -186,7 +184,7 @@ func (d download) place(ctx context.Context, partial *os.File, etag string, piec
 	return ctx.Err()
 }
 
-func (d download) inRanges(ctx context.Context) error {
+func (d download) inRanges(ctx context.Context, listed listing) error {
 	head, err := d.read(ctx, "HEAD", values{"x-amz-checksum-mode": "ENABLED"})
 	if err != nil {
 		// Only the answer to a GET names the cause.
@@ -200,6 +198,19 @@ func (d download) inRanges(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if d.old != nil {
+		result, err := compare(d.old, d.info.Size(), head.fields())
+		if err != nil {
+			return err
+		}
+		if result == equal {
+			d.count.add(Progress{Bytes: size})
+			return nil
+		}
+		if size > chunkMin {
+			d.count.travelsWhole(d.object, listed.obstacle())
+		}
+	}
 	return d.replace(etag, size, func(partial *os.File) error {
 		err := each(spans(size, partLength), func(_ int, next piece) error {
 			content, err := d.readRange(ctx, etag, next)
@@ -212,22 +223,9 @@ func (d download) inRanges(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return checkChecksum(partial, head.headers)
+		if differs, err := contradictsChecksum(partial, size, head.fields()); err != nil || !differs {
+			return err
+		}
+		return failure("BadDigest", "the bytes do not have the checksum of the object")
 	})
-}
-
-func checkChecksum(content io.Reader, headers http.Header) error {
-	for name, checksum := range map[string]hash.Hash{"crc32": crc32.NewIEEE(), "crc32c": crc32.New(crc32C), "crc64nvme": crc64.New(crc64NVME)} {
-		// The checksum of a multipart upload can be composed of those of its parts, and is then skipped.
-		expected := decode(headers.Get("x-amz-checksum-" + name))
-		if len(expected) == 0 {
-			continue
-		}
-		_, err := io.Copy(checksum, content)
-		if err == nil && !bytes.Equal(checksum.Sum(nil), expected) {
-			return failure("BadDigest", "the bytes do not have the checksum of the object")
-		}
-		return err
-	}
-	return nil
 }

@@ -27,21 +27,42 @@ func inside(folder, name string) (string, error) {
 	return filepath.Join(folder, filepath.FromSlash(name)), nil
 }
 
-// filesBelow follows links to files, and no links to folders.
-func filesBelow(folder string, prefix object) (pairs []pair, _ error) {
-	entries, err := os.ReadDir(folder)
-	for _, entry := range entries {
-		path, target := filepath.Join(folder, entry.Name()), prefix.with(prefix.key+entry.Name())
-		isPartial, _ := filepath.Match(".cairn-*.partial", entry.Name())
-		if entry.IsDir() {
-			more, err := filesBelow(path, target.with(target.folder()))
-			if err != nil {
-				return nil, err
-			}
-			pairs = append(pairs, more...)
-		} else if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && !isPartial {
-			pairs = append(pairs, pair{path, target, info.Size()})
+// folderScan collects the files in a folder, and what cannot be read. It follows links.
+type folderScan struct {
+	pairs []pair
+	count *counter
+}
+
+func (s *folderScan) visit(path string, target object, entered []string) {
+	info, err := os.Stat(path)
+	if err == nil && info.IsDir() {
+		err = s.enter(path, target, entered)
+	} else if isPartial, _ := filepath.Match(".cairn-*.partial", filepath.Base(path)); err == nil && !isPartial {
+		s.pairs = append(s.pairs, pair{name: path, path: path, object: target, size: info.Size()})
+	}
+	if err != nil {
+		s.pairs = append(s.pairs, pair{name: path, err: err})
+	}
+}
+
+func (s *folderScan) enter(folder string, target object, entered []string) error {
+	resolved, err := filepath.Abs(folder)
+	if err == nil {
+		resolved, err = filepath.EvalSymlinks(resolved)
+	}
+	if err != nil {
+		return err
+	}
+	resolved = strings.TrimSuffix(filepath.ToSlash(resolved), "/") + "/"
+	for _, outer := range entered {
+		if strings.HasPrefix(outer, resolved) {
+			s.count.notice(folder+" is left out, because it links to a folder that contains it", folder)
+			return nil
 		}
 	}
-	return pairs, err
+	entries, err := os.ReadDir(folder)
+	for _, entry := range entries {
+		s.visit(filepath.Join(folder, entry.Name()), target.with(target.folder()+entry.Name()), append(entered, resolved))
+	}
+	return err
 }

@@ -2,7 +2,6 @@ package cairnstore
 
 import (
 	"context"
-	"encoding/xml"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -22,6 +21,7 @@ type piece struct {
 	Offset, Length int64
 	Sha256         string
 	ChunkOffset    int64 `json:"chunk_offset"`
+	ChunkLength    int64 `json:"chunk_length"`
 	Data           []byte
 }
 
@@ -32,6 +32,30 @@ type listing struct {
 	Etag          string
 	Size, Next    int64
 	Chunks        []piece
+	// status is that of a refusal.
+	status   int
+	isAbsent bool
+}
+
+// hasHashes returns whether the hashes of the chunks are those of the bytes of the object.
+func (l listing) hasHashes() bool {
+	for _, next := range l.Chunks {
+		if next.ChunkLength != 0 {
+			return false
+		}
+	}
+	return l.Etag != ""
+}
+
+// obstacle returns why chunks cannot be used, if that is so.
+func (l listing) obstacle() string {
+	if l.status == 403 {
+		return "the user lacks cairn:UseChunks or s3:GetObject, or the bucket belongs to another account"
+	}
+	if l.Encrypted || (!l.AcceptsChunks && (l.isAbsent || l.status == 0)) {
+		return "it is encrypted"
+	}
+	return "the store does not list its chunks"
 }
 
 type listed struct {
@@ -49,6 +73,8 @@ func (c *Client) object(address string) (object, error) {
 }
 
 func (o object) path() string { return "/" + o.bucket + "/" + o.key }
+
+func (o object) address() string { return "s3:/" + o.path() }
 
 // folder returns the key as a prefix.
 func (o object) folder() string {
@@ -79,6 +105,30 @@ func (o object) read(ctx context.Context, method string, headers values) (answer
 	return o.client.send(ctx, call{method: method, path: o.path(), query: values{"versionId": o.version}, headers: headers})
 }
 
+// beforeWrite returns the headers of the object that a write replaces, or nil if it is absent or hidden from the user.
+func (o object) beforeWrite(ctx context.Context, namesEncryption, isEncrypted bool) (values, error) {
+	got, err := o.read(ctx, "HEAD", values{"x-amz-checksum-mode": "ENABLED"})
+	if got.status == 403 {
+		// Only the checksum needs the permission to use the KMS key.
+		got, err = o.read(ctx, "HEAD", nil)
+	}
+	if !namesEncryption && (got.status == 400 || (got.status == 403 && isEncrypted)) {
+		refused, cause := o.read(ctx, "GET", values{"range": "bytes=0-0"})
+		if hasCode(cause, "InvalidRequest") {
+			message := "the encryption of the old object cannot be kept, so name one: " + refused.refusal().Message
+			return nil, &Error{Code: "InvalidRequest", Message: message, Status: refused.status}
+		}
+		if cause != nil {
+			return nil, cause
+		}
+		return nil, err
+	}
+	if contains([]int{400, 403, 404}, got.status) {
+		return nil, nil
+	}
+	return got.fields(), err
+}
+
 // readRange reads a piece through S3, if the object still has this ETag.
 func (o object) readRange(ctx context.Context, etag string, wanted piece) ([]byte, error) {
 	span := fmt.Sprintf("bytes=%d-%d", wanted.Offset, wanted.Offset+wanted.Length-1)
@@ -92,19 +142,21 @@ func (o object) readRange(ctx context.Context, etag string, wanted piece) ([]byt
 	return got.body, err
 }
 
-// list lists all chunks. Any refusal leads to S3, whose answer then names the cause.
+// list lists all chunks. A lasting refusal leads to S3, whose answer then names the cause.
 func (o object) list(ctx context.Context) (whole listing, _ error) {
 	for {
 		var page listing
 		query := values{"versionId": o.version, "offset": strconv.FormatInt(whole.Next, 10)}
 		got, err := o.client.exchange(ctx, call{method: "GET", path: "/cas/objects" + o.path(), query: query}, nil, &page)
 		switch {
-		case err != nil && got.status == 0:
+		case err != nil && (got.status == 0 || isPassing(got.status)):
 			return listing{}, err
 		case err != nil:
-			return listing{AcceptsChunks: got.refusal().Details.AcceptsChunks}, nil
+			accepts := got.refusal().Details.AcceptsChunks
+			isAbsent := got.status == 404 && accepts != nil
+			return listing{AcceptsChunks: accepts != nil && *accepts, status: got.status, isAbsent: isAbsent}, nil
 		case page.Encrypted || (whole.Next != 0 && page.Etag != whole.Etag):
-			return listing{AcceptsChunks: page.AcceptsChunks}, nil
+			return listing{AcceptsChunks: page.AcceptsChunks, Encrypted: page.Encrypted}, nil
 		}
 		page.Chunks = append(whole.Chunks, page.Chunks...)
 		if whole = page; whole.Next == 0 {
@@ -121,11 +173,8 @@ func (o object) below(ctx context.Context) (all []listed, _ error) {
 			Contents              []listed
 			NextContinuationToken string
 		}
-		got, err := o.client.send(ctx, call{method: "GET", path: "/" + o.bucket, query: query})
+		err := o.client.document(ctx, call{method: "GET", path: "/" + o.bucket, query: query}, "ListBucketResult", &page)
 		if err != nil {
-			return nil, err
-		}
-		if err := xml.Unmarshal(got.body, &page); err != nil {
 			return nil, err
 		}
 		for _, found := range page.Contents {

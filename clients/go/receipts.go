@@ -56,7 +56,7 @@ func (c *Client) Receipt(ctx context.Context, address string, options ReceiptOpt
 type VerifyOptions struct {
 	// File must have the content that the entry names.
 	File string
-	// PartSize is that of a multipart upload of the file, by default 8 MiB.
+	// PartSize is that of a multipart upload of the file, which is otherwise guessed.
 	PartSize int64
 	// Witnesses are public keys, of which Quorum must have signed, by default all.
 	Witnesses []string
@@ -83,6 +83,10 @@ func Verify(receipt, key string, options VerifyOptions) (Change, error) {
 	}
 	signers, needed := map[string]bool{}, options.Quorum
 	for _, witness := range options.Witnesses {
+		fields := append(strings.SplitN(strings.TrimSpace(witness), "+", 3), "", "")
+		if public := decode(fields[2]); len(public) != 1+ed25519.PublicKeySize || public[0] != witnessKey {
+			return Change{}, invalid("%s is not an Ed25519 key of a witness", fields[0])
+		}
 		signers[signer(witness, witnessKey, parts[1], parts[2])] = true
 	}
 	if delete(signers, ""); needed == 0 {

@@ -13,10 +13,7 @@ import (
 	"time"
 )
 
-const (
-	attempts  = 5
-	answerMax = 64 << 20
-)
+const answerMax = 64 << 20
 
 type values = map[string]string
 
@@ -24,6 +21,8 @@ type call struct {
 	method, path   string
 	query, headers values
 	body           []byte
+	// hasAlternative says that the caller has another way, so that a few attempts are enough.
+	hasAlternative bool
 }
 
 type answer struct {
@@ -36,7 +35,7 @@ type answer struct {
 type refusal struct {
 	Code, Message string
 	Details       struct {
-		AcceptsChunks bool `json:"accepts_chunks"`
+		AcceptsChunks *bool `json:"accepts_chunks"`
 		Missing       []string
 	}
 }
@@ -45,6 +44,8 @@ func (a answer) refusal() refusal {
 	var document struct{ Error refusal }
 	if json.Unmarshal(a.body, &document) != nil {
 		_ = xml.Unmarshal(a.body, &document.Error)
+		// STS wraps its errors.
+		_ = xml.Unmarshal(a.body, &document)
 	}
 	return document.Error
 }
@@ -56,8 +57,13 @@ func (a answer) failure() error {
 	return &Error{"Refused", fmt.Sprint("the store answers ", a.status), a.status}
 }
 
-func (a answer) isPassing() bool {
-	return a.status == 408 || a.status == 429 || a.status == 500 || (a.status >= 502 && a.status <= 504)
+// fields returns the headers by their names in lower case.
+func (a answer) fields() values {
+	fields := values{}
+	for name, all := range a.headers {
+		fields[strings.ToLower(name)] = strings.Join(all, ",")
+	}
+	return fields
 }
 
 func pause(ctx context.Context, length time.Duration) error {
@@ -72,39 +78,40 @@ func pause(ctx context.Context, length time.Duration) error {
 // send repeats a request until it gets an answer that another attempt would not change. With a refusal it returns both
 // the answer and an error.
 func (c *Client) send(ctx context.Context, wanted call) (answer, error) {
+	maxAttempts := c.config.MaxAttempts
+	if maxAttempts == 0 && wanted.hasAlternative {
+		maxAttempts = fewAttempts
+	}
+	start := time.Now()
 	for attempt := 1; ; attempt++ {
-		request, err := c.prepare(wanted)
+		request, err := c.prepare(ctx, wanted)
 		if err != nil {
 			return answer{}, err
 		}
 		wait, _ := strconv.Atoi(wanted.query["wait"])
 		got, err := c.once(ctx, request, wanted.body, c.config.Timeout+time.Duration(wait)*time.Second)
-		if attempt == attempts || (err == nil && !got.isPassing()) {
-			if err == nil && got.status >= 300 {
-				err = got.failure()
-			}
+		if err == nil && got.status >= 300 {
+			err = got.failure()
+		}
+		requested := requestedPause(got.headers.Get("retry-after"), time.Now())
+		length, goesOn := nextPause(attempt, maxAttempts, time.Since(start), requested)
+		if !goesOn || !isOutage(err) {
 			return got, err
 		}
-		if err := pause(ctx, 100*time.Millisecond<<attempt); err != nil {
+		if err := pause(ctx, length); err != nil {
 			return answer{}, err
 		}
 	}
 }
 
-func (c *Client) prepare(wanted call) (*http.Request, error) {
-	credentials, err := c.config.Credentials()
-	if err != nil {
-		return nil, err
-	}
-	request, err := http.NewRequest(wanted.method, c.config.Endpoint+strings.ReplaceAll(escape(wanted.path), "%2F", "/"), nil)
+func (c *Client) prepare(ctx context.Context, wanted call) (*http.Request, error) {
+	request, err := http.NewRequest(wanted.method, c.config.Endpoint+escapePath(wanted.path), nil)
 	if err != nil {
 		return nil, err
 	}
 	request.URL.RawQuery = canonicalQuery(wanted.query)
 	for name, value := range wanted.headers {
-		if value != "" {
-			request.Header.Set(name, value)
-		}
+		request.Header.Set(name, value)
 	}
 	if c.asOf != "" && !strings.HasPrefix(wanted.path, "/cas/chunks/") && !strings.HasPrefix(wanted.path, "/v1/") {
 		if wanted.method != "GET" && wanted.method != "HEAD" {
@@ -112,7 +119,13 @@ func (c *Client) prepare(wanted call) (*http.Request, error) {
 		}
 		request.Header.Set("x-cairn-as-of", c.asOf)
 	}
-	sign(request, digest(wanted.body), credentials, time.Now())
+	if c.keys != nil {
+		credentials, err := c.keys(ctx)
+		if err != nil {
+			return nil, err
+		}
+		sign(request, c.service, digest(wanted.body), credentials, time.Now())
+	}
 	// The transport would otherwise decompress an object that was stored with a content encoding.
 	request.Header.Set("accept-encoding", "identity")
 	return request, nil
@@ -149,13 +162,31 @@ func (c *Client) once(outer context.Context, request *http.Request, body []byte,
 	}
 	switch {
 	case err != nil && ctx.Err() != nil && outer.Err() == nil:
-		return answer{}, failure("ConnectionFailed", "%s was silent for %s", c.config.Endpoint, silence)
-	case err != nil:
+		return answer{}, &connectionError{failure("ConnectionFailed", "%s was silent for %s", c.config.Endpoint, silence)}
+	case isUntrusted(err):
+		return answer{}, failure("UntrustedCertificate", "%s: %v", c.config.Endpoint, err)
+	case hasCode(err, "InvalidSettings"):
 		return answer{}, err
+	case err != nil:
+		return answer{}, &connectionError{err}
 	case content.Len() > answerMax:
 		return answer{}, failure("InvalidAnswer", "an answer has more than %d bytes", answerMax)
 	}
 	return answer{response.StatusCode, response.Header, content.Bytes()}, nil
+}
+
+// document demands the XML result with a name. A request can fail, or be cut off, after its status was sent.
+func (c *Client) document(ctx context.Context, wanted call, name string, into any) error {
+	got, err := c.send(ctx, wanted)
+	switch {
+	case err != nil:
+		return err
+	case bytes.HasSuffix(bytes.TrimSpace(got.body), []byte("</"+name+">")):
+		return xml.Unmarshal(got.body, into)
+	case got.refusal().Code != "":
+		return got.failure()
+	}
+	return failure("InvalidAnswer", "the answer is no complete %s", name)
 }
 
 // exchange sends a JSON document unless it is nil, and reads that of the answer.

@@ -18,6 +18,8 @@ func digest(content []byte) string {
 
 func escape(text string) string { return strings.ReplaceAll(url.QueryEscape(text), "+", "%20") }
 
+func escapePath(path string) string { return strings.ReplaceAll(escape(path), "%2F", "/") }
+
 // canonicalQuery leaves out the parameters without a value, except for "uploads", which never has one.
 func canonicalQuery(query values) string {
 	all := url.Values{}
@@ -29,8 +31,10 @@ func canonicalQuery(query values) string {
 	return strings.ReplaceAll(all.Encode(), "+", "%20")
 }
 
+func isBlank(letter rune) bool { return letter == ' ' || letter == '\t' }
+
 // sign adds a signature of version 4 that covers all headers.
-func sign(request *http.Request, bodyDigest string, credentials Credentials, now time.Time) {
+func sign(request *http.Request, service, bodyDigest string, credentials Credentials, now time.Time) {
 	stamp := now.UTC().Format("20060102T150405Z")
 	request.Header.Set("x-amz-date", stamp)
 	request.Header.Set("x-amz-content-sha256", bodyDigest)
@@ -40,14 +44,14 @@ func sign(request *http.Request, bodyDigest string, credentials Credentials, now
 	headers, names := values{"host": request.Host}, []string{"host"}
 	for name := range request.Header {
 		names = append(names, strings.ToLower(name))
-		headers[strings.ToLower(name)] = strings.Join(strings.Fields(request.Header.Get(name)), " ")
+		headers[strings.ToLower(name)] = strings.Join(strings.FieldsFunc(request.Header.Get(name), isBlank), " ")
 	}
 	sort.Strings(names)
 	lines := []string{request.Method, request.URL.EscapedPath(), request.URL.RawQuery}
 	for _, name := range names {
 		lines = append(lines, name+":"+headers[name])
 	}
-	signed, scope := strings.Join(names, ";"), stamp[:8]+"/us-east-1/s3/aws4_request"
+	signed, scope := strings.Join(names, ";"), stamp[:8]+"/us-east-1/"+service+"/aws4_request"
 	canonical := strings.Join(append(lines, "", signed, bodyDigest), "\n")
 	text := strings.Join([]string{"AWS4-HMAC-SHA256", stamp, scope, digest([]byte(canonical))}, "\n")
 	key := []byte("AWS4" + credentials.SecretKey)

@@ -3,6 +3,7 @@ package cairnstore
 import (
 	"context"
 	"fmt"
+	"log"
 	"os"
 	"path"
 	"path/filepath"
@@ -15,12 +16,19 @@ type Progress struct {
 	Files, Bytes, Transferred int64
 }
 
-// UploadOptions are the options of Upload.
+// UploadOptions are the options of Upload. An object with the same content is written only if one of them changes it.
 type UploadOptions struct {
-	// ContentType is that of the objects, which are then written even if their content is the same.
 	ContentType string
 	// Progress is called by one goroutine at a time.
 	Progress func(Progress)
+	// Notice gets the warnings that otherwise go to the standard logger, such as why an object travels whole.
+	Notice func(string)
+	// Metadata replaces that of an object with the same content, unless it is nil.
+	Metadata     map[string]string
+	StorageClass string
+	// Encryption is "AES256" or "aws:kms", by default that of the old object.
+	Encryption string
+	KMSKeyID   string
 }
 
 // DownloadOptions are the options of Download.
@@ -28,12 +36,45 @@ type DownloadOptions struct {
 	VersionID string
 	// Progress is called by one goroutine at a time.
 	Progress func(Progress)
+	// Notice gets the warnings that otherwise go to the standard logger, such as why an object travels whole.
+	Notice func(string)
 }
 
 type counter struct {
-	lock   sync.Mutex
-	total  Progress
-	report func(Progress)
+	lock    sync.Mutex
+	total   Progress
+	report  func(Progress)
+	warn    func(string)
+	noticed map[string]bool
+}
+
+func newCounter(report func(Progress), warn func(string)) *counter {
+	if warn == nil {
+		warn = func(text string) { log.Print("cairnstore: ", text) }
+	}
+	return &counter{report: report, warn: warn, noticed: map[string]bool{}}
+}
+
+// notice tells the user something that is no failure, once for each topic.
+func (c *counter) notice(text, topic string) {
+	c.lock.Lock()
+	defer c.lock.Unlock()
+	if !c.noticed[topic] {
+		c.noticed[topic] = true
+		c.warn(text)
+	}
+}
+
+func (c *counter) travelsWhole(subject object, reason string) {
+	c.notice(subject.address()+" travels whole, because "+reason, reason)
+}
+
+// file counts a file if its transfer has succeeded.
+func (c *counter) file(err error) error {
+	if err == nil {
+		c.add(Progress{Files: 1})
+	}
+	return err
 }
 
 func (c *counter) add(more Progress) {
@@ -45,81 +86,71 @@ func (c *counter) add(more Progress) {
 	}
 }
 
-type pair struct {
-	path   string
-	object object
-	size   int64
+func about(subject object, err error) error {
+	if err != nil {
+		return fmt.Errorf("%s: %w", subject.address(), err)
+	}
+	return nil
 }
 
-func copyAll(pairs []pair, report func(Progress), step func(pair, *counter) error) (Progress, error) {
-	count := &counter{report: report}
-	one := func(_ int, next pair) error {
-		if err := step(next, count); err != nil {
-			return fmt.Errorf("s3:/%s: %w", next.object.path(), err)
-		}
-		count.add(Progress{Files: 1})
-		return nil
-	}
-	var small, large []pair
-	for _, next := range pairs {
-		if next.size > chunkMax {
-			large = append(large, next)
-		} else {
-			small = append(small, next)
-		}
-	}
-	// A large file keeps all workers busy by itself.
-	err := each(small, one)
-	for index := 0; err == nil && index < len(large); index++ {
-		err = one(index, large[index])
-	}
-	return count.total, err
-}
-
-// Upload uploads a file, or everything in a folder. An address that ends with a slash gets the name of the file.
+// Upload uploads a file, or everything in a folder. An address that ends with a slash gets the name of the file. If
+// some files of a folder fail, the error is a *TransferError.
 func (c *Client) Upload(ctx context.Context, from, address string, options UploadOptions) (Progress, error) {
 	target, err := c.object(address)
 	if err != nil {
 		return Progress{}, err
 	}
-	pairs := []pair{{from, target, 0}}
-	info, err := os.Stat(from)
-	switch {
-	case err != nil:
-	case info.IsDir():
-		pairs, err = filesBelow(from, target.with(target.folder()))
-	case !info.Mode().IsRegular():
-		err = failure("InvalidArgument", "%s is neither a file nor a folder", from)
-	case target.key == target.folder():
-		pairs[0].object.key += filepath.Base(from)
-	}
+	wanted, err := attributesOf(options)
 	if err != nil {
 		return Progress{}, err
 	}
-	return copyAll(pairs, options.Progress, func(next pair, count *counter) error {
-		return uploadFile(ctx, next, options.ContentType, count)
-	})
+	info, err := os.Stat(from)
+	if err != nil {
+		return Progress{}, err
+	}
+	count := newCounter(options.Progress, options.Notice)
+	step := func(next pair) error { return count.file(uploadFile(ctx, next, wanted, count)) }
+	if info.IsDir() {
+		scan := folderScan{count: count}
+		scan.visit(from, target, nil)
+		err = copyAll(ctx, scan.pairs, step)
+		return count.total, err
+	}
+	if target.key == target.folder() {
+		target.key += filepath.Base(from)
+	}
+	err = step(pair{path: from, object: target})
+	return count.total, about(target, err)
 }
 
-// Download downloads an object, or everything below an address that ends with a slash.
+// Download downloads an object, or everything below an address that ends with a slash. If some of these objects fail,
+// the error is a *TransferError.
 func (c *Client) Download(ctx context.Context, address, to string, options DownloadOptions) (Progress, error) {
 	source, err := c.object(address)
 	if err != nil {
 		return Progress{}, err
 	}
 	source.version = options.VersionID
-	pairs := []pair{{to, source, 0}}
+	count := newCounter(options.Progress, options.Notice)
+	step := func(next pair) error { return count.file(downloadFile(ctx, next, count)) }
 	if source.key == source.folder() {
-		pairs, err = objectsBelow(ctx, source, to)
-	} else if info, absent := os.Stat(to); strings.HasSuffix(to, "/") || (absent == nil && info.IsDir()) {
-		pairs[0].path, err = inside(to, path.Base(source.key))
+		pairs, err := objectsBelow(ctx, source, to)
+		if err != nil {
+			return Progress{}, err
+		}
+		if len(pairs) == 0 {
+			count.notice("there are no files below "+address, address)
+		}
+		err = copyAll(ctx, pairs, step)
+		return count.total, err
 	}
-	if err != nil {
-		return Progress{}, err
+	if info, absent := os.Stat(to); strings.HasSuffix(to, "/") || (absent == nil && info.IsDir()) {
+		if to, err = inside(to, path.Base(source.key)); err != nil {
+			return Progress{}, err
+		}
 	}
-	return copyAll(pairs, options.Progress, func(next pair, count *counter) error {
-		return downloadFile(ctx, next, count)
-	})
+	err = step(pair{path: to, object: source})
+	return count.total, about(source, err)
 }
 
 func objectsBelow(ctx context.Context, source object, folder string) (pairs []pair, _ error) {
@@ -128,14 +159,13 @@ func objectsBelow(ctx context.Context, source object, folder string) (pairs []pa
 	}
 	all, err := source.below(ctx)
 	for _, found := range all {
-		if strings.HasSuffix(found.Key, "/") {
+		if found.Size == 0 && strings.HasSuffix(found.Key, "/") {
 			continue
 		}
-		target, err := inside(folder, strings.TrimPrefix(found.Key, source.key))
-		if err != nil {
-			return nil, err
-		}
-		pairs = append(pairs, pair{target, source.with(found.Key), found.Size})
+		next := pair{object: source.with(found.Key), size: found.Size}
+		next.name = next.object.address()
+		next.path, next.err = inside(folder, strings.TrimPrefix(found.Key, source.key))
+		pairs = append(pairs, next)
 	}
 	return pairs, err
 }

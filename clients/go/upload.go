@@ -1,11 +1,14 @@
 package cairnstore
 
 import (
+	"bufio"
 	"context"
-	"encoding/xml"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
+	"strings"
+	"unicode/utf8"
 )
 
 // These are variables so that a test can upload parts of chunks with a small file.
@@ -13,11 +16,13 @@ var objectChunksMax, partChunks = 10_000, 1_000
 
 type upload struct {
 	object
-	file        *os.File
-	opened      os.FileInfo
-	old         listing
-	contentType string
-	count       *counter
+	file   *os.File
+	opened os.FileInfo
+	old    listing
+	wanted attributes
+	// headers are those of a new content.
+	headers values
+	count   *counter
 }
 
 // partLengthFor returns the length of the parts of a file that is uploaded through S3.
@@ -28,8 +33,15 @@ func partLengthFor(size int64) int64 {
 	return partLength
 }
 
-func uploadFile(ctx context.Context, next pair, contentType string, count *counter) (err error) {
-	u := upload{object: next.object, contentType: contentType, count: count}
+func uploadFile(ctx context.Context, next pair, wanted attributes, count *counter) (err error) {
+	u := upload{object: next.object, wanted: wanted, count: count}
+	if !utf8.ValidString(u.key) {
+		return failure("InvalidArgument", "a name that is not UTF-8 cannot be a key")
+	}
+	// Opening a pipe would wait for a writer.
+	if info, err := os.Stat(next.path); err == nil && !info.Mode().IsRegular() {
+		return failure("InvalidArgument", "%s is neither a file nor a folder", next.path)
+	}
 	if u.file, err = os.Open(next.path); err != nil {
 		return err
 	}
@@ -37,15 +49,68 @@ func uploadFile(ctx context.Context, next pair, contentType string, count *count
 	if u.opened, err = u.file.Stat(); err != nil {
 		return err
 	}
-	switch u.old, err = u.list(ctx); {
-	case err != nil:
+	if u.old, err = u.list(ctx); err != nil {
 		return err
-	case u.old.AcceptsChunks && u.opened.Size() > chunkMin:
-		return u.inChunks(ctx)
-	case u.opened.Size() > partLength:
-		return u.inParts(ctx)
 	}
-	return u.atOnce(ctx)
+	var stored values
+	hasHashes := u.old.hasHashes()
+	if !u.old.isAbsent && !(hasHashes && wanted.isEmpty()) {
+		if stored, err = u.beforeWrite(ctx, wanted.headers[encryptionHeader] != "", u.old.Encrypted); err != nil {
+			return err
+		}
+		// The object can have been replaced between the two requests.
+		hasHashes = hasHashes && stored["etag"] == `"`+u.old.Etag+`"`
+	}
+	u.headers = wanted.forNewContent(stored)
+	var isStored bool
+	if hasHashes {
+		isStored = hasAllChunks(u.file, u.opened.Size(), u.old)
+	} else if isStored, err = u.isStored(ctx, stored); err != nil {
+		return err
+	}
+	if isStored {
+		return u.keep(ctx, stored)
+	}
+	return u.write(ctx)
+}
+
+func (u upload) keep(ctx context.Context, stored values) error {
+	err := u.checkUnchanged()
+	if err == nil && !u.wanted.areThoseOf(stored) {
+		headers := u.wanted.forSameContent(stored)
+		headers["x-amz-copy-source"] = escapePath(u.path())
+		headers["x-amz-copy-source-if-match"] = stored["etag"]
+		err = u.client.document(ctx, call{method: "PUT", path: u.path(), headers: headers}, "CopyObjectResult", &struct{}{})
+	}
+	if err == nil {
+		u.count.add(Progress{Bytes: u.opened.Size()})
+	}
+	return err
+}
+
+func (u upload) write(ctx context.Context) error {
+	var obstacle string
+	switch {
+	case u.opened.Size() <= chunkMin:
+		return u.atOnce(ctx)
+	case u.headers[encryptionHeader] != "":
+		obstacle = "it is encrypted"
+	case !u.old.AcceptsChunks:
+		obstacle = u.old.obstacle()
+	case u.headers[classHeader] != "":
+		obstacle = "the chunk API cannot set " + classHeader
+	default:
+		return u.inChunks(ctx)
+	}
+	send := u.atOnce
+	if u.opened.Size() > partLength {
+		send = u.inParts
+	}
+	err := send(ctx)
+	if err == nil {
+		u.count.travelsWhole(u.object, obstacle)
+	}
+	return err
 }
 
 func (u upload) checkUnchanged() error {
@@ -56,16 +121,30 @@ func (u upload) checkUnchanged() error {
 	return err
 }
 
-func (u upload) isStored(pieces []piece) bool {
-	if u.old.Etag == "" || u.contentType != "" || u.old.Size != u.opened.Size() || len(u.old.Chunks) != len(pieces) {
-		return false
+// isStored compares by the headers. If they do not tell, it reads the object up to its first difference.
+func (u upload) isStored(ctx context.Context, stored values) (bool, error) {
+	if result, err := compare(u.file, u.opened.Size(), stored); err != nil || result != unknown {
+		return result == equal, err
 	}
-	for index, next := range pieces {
-		if next.Sha256 != u.old.Chunks[index].Sha256 {
-			return false
+	for _, next := range spans(u.opened.Size(), partLength) {
+		content, err := u.readRange(ctx, strings.Trim(stored["etag"], `"`), next)
+		var refusal *Error
+		if errors.As(err, &refusal) && contains([]int{403, 404, 412}, refusal.Status) {
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		u.count.add(Progress{Transferred: next.Length})
+		next.Sha256 = digest(content)
+		if found(u.file, next.Offset, next) == nil {
+			return false, nil
 		}
 	}
-	return true
+	if u.opened.Size() > chunkMin {
+		u.count.travelsWhole(u.object, "only reading it shows that it equals the file")
+	}
+	return true, nil
 }
 
 func (u upload) atOnce(ctx context.Context) error {
@@ -74,17 +153,11 @@ func (u upload) atOnce(ctx context.Context) error {
 	if err == nil {
 		err = u.checkUnchanged()
 	}
-	var pieces []piece
-	if size > 0 {
-		pieces = []piece{{Sha256: digest(content)}}
-	}
-	done := Progress{Bytes: size}
-	if err == nil && !u.isStored(pieces) {
-		_, err = u.client.send(ctx, call{method: "PUT", path: u.path(), headers: values{"content-type": u.contentType}, body: content})
-		done.Transferred = size
+	if err == nil {
+		_, err = u.client.send(ctx, call{method: "PUT", path: u.path(), headers: u.headers, body: content})
 	}
 	if err == nil {
-		u.count.add(done)
+		u.count.add(Progress{Bytes: size, Transferred: size})
 	}
 	return err
 }
@@ -92,11 +165,9 @@ func (u upload) atOnce(ctx context.Context) error {
 // multipart runs a multipart upload. send gets the index and the query of a part, and returns its ETag.
 func (u upload) multipart(ctx context.Context, parts int, send func(int, values) (string, error)) error {
 	var begun struct{ UploadId string }
-	got, err := u.client.send(ctx, call{"POST", u.path(), values{"uploads": ""}, values{"content-type": u.contentType}, nil})
+	begin := call{method: "POST", path: u.path(), query: values{"uploads": ""}, headers: u.headers}
+	err := u.client.document(ctx, begin, "InitiateMultipartUploadResult", &begun)
 	if err != nil {
-		return err
-	}
-	if err := xml.Unmarshal(got.body, &begun); err != nil {
 		return err
 	}
 	elements, query := make([]any, parts), values{"uploadId": begun.UploadId}
@@ -110,13 +181,12 @@ func (u upload) multipart(ctx context.Context, parts int, send func(int, values)
 	}
 	if err == nil {
 		document := "<CompleteMultipartUpload>" + fmt.Sprint(elements...) + "</CompleteMultipartUpload>"
-		// A completion can fail after its status was sent.
-		if got, err = u.client.send(ctx, call{"POST", u.path(), query, nil, []byte(document)}); got.refusal().Code != "" {
-			err = got.failure()
-		}
+		end := call{method: "POST", path: u.path(), query: query, body: []byte(document)}
+		err = u.client.document(ctx, end, "CompleteMultipartUploadResult", &struct{}{})
 	}
 	if err != nil {
-		_, _ = u.client.send(context.Background(), call{method: "DELETE", path: u.path(), query: query})
+		// A lifecycle rule can abort the upload too.
+		_, _ = u.client.send(context.Background(), call{method: "DELETE", path: u.path(), query: query, hasAlternative: true})
 	}
 	return err
 }
@@ -128,7 +198,7 @@ func (u upload) inParts(ctx context.Context) error {
 		if err != nil {
 			return "", err
 		}
-		got, err := u.client.send(ctx, call{"PUT", u.path(), query, nil, content})
+		got, err := u.client.send(ctx, call{method: "PUT", path: u.path(), query: query, body: content})
 		if err == nil {
 			u.count.add(Progress{Bytes: parts[index].Length, Transferred: parts[index].Length})
 		}
@@ -148,22 +218,46 @@ func (u upload) inChunks(ctx context.Context) error {
 	if err == nil {
 		err = u.checkUnchanged()
 	}
-	if err != nil || u.isStored(pieces) {
+	if err != nil {
 		return err
 	}
 	if len(pieces) <= objectChunksMax {
-		_, err = u.commit(ctx, pieces, nil, u.contentType)
+		_, err = u.commit(ctx, pieces, nil, u.wanted)
 		return err
 	}
 	parts := batches(pieces, partChunks)
 	return u.multipart(ctx, len(parts), func(index int, query values) (string, error) {
-		return u.commit(ctx, parts[index], query, "")
+		return u.commit(ctx, parts[index], query, attributes{})
 	})
+}
+
+// chunks keeps the blocks of an object from an S3 client, if half of the file still fits them. All borders are kept
+// then. With a mix of old and new ones, nobody could compare the file with its receipt.
+func (u upload) chunks() *bufio.Scanner {
+	if len(u.old.Chunks) == 0 || u.old.Chunks[0].Length < partMin {
+		return Chunks(u.file)
+	}
+	size := u.opened.Size()
+	step := u.old.Chunks[0].Length
+	count := (size + step - 1) / step
+	isUsable := count <= int64(objectChunksMax) && contains(likelyPartLengths(size, count), step)
+	var fitting int64
+	for _, next := range u.old.Chunks {
+		isBlock := next.Offset%step == 0 && (next.Length == step || (next.Length < step && next.Offset+next.Length == size))
+		if isUsable && isBlock && found(u.file, next.Offset, next) != nil {
+			fitting += next.Length
+		}
+		if 2*fitting >= size {
+			return blocks(u.file, int(step))
+		}
+	}
+	u.count.travelsWhole(u.object, "an S3 client wrote it, and too few of its blocks still fit")
+	return Chunks(u.file)
 }
 
 // sendMissing cuts the file, and uploads the chunks that the account lacks.
 func (u upload) sendMissing(ctx context.Context) (pieces []piece, _ error) {
-	known, running, chunks, end := map[string]bool{}, newGroup(), Chunks(u.file), int64(0)
+	known, running, chunks, end := map[string]bool{}, newGroup(), u.chunks(), int64(0)
 	for _, next := range u.old.Chunks {
 		known[next.Sha256] = true
 	}
@@ -211,13 +305,16 @@ func (u upload) put(ctx context.Context, next piece) error {
 }
 
 // commit makes an object or a part of chunks, and returns its ETag. Chunks of the old object can be gone by now.
-func (u upload) commit(ctx context.Context, pieces []piece, query values, contentType string) (string, error) {
+func (u upload) commit(ctx context.Context, pieces []piece, query values, given attributes) (string, error) {
 	chunks, byDigest := []any{}, map[string]piece{}
 	for _, next := range pieces {
 		chunks, byDigest[next.Sha256] = append(chunks, map[string]any{"sha256": next.Sha256, "length": next.Length}), next
 	}
 	document := map[string]any{"chunks": chunks}
-	if contentType != "" {
+	if given.metadata != nil {
+		document["metadata"] = given.metadata
+	}
+	if contentType := given.headers["content-type"]; contentType != "" {
 		document["content_type"] = contentType
 	}
 	var made struct{ Etag string }

@@ -1,0 +1,110 @@
+package cairnstore
+
+import (
+	"regexp"
+	"strings"
+)
+
+const (
+	encryptionHeader = "x-amz-server-side-encryption"
+	kmsKeyHeader     = encryptionHeader + "-aws-kms-key-id"
+	classHeader      = "x-amz-storage-class"
+	metadataPrefix   = "x-amz-meta-"
+)
+
+var (
+	keptHeader  = regexp.MustCompile(`^(cache-control|content-(disposition|encoding|language|type)|expires|x-amz-(storage-class|website-.*))$`)
+	headerName  = regexp.MustCompile("^[\\w!#$%&'*+.^`|~-]+$")
+	headerValue = regexp.MustCompile(`^[ -~]*$`)
+)
+
+// attributes are what the caller wants an object to have besides its content. In their methods, old are the headers of
+// a stored object.
+type attributes struct {
+	headers values
+	// metadata is also among the headers. It is nil if the caller has not named any.
+	metadata values
+}
+
+func attributesOf(options UploadOptions) (attributes, error) {
+	wanted := attributes{headers: values{}}
+	if options.KMSKeyID != "" && options.Encryption == "" {
+		options.Encryption = "aws:kms"
+	}
+	if options.KMSKeyID != "" && !strings.HasPrefix(options.Encryption, "aws:kms") {
+		return wanted, failure("InvalidArgument", "a KMS key needs the encryption aws:kms")
+	}
+	given := values{
+		"content-type":   options.ContentType,
+		classHeader:      options.StorageClass,
+		encryptionHeader: options.Encryption,
+		kmsKeyHeader:     options.KMSKeyID,
+	}
+	for name, value := range given {
+		if value != "" {
+			wanted.headers[name] = value
+		}
+	}
+	if options.Metadata != nil {
+		wanted.metadata = values{}
+	}
+	for name, value := range options.Metadata {
+		name = strings.ToLower(name)
+		wanted.metadata[name] = strings.TrimSpace(value)
+		wanted.headers[metadataPrefix+name] = wanted.metadata[name]
+	}
+	for name, value := range wanted.headers {
+		if !headerName.MatchString(name) || !headerValue.MatchString(value) {
+			return wanted, failure("InvalidArgument", "%q: its name or its value does not fit into a header", name)
+		}
+	}
+	return wanted, nil
+}
+
+func (a attributes) isEmpty() bool { return len(a.headers) == 0 && a.metadata == nil }
+
+func (a attributes) areThoseOf(old values) bool {
+	for name, value := range a.headers {
+		stored, exists := old[name]
+		isDefault := name == classHeader && !exists && value == "STANDARD"
+		// The store names a key by its ARN.
+		isSameKey := name == kmsKeyHeader && strings.HasSuffix(stored, ":key/"+value)
+		if (!exists || stored != value) && !isDefault && !isSameKey {
+			return false
+		}
+	}
+	for name := range old {
+		if _, isWanted := a.headers[name]; a.metadata != nil && strings.HasPrefix(name, metadataPrefix) && !isWanted {
+			return false
+		}
+	}
+	return true
+}
+
+// forNewContent returns the headers of an upload, which keeps the encryption unless another one is asked for.
+func (a attributes) forNewContent(old values) values {
+	headers := values{}
+	keeps := a.headers[encryptionHeader] == "" || a.headers[encryptionHeader] == old[encryptionHeader]
+	for name, value := range old {
+		if keeps && strings.HasPrefix(name, encryptionHeader) {
+			headers[name] = value
+		}
+	}
+	for name, value := range a.headers {
+		headers[name] = value
+	}
+	return headers
+}
+
+// forSameContent returns the headers of a copy, which changes only what is asked for.
+func (a attributes) forSameContent(old values) values {
+	headers := a.forNewContent(old)
+	for name, value := range old {
+		isKept := keptHeader.MatchString(name) || (a.metadata == nil && strings.HasPrefix(name, metadataPrefix))
+		if isKept && headers[name] == "" {
+			headers[name] = value
+		}
+	}
+	headers["x-amz-metadata-directive"] = "REPLACE"
+	return headers
+}
