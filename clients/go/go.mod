@@ -1,3 +1,3 @@
-module cairnstore
+module cairn.example/cairnstore
 
 go 1.19

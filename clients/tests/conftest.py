@@ -1,5 +1,6 @@
 """Installs each client from its folder. `with-server` provides the server."""
 
+import importlib
 import itertools
 import os
 import shutil
@@ -20,6 +21,8 @@ for name in ["http_proxy", "https_proxy", "HTTP_PROXY", "HTTPS_PROXY", "AWS_PROF
 os.environ.update(
     AWS_ACCESS_KEY_ID=os.environ["CAIRN_ACCESS_KEY"],
     AWS_SECRET_ACCESS_KEY=os.environ["CAIRN_SECRET_KEY"],
+    AWS_CONFIG_FILE=os.devnull,
+    AWS_SHARED_CREDENTIALS_FILE=os.devnull,
     AWS_DEFAULT_REGION="us-east-1",
     AWS_EC2_METADATA_DISABLED="true",
     GOCACHE=f"{os.environ['CAIRN_CLIENTS']}/go-cache",
@@ -32,6 +35,18 @@ os.environ.update(
 def python_home():
     pip = [Path(os.environ["CAIRN_CLIENTS"]) / "venv/bin/python", "-m", "pip", "--python", sys.executable, "install"]
     run(*pip, "--no-index", "--no-deps", "--no-build-isolation", "--force-reinstall", CLIENTS / "python")
+
+
+@pytest.fixture
+def cairnstore(python_home):
+    importlib.invalidate_caches()
+    return importlib.import_module("cairnstore")
+
+
+@pytest.fixture
+def files(cairnstore, proxy):
+    # fsspec reads the entry points when it is imported, which has to follow the installation.
+    return importlib.import_module("fsspec").filesystem("cairn", endpoint=proxy.endpoint, max_attempts=2)
 
 
 @pytest.fixture(scope="session")
@@ -54,7 +69,8 @@ def go_home(tmp_path_factory):
     """A module that depends on the package."""
     home = tmp_path_factory.mktemp("go")
     run("go", "mod", "init", "driver", cwd=home)
-    run("go", "mod", "edit", "-require", "cairnstore@v0.0.0", "-replace", f"cairnstore={CLIENTS / 'go'}", cwd=home)
+    module = "cairn.example/cairnstore"
+    run("go", "mod", "edit", "-require", f"{module}@v0.0.0", "-replace", f"{module}={CLIENTS / 'go'}", cwd=home)
     shutil.copy(DRIVERS / "driver.go", home)
     run("go", "build", cwd=home)
     return home

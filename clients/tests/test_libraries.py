@@ -1,11 +1,13 @@
 """Changes, jobs and receipts in all libraries."""
 
 import base64
+import hashlib
 import io
 import os
 import urllib.request
 
 import pytest
+from boto3.s3.transfer import TransferConfig
 from programs import MIB, cairn, noise
 
 
@@ -63,6 +65,38 @@ def test_a_receipt_proves_a_file_however_it_was_uploaded(library, proofs):
         assert library("verify", receipt=library("receipt", url=f"s3://proven/{name}"), key=key, path=file) == name
     saved = "\ufeff" + witnessed.replace("\n", " \r\n") + "\r\n"
     assert library("verify", receipt=saved, key=f"{key}\r\n", path=file, witnesses=[witness]) == "chunks"
+
+
+def test_a_receipt_fits_other_parts_and_kept_blocks_but_no_deletion(library, proofs, cairnstore, s3, tmp_path):
+    key = proofs[0]
+    file = tmp_path / "file"
+    url = f"s3://proven/{library.name}"
+    file.write_bytes(content := noise(url, 11 * MIB))
+    s3.upload_file(file, "proven", library.name, Config=TransferConfig(multipart_chunksize=5 * MIB))
+    assert library("verify", receipt=cairn("receipt", "get", "proven", library.name), key=key, path=file)
+    file.write_bytes(b"changed" + content[7:])
+    assert library("upload", path=file, url=url)["transferred"] == 5 * MIB
+    receipt = cairn("receipt", "get", "proven", library.name)
+    assert library("verify", receipt=receipt, key=key, path=file)
+    (tmp_path / "receipt").write_text(receipt + "\n")
+    assert "has this content" in cairn("verify", tmp_path / "receipt", "--key", key, file)
+    s3.delete_object(Bucket="proven", Key=library.name)
+    *_, last = (client := cairnstore.Client()).changes("proven", follow=False)
+    deletion = client.receipt("s3://proven", position=last["position"])
+    library.refuses("proves a deletion", "verify", receipt=deletion, key=key, path=file)
+
+
+def test_the_hashes_of_the_chunks_do_not_pass_for_the_content(library, proofs, cairnstore, tmp_path):
+    client = cairnstore.Client()
+    chunks = {hashlib.sha256(chunk).hexdigest(): chunk for chunk in [b"a" * 32, b"b" * 32]}
+    for name, chunk in chunks.items():
+        client._store.send("PUT", f"/cas/chunks/{name}", body=chunk).success()
+    client._store.submit("/cas/objects/proven/tiny", {"chunks": [{"sha256": name, "length": 32} for name in chunks]})
+    order = {"receipt": client.receipt("s3://proven/tiny"), "key": proofs[0], "path": tmp_path / "file"}
+    order["path"].write_bytes(b"".join(chunks.values()))
+    assert library("verify", **order) == "tiny"
+    order["path"].write_bytes(bytes.fromhex("".join(chunks)))
+    library.refuses("InvalidReceipt", "verify", **order)
 
 
 def altered(receipt, line):

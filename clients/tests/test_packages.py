@@ -8,6 +8,7 @@ import re
 import signal
 import subprocess
 import sys
+import zipfile
 
 import pytest
 from programs import CLIENTS, MIB, noise, run
@@ -29,6 +30,21 @@ def test_go_passes_its_linter_and_its_tests(bucket):
     assert run("gofmt", "-l", CLIENTS / "go", CLIENTS / "tests") == ""
     run("go", "vet", cwd=CLIENTS / "go")
     run("go", "test", cwd=CLIENTS / "go", env=os.environ | {"CAIRN_TEST_BUCKET": bucket})
+
+
+def test_go_still_builds_under_its_first_path(tmp_path):
+    (tmp_path / "go.mod").write_text(f"module old\nrequire cairnstore v0.0.0\nreplace cairnstore => {CLIENTS}/go\n")
+    (tmp_path / "old.go").write_text('package old\nimport "cairnstore"\nvar _ = cairnstore.New\n')
+    run("go", "build", cwd=tmp_path)
+
+
+def test_each_package_has_the_licence(js_home, tmp_path):
+    for language in ["python", "js", "go"]:
+        assert (CLIENTS / language / "LICENSE").read_text() == (CLIENTS.parent / "LICENSE").read_text()
+    run(sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", tmp_path, cwd=CLIENTS / "python")
+    with zipfile.ZipFile(next(tmp_path.glob("*.whl"))) as wheel:
+        assert any(name.endswith("/licenses/LICENSE") for name in wheel.namelist())
+    assert '"LICENSE"' in run("npm", "pack", "--dry-run", "--json", cwd=js_home.parent / "clients/js")
 
 
 @pytest.mark.parametrize("language", ["python", "js", "go"])

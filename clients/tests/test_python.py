@@ -1,7 +1,6 @@
 """What only the Python client has."""
 
 import hashlib
-import importlib
 import io
 import json
 import pickle
@@ -9,18 +8,6 @@ import pickle
 import pandas
 import pytest
 from programs import CLIENTS, MIB, noise
-
-
-@pytest.fixture
-def cairnstore(python_home):
-    importlib.invalidate_caches()
-    return importlib.import_module("cairnstore")
-
-
-@pytest.fixture
-def files(cairnstore, proxy):
-    # fsspec reads the entry points when it is imported, which has to follow the installation.
-    return importlib.import_module("fsspec").filesystem("cairn", endpoint=proxy.endpoint)
 
 
 def piece(seed, blocks, length):
@@ -45,6 +32,14 @@ def test_a_file_with_too_many_chunks_for_one_request_is_uploaded_in_parts(
     cairnstore.Client().upload(tmp_path / "file", f"s3://{bucket}/")
     found = s3.get_object(Bucket=bucket, Key="file")
     assert found["ETag"].endswith('-2"') and found["Body"].read() == content
+
+
+def test_a_request_is_repeated_for_a_minute(cairnstore):
+    pauses = []
+    while pause := cairnstore._retries.next_pause(len(pauses) + 1, None, sum(pauses), 0):
+        pauses.append(pause)
+    assert 60 <= sum(pauses) < 67
+    assert cairnstore._retries.requested_pause("Thu, 01 Jan 1970 00:00:09 GMT", 2) == 7
 
 
 def test_the_state_file_repeats_only_the_change_that_was_not_finished(cairnstore, s3, bucket, tmp_path):

@@ -9,7 +9,7 @@ import (
 	"os"
 	"time"
 
-	"cairnstore"
+	"cairn.example/cairnstore"
 )
 
 type order struct {
@@ -17,6 +17,11 @@ type order struct {
 	Witnesses                                                 []string
 	Timeout                                                   time.Duration
 	AsOf                                                      *time.Time `json:"as_of"`
+
+	Metadata     map[string]string
+	Encryption   string
+	StorageClass string `json:"storage_class"`
+	KMSKeyID     string `json:"kms_key_id"`
 }
 
 func must[T any](value T, err error) T {
@@ -64,7 +69,10 @@ func call(o order) any {
 		}
 		return result
 	case "upload":
-		total = must(client.Upload(ctx, o.Path, o.URL, cairnstore.UploadOptions{ContentType: o.Type, Progress: see}))
+		total = must(client.Upload(ctx, o.Path, o.URL, cairnstore.UploadOptions{
+			ContentType: o.Type, Metadata: o.Metadata, StorageClass: o.StorageClass,
+			Encryption: o.Encryption, KMSKeyID: o.KMSKeyID, Progress: see,
+		}))
 	case "download":
 		total = must(client.Download(ctx, o.URL, o.Path, cairnstore.DownloadOptions{VersionID: o.Version, Progress: see}))
 	}
