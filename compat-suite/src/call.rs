@@ -49,6 +49,10 @@ pub struct Call {
     pub signing: Signing,
     /// Seconds that the client's clock is ahead of the real time.
     pub clock_ahead: i64,
+    /// The service that the signature names.
+    pub service: &'static str,
+    /// The credentials that sign the request instead of those of the client.
+    pub credentials: Option<Credentials>,
 }
 
 /// The bytes of a request.
@@ -73,6 +77,8 @@ impl Call {
             payload: Payload::Signed,
             signing: Signing::Header,
             clock_ahead: 0,
+            service: "s3",
+            credentials: None,
         }
     }
 
@@ -141,7 +147,9 @@ impl Call {
         let scope = Scope {
             amz_date,
             region: region.to_owned(),
+            service: self.service,
         };
+        let credentials = self.credentials.as_ref().unwrap_or(credentials);
         let signer = Signer::new(credentials, scope.clone());
         let mut headers = vec![("host".to_owned(), authority.to_owned())];
         headers.extend(self.headers.iter().cloned());

@@ -30,13 +30,15 @@ pub struct Credentials {
     pub secret_key: String,
 }
 
-/// Time and region for which a signature is valid.
+/// Time, region and service for which a signature is valid.
 #[derive(Debug, Clone)]
 pub struct Scope {
     /// Time stamp such as `20130524T000000Z`.
     pub amz_date: String,
     /// Region such as `us-east-1`.
     pub region: String,
+    /// The service, such as `s3`.
+    pub service: &'static str,
 }
 
 impl Scope {
@@ -47,7 +49,12 @@ impl Scope {
     /// The credential scope, such as `20130524/us-east-1/s3/aws4_request`.
     #[must_use]
     pub fn credential_scope(&self) -> String {
-        format!("{}/{}/s3/aws4_request", self.day(), self.region)
+        format!(
+            "{}/{}/{}/aws4_request",
+            self.day(),
+            self.region,
+            self.service
+        )
     }
 }
 
@@ -145,7 +152,7 @@ impl Signer {
         let secret = format!("AWS4{}", credentials.secret_key);
         let day = hmac(secret.as_bytes(), scope.day());
         let region = hmac(&day, &scope.region);
-        let key = hmac(&hmac(&region, "s3"), "aws4_request");
+        let key = hmac(&hmac(&region, scope.service), "aws4_request");
         Self {
             scope,
             access_key: credentials.access_key.clone(),
@@ -236,6 +243,7 @@ mod tests {
         let scope = Scope {
             amz_date: "20130524T000000Z".into(),
             region: "us-east-1".into(),
+            service: "s3",
         };
         Signer::new(&credentials, scope)
     }

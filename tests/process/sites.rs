@@ -7,7 +7,6 @@ mod conflicts;
 mod contents;
 mod joining;
 mod lifecycle;
-mod line;
 mod outages;
 pub(crate) mod pair;
 mod transfers;

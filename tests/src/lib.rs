@@ -19,6 +19,7 @@
 //!    ├── history     concurrent clients on shared keys through all gateways
 //!    │      └── linear   checks that their operations are linearizable            (pure)
 //!    ├── simulated   clients of a simulated cluster, and checks of its state
+//!    ├── sites       lines between sites, conflicting changes, and what clients must see afterwards
 //!    ├── jobs        what jobs may do to a bucket                                (pure)
 //!    ├── flushes     reads and changes fsync and fdatasync calls with strace
 //!    ├── webdriver   drives a browser
@@ -58,6 +59,7 @@ pub mod s3;
 pub mod secrets;
 pub mod server;
 pub mod simulated;
+pub mod sites;
 pub mod skip;
 pub mod small_disk;
 pub mod steady_load;

@@ -145,7 +145,7 @@ fn a_restored_site_gets_its_own_later_changes_back_before_it_accepts_writes() {
 
 #[test]
 fn a_site_that_has_never_answered_has_no_lag_of_0_and_is_found_at_its_new_address() {
-    let (places, moved) = (Place::two(), super::line::Line::start());
+    let (places, moved) = (Place::two(), cairn_tests::sites::SiteLine::start());
     let pair = Pair::start(&places);
     bucket::create(pair.here());
     let token = super::pair::token(&pair.east, &places[0]);

@@ -9,9 +9,9 @@ use cairn_exchange::{PeerReport, Report, State};
 use cairn_tests::patience::eventually;
 use cairn_tests::random::Random;
 use cairn_tests::server::{Server, Site};
+use cairn_tests::sites::SiteLine;
 use cairn_tests::tools::must_run;
 
-use super::line::Line;
 use crate::replication::bucket::{BUCKET, must, send};
 
 /// The time limit of every wait.
@@ -20,12 +20,12 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// The directory of a server, and the line to it.
 pub(crate) struct Place {
     pub(crate) site: Site,
-    pub(super) line: Arc<Line>,
+    pub(super) line: Arc<SiteLine>,
 }
 
 impl Place {
     pub(super) fn new() -> Self {
-        let (mut site, line) = (Site::new(1), Line::start());
+        let (mut site, line) = (Site::new(1), SiteLine::start());
         site.arguments = vec![
             format!("--site-listen={}", line.site),
             "--sse-c-over-http".to_owned(),

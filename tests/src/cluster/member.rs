@@ -165,6 +165,15 @@ impl Member {
         self.argv.truncate(words);
     }
 
+    /// Adds a word to the command line for all further starts.
+    ///
+    /// # Panics
+    /// The process runs.
+    pub fn add_argument(&mut self, word: String) {
+        assert!(!self.is_running(), "{} still runs", self.name);
+        self.argv.push(word);
+    }
+
     /// Changes the program of the command line for all further starts.
     ///
     /// # Panics

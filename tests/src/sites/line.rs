@@ -11,11 +11,11 @@ const LOOK: Duration = Duration::from_millis(200);
 
 /// The way to one site.
 #[derive(Debug)]
-pub(super) struct Line {
+pub struct SiteLine {
     /// Where callers send their datagrams.
-    pub(super) address: SocketAddr,
+    pub address: SocketAddr,
     /// Where the site listens.
-    pub(super) site: SocketAddr,
+    pub site: SocketAddr,
     is_cut: AtomicBool,
     sent: AtomicU64,
 }
@@ -31,9 +31,9 @@ fn socket() -> (Arc<UdpSocket>, SocketAddr) {
 
 /// Passes each datagram to `pass` for as long as the line exists, unless it is cut.
 fn receive(
-    line: Weak<Line>,
+    line: Weak<SiteLine>,
     socket: Arc<UdpSocket>,
-    mut pass: impl FnMut(&Arc<Line>, &[u8], SocketAddr) + Send + 'static,
+    mut pass: impl FnMut(&Arc<SiteLine>, &[u8], SocketAddr) + Send + 'static,
 ) {
     std::thread::spawn(move || {
         let mut buffer = vec![0; 1 << 16];
@@ -45,8 +45,10 @@ fn receive(
     });
 }
 
-impl Line {
-    pub(super) fn start() -> Arc<Self> {
+impl SiteLine {
+    /// Opens a line to a free port.
+    #[must_use]
+    pub fn start() -> Arc<Self> {
         let ((front, address), (_, site)) = (socket(), socket());
         let line = Arc::new(Self {
             address,
@@ -77,12 +79,13 @@ impl Line {
         line
     }
 
-    pub(super) fn set_cut(&self, is_cut: bool) {
+    /// Drops all datagrams, or passes them on again. The site can still call others.
+    pub fn set_cut(&self, is_cut: bool) {
         self.is_cut.store(is_cut, Ordering::SeqCst);
     }
 
     /// The bytes that the site has sent to its callers.
-    pub(super) fn sent(&self) -> u64 {
+    pub fn sent(&self) -> u64 {
         self.sent.load(Ordering::SeqCst)
     }
 }
