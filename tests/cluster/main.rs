@@ -18,4 +18,5 @@ mod slow_down;
 mod space_comes_back;
 mod stops;
 mod traces;
+mod two_sites;
 mod voters;

@@ -19,6 +19,7 @@ mod receipts;
 mod release;
 mod replication;
 mod row_versions;
+mod safe_merges;
 mod sites;
 mod stored;
 mod versions;

@@ -1,0 +1,116 @@
+//! Two clusters are sites of each other. They make conflicting changes during a cut, and lose processes while they catch up.
+
+use std::sync::Arc;
+
+use cairn_compat_suite::Call;
+use cairn_model::format_version::FEATURE_LEVEL;
+use cairn_tests::cluster::{Cluster, GATEWAYS};
+use cairn_tests::content::Piece;
+use cairn_tests::s3::put;
+use cairn_tests::sites::{DisputeSet, SiteLine, SitePair};
+use serde_json::{Value, json};
+
+/// The gateway that gets a port for other sites first, and therefore pulls.
+const PULLING: usize = 1;
+/// The gateway of the clients.
+const SPARE: usize = 0;
+const LARGE: Piece = Piece {
+    seed: 1,
+    length: 12 << 20,
+};
+
+struct ClusterSite {
+    cluster: Cluster,
+    lines: [Arc<SiteLine>; GATEWAYS],
+}
+
+impl ClusterSite {
+    fn start() -> Self {
+        let mut site = Self {
+            cluster: Cluster::start(),
+            lines: std::array::from_fn(|_| SiteLine::start()),
+        };
+        SitePair::wait_for(
+            &site.cluster.client(SPARE),
+            "v1/cluster",
+            "/feature_level",
+            &json!(FEATURE_LEVEL),
+        );
+        site.listen(PULLING);
+        site
+    }
+
+    fn listen(&mut self, gateway: usize) {
+        let line = self.lines.get(gateway).expect("the gateway exists");
+        let process = &mut self.cluster.gateway(gateway).process;
+        process.stop();
+        process.add_argument(format!("--site-listen={}", line.site));
+        self.cluster.restart_gateway(gateway);
+    }
+
+    fn addresses(&self) -> [String; GATEWAYS] {
+        self.lines.each_ref().map(|line| line.address.to_string())
+    }
+}
+
+fn through(gateway: usize, east: &ClusterSite, west: &ClusterSite) -> SitePair {
+    SitePair {
+        east: east.cluster.client(gateway),
+        west: west.cluster.client(gateway),
+    }
+}
+
+fn limit_west(pair: &SitePair, bandwidth: &Value) {
+    SitePair::must(
+        &pair.west,
+        Call::new("PUT", "v1/site/bandwidth").body(bandwidth.to_string()),
+    );
+}
+
+#[test]
+#[ignore = "long: runs two clusters, and waits until another gateway pulls"]
+fn clusters_agree_after_a_cut_although_the_pulling_gateway_and_the_leaders_die() {
+    let mut east = ClusterSite::start();
+    let mut west = ClusterSite::start();
+    through(PULLING, &east, &west).join(&east.addresses(), &west.addresses());
+    east.listen(SPARE);
+    west.listen(SPARE);
+    let pair = through(SPARE, &east, &west);
+    let lines = [east.lines.clone(), west.lines.clone()].concat();
+    let disputes = DisputeSet::all("cut");
+    SitePair::must(&pair.east, Call::new("PUT", "photos"));
+    pair.prepare(&disputes);
+
+    lines.iter().for_each(|line| line.set_cut(true));
+    limit_west(&pair, &json!({"limit": "50KB"}));
+    SitePair::must(&pair.east, put("photos/large", LARGE.bytes()));
+    SitePair::must(&pair.east, put("photos/both", b"east".to_vec()));
+    pair.diverge(&disputes);
+    SitePair::must(&pair.west, put("photos/both", b"west".to_vec()));
+    lines.iter().for_each(|line| line.set_cut(false));
+
+    // No position behind the large version is stored, so the next gateway merges the disputes again.
+    SitePair::wait_for(
+        &pair.west,
+        "v1/sites",
+        "/peers/0/waiting_bytes",
+        &json!(LARGE.length),
+    );
+    west.cluster.gateway(PULLING).process.kill_nine();
+    for cluster in [&mut east.cluster, &mut west.cluster] {
+        let leader = cluster.leader();
+        cluster.node(leader).process.kill_nine();
+    }
+    limit_west(&pair, &json!({}));
+    pair.settle();
+
+    pair.check(&disputes);
+    pair.assert_equal();
+    for client in pair.both() {
+        let get = |path| SitePair::must(&client, Call::new("GET", path));
+        assert!(get("photos/large").body == LARGE.bytes());
+        assert_eq!(get("photos/both").text(), "west");
+        assert!(get("v1/buckets/photos/conflicts").text().contains("both"));
+    }
+    pair.revoke_keys(&disputes);
+}
