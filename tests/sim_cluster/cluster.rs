@@ -281,6 +281,29 @@ impl Cluster {
         taken
     }
 
+    /// Ends all gateways and nodes abruptly.
+    pub(crate) fn crash_all(&mut self, how: End) {
+        for index in 0..self.gateway_times.len() {
+            if let Some(gateway) = self.take_gateway(index) {
+                gateway.kill(&self.network);
+            }
+        }
+        for id in self.nodes.keys().copied().collect::<Vec<_>>() {
+            self.crash(id, how);
+        }
+    }
+
+    /// Starts all nodes and gateways. None of them may run.
+    pub(crate) async fn start_all(&mut self) -> Result<(), String> {
+        for id in self.machines.keys().copied().collect::<Vec<_>>() {
+            self.start(id).await?;
+        }
+        for index in 0..self.gateway_times.len() {
+            self.start_gateway(index);
+        }
+        Ok(())
+    }
+
     /// Adds a new machine, which also votes if `is_voter` is set.
     pub(crate) async fn join(&mut self, is_voter: bool) -> Result<u64, String> {
         let id = self.add_machine(is_voter);

@@ -238,12 +238,13 @@ impl Focus {
     /// Bugs in replication.
     fn of_replication(bug: Bug) -> Option<Self> {
         match bug {
-            Bug::PositionBeforeReplica | Bug::MarkerOverForeignObject | Bug::ReplicaSentTwice => {
-                Some(Self {
-                    replication: true,
-                    ..Self::NONE
-                })
-            }
+            Bug::PositionBeforeReplica
+            | Bug::MarkerOverForeignObject
+            | Bug::ReplicaSentTwice
+            | Bug::ReplicaWithoutVersion => Some(Self {
+                replication: true,
+                ..Self::NONE
+            }),
             _ => None,
         }
     }

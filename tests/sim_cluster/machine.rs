@@ -105,6 +105,13 @@ impl VoterDisk {
     }
 }
 
+/// A copy of all disks of a machine.
+pub(crate) struct MachineImage {
+    shards: SimDisk,
+    index: MemoryStore,
+    voter: Option<VoterDisk>,
+}
+
 /// A machine with one data disk.
 pub(crate) struct Machine {
     pub(crate) id: u64,
@@ -183,6 +190,22 @@ impl Machine {
             voter.disk = after(&voter.disk);
             voter.stores = voter.stores.after(batches, self.losing.take());
         }
+    }
+
+    /// Copies the disks. No process may run.
+    pub(crate) fn image(&self) -> MachineImage {
+        MachineImage {
+            shards: self.shards.after_kill(),
+            index: self.index.crash_keeping(u64::MAX),
+            voter: self.voter.as_ref().map(VoterDisk::copy),
+        }
+    }
+
+    /// Replaces the disks by an earlier copy. No process may run.
+    pub(crate) fn put_back(&mut self, image: MachineImage) {
+        self.shards = image.shards;
+        self.index = image.index;
+        self.voter = image.voter;
     }
 
     /// Makes the store of the voter silently lose one batch at the next crash, counted from its last sync.

@@ -17,7 +17,7 @@ pub(crate) const USAGE: &str =
 pub(crate) struct Options {
     pub(crate) seed: u64,
     /// Number of storms. The cluster recovers and is checked after each. Without any, only replication is tested,
-    /// or only the round trip of slots.
+    /// only the round trip of slots, or only the directed events of sites.
     pub(crate) rounds: u64,
     /// Duration of a storm.
     pub(crate) storm: Duration,

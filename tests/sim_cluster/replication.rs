@@ -3,13 +3,14 @@
 //! ```text
 //!   writers ── write, tag and delete ──> source ── rule ──> destination <── foreign objects
 //!
-//!   crashes of all gateways while they copy ─> compare ─> storm ─> heal ─> compare
+//!   crashes of all gateways while they copy ─> compare ─> suspended versioning ─> storm ─> heal ─> compare
 //! ```
 //!
 //! In the first part the network is fair, so that no request outlives its gateway and nothing may be copied twice.
 
 mod compare;
 mod pair;
+mod suspension;
 mod writers;
 
 use std::sync::Arc;
@@ -77,7 +78,8 @@ pub(crate) async fn phase(
         tokio::time::sleep(INTERRUPTED).await;
     }
     writers.request_end();
-    let wrong = compare::check(&pair, &writers.ended().await?, Copies::One).await?;
+    let mut wrong = compare::check(&pair, &writers.ended().await?, Copies::One).await?;
+    wrong.extend(suspension::check(&pair).await?);
     if !wrong.is_empty() || options.calm {
         return Ok(wrong);
     }

@@ -1,15 +1,18 @@
 //! Simulates several clusters that are sites of each other, and compares them after faults.
 //!
 //! ```text
-//!   join ─> [ storm with cut lines ─> heal ─> one rare event ] x rounds ─> settle ─> checks ─> removal of a site
+//!   join ─> disputes ─> [ storm with cut lines ─> heal ─> one rare event ] x rounds ─> settle ─> checks ─> removal of a site
 //!
-//!   rare events: a cut of hours, a restore from a backup, a jump of the clock, a restart of each process in turn
+//!   rare events: a cut of hours, a restore from a backup, a jump of the clock, a restart of each process in turn,
+//!                a return to copied disks, the deletion of a version on its way
 //! ```
 //!
 //! Clients work at all sites all the time.
 
+mod access;
 mod checks;
 mod clients;
+mod directed;
 mod events;
 mod ledger;
 pub(crate) mod site;
@@ -21,6 +24,7 @@ use std::time::Duration;
 
 use cairn_compat_suite::Call;
 use cairn_model::planted::Bug;
+use cairn_tests::sites::DisputeSet;
 use cairn_world::buggify;
 use cairn_world::sim::SeededRng;
 use futures_util::future::join_all;
@@ -35,7 +39,12 @@ use site::Site;
 use wan::Wan;
 
 /// The planted bugs that these runs find, each with the event that shows it. `cairn_sites` finds the other ones.
-pub(crate) const BUGS: [(Bug, Event); 13] = [
+pub(crate) const BUGS: [(Bug, Event); 18] = [
+    (Bug::SiteRecordMergedWhole, Event::Disputes),
+    (Bug::SiteLaterSettingWins, Event::Disputes),
+    (Bug::SiteRecreationUnnoticed, Event::Disputes),
+    (Bug::ExchangePutBackUnnoticed, Event::PutBack),
+    (Bug::ExchangeWaitsForDeleted, Event::DeletionOnTheWay),
     (Bug::ExchangePositionFirst, Event::Restarts),
     (Bug::ExchangeOrderIgnored, Event::Restarts),
     (Bug::ExchangeLifecycleEverywhere, Event::LongCut),
@@ -70,6 +79,10 @@ struct World {
     random: SeededRng,
     /// Whether the change logs keep only minutes, so that tombstones are purged and comparisons replace the logs.
     has_short_logs: bool,
+    /// The disputes that the sites have merged. Their outcome must last.
+    disputes: Vec<DisputeSet>,
+    /// Whether a site was put back. Nothing else may make a repair necessary.
+    may_repair: bool,
     faults: BTreeMap<&'static str, u64>,
 }
 
@@ -89,6 +102,8 @@ pub(crate) async fn run(options: &Options, count: usize, time: TrueTime, trace: 
         trace: trace.clone(),
         random,
         has_short_logs,
+        disputes: Vec::new(),
+        may_repair: false,
         faults: BTreeMap::new(),
     };
     let failure = world.drive(options, count, focus).await.err();
@@ -119,6 +134,12 @@ impl World {
             self.sites.push(site);
         }
         self.settle().await?;
+        for event in Event::at_start(focus, options.rounds) {
+            self.happen(event).await?;
+            if self.ledger.has_violations() {
+                return Ok(());
+            }
+        }
         // Each site then creates the KMS key `aws/s3` by itself.
         if self.random.chance(1, 2) || focus.is_some() {
             self.wan.isolate(0);
@@ -136,14 +157,16 @@ impl World {
             self.storm(options).await?;
             clients.end().await?;
             let event = focus.unwrap_or(*self.random.pick(&Event::ALL).unwrap());
-            *self.faults.entry(event.name()).or_default() += 1;
             self.happen(event).await?;
             if self.ledger.has_violations() {
                 return Ok(());
             }
         }
+        self.wan.mend();
         self.settle().await?;
         self.check().await?;
+        self.check_access().await?;
+        self.check_repairs().await?;
         self.remove_last_site().await
     }
 

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use cairn_model::planted::{Bug, planted};
 use cairn_s3::client::writes::element;
 use tokio::sync::Mutex;
 
@@ -43,6 +44,7 @@ impl VersioningGuard {
         }
         let outcome = match is_enabled(remote).await {
             Ok(true) => Ok(()),
+            Ok(false) if planted(Bug::ReplicaWithoutVersion) => Ok(()),
             Ok(false) => Err(CopyFault::not_versioned(
                 "Versioning is not enabled in the destination.",
             )),

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_model::limits;
+use cairn_model::planted::{Bug, planted};
 use cairn_sites::Vector;
 use cairn_wire::metadata::{DigestAnswer, ListUsage};
 use cairn_world::lock;
@@ -111,7 +112,7 @@ impl Auditor {
         let exchange = &line.all.exchange;
         let clock = &exchange.service.clock;
         let state = lock(&line.state).clone();
-        if state.problem.is_some() {
+        if state.problem.is_some() || planted(Bug::ExchangePutBackUnnoticed) {
             return Ok(());
         }
         let own = orders::read(&exchange.service, line.peer.member).await?;

@@ -30,7 +30,7 @@ pub(crate) async fn pull(line: Arc<PeerLine>) {
     let mut stall = StallTimer::default();
     loop {
         // The tombstone of the version can lie behind all that may wait, or the peer has lost the version without one.
-        let is_stuck = lock(&line.state).stuck.is_some();
+        let is_stuck = lock(&line.state).stuck.is_some() && !planted(Bug::ExchangeWaitsForDeleted);
         if stall.is_due(is_stuck, line.service().clock.monotonic()) {
             puller = Puller::default();
         }
@@ -125,7 +125,7 @@ impl Puller {
         }
         let asked_ms = service.clock.wall();
         let mut request = self.position.request();
-        if !self.has_own_changes {
+        if !self.has_own_changes && !planted(Bug::ExchangePutBackUnnoticed) {
             position::doubt_own_changes(&mut request, &progress, peer);
         }
         let mut has_caught_up = true;
@@ -226,7 +226,7 @@ impl Puller {
     /// Hands a tombstone to the transfers of its version. In an ordered bucket it would wait behind them for good.
     fn end_transfers(&mut self, head: &SiteHead, received: &ReceivedVersion) {
         // Only a tombstone has no domain.
-        if received.version.domain != 0 {
+        if received.version.domain != 0 || planted(Bug::ExchangeWaitsForDeleted) {
             return;
         }
         let transfers = self.travelling.remove(&VersionName::of(&received.version));

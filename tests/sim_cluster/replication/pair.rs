@@ -14,8 +14,6 @@ use crate::observe;
 
 pub(super) const SOURCE: &str = "simulated-source";
 pub(super) const DESTINATION: &str = "simulated-destination";
-const VERSIONING: &str =
-    "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
 /// Longest wait for the answer to a request.
 const ANSWER: Duration = Duration::from_secs(40);
 /// Pause before a request is repeated.
@@ -35,6 +33,14 @@ struct Numbers {
     failures: u64,
 }
 
+pub(super) fn versioning(bucket: &str, status: &str) -> Call {
+    let document =
+        format!("<VersioningConfiguration><Status>{status}</Status></VersioningConfiguration>");
+    Call::new("PUT", bucket)
+        .query("versioning", "")
+        .body(document)
+}
+
 /// Two buckets with versions, and a rule that copies everything from one to the other.
 pub(super) struct Pair {
     transport: Arc<dyn Transport>,
@@ -51,8 +57,7 @@ impl Pair {
     ) -> Result<Self, String> {
         for bucket in [SOURCE, DESTINATION] {
             must(transport.as_ref(), Call::new("PUT", bucket)).await?;
-            let enable = Call::new("PUT", bucket).query("versioning", "");
-            must(transport.as_ref(), enable.body(VERSIONING)).await?;
+            must(transport.as_ref(), versioning(bucket, "Enabled")).await?;
         }
         let rules = format!(
             "<ReplicationConfiguration><Role></Role><Rule><Status>Enabled</Status><Prefix></Prefix>\

@@ -8,7 +8,7 @@ use cairn_exchange::Comparison;
 use cairn_model::RowVersion;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
-use cairn_wire::metadata::{GetDigest, ListUsers, ListVersions, ScanVersions};
+use cairn_wire::metadata::{GetDigest, GetReader, ListUsers, ListVersions, ScanVersions};
 
 use super::World;
 use super::clients::{LASTING, PASSING, of_version};
@@ -61,11 +61,33 @@ impl World {
         Ok(())
     }
 
+    /// A repair hides what the exchange has lost, so it counts as a violation itself.
+    pub(super) async fn check_repairs(&self) -> Result<(), String> {
+        if self.may_repair {
+            return Ok(());
+        }
+        for Site { door, cluster, .. } in &self.sites {
+            for peer in door.report().await?.peers {
+                let name = format!("sites/repair/{}", peer.site.id);
+                let order = cluster.ask(Asked::GetReader(GetReader { name })).await?;
+                let is_absent = matches!(order, Kind::Reader(row) if row.revision.is_empty());
+                self.ledger.require(is_absent, || {
+                    format!(
+                        "{} has ordered a repair although no site was put back",
+                        door.name
+                    )
+                });
+            }
+        }
+        Ok(())
+    }
+
     async fn compare(&self, here: &Door, there: &Door) -> Result<(), String> {
         for peer in here.report().await?.peers {
-            self.ledger.require(peer.different_buckets == 0, || {
-                format!("the regular comparison finds differences: {peer:?}")
-            });
+            self.ledger
+                .require(peer.different_buckets == 0 && !peer.accounts_differ, || {
+                    format!("the regular comparison finds differences: {peer:?}")
+                });
         }
         for bucket in LASTING {
             let found: Comparison = here
@@ -104,18 +126,20 @@ impl World {
             if site.door.ask(Call::new("HEAD", bucket)).await?.status == 404 {
                 continue;
             }
-            let tags = site
-                .door
-                .ask(Call::new("GET", bucket).query("tagging", ""))
-                .await?;
-            contents.facts.insert(
-                format!("the bucket {bucket}"),
-                if tags.status == 200 {
-                    tags.text()
+            for setting in ["tagging", "policy", "object-lock"] {
+                let answer = site
+                    .door
+                    .ask(Call::new("GET", bucket).query(setting, ""))
+                    .await?;
+                let text = if answer.status == 200 {
+                    answer.text()
                 } else {
                     String::new()
-                },
-            );
+                };
+                contents
+                    .facts
+                    .insert(format!("the {setting} of {bucket}"), text);
+            }
             self.check_sum(site, bucket).await?;
             self.read_versions(site, bucket, &mut contents).await?;
         }

@@ -1,5 +1,7 @@
 //! The clients of the sites. All of them use the same few keys, so that their changes conflict.
 
+mod users;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +11,7 @@ use cairn_compat_suite::checksums::content_md5;
 use cairn_model::RowVersion;
 use cairn_model::limits::{PART_LEN_MIN, SITE_CLOCK_AHEAD_MS_MAX};
 use cairn_tests::simulated::transport::Answer;
+use cairn_tests::sites::publication;
 use cairn_world::sim::SeededRng;
 use serde_json::json;
 use tokio::sync::watch;
@@ -19,11 +22,13 @@ use super::site::Door;
 use crate::clients::new_bytes;
 
 /// The mean pause of a client.
-pub(super) const BUSY: Duration = Duration::from_millis(1_200);
+pub(super) const BUSY: Duration = Duration::from_millis(1_000);
 /// The bucket with object lock, the one whose changes keep their order, and the one whose objects expire after a day.
 pub(super) const LASTING: [&str; 3] = ["locked", "ordered", "aging"];
 /// The bucket that clients create and delete.
 pub(super) const PASSING: &str = "passing";
+/// The names of the users and groups that clients change begin with this.
+pub(super) const STAFF: &str = "staff-";
 
 /// Creates the buckets before the cluster becomes a site.
 pub(super) async fn prepare(door: &Door) -> Result<(), String> {
@@ -147,7 +152,7 @@ impl Client {
             format!("locked/key-{}", self.random.below(6)),
         );
         let tags = tags(number);
-        let (kind, call) = match self.random.below(100) {
+        let (kind, call) = match self.random.below(135) {
             0..25 => return self.replace(&path).await,
             25..30 => {
                 return self
@@ -178,8 +183,14 @@ impl Client {
                 .query("tagging", "")
                 .body(tags),
             ),
-            91..94 => ("bucket created", Call::new("PUT", PASSING)),
+            91..94 => ("bucket created", self.creation()),
             94..97 => ("bucket deleted", Call::new("DELETE", PASSING)),
+            97..99 => ("bucket published", publication(PASSING, "*")),
+            99 => (
+                "bucket closed",
+                Call::new("DELETE", PASSING).query("policy", ""),
+            ),
+            100..132 => return self.change_users().await,
             _ => {
                 let (id, key) = (
                     format!("account-{}", number % 3),
@@ -193,6 +204,11 @@ impl Client {
             }
         };
         self.change(kind, call).await.map(drop)
+    }
+
+    fn creation(&mut self) -> Call {
+        let has_lock = self.random.chance(1, 3).to_string();
+        Call::new("PUT", PASSING).header("x-amz-bucket-object-lock-enabled", &has_lock)
     }
 
     /// Picks one of the versions that clients change, and mostly a new one.

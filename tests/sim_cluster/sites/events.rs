@@ -31,24 +31,48 @@ pub(crate) enum Event {
     ClockBehind,
     /// Each process of a site is restarted in turn, as for an upgrade.
     Restarts,
+    /// During a short cut, two sites make conflicting changes of users, groups, policies, keys and buckets.
+    Disputes,
+    /// All machines of a site are put back to earlier copies of their disks, and nobody tells the site.
+    PutBack,
+    /// A version of an ordered bucket is deleted while its chunks travel.
+    DeletionOnTheWay,
 }
 
 impl Event {
-    pub(super) const ALL: [Self; 5] = [
+    pub(super) const ALL: [Self; 8] = [
         Self::LongCut,
         Self::Restore,
         Self::ClockAhead,
         Self::ClockBehind,
         Self::Restarts,
+        Self::Disputes,
+        Self::PutBack,
+        Self::DeletionOnTheWay,
     ];
+    /// The events that check their own outcome, and need no storm.
+    const DIRECTED: [Self; 3] = [Self::Disputes, Self::DeletionOnTheWay, Self::PutBack];
 
-    pub(super) fn name(self) -> &'static str {
+    /// Returns the events before the first storm.
+    pub(super) fn at_start(focus: Option<Self>, rounds: u64) -> Vec<Self> {
+        match focus {
+            Some(event) if Self::DIRECTED.contains(&event) => vec![event],
+            Some(_) => Vec::new(),
+            None if rounds == 0 => Self::DIRECTED.to_vec(),
+            None => vec![Self::Disputes],
+        }
+    }
+
+    fn name(self) -> &'static str {
         match self {
             Self::LongCut => "site cut off",
             Self::Restore => "site restored",
             Self::ClockAhead => "site ahead",
             Self::ClockBehind => "site behind",
             Self::Restarts => "site restarted",
+            Self::Disputes => "sites in dispute",
+            Self::PutBack => "site put back",
+            Self::DeletionOnTheWay => "version deleted on its way",
         }
     }
 }
@@ -58,6 +82,9 @@ impl World {
         let place = usize::try_from(self.random.below(self.sites.len() as u64)).unwrap();
         let is_long = self.random.chance(1, 4);
         tracing::info!(?event, place, is_long, "a site has an event");
+        *self.faults.entry(event.name()).or_default() += 1;
+        // The event can destroy the traces of a repair, or excuse later ones.
+        self.check_repairs().await?;
         match event {
             Event::LongCut => {
                 self.cut(place, if is_long { 120 * MINUTE } else { 6 * SHORT_LOG })
@@ -70,26 +97,32 @@ impl World {
             }
             Event::ClockBehind => self.jump(place, -45_000).await,
             Event::Restarts => self.restart(place).await,
+            Event::Disputes => self.dispute(place).await,
+            Event::PutBack => self.put_back(place).await,
+            Event::DeletionOnTheWay => self.delete_on_the_way(place).await,
         }
     }
 
-    async fn work(&mut self, lasting: Duration, pause: Duration) -> Result<(), String> {
+    pub(super) async fn work(&mut self, lasting: Duration, pause: Duration) -> Result<(), String> {
         let clients = self.clients(pause);
         tokio::time::sleep(lasting).await;
         clients.end().await
     }
 
     async fn cut(&mut self, place: usize, lasting: Duration) -> Result<(), String> {
+        let disputes = self.prepare_disputes().await?;
         self.isolate_and_disagree(place).await?;
+        self.diverge(&disputes, place).await?;
         self.work(lasting, lasting / 20).await?;
         self.wan.mend();
-        self.work(MINUTE / 3, BUSY).await
+        self.work(MINUTE / 3, BUSY).await?;
+        self.judge(disputes).await
     }
 
     /// Cuts a site off, and makes the changes that clients rarely make at two sites at once.
     async fn isolate_and_disagree(&mut self, place: usize) -> Result<(), String> {
-        let [alone, other] = [place, (place + 1) % self.sites.len()]
-            .map(|place| self.sites.get(place).unwrap().door.clone());
+        let alone = self.door(place);
+        let other = self.door(place + 1);
         self.settle().await?;
         let written = other.must(Call::new("PUT", "locked/disputed")).await?;
         let name = ("locked/disputed".to_owned(), version_in(&written).unwrap());
@@ -141,7 +174,10 @@ impl World {
             .collect();
         clocks.iter().for_each(|clock| clock.jump(millis));
         self.work(2 * MINUTE, BUSY).await?;
+        let path = format!("locked/dated-{}", self.time.elapsed().as_secs());
+        self.door(place).must(Call::new("PUT", &path)).await?;
         clocks.iter().for_each(|clock| clock.set_right());
+        self.check_lag(place, &path).await?;
         // The stamps of the site stay ahead until the true time has reached them.
         tokio::time::sleep(Duration::from_millis(millis.max(0).cast_unsigned())).await;
         self.ledger.state().ahead = None;
@@ -211,14 +247,7 @@ impl World {
     async fn rebuild(&mut self, place: usize) -> Result<(), String> {
         *self.faults.entry("site rebuilt").or_default() += 1;
         let mut old = self.sites.remove(place);
-        for index in 0..GATEWAYS as usize {
-            old.cluster
-                .take_gateway(index)
-                .inspect(|gateway| gateway.kill(&old.cluster.network));
-        }
-        for id in old.cluster.nodes.keys().copied().collect::<Vec<_>>() {
-            old.cluster.crash(id, End::PowerCut);
-        }
+        old.cluster.crash_all(End::PowerCut);
         let path = format!("v1/sites/{}", old.door.name);
         self.sites
             .first()

@@ -6,6 +6,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_compat_suite::sigv4::Credentials;
 
 use crate::clock::TrueTime;
 
@@ -47,6 +48,10 @@ pub(super) struct State {
     pub(super) versions: BTreeMap<Name, Promise>,
     /// The number in the newest tags of versions that two sites have tagged in turn.
     pub(super) tags: BTreeMap<Name, u64>,
+    /// The access keys that clients have created.
+    pub(super) keys: Vec<Credentials>,
+    /// The deleted access keys and inline policies. No name of them is used again.
+    pub(super) revoked: BTreeMap<String, Receipt>,
     /// When the site at a place has acknowledged changes that its restore may have lost.
     pub(super) doubts: Vec<(usize, Range<Duration>)>,
     /// Whether no comparison has replaced a log. It sends versions in the order of their keys.

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
 use cairn_compat_suite::Call;
 use cairn_exchange::{Report, State};
 use cairn_tests::simulated::transport::{Answer, Received, Transport};
+use cairn_tests::sites::SiteClient;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -111,7 +113,23 @@ impl Door {
     }
 }
 
+#[async_trait]
+impl SiteClient for Door {
+    async fn answer(&self, call: Call) -> Result<Answer, String> {
+        self.ask(call).await
+    }
+}
+
 impl World {
+    /// Returns the door at a place. After the last place comes the first one.
+    pub(super) fn door(&self, place: usize) -> Door {
+        self.sites
+            .get(place % self.sites.len())
+            .unwrap()
+            .door
+            .clone()
+    }
+
     /// Creates a cluster. It becomes the first site, or joins another one.
     pub(super) async fn create_site(&mut self, place: usize) -> Result<Site, String> {
         let mut cluster = Cluster::new(self.random.next_u64(), self.time, self.trace.clone());

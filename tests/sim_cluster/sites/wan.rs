@@ -17,6 +17,7 @@ use crate::process::Process;
 /// The time after which a call without a response fails.
 const SILENCE: Duration = Duration::from_secs(15);
 const BYTES_PER_SECOND: u64 = 1 << 20;
+const FEW_ROWS_LEN: usize = 64 << 10;
 
 /// All lines.
 #[derive(Clone)]
@@ -31,6 +32,8 @@ struct State {
     isolated: BTreeSet<usize>,
     /// Of a hundred responses, this many are lost.
     lost: u64,
+    /// Whether responses with chunks are lost, while those with a few rows arrive.
+    loses_chunks: bool,
 }
 
 #[derive(Clone)]
@@ -64,6 +67,7 @@ impl Wan {
             cut: BTreeSet::new(),
             isolated: BTreeSet::new(),
             lost: 0,
+            loses_chunks: false,
         };
         Self(Arc::new(Mutex::new(state)), time)
     }
@@ -76,11 +80,16 @@ impl Wan {
         self.state().isolated.insert(place);
     }
 
+    pub(crate) fn lose_chunks(&self) {
+        self.state().loses_chunks = true;
+    }
+
     pub(crate) fn mend(&self) {
         let mut state = self.state();
         state.cut.clear();
         state.isolated.clear();
         state.lost = 0;
+        state.loses_chunks = false;
     }
 
     /// Changes the faults of the lines between `count` sites now and then.
@@ -158,6 +167,7 @@ impl Port {
         let is_lost = {
             let state = &mut *wan.state();
             state.random.chance(state.lost, 100)
+                || state.loses_chunks && response.payload.len() > FEW_ROWS_LEN
         };
         (!is_lost && wan.is_open(*place, called.place)).then_some((response.kind, response.payload))
     }

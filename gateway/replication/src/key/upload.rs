@@ -6,6 +6,7 @@ use base64::Engine as _;
 use bytes::Bytes;
 use cairn_digest::Md5;
 use cairn_model::limits::{LIST_KEYS_MAX, PARTS_MAX, PUT_LEN_MAX};
+use cairn_model::planted::{Bug, planted};
 use cairn_objects::digest::{Algorithm, Checksum, ChecksumType, ObjectChecksum};
 use cairn_objects::parts::CompletedPart;
 use cairn_objects::range::ByteRange;
@@ -155,7 +156,7 @@ impl KeyTask<'_> {
         answer: &Answer,
     ) -> Result<String, CopyFault> {
         let id = remote::version_id(answer);
-        if id != VersionId::NULL {
+        if id != VersionId::NULL || planted(Bug::ReplicaWithoutVersion) {
             return Ok(id);
         }
         self.link.require_versioning_now().await?;
