@@ -119,6 +119,35 @@ impl Lock {
             | self.protections.join(&other.protections)
     }
 
+    /// Sets the protections of `weakened` again that a later change of `other` has shortened or released without knowing
+    /// them. This lock has merged both, and `draw` returns a new stamp. Returns whether it has changed.
+    pub fn restore_unseen(
+        &mut self,
+        weakened: &Self,
+        other: &Self,
+        mut draw: impl FnMut() -> Stamp,
+    ) -> bool {
+        let mut is_changed = false;
+        let until_ms = self.retentions(None).shown().map(|one| one.until_ms);
+        if let Some(change) = weakened.retention
+            && change
+                .value
+                .is_some_and(|one| one.mode == Mode::Governance && Some(one.until_ms) > until_ms)
+            && !other.protections.covers(change.stamp)
+        {
+            self.set_retention(draw(), change.value);
+            is_changed = true;
+        }
+        if let Some(change) = weakened.legal_hold.filter(|change| change.value)
+            && !self.has_legal_hold(false)
+            && !other.protections.covers(change.stamp)
+        {
+            self.set_legal_hold(draw(), true);
+            is_changed = true;
+        }
+        is_changed
+    }
+
     pub(crate) fn stamps(&self) -> impl Iterator<Item = Stamp> {
         let changes = [
             self.retention.map(|one| one.stamp),

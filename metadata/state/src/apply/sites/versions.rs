@@ -273,7 +273,7 @@ pub(super) fn merge(
         .map(|(_, found)| &found.row)
         .or(deleted.as_ref());
     let merged = match own.map(version_row::read).transpose()? {
-        Some(mut own) => own.merge(&other).then_some(own),
+        Some(own) => merge_rows(txn, context, own, &other),
         None => Some(other),
     };
     let Some(merged) = merged else {
@@ -300,6 +300,23 @@ pub(super) fn merge(
         (found, true) => merging.delete(txn, found, row)?,
     }
     Ok(key.bucket)
+}
+
+/// Returns the merged version, unless the own one stays as it is.
+fn merge_rows<'r>(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    mut own: version_row::Shared<'r>,
+    other: &version_row::Shared<'r>,
+) -> Option<version_row::Shared<'r>> {
+    let before = own.lock.clone();
+    let mut is_changed = own.merge(other);
+    if context.merges_safely() && !own.is_tombstone() {
+        let mut draw = || timed(txn.next_version());
+        is_changed |= own.lock.restore_unseen(&before, &other.lock, &mut draw);
+        is_changed |= own.lock.restore_unseen(&other.lock, &before, &mut draw);
+    }
+    is_changed.then_some(own)
 }
 
 /// A version that a delta changes.

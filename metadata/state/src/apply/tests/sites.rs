@@ -399,3 +399,29 @@ fn a_malformed_row_refuses_the_whole_delta() {
         assert_eq!((here.progress(), here.contents()), before);
     }
 }
+
+#[test]
+fn only_a_change_that_knew_a_lock_can_weaken_it() {
+    for first in [0, 1] {
+        let (mut all, version) = with_version();
+        let lock = |site: &Site| {
+            site.contents().versions[&version]
+                .3
+                .attributes
+                .clone()?
+                .lock
+        };
+        let long = until(RetentionMode::Governance, u64::MAX);
+        let short = until(RetentionMode::Governance, u64::MAX / 2);
+        all[0].lock(&version, long, Some(true));
+        all[1].state.now_ms += 100;
+        all[1].lock(&version, short, Some(false));
+        all.swap(0, first);
+        converge(&mut all);
+        assert_equal(&all);
+        assert!(lock(&all[0]).is_some_and(|lock| lock.retention == long && lock.legal_hold));
+        all[1].lock(&version, short, Some(false));
+        converge(&mut all);
+        assert!(lock(&all[0]).is_some_and(|lock| lock.retention == short && !lock.legal_hold));
+    }
+}
