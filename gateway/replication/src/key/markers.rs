@@ -1,5 +1,5 @@
-//! Sends delete markers. A marker may hide in the destination only what it hides in the source: the replica that was
-//! written last, or the original of a replica that has come from there.
+//! Sends delete markers. A marker may hide in the destination only what it hides in the source: a replica of an
+//! earlier version, or the original of a replica that has come from there.
 
 use bytes::Bytes;
 use cairn_model::planted::{Bug, planted};
@@ -107,13 +107,14 @@ impl KeyTask<'_> {
         if id == VersionId::NULL && self.key.as_str().ends_with('/') {
             return Ok(false);
         }
+        // An older replica is the current one again after a delete marker was removed.
+        if id != VersionId::NULL && self.history.claims(&id) {
+            return Ok(true);
+        }
         let own = self.history.written_last();
         let Some(own) = own.filter(|own| own.target_version == id) else {
             return self.is_original_below(marker.version(), current).await;
         };
-        if id != VersionId::NULL {
-            return Ok(true);
-        }
         // Every writer gets this ID while versioning is off, so only the content tells whose object it is.
         let (_, found) = self.link.find(&self.key, &own.version).await?;
         Ok(found.row().is_some_and(|row| is_copy(row, current)))

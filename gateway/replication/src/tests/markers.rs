@@ -75,3 +75,19 @@ async fn a_replica_with_the_id_null_is_recognised_by_its_content() {
         assert_eq!(fixture.there().history("k"), expected);
     }
 }
+
+#[tokio::test]
+async fn a_second_deletion_arrives_after_the_first_marker_was_removed() {
+    let fixture = Fixture::with_rule().await;
+    for text in ["a", "-"] {
+        fixture.write("k", text).await;
+        fixture.caught_up().await;
+    }
+    fixture
+        .there()
+        .versions
+        .retain(|version| version.text == "a");
+    fixture.write("k", "-").await;
+    fixture.caught_up().await;
+    assert_eq!(fixture.there().history("k"), "a -");
+}
