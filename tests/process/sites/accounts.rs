@@ -196,3 +196,33 @@ fn private_objects_stay_private_when_their_bucket_is_united_with_a_public_one() 
     must(pair.here(), &publish);
     stranger.must_get(&pair, 200);
 }
+
+#[test]
+fn repeating_an_old_secret_key_at_another_site_does_not_undo_its_replacement() {
+    let places = Place::two();
+    let pair = Pair::joined(&places);
+    let add = |server: &Server<'_>, secret: &str, option: &str| {
+        let words = [
+            "user",
+            "add",
+            "tenant",
+            "--access-key",
+            "tenant",
+            "--secret-key",
+            secret,
+            option,
+        ];
+        must_run(&mut server.admin(&words));
+    };
+    add(&pair.east, "old-secret", "--replace-keys");
+    pair.settle();
+    pair.set_cut(true);
+    add(&pair.east, "new-secret", "--replace-keys");
+    add(&pair.west, "old-secret", "--email=tenant@example.com");
+    pair.set_cut(false);
+    pair.settle();
+    let client = pair.there().with_credentials("tenant", "new-secret");
+    wait_until("the new secret key works", || {
+        send(&client, &Call::new("GET", "")).status == 200
+    });
+}

@@ -45,7 +45,13 @@ pub(super) fn find(all: &Directory, name: &str) -> Result<Arc<UserDocument>, Adm
 /// Returns the names of the users that replace further access keys of a user, and then the name of the user itself.
 pub(super) fn with_keys(all: &Directory, name: &str) -> Vec<String> {
     let path = minio::keys_path(Some(name));
-    let keys = all.named::<UserDocument>().filter(|user| user.path == path);
+    let id = all.find::<UserDocument>(name).ok().map(|user| &user.id);
+    let keys = all
+        .named::<UserDocument>()
+        .filter(|user| match &user.parent {
+            Some(parent) => Some(&parent.id) == id,
+            None => user.path == path,
+        });
     let keys = keys.map(|user| user.name.clone());
     keys.chain([name.to_owned()]).collect()
 }

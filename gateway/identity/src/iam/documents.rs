@@ -95,6 +95,54 @@ pub struct UserDocument {
     pub groups: Vec<String>,
     /// The access keys.
     pub keys: Vec<KeyDocument>,
+    /// The user whose further access key this user stands for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub parent: Option<ParentUser>,
+}
+
+/// The user from whom another one has copied its permissions. A revocation changes both records, but it misses a copy that
+/// another site makes at the same time. So the copy works only as far as its parent still does.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ParentUser {
+    /// The unique ID.
+    pub id: String,
+    /// The groups, attached policies and inline policies that were copied.
+    pub copied: Vec<String>,
+}
+
+impl UserDocument {
+    fn permissions(&self) -> impl Iterator<Item = &String> {
+        self.groups
+            .iter()
+            .chain(&self.policies.attached)
+            .chain(self.policies.inline.keys())
+    }
+
+    /// Copies the groups and policies of another user.
+    pub fn inherit(&mut self, parent: &Self) {
+        self.groups.clone_from(&parent.groups);
+        self.policies.clone_from(&parent.policies);
+        self.parent = Some(ParentUser {
+            id: parent.id.clone(),
+            copied: parent.permissions().cloned().collect(),
+        });
+    }
+
+    /// Returns this user without the copies of what its parent has lost, or `None` if the parent is disabled.
+    pub(super) fn limited_by(&self, parent: &Self) -> Option<Self> {
+        if !parent.keys.is_empty() && parent.keys.iter().all(|key| key.is_inactive) {
+            return None;
+        }
+        let copied = &self.parent.as_ref()?.copied;
+        let stays =
+            |name: &String| !copied.contains(name) || parent.permissions().any(|kept| kept == name);
+        let mut user = self.clone();
+        user.groups.retain(stays);
+        user.policies.attached.retain(stays);
+        user.policies.inline.retain(|name, _| stays(name));
+        Some(user)
+    }
 }
 
 /// The ID of the record of the root user. It exists once the root user has further access keys.

@@ -71,9 +71,19 @@ impl Directory {
             .collect()
     }
 
+    /// Returns a user with the permissions that apply, unless it or its parent cannot sign in.
+    fn effective_user(&self, id: &str) -> Option<Arc<UserDocument>> {
+        let users = UserDocument::all(self);
+        let user = users.get(id)?;
+        match &user.parent {
+            Some(parent) => user.limited_by(users.get(&parent.id)?).map(Arc::new),
+            None => Some(Arc::clone(user)),
+        }
+    }
+
     /// Returns the identity of a user, or `None` if there is no such user.
     fn identity(&self, id: &str) -> Result<Option<Limited>, S3Error> {
-        let Some(user) = UserDocument::all(self).get(id) else {
+        let Some(user) = &self.effective_user(id) else {
             return Ok(None);
         };
         let instead = if id == ROOT_ID {
@@ -127,8 +137,13 @@ impl Directory {
             .groups
             .iter()
             .filter(|id| !groups.contains_key(id.as_str()));
+        let parent = user
+            .parent
+            .as_ref()
+            .filter(|parent| !UserDocument::all(self).contains_key(&parent.id));
         groups
             .map(|id| record(GroupDocument::KIND, id))
+            .chain(parent.map(|parent| record(UserDocument::KIND, &parent.id)))
             .chain(policies)
             .collect()
     }
@@ -333,6 +348,38 @@ mod tests {
         assert_eq!(limited.arn, "arn:aws:iam::000000000007:user/x/anna");
         assert_eq!(limited.policies.len(), 2);
         assert!(part.identity("AIDA2").unwrap().is_none());
+    }
+
+    #[test]
+    fn a_further_access_key_loses_what_its_user_has_lost() {
+        let user = |id: &str| UserDocument {
+            id: id.into(),
+            name: id.into(),
+            ..UserDocument::default()
+        };
+        let mut parent = user("parent");
+        parent
+            .policies
+            .attached
+            .push("arn:aws:iam::aws:policy/AmazonS3FullAccess".into());
+        parent.keys.push(Default::default());
+        let mut key = user("key");
+        key.inherit(&parent);
+        let mut all = Directory::default();
+        let policies = |all: &Directory| Some(all.identity("key").unwrap()?.policies.len());
+        all.add(key).unwrap();
+        assert_eq!(all.lacking("key")[0].name, "parent");
+        assert_eq!(policies(&all), None);
+        all.add(parent).unwrap();
+        assert_eq!(policies(&all), Some(1));
+        all.edit::<UserDocument>("parent")
+            .unwrap()
+            .policies
+            .attached
+            .clear();
+        assert_eq!(policies(&all), Some(0));
+        all.edit::<UserDocument>("parent").unwrap().keys[0].is_inactive = true;
+        assert_eq!(policies(&all), None);
     }
 
     #[test]

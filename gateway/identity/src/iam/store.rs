@@ -433,7 +433,7 @@ impl Identities {
                         user,
                         ..wire::User::default()
                     };
-                    rows.push(self.seal(row).await?);
+                    rows.push(Box::pin(self.seal_if_changed(row)).await?);
                 }
             }
         }

@@ -190,7 +190,7 @@ impl Identities {
         }
         let session = self.enter().await?;
         let command = Command::PutUser(wire::PutUser {
-            user: Some(self.seal(user.clone()).await?),
+            user: Some(Box::pin(self.seal_if_changed(user.clone())).await?),
             origin: None,
         });
         session.propose(command).await?;

@@ -142,6 +142,23 @@ impl Identities {
         Ok(SecretKey::new(opened.await?.secret_key))
     }
 
+    /// Like [`Identities::seal`], but an unchanged secret key keeps its stored bytes. Sites would take other bytes for a
+    /// new secret key, which could replace one that another site has really changed.
+    pub(crate) async fn seal_if_changed(&self, user: wire::User) -> Result<wire::User, S3Error> {
+        let mut sealed = self.seal(user.clone()).await?;
+        if let Some(stored) = self.key_row(&user.access_key).await?
+            && stored.id == user.id
+            && !stored.sealed_secret.is_empty()
+            && self
+                .open(stored.clone())
+                .await
+                .is_ok_and(|opened| opened.secret_key == user.secret_key)
+        {
+            sealed.sealed_secret = stored.sealed_secret;
+        }
+        Ok(sealed)
+    }
+
     /// Encrypts the secret key of a user before it is stored. Below [`LEVEL_OF_SEALED_SECRETS`] other processes could
     /// not read it, so it stays as it is.
     pub(crate) async fn seal(&self, mut user: wire::User) -> Result<wire::User, S3Error> {

@@ -165,9 +165,7 @@ impl Plan {
                 );
                 return Err(IamError::Refused(IamCode::InvalidInput, message));
             }
-            let user = all.edit::<UserDocument>(name)?;
-            user.groups.clone_from(&parent.groups);
-            user.policies.clone_from(&parent.policies);
+            all.edit::<UserDocument>(name)?.inherit(&parent);
         }
         for (policy, document) in &self.inline {
             all.put_inline::<UserDocument>(name, policy, &document.to_string())?;
