@@ -3,10 +3,11 @@
 import base64
 import json
 import os
+import re
 import subprocess
 import time
 import zlib
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 
 import boto3
 import pytest
@@ -89,7 +90,99 @@ def test_an_equal_file_is_not_written_again(command, proxy, s3, iam, bucket, url
             command("cp", name, url, **caller)
             assert only_reads(proxy)
     write(tmp_path, {"one": bytes(MIB)})
-    assert ("encrypted" if encryption else "cairn:UseChunks") in command("cp", "one", url, **without_chunks).stderr
+    assert ("travels whole" in command("cp", "one", url, **without_chunks).stderr) == bool(encryption)
+
+
+def leased():
+    return sum(map(int, re.findall(r"(\d+) bytes in chunks", cairn("admin", "user", "usage"))))
+
+
+def refuse(proxy, request, status, code):
+    answer = json.dumps({"error": {"code": code}}).encode()
+    proxy.before = lambda exchange: exchange.requestline.startswith(request) and exchange.reply(status, answer)
+
+
+def test_reading_and_writing_are_enough_for_deltas(command, proxy, s3, iam, bucket, url, stored, tmp_path):
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    caller = user(iam, bucket, ["s3:GetObject", "s3:PutObject"])
+    before = leased()
+    key = "a b/ü?+%&"
+    old = noise(bucket, 12 * MIB)
+    write(tmp_path, {"old": old, "new": b"new" + old})
+    command("cp", "old", url + key, **caller)
+    for arguments in [("new", url + key), (url + key, "old"), ("-", url + key), ("-", url + key)]:
+        assert "cairn: " not in command("cp", *arguments, stdin=b"piped" + old, **caller).stderr
+        assert proxy.take_bytes() < 4 * MIB and leased() == before
+        assert not any(request.startswith(f"GET /{bucket}") for request in proxy.requests)
+    assert read(tmp_path)["old"] == b"new" + old and stored(key) == b"piped" + old
+
+
+def test_a_store_that_knows_no_base_still_lists_chunks(command, proxy, s3, bucket, url):
+    s3.put_object(Bucket=bucket, Key="a", Body=(content := noise(bucket, MIB)))
+    proxy.before = lambda sent: "/cas/objects" in sent.path and "x-cairn-base" in sent.headers and sent.reply(501, b"")
+    assert command("cp", f"{url}a", "-").stdout == content
+    assert proxy.requests[-1].startswith("GET /cas/chunks/")
+
+
+def test_an_earlier_version_is_the_base_of_its_download(command, proxy, s3, iam, bucket, url):
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    version = s3.put_object(Bucket=bucket, Key="a", Body=(old := noise(bucket, MIB)))["VersionId"]
+    time.sleep(0.05)
+    then = datetime.now(UTC).isoformat(timespec="milliseconds")
+    time.sleep(0.05)
+    s3.put_object(Bucket=bucket, Key="a")
+    caller = user(iam, bucket, "s3:*")
+    for option in [f"--version-id={version}", f"--as-of={then}"]:
+        assert command("cp", f"{url}a", "-", option, **caller).stdout == old
+        assert proxy.requests[-1].startswith("GET /cas/chunks/")
+
+
+def test_ranges_of_chunks_arrive_without_their_hashes(command, s3, iam, bucket, url):
+    s3.put_object(Bucket=bucket, Key="a", Body=(content := noise(bucket, 8 * MIB)))
+    name = {"Bucket": bucket, "Key": "b"}
+    name["UploadId"] = s3.create_multipart_upload(**name)["UploadId"]
+    part = s3.upload_part_copy(**name, PartNumber=1, CopySource=f"{bucket}/a", CopySourceRange=f"bytes=1-{7 * MIB}")
+    parts = [{"PartNumber": 1, "ETag": part["CopyPartResult"]["ETag"]}]
+    s3.complete_multipart_upload(**name, MultipartUpload={"Parts": parts})
+    assert command("cp", f"{url}b", "-", **user(iam, bucket, "s3:GetObject")).stdout == content[1 : 7 * MIB + 1]
+
+
+def test_only_an_interruption_leaves_leases(command, proxy, iam, bucket, url, stored, tmp_path):
+    caller = user(iam, bucket, ["s3:GetObject", "s3:PutObject"])
+    before = leased()
+    write(tmp_path, {"a": (content := noise(bucket, 9 * MIB))})
+    upload = ["cp", "a", url, "--cache-control=no-cache"]
+    for status, code, kept in [(403, "QuotaExceeded", 0), (503, "SlowDown", len(content))]:
+        refuse(proxy, "POST /cas/objects", status, code)
+        assert code in command(*upload, "--retry-for=0", code=1, **caller).stderr
+        assert leased() == before + kept
+    proxy.before = lambda _: None
+    for end in [b"", b"more"]:
+        write(tmp_path, {"a": content + end})
+        command(*upload, **caller)
+        assert proxy.take_bytes() < 2 * MIB and proxy.requests[-1] == "DELETE /cas/leases"
+        assert stored("a") == content + end and leased() == before
+
+
+def test_a_file_beyond_the_quota_does_not_travel(command, proxy, bucket, url, tmp_path):
+    cairn("admin", "bucket", "quota", bucket, "--bytes", "2MB")
+    for size, options in [(3, []), (9, []), (9, ["--sse=AES256"])]:
+        write(tmp_path, {"a": noise(bucket, size * MIB)})
+        assert "QuotaExceeded" in command("cp", "a", url, *options, code=1).stderr
+        assert proxy.take_bytes() < MIB / 10
+
+
+@pytest.mark.parametrize("step", ["POST /cas/missing", "PUT /cas/chunks", "POST /cas/objects"])
+def test_denied_chunks_lead_to_s3(command, proxy, bucket, url, stored, tmp_path, step):
+    before = leased()
+    write(tmp_path, {"a": (content := noise(bucket, MIB))})
+    refuse(proxy, step, 403, "AccessDenied")
+    done = command("cp", "a", url)
+    assert "travels whole" in done.stderr and f" {MIB} bytes" in done.stdout.decode()
+    assert stored("a") == content and leased() == before
+    if "missing" in step:
+        command("cp", "-", f"{url}b", stdin=content)
+        assert stored("b") == content
 
 
 def test_an_equal_crc32_does_not_hide_a_change(command, s3, bucket, url, stored, tmp_path):

@@ -16,13 +16,14 @@ use crate::files::{self, OpenFile, about, found, sha256};
 use crate::head::ObjectHead;
 use crate::listing::{ChunkList, IS_ENCRYPTED, ObjectPiece};
 use crate::plain::PART_LEN;
-use crate::store::NO_HEADERS;
 use crate::upload::SMALL_LEN_MAX;
 use crate::workers::{self, WORKERS};
 use crate::{ObjectName, Result, TransferError, TransferRun};
 
 /// After this many attempts, a chunk is read through S3.
 const CHUNK_ATTEMPTS: u32 = 5;
+const HAS_RANGES: &str =
+    "it travels whole, because it has ranges of chunks, which need the permission cairn:UseChunks";
 
 struct Download<'a> {
     run: &'a TransferRun<'a>,
@@ -109,6 +110,11 @@ impl<'a> Download<'a> {
             chunks.obstacle = Some(IS_ENCRYPTED);
         } else if head.size > SMALL_LEN_MAX || head.checksum().is_none() {
             chunks = run.store.chunks(object, Some(&head.etag))?;
+        }
+        // Only the checksum of the whole object can verify such pieces.
+        if chunks.pieces.iter().any(ObjectPiece::is_hidden) {
+            chunks.pieces.clear();
+            chunks.obstacle = Some(HAS_RANGES);
         }
         Ok(Self {
             run,
@@ -248,10 +254,13 @@ impl<'a> Download<'a> {
                 let path = format!("/cas/chunks/{}", piece.sha256);
                 // What S3 has of a range of a chunk cannot be verified.
                 let attempts = piece.chunk_offset.map_or(CHUNK_ATTEMPTS, |_| u32::MAX);
+                let found = self.head.headers.get("x-amz-version-id");
+                let version = self.run.store.asked_version(found.map(String::as_str));
+                let base = self.object.as_base(version, piece.offset);
                 let answer = self
                     .run
                     .store
-                    .send_at_most(attempts, "GET", &path, NO_HEADERS, &[]);
+                    .send_at_most(attempts, "GET", &path, &base, &[]);
                 answer.ok()?.success().ok()?.body
             }
         };

@@ -54,6 +54,8 @@ pub struct TransferError {
     pub what: String,
     /// The cause.
     pub why: String,
+    /// Whether the transfer is over. Otherwise it was interrupted, and the next one can continue it.
+    is_final: bool,
 }
 
 impl TransferError {
@@ -61,6 +63,7 @@ impl TransferError {
         Self {
             what: what.to_string(),
             why: why.to_string(),
+            is_final: false,
         }
     }
 

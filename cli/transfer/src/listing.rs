@@ -8,7 +8,7 @@ use crate::store::NO_HEADERS;
 use crate::{ObjectName, RemoteStore, Result, TransferError, escaped};
 
 pub(crate) const IS_ENCRYPTED: &str = "it travels whole, because it is encrypted";
-const IS_DENIED: &str = "it travels whole, because chunks need the permissions cairn:UseChunks and s3:GetObject, and a bucket of your own account";
+pub(crate) const IS_DENIED: &str = "it travels whole, because the store denies the use of chunks. They need a bucket of your own account, and in older stores the permission cairn:UseChunks";
 const IS_UNLISTED: &str = "it travels whole, because the store does not list its chunks";
 
 /// A bucket of the account.
@@ -75,6 +75,13 @@ pub(crate) struct ObjectPiece {
     pub(crate) sha256: String,
     pub(crate) chunk_offset: Option<u64>,
     pub(crate) data: Option<String>,
+}
+
+impl ObjectPiece {
+    /// Whether the store withholds the hash, because the user may read only a range of the chunk.
+    pub(crate) fn is_hidden(&self) -> bool {
+        self.sha256.bytes().all(|digit| digit == b'0')
+    }
 }
 
 #[derive(Deserialize)]
@@ -190,7 +197,12 @@ impl RemoteStore<'_> {
         let mut end = 0;
         loop {
             let path = format!("/cas/objects{}offset={end}", self.path_to_read(object));
-            let answer = self.send("GET", &path, NO_HEADERS, &[])?;
+            let base = object.as_base(self.asked_version(None), end);
+            let mut answer = self.send("GET", &path, &base, &[])?;
+            if answer.status == 501 {
+                // Older stores refuse the header in this one request.
+                answer = self.send("GET", &path, NO_HEADERS, &[])?;
+            }
             let Ok(page) = serde_json::from_slice::<ChunkPage>(&answer.body) else {
                 return Ok(without_pieces(
                     match answer.json("/error/details/accepts_chunks") {

@@ -75,6 +75,11 @@ impl<'a> TransferProgress<'a> {
             .status(&format!("{share}{counts}, {rate:.1} MB/s"));
     }
 
+    /// Forgets bytes that were in place, because their content starts again.
+    pub(crate) fn take_back(&self, bytes: u64) {
+        lock(&self.counts).bytes -= bytes;
+    }
+
     pub(crate) fn add_file(&self) {
         lock(&self.counts).files += 1;
     }

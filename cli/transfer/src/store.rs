@@ -19,6 +19,8 @@ use crate::{Result, TransferError, TransferOutput};
 
 /// After this many attempts the user learns what the command waits for.
 const SILENT_ATTEMPTS: u32 = 4;
+/// Refusals that the line has caused.
+const LINE_FAULTS: [&str; 3] = ["BadDigest", "IncompleteBody", "RequestTimeout"];
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
@@ -46,8 +48,20 @@ pub struct ObjectName {
 
 impl ObjectName {
     pub(crate) fn path(&self) -> String {
+        format!("/{}", self.encoded())
+    }
+
+    pub(crate) fn encoded(&self) -> String {
         let parts: Vec<_> = self.key.split('/').map(escaped).collect();
-        format!("/{}/{}", escaped(&self.bucket), parts.join("/"))
+        format!("{}/{}", escaped(&self.bucket), parts.join("/"))
+    }
+
+    /// Returns the header that lets a request use the chunks of this object from an offset on.
+    pub(crate) fn as_base(&self, version_id: Option<&str>, offset: u64) -> HeaderList {
+        let version =
+            version_id.map_or_else(String::new, |id| format!("versionId={}&", escaped(id)));
+        let base = format!("{}?{version}offset={offset}", self.encoded());
+        HeaderList::from([("x-cairn-base".into(), base)])
     }
 
     pub(crate) fn is_folder(&self) -> bool {
@@ -168,7 +182,12 @@ impl StoreAnswer {
             None => quick_xml::de::from_reader(&self.body[..]).ok(),
         };
         match refusal {
-            Some(Refusal { code, message }) => TransferError::new(code, message),
+            Some(Refusal { code, message }) => TransferError {
+                is_final: (400..500).contains(&self.status)
+                    && !self.is_temporary()
+                    && !LINE_FAULTS.contains(&code.as_str()),
+                ..TransferError::new(code, message)
+            },
             None => TransferError::new("an unexpected answer", format!("status {}", self.status)),
         }
     }
@@ -247,6 +266,13 @@ impl<'a> RemoteStore<'a> {
             Some(id) => format!("{}?versionId={}&", object.path(), escaped(id)),
             None => format!("{}?", object.path()),
         }
+    }
+
+    /// Returns the version that the user has asked for, by its ID or by a time at which the store has `found` it.
+    /// Naming the current version would need another permission.
+    pub(crate) fn asked_version<'s>(&'s self, found: Option<&'s str>) -> Option<&'s str> {
+        let by_time = found.filter(|_| self.options.as_of.is_some());
+        self.options.version_id.as_deref().or(by_time)
     }
 
     pub(crate) fn is_given_up(&self) -> bool {

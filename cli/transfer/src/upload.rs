@@ -1,10 +1,13 @@
 //! Uploads one file or stream: decides whether it is written, and how it travels.
 
 mod sending;
+mod target;
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use cairn_cutting::{CHUNK_LEN_MIN, Chunks, PART_CHUNKS};
 use cairn_digest::Sha256;
@@ -16,7 +19,7 @@ use crate::comparison::{ComparedStream, ContentComparison, USUAL_PARTS_MIB};
 use crate::equal_files::EqualFile;
 use crate::files::{OpenFile, about};
 use crate::head::ObjectHead;
-use crate::listing::{ChunkList, IS_ENCRYPTED, ObjectPiece};
+use crate::listing::{ChunkList, IS_DENIED, IS_ENCRYPTED, ObjectPiece};
 use crate::plain::{OldObject, PART_LEN};
 use crate::store::NO_HEADERS;
 use crate::{HeaderList, ObjectName, Result, TransferError, TransferRun, content_types};
@@ -33,6 +36,12 @@ struct ObjectUpload<'a> {
     size: u64,
     old: Option<ObjectHead>,
     chunks: ChunkList,
+    /// Where the old object has the chunk with a hash.
+    old_offsets: BTreeMap<String, u64>,
+    /// Whether the store may keep chunks for this upload.
+    has_leases: AtomicBool,
+    /// The bytes of chunks that the progress has counted.
+    counted: AtomicU64,
     /// The headers of the new object.
     headers: HeaderList,
 }
@@ -74,6 +83,9 @@ pub(crate) fn stream(
     let size = start.len() as u64;
     let mut upload = ObjectUpload::new(run, object, None, size);
     upload.look_at_old()?;
+    if !run.is_dry {
+        upload.ask_for_target()?;
+    }
     let mut stream = ComparedStream {
         // A terminal would wait for more after its end.
         content: start.chain(content.take(if size > PART_LEN { u64::MAX } else { 0 })),
@@ -84,15 +96,20 @@ pub(crate) fn stream(
             .add(io::copy(&mut stream, &mut io::sink()).map_err(failed)?, 0);
         None
     } else {
-        Some(upload.send(&mut stream, upload.route())?)
+        let sent = upload.send(&mut stream, upload.route());
+        Some(sent.inspect_err(|error| upload.give_up(error))?)
     };
     if stream.comparison.is_some_and(ContentComparison::finish)
         && let Some(old) = &upload.old
         && upload.can_keep(old)
     {
+        upload.end_leases();
         return upload.keep(old).map(drop);
     }
-    upload.finish(sent).map(drop)
+    upload
+        .finish(sent)
+        .map(drop)
+        .inspect_err(|error| upload.give_up(error))
 }
 
 impl<'a> ObjectUpload<'a> {
@@ -109,6 +126,9 @@ impl<'a> ObjectUpload<'a> {
             size,
             old: None,
             chunks: ChunkList::default(),
+            old_offsets: BTreeMap::new(),
+            has_leases: AtomicBool::new(false),
+            counted: AtomicU64::new(0),
             headers: HeaderList::new(),
         };
         upload.headers = upload.headers_after(NO_HEADERS);
@@ -129,7 +149,7 @@ impl<'a> ObjectUpload<'a> {
             OldObject::Absent => {}
             OldObject::Hidden => self.run.progress.explain(
                 self.object,
-                "you may not read it, so it is written without a comparison, and encrypted only if an option or its bucket says so",
+                "you may not read it or see that it is absent, so it is written without a comparison, and encrypted only if an option or its bucket says so",
             ),
             OldObject::Found(old) => {
                 self.headers = self.headers_after(&old.headers);
@@ -139,6 +159,9 @@ impl<'a> ObjectUpload<'a> {
         if self.size > SMALL_LEN_MAX {
             let etag = self.old.as_ref().map(|old| old.etag.as_str());
             self.chunks = self.run.store.chunks(self.object, etag)?;
+            for piece in &self.chunks.pieces {
+                self.old_offsets.insert(piece.sha256.clone(), piece.offset);
+            }
         }
         Ok(())
     }
@@ -196,7 +219,24 @@ impl<'a> ObjectUpload<'a> {
             self.run.progress.add(self.size, 0);
             return self.finish(None);
         }
-        let sent = self.send(file.content()?, self.route())?;
+        self.ask_for_target()?;
+        let route = self.route();
+        let has_chunks = matches!(route, UploadRoute::Chunks | UploadRoute::Blocks(_));
+        match self
+            .write(file, route)
+            .inspect_err(|error| self.give_up(error))
+        {
+            Err(error) if has_chunks && error.is_denied() => {
+                self.run.progress.take_back(*self.counted.get_mut());
+                self.chunks.obstacle = Some(IS_DENIED);
+                self.write(file, self.route())
+            }
+            outcome => outcome,
+        }
+    }
+
+    fn write(&self, file: &OpenFile<'_>, route: UploadRoute) -> Result<Option<String>> {
+        let sent = self.send(file.content()?, route)?;
         self.check_unchanged(file, &sent.pieces)?;
         self.finish(Some(sent))
     }
@@ -250,6 +290,8 @@ impl<'a> ObjectUpload<'a> {
                 return Ok(());
             }
         }
+        // A file that keeps changing would fill the quota with chunks that no upload needs.
+        self.end_leases();
         Err(TransferError::new(
             file.path.display(),
             "the file has changed during the upload",

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Mutex;
+use std::sync::atomic::Ordering;
 
 use cairn_cutting::{Chunks, PART_CHUNKS};
 use cairn_model::limits::CAS_OBJECT_CHUNKS_MAX;
@@ -20,6 +21,8 @@ use crate::{HeaderList, Result, TransferError, workers};
 
 /// The parts of a stream get twice as long after this many, so that 10,000 of them hold 484 GiB.
 const PARTS_OF_ONE_LENGTH: u64 = 2_000;
+/// A commit first names the chunks that the user cannot reach, and then those that the store lacks.
+const REPAIRS_MAX: usize = 2;
 
 #[derive(Clone, Copy)]
 pub(super) enum UploadRoute {
@@ -136,10 +139,11 @@ impl<'a> ObjectUpload<'a> {
         &self,
         chunks: impl Iterator<Item = io::Result<Vec<u8>>> + Send,
     ) -> Result<Vec<ObjectPiece>> {
+        self.has_leases.store(true, Ordering::Relaxed);
         let mut known = BTreeSet::new();
         // A stream could not send a chunk later, so it asks for each one, which leases it.
         if self.file.is_some() {
-            known.extend(self.chunks.pieces.iter().map(|piece| piece.sha256.clone()));
+            known.extend(self.old_offsets.keys().cloned());
         }
         let known = Mutex::new(known);
         workers::map(chunks, |bytes| {
@@ -147,16 +151,18 @@ impl<'a> ObjectUpload<'a> {
             let piece = piece_of(&bytes);
             let is_new = lock(&known).insert(piece.sha256.clone());
             if is_new {
+                let headers = self.chunk_headers(std::slice::from_ref(&piece));
                 let question = json!({ "chunks": [piece.sha256] }).to_string();
                 let answer =
                     self.run
                         .store
-                        .send("POST", "/cas/missing", NO_HEADERS, question.as_bytes())?;
+                        .send("POST", "/cas/missing", &headers, question.as_bytes())?;
                 if answer.success()?.json("/missing/0").is_some() {
                     self.put_chunk(&piece, &bytes)?;
                 }
             }
             self.run.progress.add(piece.length, 0);
+            self.counted.fetch_add(piece.length, Ordering::Relaxed);
             Ok(piece)
         })
     }
@@ -165,7 +171,7 @@ impl<'a> ObjectUpload<'a> {
         let path = format!("/cas/chunks/{}", piece.sha256);
         self.run
             .store
-            .send("PUT", &path, NO_HEADERS, bytes)?
+            .send("PUT", &path, &self.chunk_headers(&[]), bytes)?
             .success()?;
         self.run.progress.add(0, piece.length);
         Ok(())
@@ -194,7 +200,9 @@ impl<'a> ObjectUpload<'a> {
                 let etags = workers::map(parts, |(index, part)| {
                     self.join(&upload.part(index), part, NO_HEADERS)
                 })?;
-                upload.complete(&etags)
+                let etag = upload.complete(&etags)?;
+                self.end_leases();
+                Ok(etag)
             }
         }
     }
@@ -216,15 +224,18 @@ impl<'a> ObjectUpload<'a> {
             json!({ "chunks": chunks, "content_type": content_type, "metadata": metadata })
                 .to_string();
         let path = format!("/cas/objects{target}");
+        let reach = self.chunk_headers(pieces);
         let send = || {
             self.run
                 .store
-                .send("POST", &path, NO_HEADERS, document.as_bytes())
+                .send("POST", &path, &reach, document.as_bytes())
         };
         let mut answer = send()?;
-        if let Some(missing) = answer.json("/error/details/missing")
-            && let Some(file) = self.file
-        {
+        for _ in 0..REPAIRS_MAX {
+            let (Some(missing), Some(file)) = (answer.json("/error/details/missing"), self.file)
+            else {
+                break;
+            };
             let mut missing: BTreeSet<String> = serde_json::from_value(missing).unwrap_or_default();
             let missing = pieces.iter().filter(|piece| missing.remove(&piece.sha256));
             workers::map(missing, |piece| {

@@ -1,0 +1,81 @@
+//! Tells the chunk API which object is written, so that it checks permission and quota, and can end the leases.
+
+use std::sync::atomic::Ordering;
+
+use super::{ObjectUpload, SMALL_LEN_MAX};
+use crate::listing::{IS_DENIED, IS_ENCRYPTED, ObjectPiece};
+use crate::plain::PART_LEN;
+use crate::store::NO_HEADERS;
+use crate::{HeaderList, Result, TransferError};
+
+impl ObjectUpload<'_> {
+    /// Returns the headers of a request that uses these pieces. The old object is the base if it has one of them.
+    pub(super) fn chunk_headers(&self, pieces: &[ObjectPiece]) -> HeaderList {
+        let reused = pieces
+            .iter()
+            .filter_map(|piece| self.old_offsets.get(&piece.sha256));
+        let mut headers = reused
+            .min()
+            .map_or_else(HeaderList::new, |offset| self.object.as_base(None, *offset));
+        headers.insert("x-cairn-target".into(), self.object.encoded());
+        if self.file.is_some() {
+            headers.insert("x-cairn-target-size".into(), self.size.to_string());
+        }
+        headers
+    }
+
+    /// Asks whether the store takes chunks for the object, while a stream can still take another route.
+    pub(super) fn ask_for_target(&mut self) -> Result<()> {
+        let is_open = match self.chunks.obstacle {
+            // A user without `s3:ListBucket` is also denied the list of an absent object.
+            Some(obstacle) => obstacle == IS_DENIED,
+            // A short file learns it from its first chunk.
+            None => self.file.is_none() || self.size > PART_LEN,
+        };
+        if self.size <= SMALL_LEN_MAX || !is_open {
+            return Ok(());
+        }
+        let store = self.run.store;
+        let ask =
+            |headers: &HeaderList| store.send("POST", "/cas/missing", headers, br#"{"chunks":[]}"#);
+        let Err(refusal) = ask(&self.chunk_headers(&[]))?.success() else {
+            // An older store ignores the target, so its consent counts only if it depends on the target.
+            if self.chunks.obstacle.is_some() && ask(NO_HEADERS)?.status == 403 {
+                self.chunks.obstacle = None;
+            }
+            return Ok(());
+        };
+        match refusal.what.as_str() {
+            "AccessDenied" => self.chunks.obstacle = Some(IS_DENIED),
+            "InvalidRequest" => self.chunks.obstacle = Some(IS_ENCRYPTED),
+            "QuotaExceeded" => {
+                // An interrupted upload can have left some.
+                self.has_leases.store(true, Ordering::Relaxed);
+                self.give_up(&refusal);
+                return Err(refusal);
+            }
+            // The upload itself names any other cause.
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Ends the leases, unless the next upload can continue with their chunks.
+    pub(super) fn give_up(&self, error: &TransferError) {
+        if error.is_final {
+            self.end_leases();
+        }
+    }
+
+    /// Older stores refuse this, and leases also end with their time, so the answer does not matter.
+    pub(super) fn end_leases(&self) {
+        if self.has_leases.swap(false, Ordering::Relaxed) {
+            let headers = self.chunk_headers(&[]);
+            drop(
+                self.run
+                    .store
+                    .send_at_most(2, "DELETE", "/cas/leases", &headers, &[]),
+            );
+        }
+    }
+}
