@@ -8,6 +8,7 @@ mod change;
 mod create;
 mod show;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cairn_identity::Identity;
@@ -82,10 +83,19 @@ impl Key {
 
 /// Returns the access keys that belong to users. The one with the name of its user is the user for clients of MinIO.
 fn keys(all: &Directory) -> Vec<Key> {
+    let names: BTreeMap<_, _> = all
+        .named::<UserDocument>()
+        .map(|user| (user.id.as_str(), user.name.as_str()))
+        .collect();
     let root = all.user(&Who::Root).ok();
     let users = all.named::<UserDocument>().cloned().chain(root);
     let of = |user: Arc<UserDocument>| {
-        let parent = minio::parent_of(&user.path).map(str::to_owned);
+        // The path keeps the old name of a user that was renamed.
+        let by_id = user
+            .parent
+            .as_ref()
+            .and_then(|parent| names.get(parent.id.as_str()).copied());
+        let parent = by_id.or(minio::parent_of(&user.path)).map(str::to_owned);
         let is_further = parent.is_some();
         let parent = parent.unwrap_or_else(|| user.name.clone());
         let keys = user.keys.clone().into_iter();
