@@ -101,7 +101,20 @@ fn number(text: &str) -> Option<Written> {
 /// - `NotImplemented` for another header or parameter that begins with `x-cairn-`. It is probably
 ///   misspelt, and a client would mistake the present for the past.
 pub fn requested(head: &Head, op: Op, now: Timestamp) -> Result<Option<Timestamp>, S3Error> {
-    let Some(text) = text(head)? else {
+    requested_beside(head, op, now, &[])
+}
+
+/// Like [`requested`], for a request in which some other names that begin with `x-cairn-` have a meaning.
+///
+/// # Errors
+/// As [`requested`].
+pub fn requested_beside(
+    head: &Head,
+    op: Op,
+    now: Timestamp,
+    known: &[&str],
+) -> Result<Option<Timestamp>, S3Error> {
+    let Some(text) = text(head, known)? else {
         return Ok(None);
     };
     if op.past_actions().is_empty() {
@@ -146,8 +159,8 @@ fn names(head: &Head) -> impl Iterator<Item = &str> {
 }
 
 /// Returns the time as it was sent.
-fn text(head: &Head) -> Result<Option<&str>, S3Error> {
-    let mut own = names(head).filter(|name| is_own(name));
+fn text<'h>(head: &'h Head, known: &[&str]) -> Result<Option<&'h str>, S3Error> {
+    let mut own = names(head).filter(|name| is_own(name) && !known.contains(name));
     if let Some(unknown) = own.find(|name| !name.eq_ignore_ascii_case(AS_OF)) {
         return Err(headers::missing(unknown, ""));
     }

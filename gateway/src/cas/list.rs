@@ -10,7 +10,7 @@ use cairn_service::objects::Version;
 use http::{Response, StatusCode};
 use serde_json::json;
 
-use super::reach::ChunkReach;
+use super::reach::{BASE, ChunkReach, TARGET};
 
 pub(super) const PARAMETERS: &[&str] = &["versionId", "offset", "limit"];
 const ACCEPTS_CHUNKS: &str = "accepts_chunks";
@@ -22,7 +22,7 @@ pub(super) async fn answer(
     let caller = reach.caller;
     let head = &caller.head;
     let op = Op::GetObject;
-    let (version, actions) = match as_of::requested(head, op, head.now)? {
+    let (version, actions) = match as_of::requested_beside(head, op, head.now, &[BASE, TARGET])? {
         Some(time) => (Version::AsOf(time), op.past_actions()),
         None => (
             Version::named(configuration::version_id(head)?.as_deref())?,

@@ -2,7 +2,7 @@
 //!
 //! A user with `cairn:UseChunks` reaches all chunks of the account. Any other user is *confined* to those of a version that
 //! it may read, the *base*, and to those that it has sent for an object that it may write, the *target*. Headers name both,
-//! so that clients can send the same requests to older releases.
+//! so that clients can send the same uploads to older releases.
 
 use std::collections::BTreeSet;
 
@@ -17,8 +17,8 @@ use http::HeaderName;
 
 use super::{admission, chunk};
 
-const BASE: &str = "x-cairn-base";
-const TARGET: &str = "x-cairn-target";
+pub(super) const BASE: &str = "x-cairn-base";
+pub(super) const TARGET: &str = "x-cairn-target";
 const TARGET_SIZE: HeaderName = HeaderName::from_static("x-cairn-target-size");
 
 /// An object in a header, which is encoded as in a path.
