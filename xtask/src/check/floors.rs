@@ -1,6 +1,6 @@
 //! Checks that each of the project's own crates depends only on crates of a lower level.
 //!
-//! Each crate declares its level in `Cargo.toml`: 0 to 12 for the product and its tests, 13 for tools. A tool
+//! Each crate declares its level in `Cargo.toml`: 0 to 13 for the product and its tests, 14 for tools. A tool
 //! depends on no crate of the product, and no crate depends on a tool. [`MAY_USE`] lists the one exception.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use super::violation::Violation;
 
 const RULE: &str = "floors";
 /// The level of tools. They must not depend on the product's crates.
-pub(super) const APART: u64 = 13;
+pub(super) const APART: u64 = 14;
 /// The crate whose dev-dependencies may be of any level except that of tools.
 pub(super) const TESTS: &str = "cairn-tests";
 /// Allowed dependencies on tools. The tests send requests with the HTTP client of the compat-suite.

@@ -15,8 +15,9 @@ use cairn_wire::metadata::{
     MarkSuspect, MissingShard, Pages, PinRead, PutLeases, PutObject, PutPart, PutUser, StagePage,
 };
 
-use super::*;
 use crate::apply::parts_digest;
+use crate::audit::{Audit, AuditBounds, AuditReport, Discrepancy, audit};
+use crate::keyspace::KeyKind;
 use crate::keyspace::chunk::{ChunkKey, ChunkRow};
 use crate::keyspace::condemned::CondemnedKey;
 use crate::keyspace::missing::{MissingKey, index_keys};
@@ -24,14 +25,14 @@ use crate::keyspace::object::ObjectKey;
 use crate::testing::{State, create_bucket, delete, end, put_content, put_inline, user};
 
 /// Bounds that lead to as many passes as possible and name every discrepancy.
-const SMALL: Bounds = Bounds {
+const SMALL: AuditBounds = AuditBounds {
     items: limits::MARK_ITEMS_MAX,
     shared: 1,
     named: limits::MARK_NAMED_MAX,
 };
 
 /// The result of an audit within bounds, with `rows` rows per step.
-fn marked(state: &State, bounds: Bounds, rows: usize) -> AuditReport {
+fn marked(state: &State, bounds: AuditBounds, rows: usize) -> AuditReport {
     let mut mark = Audit::within(state, bounds).unwrap();
     while !mark.step(state, rows).unwrap() {}
     mark.into_report()
@@ -395,14 +396,14 @@ fn discrepancies_above_the_limit_are_only_counted() {
     }
     let all = audit(&state).unwrap();
     assert!(all.total >= chunks.len() as u64, "{all:?}");
-    let few = Bounds { named: 3, ..SMALL };
+    let few = AuditBounds { named: 3, ..SMALL };
     let named = marked(&state, few, 5);
     assert_eq!((named.discrepancies.len(), named.total), (3, all.total));
-    let narrow = Bounds { items: 4, ..SMALL };
+    let narrow = AuditBounds { items: 4, ..SMALL };
     let narrow = marked(&state, narrow, 5);
     assert!(!narrow.is_clean() && narrow.unnamed > 0, "{narrow:?}");
     assert!(narrow.total + narrow.unnamed <= all.total);
-    let none = marked(&state, Bounds { items: 0, ..SMALL }, 5);
+    let none = marked(&state, AuditBounds { items: 0, ..SMALL }, 5);
     assert!(!none.is_clean(), "{none:?}");
 }
 

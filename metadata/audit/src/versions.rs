@@ -3,26 +3,26 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
+use cairn_keyspace::KeyKind as _;
+use cairn_keyspace::change::{ChangeKey, ReaderKey, TrimmedKey};
+use cairn_keyspace::cluster::CountersKey;
+use cairn_keyspace::job::{JobKey, JobPageKey};
+use cairn_keyspace::object::{ObjectKey, ObjectRow};
+use cairn_keyspace::recoding::RecodingKey;
+use cairn_keyspace::replication::{DestinationKey, FailedKey, ReplicaKey, TargetKey};
+use cairn_keyspace::site::{
+    ConflictKey, FormerBucketKey, HistoryKey, MemberKey, ProgressKey, PurgeKey, RegisterKey,
+    RestrictionsKey, ShadowedKey, SharedBucketKey, TombstoneKey,
+};
+use cairn_keyspace::version::{NullVersionKey, VersionKey};
 use cairn_model::RowVersion;
 use cairn_store::{StoreError, View, prefix_end};
 
 use super::{Audit, Discrepancy, Fault, decode, get};
-use crate::keyspace::KeyKind as _;
-use crate::keyspace::change::{ChangeKey, ReaderKey, TrimmedKey};
-use crate::keyspace::cluster::CountersKey;
-use crate::keyspace::job::{JobKey, JobPageKey};
-use crate::keyspace::object::{ObjectKey, ObjectRow};
-use crate::keyspace::recoding::RecodingKey;
-use crate::keyspace::replication::{DestinationKey, FailedKey, ReplicaKey, TargetKey};
-use crate::keyspace::site::{
-    ConflictKey, FormerBucketKey, HistoryKey, MemberKey, ProgressKey, PurgeKey, RegisterKey,
-    RestrictionsKey, ShadowedKey, SharedBucketKey, TombstoneKey,
-};
-use crate::keyspace::version::{NullVersionKey, VersionKey};
 
 impl Audit {
     /// Checks the order of the versions of a key, and the row that names its null version.
-    pub(super) fn check_version(
+    pub(crate) fn check_version(
         &mut self,
         view: &dyn View,
         kind: u8,
@@ -98,7 +98,7 @@ impl Audit {
     }
 
     /// Compares the number of changes with the counters of those that were logged and trimmed.
-    pub(super) fn check_log(&mut self, view: &dyn View) -> Result<(), StoreError> {
+    pub(crate) fn check_log(&mut self, view: &dyn View) -> Result<(), StoreError> {
         let (logged, trimmed) = match (get(view, &CountersKey), get(view, &TrimmedKey)) {
             (Ok(counters), Ok(trimmed)) => (
                 counters.unwrap_or_default().changes,

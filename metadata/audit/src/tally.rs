@@ -14,7 +14,7 @@ use cairn_model::{ChunkId, DomainId, Incarnation, RowVersion, Sha256, limits};
 
 /// Something that is counted on one side and recorded on the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Item {
+pub(crate) enum Item {
     /// A reference to a chunk. Extents and leases are counted, and the row of the chunk records
     /// them.
     Chunk(ChunkId),
@@ -41,7 +41,7 @@ pub(super) enum Item {
 
 /// The bucket or account of a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Holder {
+pub(crate) enum Holder {
     /// A bucket, by its id.
     Bucket(u64),
     /// An account, by its domain.
@@ -50,7 +50,7 @@ pub(super) enum Holder {
 
 /// What a usage counter measures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Measure {
+pub(crate) enum Measure {
     Objects,
     Versions,
     DeleteMarkers,
@@ -127,18 +127,18 @@ impl Item {
 
 /// A comparison by sums or by single items.
 #[derive(Debug)]
-pub(super) enum Tally {
+pub(crate) enum Tally {
     Sums(Sums),
     Items(Items),
 }
 
 impl Tally {
-    pub(super) fn sums() -> Self {
+    pub(crate) fn sums() -> Self {
         Self::Sums(Sums(BTreeMap::new()))
     }
 
     /// A comparison of the items of `groups`, of which at most `items_max` are kept.
-    pub(super) fn items(groups: BTreeSet<u16>, items_max: usize) -> Self {
+    pub(crate) fn items(groups: BTreeSet<u16>, items_max: usize) -> Self {
         Self::Items(Items {
             groups,
             items_max,
@@ -148,12 +148,12 @@ impl Tally {
     }
 
     /// Counts an item once.
-    pub(super) fn count(&mut self, item: Item) {
+    pub(crate) fn count(&mut self, item: Item) {
         self.count_times(item, 1);
     }
 
     /// Counts an item this many times.
-    pub(super) fn count_times(&mut self, item: Item, times: u64) {
+    pub(crate) fn count_times(&mut self, item: Item, times: u64) {
         let (group, hash) = item.hash();
         match self {
             Self::Sums(sums) => sums.add(group, hash.wrapping_mul(times)),
@@ -164,7 +164,7 @@ impl Tally {
     }
 
     /// Notes that a row records an item this many times.
-    pub(super) fn record(&mut self, item: Item, times: u64) {
+    pub(crate) fn record(&mut self, item: Item, times: u64) {
         let (group, hash) = item.hash();
         match self {
             Self::Sums(sums) => sums.add(group, hash.wrapping_mul(times).wrapping_neg()),
@@ -177,7 +177,7 @@ impl Tally {
 
 /// The sum of each group, modulo 2^64. Sums of zero are left out.
 #[derive(Debug)]
-pub(super) struct Sums(BTreeMap<u16, u64>);
+pub(crate) struct Sums(BTreeMap<u16, u64>);
 
 impl Sums {
     fn add(&mut self, group: u16, summand: u64) {
@@ -189,21 +189,21 @@ impl Sums {
     }
 
     /// The groups with a difference.
-    pub(super) fn differing(&self) -> BTreeSet<u16> {
+    pub(crate) fn differing(&self) -> BTreeSet<u16> {
         self.0.keys().copied().collect()
     }
 }
 
 /// How often an item was counted, and how often it is recorded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Balance {
-    pub(super) counted: u64,
-    pub(super) recorded: u64,
+pub(crate) struct Balance {
+    pub(crate) counted: u64,
+    pub(crate) recorded: u64,
 }
 
 /// Single items.
 #[derive(Debug)]
-pub(super) struct Items {
+pub(crate) struct Items {
     /// The groups that are compared item by item.
     groups: BTreeSet<u16>,
     items_max: usize,
@@ -230,12 +230,12 @@ impl Items {
     }
 
     /// The number of groups that were given up.
-    pub(super) fn unnamed(&self) -> u64 {
+    pub(crate) fn unnamed(&self) -> u64 {
         self.unnamed
     }
 
     /// The items with a difference.
-    pub(super) fn differing(&self) -> impl Iterator<Item = (Item, Balance)> + '_ {
+    pub(crate) fn differing(&self) -> impl Iterator<Item = (Item, Balance)> + '_ {
         let all = self.balances.iter();
         all.filter(|(_, balance)| balance.counted != balance.recorded)
             .map(|((_, item), balance)| (*item, *balance))

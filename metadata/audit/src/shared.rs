@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
+use cairn_keyspace::KeyKind as _;
+use cairn_keyspace::manifest::ManifestKey;
 use cairn_store::{StoreError, View, prefix_end};
 
 use super::{Discrepancy, Fault, has};
-use crate::keyspace::KeyKind as _;
-use crate::keyspace::manifest::ManifestKey;
 
 /// The shared manifests of one pass.
 #[derive(Debug)]
-pub(super) struct Shared {
+pub(crate) struct Shared {
     manifests: BTreeMap<[u8; 16], References>,
     most: usize,
     first: bool,
@@ -34,7 +34,7 @@ struct References {
 
 impl Shared {
     /// The first pass, with at most `most` shared manifests.
-    pub(super) fn first(view: &dyn View, most: usize) -> Result<Self, StoreError> {
+    pub(crate) fn first(view: &dyn View, most: usize) -> Result<Self, StoreError> {
         let mut shared = Self {
             manifests: BTreeMap::new(),
             most: most.max(1),
@@ -46,12 +46,12 @@ impl Shared {
     }
 
     /// Whether this is the first pass, which also counts everything that is not shared.
-    pub(super) fn is_first(&self) -> bool {
+    pub(crate) fn is_first(&self) -> bool {
         self.first
     }
 
     /// Loads the next manifests, and returns whether there are any.
-    pub(super) fn advance(&mut self, view: &dyn View) -> Result<bool, StoreError> {
+    pub(crate) fn advance(&mut self, view: &dyn View) -> Result<bool, StoreError> {
         let Some(rest) = self.rest.take() else {
             return Ok(false);
         };
@@ -85,7 +85,7 @@ impl Shared {
 
     /// Counts a row that names a manifest. Returns whether the references of the manifest are to be
     /// counted for this row.
-    pub(super) fn count(&mut self, view: &dyn View, manifest: [u8; 16]) -> Result<bool, Fault> {
+    pub(crate) fn count(&mut self, view: &dyn View, manifest: [u8; 16]) -> Result<bool, Fault> {
         if let Some(references) = self.manifests.get_mut(&manifest) {
             references.counted += 1;
             return Ok(references.counted == 1);
@@ -98,7 +98,7 @@ impl Shared {
     }
 
     /// The manifests with a wrong reference count.
-    pub(super) fn differences(&self) -> impl Iterator<Item = Discrepancy> + '_ {
+    pub(crate) fn differences(&self) -> impl Iterator<Item = Discrepancy> + '_ {
         self.manifests.iter().filter_map(|(manifest, references)| {
             let (counted, recorded) = (references.counted, references.recorded?);
             let wrong = counted != recorded || recorded < 2;

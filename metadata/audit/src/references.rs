@@ -3,6 +3,17 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
+use cairn_keyspace::KeyKind;
+use cairn_keyspace::annotation::AnnotationKey;
+use cairn_keyspace::bucket::BucketKey;
+use cairn_keyspace::chunk::ChunkKey;
+use cairn_keyspace::condemned::CondemnedKey;
+use cairn_keyspace::lease::{LeaseKey, TargetLeaseKey};
+use cairn_keyspace::manifest::{PageKey, ReleaseKey};
+use cairn_keyspace::object::{InlineKey, ObjectKey, ObjectRow};
+use cairn_keyspace::session::StagedKey;
+use cairn_keyspace::upload::{DeadUploadKey, PartKey, UploadKey};
+use cairn_keyspace::version::VersionKey;
 use cairn_model::{ChunkId, DomainId, Incarnation, Sha256};
 use cairn_store::{View, prefix_end};
 use cairn_wire::metadata::Content;
@@ -10,21 +21,10 @@ use cairn_wire::metadata::content::Place;
 
 use super::tally::Item;
 use super::{Audit, Discrepancy, Fault, decode, get};
-use crate::keyspace::KeyKind;
-use crate::keyspace::annotation::AnnotationKey;
-use crate::keyspace::bucket::BucketKey;
-use crate::keyspace::chunk::ChunkKey;
-use crate::keyspace::condemned::CondemnedKey;
-use crate::keyspace::lease::{LeaseKey, TargetLeaseKey};
-use crate::keyspace::manifest::{PageKey, ReleaseKey};
-use crate::keyspace::object::{InlineKey, ObjectKey, ObjectRow};
-use crate::keyspace::session::StagedKey;
-use crate::keyspace::upload::{DeadUploadKey, PartKey, UploadKey};
-use crate::keyspace::version::VersionKey;
 
 /// Consecutive pages of one manifest.
 #[derive(Debug)]
-pub(super) struct Run {
+pub(crate) struct Run {
     manifest: [u8; 16],
     first: u32,
     end: u32,
@@ -32,7 +32,7 @@ pub(super) struct Run {
 
 impl Audit {
     /// Counts the references of a row that names manifests.
-    pub(super) fn count_references(
+    pub(crate) fn count_references(
         &mut self,
         view: &dyn View,
         kind: u8,
@@ -93,7 +93,7 @@ impl Audit {
     }
 
     /// Notes what a row records, and counts the references of rows without manifests.
-    pub(super) fn record_row(
+    pub(crate) fn record_row(
         &mut self,
         view: &dyn View,
         kind: u8,
@@ -144,7 +144,7 @@ impl Audit {
     }
 
     /// Records the consecutive pages that were read last.
-    pub(super) fn end_run(&mut self) {
+    pub(crate) fn end_run(&mut self) {
         if let Some(run) = self.run.take() {
             let Run {
                 manifest,
@@ -310,10 +310,10 @@ impl Audit {
     }
 }
 
-pub(super) fn stamp(bytes: &[u8]) -> Result<[u8; 16], Fault> {
+pub(crate) fn stamp(bytes: &[u8]) -> Result<[u8; 16], Fault> {
     bytes.try_into().map_err(|_| Fault::Unreadable)
 }
 
-pub(super) fn stamp_of(bytes: &[u8]) -> Result<Incarnation, Fault> {
+pub(crate) fn stamp_of(bytes: &[u8]) -> Result<Incarnation, Fault> {
     Incarnation::from_bytes(bytes).ok_or(Fault::Unreadable)
 }

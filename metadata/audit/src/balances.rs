@@ -1,15 +1,15 @@
 //! Turns a difference between two counts into a discrepancy.
 
+use cairn_keyspace::chunk::{ChunkKey, ChunkState};
 use cairn_model::ChunkId;
 use cairn_store::{StoreError, View};
 
 use super::tally::{Balance, Holder, Item, Measure};
 use super::{Discrepancy, Fault, get};
-use crate::keyspace::chunk::{ChunkKey, ChunkState};
 
 /// The discrepancy that a difference means. `None` if the cause is a row that cannot be read, which
 /// is reported already.
-pub(super) fn name(
+pub(crate) fn name(
     view: &dyn View,
     item: Item,
     balance: Balance,

@@ -1,12 +1,11 @@
 //! The kinds of discrepancies that an audit can find.
 
 use bytes::Bytes;
+use cairn_keyspace::chunk::ChunkState;
+use cairn_keyspace::chunk_index::{IncarnationKey, TotalKey, TotalRow};
+use cairn_keyspace::missing::MissingKey;
+use cairn_keyspace::pin::PinTarget;
 use cairn_model::{ChunkId, Incarnation, RowVersion};
-
-use crate::keyspace::chunk::ChunkState;
-use crate::keyspace::chunk_index::{IncarnationKey, TotalKey, TotalRow};
-use crate::keyspace::missing::MissingKey;
-use crate::keyspace::pin::PinTarget;
 
 /// Something that does not agree with the other rows. The text is for operators. Stamps in it are
 /// hexadecimal.

@@ -43,10 +43,9 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
+use cairn_keyspace::{KeyKind, RowError};
 use cairn_model::limits;
 use cairn_store::{StoreError, View};
-
-use crate::keyspace::{KeyKind, RowError};
 
 mod annotations;
 mod balances;
@@ -56,8 +55,6 @@ mod indexes;
 mod references;
 mod shared;
 mod tally;
-#[cfg(test)]
-mod tests;
 mod usage;
 mod versions;
 
@@ -119,10 +116,13 @@ pub fn audit(view: &dyn View) -> Result<AuditReport, StoreError> {
 
 /// The most that is kept in memory. Tests use small bounds.
 #[derive(Clone, Copy, Debug)]
-struct Bounds {
-    items: usize,
-    shared: usize,
-    named: usize,
+pub struct AuditBounds {
+    /// The items of groups that differ.
+    pub items: usize,
+    /// The shared manifests of one pass.
+    pub shared: usize,
+    /// The discrepancies that are named.
+    pub named: usize,
 }
 
 /// Why a row cannot be used.
@@ -147,7 +147,7 @@ impl From<RowError> for Fault {
 /// An audit in progress. Every step must get the view with which it was begun.
 #[derive(Debug)]
 pub struct Audit {
-    bounds: Bounds,
+    bounds: AuditBounds,
     report: AuditReport,
     /// Where the next step begins.
     position: Bound<Bytes>,
@@ -170,7 +170,7 @@ impl Audit {
     /// # Errors
     /// The store fails.
     pub fn begin(view: &dyn View) -> Result<Self, StoreError> {
-        let bounds = Bounds {
+        let bounds = AuditBounds {
             items: limits::MARK_ITEMS_MAX,
             shared: limits::MARK_SHARED_MAX,
             named: limits::MARK_NAMED_MAX,
@@ -178,7 +178,11 @@ impl Audit {
         Self::within(view, bounds)
     }
 
-    fn within(view: &dyn View, bounds: Bounds) -> Result<Self, StoreError> {
+    /// Begins an audit with other bounds.
+    ///
+    /// # Errors
+    /// The store fails.
+    pub fn within(view: &dyn View, bounds: AuditBounds) -> Result<Self, StoreError> {
         Ok(Self {
             bounds,
             report: AuditReport::default(),

@@ -3,21 +3,21 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cairn_keyspace::KeyKind;
+use cairn_keyspace::chunk::{ChunkKey, ChunkRow};
+use cairn_keyspace::chunk_index::{
+    ChunkTotal, IncarnationKey, IndexingKey, IndexingRow, TotalKey, TotalRow,
+};
+use cairn_keyspace::cluster::ClusterKey;
 use cairn_model::ChunkId;
 use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_store::{StoreError, View};
 
 use super::{Audit, Discrepancy, Fault, decode, get, has};
-use crate::keyspace::KeyKind;
-use crate::keyspace::chunk::{ChunkKey, ChunkRow};
-use crate::keyspace::chunk_index::{
-    ChunkTotal, IncarnationKey, IndexingKey, IndexingRow, TotalKey, TotalRow,
-};
-use crate::keyspace::cluster::ClusterKey;
 
 /// Which chunks must be indexed, and their totals so far.
 #[derive(Debug)]
-pub(super) struct IndexCheck {
+pub(crate) struct IndexCheck {
     bits: u32,
     /// `None` if all chunks must be indexed.
     partly: Option<IndexingRow>,
@@ -26,7 +26,7 @@ pub(super) struct IndexCheck {
 }
 
 impl IndexCheck {
-    pub(super) fn begin(view: &dyn View) -> Result<Self, StoreError> {
+    pub(crate) fn begin(view: &dyn View) -> Result<Self, StoreError> {
         let cluster = readable(view, &ClusterKey)?;
         let partly = if cluster.has_level(LEVEL_OF_GROWTH) {
             let position = readable(view, &IndexingKey)?;
@@ -54,7 +54,7 @@ fn readable<K: KeyKind>(view: &dyn View, key: &K) -> Result<K::Row, StoreError> 
 }
 
 impl Audit {
-    pub(super) fn check_indexed(
+    pub(crate) fn check_indexed(
         &mut self,
         view: &dyn View,
         chunk: ChunkId,
@@ -74,7 +74,7 @@ impl Audit {
         Ok(())
     }
 
-    pub(super) fn check_incarnation_key(
+    pub(crate) fn check_incarnation_key(
         &mut self,
         view: &dyn View,
         key: &Bytes,
@@ -88,7 +88,7 @@ impl Audit {
         Ok(())
     }
 
-    pub(super) fn check_total(&mut self, key: &Bytes, value: &Bytes) -> Result<(), Fault> {
+    pub(crate) fn check_total(&mut self, key: &Bytes, value: &Bytes) -> Result<(), Fault> {
         let (key, recorded) = decode::<TotalKey>(key, value)?;
         let counted = self.index.counted.remove(&key).unwrap_or_default();
         if counted != recorded {
@@ -102,7 +102,7 @@ impl Audit {
     }
 
     /// Reports the totals that have no row.
-    pub(super) fn end_totals(&mut self) {
+    pub(crate) fn end_totals(&mut self) {
         for (key, counted) in std::mem::take(&mut self.index.counted) {
             self.wrong(Discrepancy::PartitionTotal {
                 key,

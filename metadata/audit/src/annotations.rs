@@ -2,18 +2,18 @@
 
 use std::ops::Bound;
 
+use cairn_keyspace::KeyKind as _;
+use cairn_keyspace::annotation::AnnotationKey;
 use cairn_store::{View, prefix_end};
 use cairn_wire::metadata::Annotations;
 
 use super::references::stamp;
 use super::tally::{Item, Tally};
 use super::{Audit, Discrepancy, Fault};
-use crate::keyspace::KeyKind as _;
-use crate::keyspace::annotation::AnnotationKey;
 
 impl Audit {
     /// Counts the annotations that the row of a version names, and compares them with its totals.
-    pub(super) fn count_annotations(
+    pub(crate) fn count_annotations(
         &mut self,
         view: &dyn View,
         all: &Annotations,
@@ -34,7 +34,7 @@ impl Audit {
 
     /// Counts the annotations of a manifest that a row names. Returns their number and length, or `None`
     /// if they are counted for another row.
-    pub(super) fn count_held(
+    pub(crate) fn count_held(
         &mut self,
         view: &dyn View,
         manifest: [u8; 16],

@@ -1,19 +1,19 @@
 //! Counts the versions of each bucket, and compares the usage counters with them.
 
 use bytes::Bytes;
+use cairn_keyspace::KeyKind as _;
+use cairn_keyspace::bucket::BucketKey;
+use cairn_keyspace::object::ObjectRow;
+use cairn_keyspace::usage::{AccountUsageKey, BucketUsageKey, UsageRow};
 use cairn_store::View;
 use cairn_wire::metadata::Usage;
 
 use super::tally::{Holder, Item, Measure};
 use super::{Audit, Discrepancy, Fault, decode, get};
-use crate::keyspace::KeyKind as _;
-use crate::keyspace::bucket::BucketKey;
-use crate::keyspace::object::ObjectRow;
-use crate::keyspace::usage::{AccountUsageKey, BucketUsageKey, UsageRow};
 
 /// What consecutive rows of versions in one bucket add up to.
 #[derive(Debug)]
-pub(super) struct Counted {
+pub(crate) struct Counted {
     bucket: u64,
     /// The row of the bucket's counters, which says what they include.
     row: Option<UsageRow>,
@@ -22,7 +22,7 @@ pub(super) struct Counted {
 
 impl Audit {
     /// Counts a version. `is_newest` is whether it has a `0x30` row.
-    pub(super) fn count_usage(
+    pub(crate) fn count_usage(
         &mut self,
         view: &dyn View,
         bucket: u64,
@@ -64,7 +64,7 @@ impl Audit {
     }
 
     /// Counts what a chunk adds to the leased bytes of its account.
-    pub(super) fn count_leased(&mut self, domain: u64, bytes: u64) {
+    pub(crate) fn count_leased(&mut self, domain: u64, bytes: u64) {
         if bytes != 0 {
             self.tally.count_times(
                 Item::Usage(Holder::Account(domain), Measure::LeasedBytes),
@@ -74,7 +74,7 @@ impl Audit {
     }
 
     /// Adds what was counted last to the tally.
-    pub(super) fn end_usage(&mut self) {
+    pub(crate) fn end_usage(&mut self) {
         if let Some(counted) = self.counted.take() {
             let holder = Holder::Bucket(counted.bucket);
             for (measure, number) in measures(counted.usage) {
@@ -84,7 +84,7 @@ impl Audit {
     }
 
     /// Notes what the rows of the counters record. An account has the sum of its buckets.
-    pub(super) fn record_usage(
+    pub(crate) fn record_usage(
         &mut self,
         view: &dyn View,
         kind: u8,

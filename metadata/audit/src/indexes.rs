@@ -6,25 +6,25 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cairn_keyspace::KeyKind;
+use cairn_keyspace::bucket::{BucketKey, BucketNameKey, BucketSettingKey};
+use cairn_keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
+use cairn_keyspace::chunk_index::{IncarnationKey, TotalKey};
+use cairn_keyspace::condemned::CondemnedKey;
+use cairn_keyspace::lease::{LeaseEndKey, LeaseKey, LeaseRow, TargetLeaseEndKey, TargetLeaseKey};
+use cairn_keyspace::manifest::ManifestKey;
+use cairn_keyspace::missing::{MissingDiskKey, MissingKey, MissingSlotKey, RepairKey};
+use cairn_keyspace::pin::{PinKey, SessionPinKey};
+use cairn_keyspace::site::{ProgressKey, ShadowedKey, SharedBucketKey};
+use cairn_keyspace::user::{AccountKey, RecordKey, UserKey};
 use cairn_model::ChunkId;
 use cairn_store::View;
 
 use super::references::stamp_of;
 use super::{Audit, Discrepancy, Fault, decode, get, has};
-use crate::keyspace::KeyKind;
-use crate::keyspace::bucket::{BucketKey, BucketNameKey, BucketSettingKey};
-use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
-use crate::keyspace::chunk_index::{IncarnationKey, TotalKey};
-use crate::keyspace::condemned::CondemnedKey;
-use crate::keyspace::lease::{LeaseEndKey, LeaseKey, LeaseRow, TargetLeaseEndKey, TargetLeaseKey};
-use crate::keyspace::manifest::ManifestKey;
-use crate::keyspace::missing::{MissingDiskKey, MissingKey, MissingSlotKey, RepairKey};
-use crate::keyspace::pin::{PinKey, SessionPinKey};
-use crate::keyspace::site::{ProgressKey, ShadowedKey, SharedBucketKey};
-use crate::keyspace::user::{AccountKey, RecordKey, UserKey};
 
 impl Audit {
-    pub(super) fn check_row(
+    pub(crate) fn check_row(
         &mut self,
         view: &dyn View,
         kind: u8,
