@@ -37,7 +37,7 @@ func downloadFile(ctx context.Context, next pair, count *counter) (err error) {
 	switch {
 	case err != nil:
 		return err
-	case listed.Etag == "":
+	case listed.Etag == "" || listed.hidesHashes():
 		return d.inRanges(ctx, listed)
 	}
 	return d.inChunks(ctx, listed)
@@ -149,7 +149,8 @@ func (d download) fetch(ctx context.Context, wanted piece) ([]byte, error) {
 	if chunk == nil {
 		// What S3 delivers of a range of a chunk could not be verified.
 		isWhole := wanted.ChunkLength == 0
-		got, err := d.client.send(ctx, call{method: "GET", path: "/cas/chunks/" + wanted.Sha256, hasAlternative: isWhole})
+		get := call{method: "GET", path: "/cas/chunks/" + wanted.Sha256, headers: d.asBase(wanted.Offset), hasAlternative: isWhole}
+		got, err := d.client.send(ctx, get)
 		if err != nil && isWhole {
 			return nil, nil
 		}

@@ -11,6 +11,8 @@ import (
 // partLength is the length of the parts and ranges of objects that do not travel as chunks.
 const partLength = 8 << 20
 
+const chunksDenied = "a policy denies chunks, the bucket belongs to another account, or an older store needs cairn:UseChunks"
+
 type object struct {
 	client               *Client
 	bucket, key, version string
@@ -47,10 +49,22 @@ func (l listing) hasHashes() bool {
 	return l.Etag != ""
 }
 
+func (l listing) hidesHashes() bool {
+	for _, next := range l.Chunks {
+		if strings.Trim(next.Sha256, "0") == "" {
+			return true
+		}
+	}
+	return false
+}
+
 // obstacle returns why chunks cannot be used, if that is so.
 func (l listing) obstacle() string {
 	if l.status == 403 {
-		return "the user lacks cairn:UseChunks or s3:GetObject, or the bucket belongs to another account"
+		return chunksDenied
+	}
+	if l.hidesHashes() {
+		return "it has ranges of chunks, which need cairn:UseChunks"
 	}
 	if l.Encrypted || (!l.AcceptsChunks && (l.isAbsent || l.status == 0)) {
 		return "it is encrypted"
@@ -75,6 +89,12 @@ func (c *Client) object(address string) (object, error) {
 func (o object) path() string { return "/" + o.bucket + "/" + o.key }
 
 func (o object) address() string { return "s3:/" + o.path() }
+
+// asBase returns the header that lets a reader of this object use its chunks from an offset on.
+func (o object) asBase(offset int64) values {
+	query := canonicalQuery(values{"versionId": o.version, "offset": strconv.FormatInt(offset, 10)})
+	return values{"x-cairn-base": escapePath(o.path())[1:] + "?" + query}
+}
 
 // folder returns the key as a prefix.
 func (o object) folder() string {
@@ -147,7 +167,13 @@ func (o object) list(ctx context.Context) (whole listing, _ error) {
 	for {
 		var page listing
 		query := values{"versionId": o.version, "offset": strconv.FormatInt(whole.Next, 10)}
-		got, err := o.client.exchange(ctx, call{method: "GET", path: "/cas/objects" + o.path(), query: query}, nil, &page)
+		wanted := call{method: "GET", path: "/cas/objects" + o.path(), query: query, headers: o.asBase(0)}
+		got, err := o.client.exchange(ctx, wanted, nil, &page)
+		if got.status == 501 {
+			// Older stores refuse a base in this request.
+			wanted.headers = nil
+			got, err = o.client.exchange(ctx, wanted, nil, &page)
+		}
 		switch {
 		case err != nil && (got.status == 0 || isPassing(got.status)):
 			return listing{}, err

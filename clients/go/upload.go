@@ -8,11 +8,18 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"unicode/utf8"
 )
 
 // These are variables so that a test can upload parts of chunks with a small file.
 var objectChunksMax, partChunks = 10_000, 1_000
+
+const (
+	baseChunksMax = 100_000
+	// The store names first the chunks that the user cannot reach, and then those that it has lost.
+	commitRepeats = 2
+)
 
 type upload struct {
 	object
@@ -23,6 +30,8 @@ type upload struct {
 	// headers are those of a new content.
 	headers values
 	count   *counter
+	// doneInChunks is taken back from the progress if S3 has to be used after all.
+	doneInChunks *atomic.Int64
 }
 
 // partLengthFor returns the length of the parts of a file that is uploaded through S3.
@@ -34,7 +43,7 @@ func partLengthFor(size int64) int64 {
 }
 
 func uploadFile(ctx context.Context, next pair, wanted attributes, count *counter) (err error) {
-	u := upload{object: next.object, wanted: wanted, count: count}
+	u := upload{object: next.object, wanted: wanted, count: count, doneInChunks: new(atomic.Int64)}
 	if !utf8.ValidString(u.key) {
 		return failure("InvalidArgument", "a name that is not UTF-8 cannot be a key")
 	}
@@ -95,12 +104,16 @@ func (u upload) write(ctx context.Context) error {
 		return u.atOnce(ctx)
 	case u.headers[encryptionHeader] != "":
 		obstacle = "it is encrypted"
-	case !u.old.AcceptsChunks:
+		// A user who may not list the bucket gets 403 for a new key too.
+	case !u.old.AcceptsChunks && u.old.status != 403:
 		obstacle = u.old.obstacle()
 	case u.headers[classHeader] != "":
 		obstacle = "the chunk API cannot set " + classHeader
 	default:
-		return u.inChunks(ctx)
+		var err error
+		if obstacle, err = u.tryChunks(ctx); obstacle == "" {
+			return err
+		}
 	}
 	send := u.atOnce
 	if u.opened.Size() > partLength {
@@ -111,6 +124,40 @@ func (u upload) write(ctx context.Context) error {
 		u.count.travelsWhole(u.object, obstacle)
 	}
 	return err
+}
+
+// tryChunks uploads in chunks, or returns why S3 has to be used. After an interruption the leases stay, to resume.
+func (u upload) tryChunks(ctx context.Context) (obstacle string, _ error) {
+	err := u.inChunks(ctx)
+	var refusal *Error
+	if hasCode(err, "FileChanged") || (errors.As(err, &refusal) && refusal.Status != 0 && !isPassing(refusal.Status)) {
+		u.endLeases(ctx)
+	}
+	switch {
+	case hasCode(err, "AccessDenied"):
+		obstacle = chunksDenied
+	case hasCode(err, "InvalidRequest") && !u.old.AcceptsChunks:
+		obstacle = "it is encrypted"
+	default:
+		return "", err
+	}
+	u.count.add(Progress{Bytes: -u.doneInChunks.Load()})
+	return obstacle, nil
+}
+
+// leasing adds the headers that lease chunks only until the object is made.
+func (u upload) leasing(wanted call) call {
+	if wanted.headers == nil {
+		wanted.headers = values{}
+	}
+	wanted.headers["x-cairn-target"] = escapePath(u.path())[1:]
+	wanted.headers["x-cairn-target-size"] = strconv.FormatInt(u.opened.Size(), 10)
+	return wanted
+}
+
+func (u upload) endLeases(ctx context.Context) {
+	// Leases also end with their time, and older stores do not know this request.
+	_, _ = u.client.send(ctx, u.leasing(call{method: "DELETE", path: "/cas/leases", hasAlternative: true}))
 }
 
 func (u upload) checkUnchanged() error {
@@ -222,13 +269,37 @@ func (u upload) inChunks(ctx context.Context) error {
 		return err
 	}
 	if len(pieces) <= objectChunksMax {
-		_, err = u.commit(ctx, pieces, nil, u.wanted)
+		_, err = u.commit(ctx, pieces, nil, u.base(0), u.wanted)
 		return err
 	}
 	parts := batches(pieces, partChunks)
-	return u.multipart(ctx, len(parts), func(index int, query values) (string, error) {
-		return u.commit(ctx, parts[index], query, attributes{})
+	err = u.multipart(ctx, len(parts), func(index int, query values) (string, error) {
+		return u.commit(ctx, parts[index], query, u.base(index+1), attributes{})
 	})
+	if err == nil {
+		u.endLeases(ctx)
+	}
+	return err
+}
+
+// base names the old object. If it has too many chunks for a base, it selects those around a part.
+func (u upload) base(part int) values {
+	if len(u.old.Chunks) == 0 {
+		return nil
+	}
+	first := part*partChunks - baseChunksMax/2
+	if last := len(u.old.Chunks) - baseChunksMax; first > last {
+		first = last
+	}
+	if first < 0 {
+		first = 0
+	}
+	return u.asBase(u.old.Chunks[first].Offset)
+}
+
+func (u upload) countChunk(done piece) {
+	u.doneInChunks.Add(done.Length)
+	u.count.add(Progress{Bytes: done.Length})
 }
 
 // chunks keeps the blocks of an object from an S3 client, if half of the file still fits them. All borders are kept
@@ -265,7 +336,7 @@ func (u upload) sendMissing(ctx context.Context) (pieces []piece, _ error) {
 		next := piece{Offset: end, Length: int64(len(chunks.Bytes())), Sha256: digest(chunks.Bytes())}
 		pieces, end = append(pieces, next), end+next.Length
 		if known[next.Sha256] {
-			u.count.add(Progress{Bytes: next.Length})
+			u.countChunk(next)
 		} else if known[next.Sha256] = true; !running.start(func() error { return u.offer(ctx, next) }) {
 			break
 		}
@@ -280,12 +351,13 @@ func (u upload) sendMissing(ctx context.Context) (pieces []piece, _ error) {
 
 func (u upload) offer(ctx context.Context, next piece) error {
 	var reply struct{ Missing []string }
-	_, err := u.client.exchange(ctx, call{method: "POST", path: "/cas/missing"}, map[string]any{"chunks": []string{next.Sha256}}, &reply)
+	ask := u.leasing(call{method: "POST", path: "/cas/missing"})
+	_, err := u.client.exchange(ctx, ask, map[string]any{"chunks": []string{next.Sha256}}, &reply)
 	if err == nil && len(reply.Missing) > 0 {
 		err = u.put(ctx, next)
 	}
 	if err == nil {
-		u.count.add(Progress{Bytes: next.Length})
+		u.countChunk(next)
 	}
 	return err
 }
@@ -296,7 +368,7 @@ func (u upload) put(ctx context.Context, next piece) error {
 		err = failure("FileChanged", "%s has changed during the upload", u.file.Name())
 	}
 	if err == nil {
-		_, err = u.client.send(ctx, call{method: "PUT", path: "/cas/chunks/" + next.Sha256, body: chunk})
+		_, err = u.client.send(ctx, u.leasing(call{method: "PUT", path: "/cas/chunks/" + next.Sha256, body: chunk}))
 	}
 	if err == nil {
 		u.count.add(Progress{Transferred: next.Length})
@@ -305,7 +377,7 @@ func (u upload) put(ctx context.Context, next piece) error {
 }
 
 // commit makes an object or a part of chunks, and returns its ETag. Chunks of the old object can be gone by now.
-func (u upload) commit(ctx context.Context, pieces []piece, query values, given attributes) (string, error) {
+func (u upload) commit(ctx context.Context, pieces []piece, query, base values, given attributes) (string, error) {
 	chunks, byDigest := []any{}, map[string]piece{}
 	for _, next := range pieces {
 		chunks, byDigest[next.Sha256] = append(chunks, map[string]any{"sha256": next.Sha256, "length": next.Length}), next
@@ -318,12 +390,17 @@ func (u upload) commit(ctx context.Context, pieces []piece, query values, given 
 		document["content_type"] = contentType
 	}
 	var made struct{ Etag string }
-	wanted := call{method: "POST", path: "/cas/objects" + u.path(), query: query}
+	wanted := u.leasing(call{method: "POST", path: "/cas/objects" + u.path(), query: query, headers: base})
 	got, err := u.client.exchange(ctx, wanted, document, &made)
-	if missing := got.refusal().Details.Missing; len(missing) > 0 {
-		if err = each(missing, func(_ int, name string) error { return u.put(ctx, byDigest[name]) }); err == nil {
-			_, err = u.client.exchange(ctx, wanted, document, &made)
+	for repeats := 0; repeats < commitRepeats; repeats++ {
+		missing := got.refusal().Details.Missing
+		if len(missing) == 0 {
+			break
 		}
+		if err = each(missing, func(_ int, name string) error { return u.put(ctx, byDigest[name]) }); err != nil {
+			break
+		}
+		got, err = u.client.exchange(ctx, wanted, document, &made)
 	}
 	return made.Etag, err
 }

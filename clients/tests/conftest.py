@@ -2,6 +2,7 @@
 
 import importlib
 import itertools
+import json
 import os
 import shutil
 import sys
@@ -118,6 +119,20 @@ def bucket(s3):
 @pytest.fixture
 def stored(s3, bucket):
     return lambda key: s3.get_object(Bucket=bucket, Key=key)["Body"].read()
+
+
+@pytest.fixture
+def become_user(bucket, monkeypatch, s3):
+    def become(action):
+        iam = boto3.client("iam", endpoint_url=s3.meta.endpoint_url)
+        iam.create_user(UserName=bucket)
+        policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": action, "Resource": "*"}]}
+        iam.put_user_policy(UserName=bucket, PolicyName="all", PolicyDocument=json.dumps(policy))
+        keys = iam.create_access_key(UserName=bucket)["AccessKey"]
+        monkeypatch.setenv("AWS_ACCESS_KEY_ID", keys["AccessKeyId"])
+        monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", keys["SecretAccessKey"])
+
+    return become
 
 
 def pytest_unconfigure(config):

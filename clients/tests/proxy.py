@@ -1,6 +1,7 @@
 """A proxy in front of the server that counts the bytes of bodies and heads, and causes faults."""
 
 import http.client
+import json
 import threading
 from contextlib import closing, contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -36,6 +37,9 @@ class Exchange(BaseHTTPRequestHandler):
         self.status, self.answer = status, answer
         self.fields = {name.lower(): value for name, value in fields if name.lower() != "transfer-encoding"}
         self.fields.setdefault("content-length", len(answer))
+
+    def refuse(self, status, code):
+        self.reply(status, json.dumps({"error": {"code": code, "message": "the proxy refuses"}}).encode())
 
     def begin(self):
         self.send_response_only(self.status)

@@ -1,12 +1,9 @@
 """No library loses or ignores anything silently."""
 
-import json
 import os
 import time
 import zlib
 
-import boto3
-import pytest
 from programs import MIB, cairn, noise
 
 DESCRIBED = {"ContentType": "a/b", "CacheControl": "no-cache", "ContentEncoding": "gzip", "Metadata": {"a": "b"}}
@@ -20,20 +17,6 @@ def warnings(library, do, **order):
 
 def writes(proxy):
     return [request for request in proxy.requests if not request.startswith(("GET", "HEAD"))]
-
-
-@pytest.fixture
-def become_user(bucket, monkeypatch, s3):
-    def become(action):
-        iam = boto3.client("iam", endpoint_url=s3.meta.endpoint_url)
-        iam.create_user(UserName=bucket)
-        policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": action, "Resource": "*"}]}
-        iam.put_user_policy(UserName=bucket, PolicyName="all", PolicyDocument=json.dumps(policy))
-        keys = iam.create_access_key(UserName=bucket)["AccessKey"]
-        monkeypatch.setenv("AWS_ACCESS_KEY_ID", keys["AccessKeyId"])
-        monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", keys["SecretAccessKey"])
-
-    return become
 
 
 def test_an_equal_file_is_not_written_whoever_uploaded_it(library, proxy, s3, bucket, become_user, tmp_path):
@@ -50,9 +33,9 @@ def test_an_equal_file_is_not_written_whoever_uploaded_it(library, proxy, s3, bu
     assert writes(proxy) == []
 
 
-def test_a_user_who_may_only_write_uploads_and_is_told_why_all_travels(library, bucket, become_user, stored, tmp_path):
+def test_a_user_who_is_denied_chunks_is_told_why_all_travels(library, proxy, bucket, stored, tmp_path):
     (tmp_path / "a").write_bytes(content := noise(bucket, MIB))
-    become_user("s3:PutObject")
+    proxy.before = lambda exchange: exchange.path.startswith("/cas/") and exchange.refuse(403, "AccessDenied")
     assert "cairn:UseChunks" in warnings(library, "upload", path=tmp_path, url=f"s3://{bucket}/")
     assert stored("a") == content
 

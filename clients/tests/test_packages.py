@@ -20,16 +20,23 @@ def test_python_passes_its_linter_and_its_type_checker(tmp_path):
     run(sys.executable, "-m", "mypy", "--cache-dir", tmp_path, cwd=CLIENTS / "python")
 
 
-def test_javascript_passes_its_linter_and_its_tests(js_home, bucket):
+def test_javascript_passes_its_linter_and_its_tests(js_home, proxy, bucket):
     package = js_home.parent / "clients/js"
     run("npm", "run", "lint", cwd=package)
-    run("npm", "test", cwd=package, env=os.environ | {"CAIRN_TEST_BUCKET": bucket})
+    run("npm", "test", cwd=package, env=os.environ | {"CAIRN_TEST_BUCKET": bucket, "CAIRN_ENDPOINT": proxy.endpoint})
+    assert "DELETE /cas/leases" in proxy.requests
 
 
-def test_go_passes_its_linter_and_its_tests(bucket):
+def test_go_passes_its_linter_and_its_tests(proxy, bucket):
     assert run("gofmt", "-l", CLIENTS / "go", CLIENTS / "tests") == ""
     run("go", "vet", cwd=CLIENTS / "go")
-    run("go", "test", cwd=CLIENTS / "go", env=os.environ | {"CAIRN_TEST_BUCKET": bucket})
+    run(
+        "go",
+        "test",
+        cwd=CLIENTS / "go",
+        env=os.environ | {"CAIRN_TEST_BUCKET": bucket, "CAIRN_ENDPOINT": proxy.endpoint},
+    )
+    assert "DELETE /cas/leases" in proxy.requests
 
 
 def test_go_still_builds_under_its_first_path(tmp_path):

@@ -24,12 +24,13 @@ def test_the_chunks_are_those_of_the_published_vectors(cairnstore):
 
 
 def test_a_file_with_too_many_chunks_for_one_request_is_uploaded_in_parts(
-    cairnstore, s3, bucket, tmp_path, monkeypatch
+    cairnstore, proxy, s3, bucket, tmp_path, monkeypatch
 ):
     monkeypatch.setattr(cairnstore._upload, "OBJECT_CHUNKS_MAX", 20)
     monkeypatch.setattr(cairnstore._upload, "PART_CHUNKS", 20)
     (tmp_path / "file").write_bytes(content := noise("parts", 20 * MIB))
-    cairnstore.Client().upload(tmp_path / "file", f"s3://{bucket}/")
+    cairnstore.Client(endpoint=proxy.endpoint).upload(tmp_path / "file", f"s3://{bucket}/")
+    assert "DELETE /cas/leases" in proxy.requests
     found = s3.get_object(Bucket=bucket, Key="file")
     assert found["ETag"].endswith('-2"') and found["Body"].read() == content
 

@@ -53,7 +53,7 @@ def test_a_folder_comes_back_equal_and_travels_once(client, proxy, bucket, store
     assert all(request.startswith("GET") and "/chunks/" not in request for request in proxy.requests)
 
 
-def test_objects_that_were_written_through_s3_are_downloaded(client, s3, bucket, tmp_path):
+def test_objects_that_were_written_through_s3_are_downloaded(client, s3, bucket, become_user, tmp_path):
     content, name = noise(bucket, 6 * MIB), {"Bucket": bucket, "Key": "cut"}
     s3.put_object(Bucket=bucket, Key="whole", Body=content)
     s3.put_object(Bucket=bucket, Key="folder/", Body=b"")
@@ -65,6 +65,10 @@ def test_objects_that_were_written_through_s3_are_downloaded(client, s3, bucket,
     s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
     client("download", url=f"s3://{bucket}/", path=tmp_path)
     assert contents(tmp_path) == {"whole": content, "cut": content[7 : 5 * MIB + 9] + b"end"}
+    # This user is not shown the hash of a chunk of which the object has a range.
+    become_user("s3:GetObject")
+    client("download", url=f"s3://{bucket}/cut", path=tmp_path / "again")
+    assert (tmp_path / "again").read_bytes() == (tmp_path / "cut").read_bytes()
 
 
 def test_an_encrypted_bucket_is_served_through_s3(client, s3, bucket, tmp_path):

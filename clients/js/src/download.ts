@@ -2,7 +2,7 @@ import { type Bytes, fromBase64, sha256 } from "./bytes.js";
 import { contradictsChecksum, hasAllChunks, isEqual } from "./comparison.js";
 import { CHUNK_MIN, chunks } from "./cutting.js";
 import { CairnError } from "./error.js";
-import { type Listing, obstacleIn, PART_LENGTH, type Piece, type StoredObject } from "./object.js";
+import { hidesHashes, type Listing, obstacleIn, PART_LENGTH, type Piece, type StoredObject } from "./object.js";
 import type { Counter } from "./progress.js";
 import { type Source, spans } from "./source.js";
 import { each } from "./workers.js";
@@ -48,7 +48,7 @@ export class Download {
 
   async run(): Promise<void> {
     const listing = await this.source.listing();
-    if (listing.etag === undefined) await this.#inRanges(listing);
+    if (listing.etag === undefined || hidesHashes(listing)) await this.#inRanges(listing);
     else if (this.target.old && (await hasAllChunks(this.target.old, listing)))
       this.counter.add({ bytes: listing.size });
     else await this.#inChunks(listing.etag, listing);
@@ -78,8 +78,9 @@ export class Download {
   async #fetch(piece: Piece): Promise<Bytes | undefined> {
     // What S3 delivers of a range of a chunk could not be verified.
     const hasAlternative = piece.chunk_length === undefined;
+    const headers = this.source.asBase(piece.offset);
     const get = async () =>
-      (await this.source.store.send("GET", `/cas/chunks/${piece.sha256}`, { hasAlternative })).success().body;
+      (await this.source.store.send("GET", `/cas/chunks/${piece.sha256}`, { headers, hasAlternative })).success().body;
     const giveUp = (error: unknown) => (hasAlternative ? undefined : Promise.reject(error));
     const chunk = piece.data === undefined ? await get().catch(giveUp) : fromBase64(piece.data);
     this.counter.add({ transferred: chunk?.length });

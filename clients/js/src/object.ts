@@ -3,6 +3,7 @@ import type { Fields } from "./attributes.js";
 import type { Bytes } from "./bytes.js";
 import { CairnError } from "./error.js";
 import { PASSING } from "./retries.js";
+import { encodedPath, percentEncoded } from "./sign.js";
 import type { Span } from "./source.js";
 import type { Store, Values } from "./store.js";
 
@@ -30,11 +31,16 @@ export interface Listing {
   isOfOtherOrigin?: boolean;
 }
 
+export const DENIED =
+  "a policy denies chunks, the bucket belongs to another account, or an older store needs cairn:UseChunks";
+
+export const hidesHashes = (listing: Listing): boolean => listing.chunks.some((piece) => /^0+$/.test(piece.sha256));
+
 /** Returns why chunks cannot be used, if that is so. */
 export function obstacleIn(listing: Listing): string {
   if (listing.isOfOtherOrigin) return "the page has another origin than the store";
-  if (listing.status === 403)
-    return "the user lacks cairn:UseChunks or s3:GetObject, or the bucket belongs to another account";
+  if (listing.status === 403) return DENIED;
+  if (hidesHashes(listing)) return "it has ranges of chunks, which need cairn:UseChunks";
   if (listing.encrypted || (!listing.accepts_chunks && (listing.isAbsent || !listing.status))) return "it is encrypted";
   return "the store does not list its chunks";
 }
@@ -69,6 +75,17 @@ export class StoredObject {
 
   with(key: string): StoredObject {
     return new StoredObject(this.store, this.bucket, key, this.versionId);
+  }
+
+  /** Returns the header that lets a reader of this object use its chunks from an offset on. */
+  asBase(offset = 0): Values {
+    const version = this.versionId ? `&versionId=${percentEncoded(this.versionId)}` : "";
+    return { "x-cairn-base": `${encodedPath(this.path).slice(1)}?offset=${offset}${version}` };
+  }
+
+  /** Returns the headers that lease chunks only until this object is made. */
+  asTarget(size: number): Values {
+    return { "x-cairn-target": encodedPath(this.path).slice(1), "x-cairn-target-size": size };
   }
 
   #read(method: string, headers: Values, hasAlternative = false): Promise<Answer> {
@@ -121,9 +138,10 @@ export class StoredObject {
     if ((globalThis.location?.origin ?? this.store.origin) !== this.store.origin)
       return { ...whole, isOfOtherOrigin: true };
     for (let offset: number | null = 0; offset !== null; ) {
-      const answer = await this.store.send("GET", `/cas/objects${this.path}`, {
-        query: { versionId: this.versionId, offset },
-      });
+      const query: Values = { versionId: this.versionId, offset };
+      let answer = await this.store.send("GET", `/cas/objects${this.path}`, { query, headers: this.asBase() });
+      // Older stores refuse a base in this request.
+      if (answer.status === 501) answer = await this.store.send("GET", `/cas/objects${this.path}`, { query });
       if (PASSING.includes(answer.status)) throw answer.failure();
       if (answer.status !== 200) {
         const accepts = answer.refusal().details?.accepts_chunks;

@@ -125,8 +125,8 @@ export class Store {
     }
   }
 
-  submit(path: string, document: object, query?: Values): Promise<Answer> {
-    return this.send("POST", path, { query, body: utf8(JSON.stringify(document)) });
+  submit(path: string, document: object, query?: Values, headers?: Values): Promise<Answer> {
+    return this.send("POST", path, { query, headers, body: utf8(JSON.stringify(document)) });
   }
 }
 

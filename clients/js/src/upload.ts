@@ -3,8 +3,9 @@ import { type Bytes, sha256, utf8 } from "./bytes.js";
 import { fits, hasAllChunks, isEqual, likelyPartLengths, PART_MIN } from "./comparison.js";
 import { CHUNK_MIN, chunks } from "./cutting.js";
 import { CairnError } from "./error.js";
-import { type Listing, obstacleIn, PART_LENGTH, type Piece, type StoredObject } from "./object.js";
+import { DENIED, type Listing, obstacleIn, PART_LENGTH, type Piece, type StoredObject } from "./object.js";
 import type { Counter } from "./progress.js";
+import { PASSING } from "./retries.js";
 import { encodedPath } from "./sign.js";
 import { type Source, spans } from "./source.js";
 import type { Values } from "./store.js";
@@ -12,12 +13,16 @@ import { batches, each } from "./workers.js";
 
 /** The chunks of one request, and those of each part of an object that has more. */
 export const chunkLimits = { object: 10_000, part: 1_000 };
+const BASE_CHUNKS_MAX = 100_000;
+/** The store names first the chunks that the user cannot reach, and then those that it has lost. */
+const COMMIT_REPEATS = 2;
 
 /** Returns the length of the parts of a content that is uploaded through S3. */
 export const partLength = (size: number): number => Math.max(PART_LENGTH, Math.ceil(size / 10_000 / 2 ** 20) * 2 ** 20);
 
 export class Upload {
   #headers: Fields = {};
+  #doneInChunks = 0;
 
   constructor(
     private readonly source: Source,
@@ -87,15 +92,41 @@ export class Upload {
 
   async #write(listing: Listing): Promise<void> {
     if (this.source.size <= CHUNK_MIN) return this.#atOnce();
-    const obstacle = this.#obstacle(listing);
-    if (!obstacle) return this.#inChunks(listing);
+    const obstacle = this.#obstacle(listing) || (await this.#tryChunks(listing));
+    if (!obstacle) return;
     await (this.source.size > PART_LENGTH ? this.#inParts() : this.#atOnce());
     this.counter.travelsWhole(this.target.url, obstacle);
   }
 
+  /** Uploads in chunks, or returns why S3 has to be used. After an interruption the leases stay, to resume. */
+  async #tryChunks(listing: Listing): Promise<string | undefined> {
+    try {
+      await this.#inChunks(listing);
+      return undefined;
+    } catch (error) {
+      if (!(error instanceof CairnError)) throw error;
+      if (error.code === "FileChanged" || (error.status && !PASSING.includes(error.status))) await this.#endLeases();
+      const isEncrypted = error.code === "InvalidRequest" && !listing.accepts_chunks;
+      if (error.code !== "AccessDenied" && !isEncrypted) throw error;
+      this.counter.add({ bytes: -this.#doneInChunks });
+      return isEncrypted ? "it is encrypted" : DENIED;
+    }
+  }
+
+  get #lease(): Values {
+    return this.target.asTarget(this.source.size);
+  }
+
+  async #endLeases(): Promise<void> {
+    const call = { headers: this.#lease, hasAlternative: true };
+    // Leases also end with their time, and older stores do not know this request.
+    await this.target.store.send("DELETE", "/cas/leases", call).catch(() => undefined);
+  }
+
   #obstacle(listing: Listing): string | undefined {
     if (this.#headers[ENCRYPTION]) return "it is encrypted";
-    if (!listing.accepts_chunks) return obstacleIn(listing);
+    // A user who may not list the bucket gets 403 for a new key too.
+    if (!listing.accepts_chunks && listing.status !== 403) return obstacleIn(listing);
     return this.#headers[STORAGE_CLASS] && `the chunk API cannot set ${STORAGE_CLASS}`;
   }
 
@@ -173,30 +204,44 @@ export class Upload {
       const digest = await sha256(bytes);
       if (!known.has(digest)) {
         known.add(digest);
-        const answer = await this.target.store.submit("/cas/missing", { chunks: [digest] });
+        const answer = await this.target.store.submit("/cas/missing", { chunks: [digest] }, {}, this.#lease);
         if (answer.success().json<{ missing: string[] }>().missing.length > 0) await this.#put(digest, bytes);
       }
       this.counter.add({ bytes: bytes.length });
+      this.#doneInChunks += bytes.length;
       return { offset, length: bytes.length, sha256: digest };
     });
     await this.source.checkUnchanged?.();
     const attributes = { content_type: this.#headers["content-type"], metadata: this.attributes.metadata };
-    if (pieces.length <= chunkLimits.object) await this.#commit(pieces, {}, attributes);
-    else await this.#multipart(batches(pieces, chunkLimits.part), (part, query) => this.#commit(part, query));
+    if (pieces.length <= chunkLimits.object) {
+      await this.#commit(old, pieces, {}, attributes);
+      return;
+    }
+    await this.#multipart(batches(pieces, chunkLimits.part), (part, query) => this.#commit(old, part, query));
+    await this.#endLeases();
+  }
+
+  /** Names the old object. If it has too many chunks for a base, it selects those around a part. */
+  #base(old: Listing, part: number): Values {
+    const index = Math.min(part * chunkLimits.part - BASE_CHUNKS_MAX / 2, old.chunks.length - BASE_CHUNKS_MAX);
+    const first = old.chunks[Math.max(0, index)];
+    return first ? this.target.asBase(first.offset) : {};
   }
 
   async #put(digest: string, body: Bytes): Promise<void> {
-    (await this.target.store.send("PUT", `/cas/chunks/${digest}`, { body })).success();
+    (await this.target.store.send("PUT", `/cas/chunks/${digest}`, { headers: this.#lease, body })).success();
     this.counter.add({ transferred: body.length });
   }
 
   /** Makes an object or a part of chunks, and returns its ETag. Chunks of the old object can be gone by now. */
-  async #commit(pieces: Piece[], query: Values, attributes?: object): Promise<string> {
+  async #commit(old: Listing, pieces: Piece[], query: Values, attributes?: object): Promise<string> {
     const document = { chunks: pieces.map(({ sha256, length }) => ({ sha256, length })), ...attributes };
-    const send = () => this.target.store.submit(`/cas/objects${this.target.path}`, document, query);
+    const headers = { ...this.#lease, ...this.#base(old, Number(query.partNumber ?? 0)) };
+    const send = () => this.target.store.submit(`/cas/objects${this.target.path}`, document, query, headers);
     let answer = await send();
-    const missing = new Set(answer.refusal().details?.missing);
-    if (missing.size > 0) {
+    for (let repeats = 0; repeats < COMMIT_REPEATS; repeats++) {
+      const missing = new Set(answer.refusal().details?.missing);
+      if (missing.size === 0) break;
       const wanted = pieces.filter((piece) => missing.delete(piece.sha256));
       await each(wanted, async (piece) => this.#put(piece.sha256, await this.source.read(piece.offset, piece.length)));
       answer = await send();

@@ -63,7 +63,7 @@ class Download:
         if self._target.exists() and not self._target.is_file():
             raise CairnError("InvalidArgument", f"{self._target}: it is not a file")
         listing = self._source.listing()
-        if listing.etag is None:
+        if listing.etag is None or listing.hides_hashes:
             self._in_ranges(listing)
         else:
             self._in_chunks(listing.etag, listing)
@@ -162,7 +162,8 @@ class Download:
             is_whole = "chunk_length" not in piece
             try:
                 path = f"/cas/chunks/{piece['sha256']}"
-                chunk = self._source.store.send("GET", path, has_alternative=is_whole).success().body
+                base = self._source.as_base(piece["offset"])
+                chunk = self._source.store.send("GET", path, None, base, has_alternative=is_whole).success().body
             except CairnError:
                 if not is_whole:
                     raise

@@ -6,10 +6,11 @@ from urllib.parse import quote, unquote_plus
 
 from ._errors import CairnError
 from ._retries import PASSING
-from ._store import Answer, Json, Query, Store
+from ._store import Answer, Json, Query, Store, encoded_path
 
 # The length of the parts and ranges of objects that do not travel as chunks.
 PART_LENGTH = 8 << 20
+DENIED = "a policy denies chunks, the bucket belongs to another account, or an older store needs cairn:UseChunks"
 
 
 @dataclass(frozen=True)
@@ -25,10 +26,16 @@ class Listing:
     is_absent: bool = False
 
     @property
+    def hides_hashes(self) -> bool:
+        return any(piece["sha256"] == "0" * 64 for piece in self.chunks)
+
+    @property
     def obstacle(self) -> str:
         """Why chunks cannot be used, if that is so."""
         if self.status == 403:
-            return "the user lacks cairn:UseChunks or s3:GetObject, or the bucket belongs to another account"
+            return DENIED
+        if self.hides_hashes:
+            return "it has ranges of chunks, which need cairn:UseChunks"
         if self.is_encrypted or (not self.accepts_chunks and (self.is_absent or self.status == 200)):
             return "it is encrypted"
         return "the store does not list its chunks"
@@ -61,6 +68,15 @@ class Object:
     def folder(self) -> str:
         """The key as a prefix."""
         return self.key if not self.key or self.key.endswith("/") else self.key + "/"
+
+    def as_base(self, offset: int = 0) -> dict[str, str]:
+        """Return the header that lets a reader of this object use its chunks from an offset on."""
+        version = f"&versionId={quote(self.version_id, safe='')}" if self.version_id else ""
+        return {"x-cairn-base": f"{encoded_path(self.path[1:])}?offset={offset}{version}"}
+
+    def as_target(self, size: int) -> dict[str, str]:
+        """Return the headers that lease chunks only until this object is made."""
+        return {"x-cairn-target": encoded_path(self.path[1:]), "x-cairn-target-size": str(size)}
 
     def read(self, method: str, headers: dict[str, str]) -> Answer:
         return self.store.send(method, self.path, {"versionId": self.version_id}, headers)
@@ -104,7 +120,10 @@ class Object:
         etag, offset = None, 0
         while offset is not None:
             query = {"versionId": self.version_id, "offset": str(offset)}
-            answer = self.store.send("GET", f"/cas/objects{self.path}", query)
+            answer = self.store.send("GET", f"/cas/objects{self.path}", query, self.as_base())
+            if answer.status == 501:
+                # Older stores refuse a base in this request.
+                answer = self.store.send("GET", f"/cas/objects{self.path}", query)
             page = answer.json()
             if answer.status in PASSING:
                 raise answer.refusal()

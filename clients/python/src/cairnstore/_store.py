@@ -21,6 +21,7 @@ from ._settings import Settings
 from ._workers import WORKERS
 
 _ANSWER_MAX = 64 << 20
+_NOT_UTF8 = "a name that is not UTF-8 cannot be a key"
 
 Json = dict[str, Any]
 Query = Mapping[str, str | int | None]
@@ -70,6 +71,13 @@ class Answer:
         return root
 
 
+def encoded_path(path: str) -> str:
+    try:
+        return quote(path)
+    except UnicodeError as error:
+        raise CairnError("InvalidArgument", _NOT_UTF8) from error
+
+
 def _connect(settings: Settings) -> urllib3.PoolManager:
     options: Json = {"maxsize": WORKERS, "ca_certs": settings.ca_bundle, "retries": False}
     if not settings.proxy:
@@ -117,7 +125,7 @@ class Store:
         try:
             url = self.settings.endpoint + quote(path) + ("?" + urlencode(given, quote_via=quote) if given else "")
         except UnicodeError as error:
-            raise CairnError("InvalidArgument", "a name that is not UTF-8 cannot be a key") from error
+            raise CairnError("InvalidArgument", _NOT_UTF8) from error
         headers = dict(headers or {})
         if self.as_of and not path.startswith(("/cas/chunks/", "/v1/")):
             if method not in ("GET", "HEAD"):

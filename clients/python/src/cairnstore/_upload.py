@@ -11,14 +11,18 @@ from ._attributes import ENCRYPTION, Attributes
 from ._comparison import PART_MIN, fits, is_equal, likely_part_lengths
 from ._errors import CairnError
 from ._files import Shared, sha256
-from ._objects import PART_LENGTH, Object
+from ._objects import DENIED, PART_LENGTH, Object
 from ._progress import Counter
+from ._retries import PASSING
 from ._store import Json, Query
 from ._workers import each
 
 OBJECT_CHUNKS_MAX = 10_000
 PART_CHUNKS = 1_000
 _PARTS_MAX = 10_000
+_BASE_CHUNKS_MAX = 100_000
+# The store names first the chunks that the user cannot reach, and then those that it has lost.
+_COMMIT_REPEATS = 2
 
 
 def part_length(size: int) -> int:
@@ -39,6 +43,8 @@ class Upload:
         self._conditions = {"if-none-match": "*"} if is_exclusive else {}
         self._opened = os.fstat(file.fileno())
         self._size = self._opened.st_size
+        self._lease = target.as_target(self._size)
+        self._done_in_chunks = 0
         self._listing = target.listing()
         pieces = self._listing.chunks
         self._has_hashes = self._listing.etag is not None and all("chunk_length" not in piece for piece in pieces)
@@ -70,19 +76,37 @@ class Upload:
     def _write(self) -> None:
         if self._size <= cutting.CHUNK_MIN:
             self._at_once()
-        elif obstacle := self._obstacle():
+        elif obstacle := self._obstacle() or self._try_chunks():
             if self._size > PART_LENGTH:
                 self._multipart(self._send_parts)
             else:
                 self._at_once()
             self._counter.travels_whole(self._target.url, obstacle)
-        else:
+
+    def _try_chunks(self) -> str | None:
+        """Upload in chunks, or return why S3 has to be used. After an interruption the leases stay, to resume."""
+        try:
             self._in_chunks()
+        except CairnError as error:
+            if error.code == "FileChanged" or (error.status and error.status not in PASSING):
+                self._end_leases()
+            is_encrypted = error.code == "InvalidRequest" and not self._listing.accepts_chunks
+            if error.code != "AccessDenied" and not is_encrypted:
+                raise
+            self._counter.add(done=-self._done_in_chunks)
+            return "it is encrypted" if is_encrypted else DENIED
+        return None
+
+    def _end_leases(self) -> None:
+        # Leases also end with their time, and older stores do not know this request.
+        with suppress(CairnError):
+            self._store.send("DELETE", "/cas/leases", None, self._lease, has_alternative=True)
 
     def _obstacle(self) -> str | None:
         if ENCRYPTION in self._headers:
             return "it is encrypted"
-        if not self._listing.accepts_chunks:
+        # A user who may not list the bucket gets 403 for a new key too.
+        if not self._listing.accepts_chunks and self._listing.status != 403:
             return self._listing.obstacle
         if others := sorted(self._attributes.headers.keys() - {"content-type"}):
             return f"the chunk API cannot set {others[0]}"
@@ -162,6 +186,7 @@ class Upload:
         self._multipart(
             lambda upload: [self._commit(part, {**upload, "partNumber": n}) for n, part in enumerate(parts, 1)]
         )
+        self._end_leases()
 
     def _old_step(self) -> int | None:
         """Return the length of the blocks of an object from an S3 client, if half of the file still fits them.
@@ -195,9 +220,11 @@ class Upload:
             with lock:
                 is_new = digest not in known
                 known.add(digest)
-            if is_new and self._store.submit("/cas/missing", {"chunks": [digest]}).success().json()["missing"]:
+            if is_new and self._is_missing(digest):
                 self._put(digest, chunk)
             self._counter.add(done=len(chunk))
+            with lock:
+                self._done_in_chunks += len(chunk)
             return {"sha256": digest, "length": len(chunk)}
 
         pieces = each(self._chunks(), send)
@@ -206,8 +233,18 @@ class Upload:
             piece["offset"], end = end, end + piece["length"]
         return pieces
 
+    def _is_missing(self, digest: str) -> bool:
+        answer = self._store.submit("/cas/missing", {"chunks": [digest]}, None, self._lease)
+        return bool(answer.success().json()["missing"])
+
+    def _base(self, part: int) -> dict[str, str]:
+        """Name the old object. If it has too many chunks for a base, select those around a part."""
+        old = self._listing.chunks
+        first = max(0, min(part * PART_CHUNKS - _BASE_CHUNKS_MAX // 2, len(old) - _BASE_CHUNKS_MAX))
+        return self._target.as_base(old[first]["offset"]) if old else {}
+
     def _put(self, digest: str, chunk: bytes) -> None:
-        self._store.send("PUT", f"/cas/chunks/{digest}", body=chunk).success()
+        self._store.send("PUT", f"/cas/chunks/{digest}", None, self._lease, chunk).success()
         self._counter.add(transferred=len(chunk))
 
     def _commit(self, pieces: list[Json], query: Query) -> str:
@@ -215,13 +252,15 @@ class Upload:
         chunks = [{"sha256": piece["sha256"], "length": piece["length"]} for piece in pieces]
         path = f"/cas/objects{self._target.path}"
         document: Json = {"chunks": chunks}
-        conditions = {}
+        headers = self._lease | self._base(int(query.get("partNumber") or 0))
         if "partNumber" not in query:
             document |= {"content_type": self._headers.get("content-type"), "metadata": self._attributes.metadata or {}}
-            conditions = self._conditions
-        answer = self._store.submit(path, document, query, conditions)
-        if missing := set(answer.detail("missing") or []):
+            headers |= self._conditions
+        answer = self._store.submit(path, document, query, headers)
+        for _ in range(_COMMIT_REPEATS):
+            if not (missing := set(answer.detail("missing") or [])):
+                break
             wanted = {piece["sha256"]: piece for piece in pieces if piece["sha256"] in missing}
             each(wanted.values(), lambda p: self._put(p["sha256"], self._shared.read(p["offset"], p["length"])))
-            answer = self._store.submit(path, document, query, conditions)
+            answer = self._store.submit(path, document, query, headers)
         return answer.success().headers["etag"]
