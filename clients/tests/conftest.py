@@ -131,6 +131,9 @@ def become_user(bucket, monkeypatch, s3):
         keys = iam.create_access_key(UserName=bucket)["AccessKey"]
         monkeypatch.setenv("AWS_ACCESS_KEY_ID", keys["AccessKeyId"])
         monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", keys["SecretAccessKey"])
+        # `cairn cp` would prefer these.
+        monkeypatch.delenv("CAIRN_ROOT_ACCESS_KEY", raising=False)
+        monkeypatch.delenv("CAIRN_ROOT_SECRET_KEY", raising=False)
 
     return become
 

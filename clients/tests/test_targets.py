@@ -50,6 +50,7 @@ def test_a_user_who_may_read_and_write_gets_deltas(client, proxy, bucket, become
     assert 0 < client("upload", **order)["transferred"] < 5 * MIB
     assert not has_leases(proxy, bucket)
     order["path"].write_bytes(old)
+    proxy.requests.clear()
     assert 0 < client("download", **order)["transferred"] < 5 * MIB
     assert order["path"].read_bytes() == old + b"more" and not reads_through_s3(proxy, bucket)
 
