@@ -241,9 +241,8 @@ mod tests {
             matches!(left, Err(MirrorError::Missing)),
             "it never had any"
         );
-        assert_eq!(
-            complete(&[emptied(&both, 1)]).unwrap(),
-            [],
+        assert!(
+            complete(&[emptied(&both, 1)]).unwrap().is_empty(),
             "the first start was interrupted"
         );
         let blank = found(&Superblock::default(), 1);
@@ -276,7 +275,7 @@ mod tests {
             superblock: None,
             has_log,
         };
-        assert_eq!(complete(&[log(false), log(false)]).unwrap(), []);
+        assert!(complete(&[log(false), log(false)]).unwrap().is_empty());
         assert_eq!(complete(&[log(true), log(true)]).unwrap(), [0]);
         assert_eq!(complete(&[log(false), log(true)]).unwrap(), [1]);
         let unclear = complete(&[log(false), log(true), log(true)]);
