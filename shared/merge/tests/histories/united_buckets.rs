@@ -125,17 +125,20 @@ impl Site {
         self.deleted.extend(&other.deleted);
         self.versions.retain(|id, _| !self.deleted.contains(id));
         for (id, written_to) in &other.versions {
-            if !self.deleted.contains(id)
-                && self.versions.insert(*id, written_to.clone()).is_none()
-                && let Some(own) = self.side()
-                && let Some(&creation) = received.creations.last()
-                && Side::is_foreign(&own.creations, creation)
+            if self.deleted.contains(id) || self.versions.insert(*id, written_to.clone()).is_some()
             {
-                let merged =
-                    own.unite_with_former(self.former.clone(), creation, |kind, one, other| {
-                        stricter(kind, one, other)
-                    });
-                self.store(merged, &own, draw());
+                continue;
+            }
+            for &creation in &received.creations {
+                if let Some(own) = self.side()
+                    && Side::is_foreign(&own.creations, creation)
+                {
+                    let merged =
+                        own.unite_with_former(self.former.clone(), creation, |kind, one, other| {
+                            stricter(kind, one, other)
+                        });
+                    self.store(merged, &own, draw());
+                }
             }
         }
         self.vector.join(&other.vector)
@@ -217,4 +220,9 @@ pub(crate) fn run(seed: u64, is_shown: bool) -> Result<(), String> {
     } else {
         Err("the sites have different buckets".to_owned())
     }
+}
+
+#[test]
+fn a_version_is_foreign_if_the_bucket_lacks_any_creation_of_its_sender() {
+    run(612_310, false).unwrap();
 }

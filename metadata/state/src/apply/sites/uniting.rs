@@ -137,31 +137,42 @@ pub(super) fn admit_version(
     creation: Option<&Bytes>,
     knew: Option<&Bytes>,
 ) -> Result<(), Stop> {
-    let own_creations = creations_of(txn, key)?;
-    let read_former = || {
-        let row = txn
-            .get(&FormerBucketKey(key.clone()))?
-            .and_then(|row| row.bucket);
-        row.map(|row| side(buckets::of_message(&row)?, &[], &Vector::default()))
-            .transpose()
-    };
-    let creation = if let Some(creation) = creation {
-        Some(stamp(creation)?)
+    let mut own_creations = creations_of(txn, key)?;
+    let mut written_to = BTreeSet::new();
+    if let Some(listed) = creation {
+        for bytes in listed
+            .chunks(RowVersion::LEN)
+            .take(limits::SITE_CREATIONS_MAX)
+        {
+            written_to.insert(stamp(bytes)?);
+        }
     } else {
         let knew = vector(knew.map_or(&[], |knew| knew))?;
-        let knew_this = own_creations.iter().any(|creation| knew.covers(*creation));
-        let former = if knew_this { None } else { read_former()? };
-        former.and_then(|former| former.creations.last().copied())
-    };
-    let Some(creation) = creation.filter(|one| Side::is_foreign(&own_creations, *one)) else {
-        return Ok(());
-    };
-    let Some(own) = buckets::read(txn, key)? else {
-        return Ok(());
-    };
-    let own = side(own, &[], &Vector::default())?;
-    let merged = own.unite_with_former(read_former()?, creation, stricter);
-    store(txn, context, source, key, &own.row, merged)
+        if !own_creations.iter().any(|creation| knew.covers(*creation))
+            && let Some(former) = former(txn, key)?
+        {
+            written_to = former.creations;
+        }
+    }
+    for creation in written_to {
+        if Side::is_foreign(&own_creations, creation)
+            && let Some(own) = buckets::read(txn, key)?
+        {
+            let own = side(own, &[], &Vector::default())?;
+            let merged = own.unite_with_former(former(txn, key)?, creation, stricter);
+            own_creations.clone_from(&merged.creations);
+            store(txn, context, source, key, &own.row, merged)?;
+        }
+    }
+    Ok(())
+}
+
+fn former(txn: &Transaction<'_>, key: &SharedBucketKey) -> Result<Option<Side>, Stop> {
+    let row = txn
+        .get(&FormerBucketKey(key.clone()))?
+        .and_then(|row| row.bucket);
+    row.map(|row| side(buckets::of_message(&row)?, &[], &Vector::default()))
+        .transpose()
 }
 
 /// Whether this site has versions in a bucket that a vector does not cover.

@@ -9,7 +9,7 @@ use cairn_wire::metadata::{
     SharedVersion, Stamps,
 };
 
-use super::encoding::{stamp_bytes, timed};
+use super::encoding::timed;
 use super::{Source, buckets, conflicts, names, sums, tombstones, uniting, version_row};
 use crate::apply::stamps::Part;
 use crate::apply::usage::Delta;
@@ -68,7 +68,13 @@ pub(crate) fn to_message(
         .is_some_and(|stamps| !stamps.annotated.is_empty());
     let creations = uniting::creations_of(txn, &key.bucket)?;
     Ok(SharedVersion {
-        bucket_creation: creations.last().copied().map(stamp_bytes),
+        bucket_creation: Some(
+            creations
+                .into_iter()
+                .map(RowVersion::from)
+                .flat_map(RowVersion::to_bytes)
+                .collect(),
+        ),
         bucket: key.bucket.name.clone(),
         bucket_owner: key.bucket.owner.clone(),
         key: key.key.clone().into(),
