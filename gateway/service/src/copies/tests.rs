@@ -6,8 +6,8 @@ use super::*;
 use crate::BucketAccess;
 use crate::access::Request;
 use crate::access::tests::read;
-use crate::buckets::CreateBucket;
 use crate::fixture::{Fixture, key, refusal};
+use crate::testing::plain_bucket;
 
 const DENIED: Option<Code> = Some(Code::AccessDenied);
 
@@ -82,15 +82,8 @@ async fn with_two_buckets() -> Fixture {
     let fixture = Fixture::new(false).await;
     let written = fixture.put("alice", "key", Default::default()).await;
     assert_eq!(refusal(written), None);
-    let create = CreateBucket {
-        name: &BucketName::parse("bobs").unwrap(),
-        location: None,
-        signed_region: None,
-        object_ownership: None,
-        acl: None,
-        tags: None,
-        object_lock: false,
-    };
+    let name = BucketName::parse("bobs").unwrap();
+    let create = plain_bucket(&name);
     let bob = fixture.origin("bob").await;
     fixture.service.create_bucket(&bob, create).await.unwrap();
     fixture
