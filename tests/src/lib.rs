@@ -54,6 +54,7 @@ pub mod network;
 pub mod objects;
 pub mod oracle;
 pub mod patience;
+mod ports;
 pub mod random;
 pub mod s3;
 pub mod secrets;

@@ -1,7 +1,6 @@
 //! Runs one `cairn server` process with directories of its own.
 
 use std::fs::File;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
@@ -11,6 +10,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use crate::binary;
+pub use crate::ports::free_port;
 
 /// Access key of all test servers.
 pub const ACCESS_KEY: &str = "cairntestaccess";
@@ -397,17 +397,4 @@ pub(crate) fn without_settings(command: &mut Command) {
 pub fn give_credentials(command: &mut Command) {
     command.env("CAIRN_ROOT_ACCESS_KEY", ACCESS_KEY);
     command.env("CAIRN_ROOT_SECRET_KEY", SECRET_KEY);
-}
-
-/// Finds a port that is currently unused.
-///
-/// # Panics
-/// There is no such port.
-#[must_use]
-pub fn free_port() -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
-    listener
-        .local_addr()
-        .expect("the listener has an address")
-        .port()
 }

@@ -46,21 +46,31 @@ impl Certificate {
 }
 
 /// A running broker. It is killed when the value is dropped.
-pub(super) struct Program(Child);
+pub(super) struct Program {
+    child: Child,
+    log: PathBuf,
+}
 
 impl Drop for Program {
     fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        if std::thread::panicking() {
+            let output = std::fs::read_to_string(&self.log).unwrap_or_default();
+            eprintln!("--- {}:\n{output}", self.log.display());
+        }
     }
 }
 
 /// Starts a program whose output goes to a file.
-fn start(command: &mut Command, log: &Path) -> Program {
-    let log = File::create(log).expect("the log file is created");
+fn start(command: &mut Command, path: &Path) -> Program {
+    let log = File::create(path).expect("the log file is created");
     let errors = log.try_clone().expect("the log file is open");
     command.stdin(Stdio::null()).stdout(log).stderr(errors);
-    Program(command.spawn().expect("the broker starts"))
+    Program {
+        child: command.spawn().expect("the broker starts"),
+        log: path.to_owned(),
+    }
 }
 
 /// Starts a NATS server with the login `cairn:secret`.
