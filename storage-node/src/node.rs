@@ -90,6 +90,8 @@ pub struct DirectoryNotes {
     pub shared: BTreeMap<DiskId, String>,
     /// Directories that held a disk at an earlier start and are not open.
     pub missing: Vec<String>,
+    /// The kinds of the open disks, as far as the system tells them.
+    pub kinds: BTreeMap<DiskId, cairn_wire::metadata::DiskKind>,
 }
 
 /// The shard store of one node. If it is dropped without [`StorageNode::close`], the next start

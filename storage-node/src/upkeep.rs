@@ -17,7 +17,7 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as QueryKind;
 use cairn_wire::metadata::{
-    ClusterAnswer, DiskStatus, GetCluster, MarkSuspect, Query, ScrubStatus,
+    ClusterAnswer, DiskKind, DiskStatus, GetCluster, MarkSuspect, Query, ScrubStatus,
 };
 use cairn_world::Clock;
 
@@ -75,8 +75,8 @@ async fn cluster(metadata: &dyn MetadataService) -> Result<ClusterAnswer, Metada
 /// partition table.
 fn partition_update(cluster: &ClusterAnswer) -> Option<PartitionUpdate> {
     let named = |disk: &Bytes| disk.as_ref().try_into().ok().map(DiskId);
-    let rows = (0..)
-        .zip(&cluster.partitions)
+    let rows = cluster
+        .numbered_partitions()
         .map(|(partition, row)| RowUpdate {
             partition,
             epoch: row.epoch,
@@ -159,6 +159,11 @@ pub fn status(storage: &StorageNode) -> Vec<DiskStatus> {
             usable: report.usable,
             used: report.used,
             scrub: Some(scrub_status(&report.scrub)),
+            kind: notes
+                .kinds
+                .get(&report.disk)
+                .map_or(DiskKind::Unknown, |kind| *kind)
+                .into(),
         }
     });
     let unopened = storage.disks().into_iter().filter_map(|status| {
@@ -191,11 +196,13 @@ mod tests {
             partition_bits: 1,
             partitions: vec![
                 PartitionRow {
+                    pool: 0,
                     epoch: 5,
                     current: vec![disk(1), disk(2)],
                     next: vec![Bytes::new(), disk(3)],
                 },
                 PartitionRow {
+                    pool: 0,
                     epoch: 1,
                     current: vec![disk(2), disk(1)],
                     next: vec![Bytes::new(), Bytes::new()],

@@ -22,10 +22,10 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// Level 11: replies with the position of their change, and receipts. Level 12: the index of chunks by incarnation, the
 /// totals of partitions, releases of moved slots, the sizes of disks, and repair without an operator. Level 13: sites
 /// merge accounts part by part, and give united buckets the stricter settings; leases count towards quotas, and can have
-/// a target.
+/// a target. Level 14: pools, so that codings can change, and kinds of disks.
 ///
-/// All levels up to 13 have been released, so whatever changes the outcome of their entries needs a new level.
-pub const FEATURE_LEVEL: u32 = 13;
+/// All levels up to 14 have been released, so whatever changes the outcome of their entries needs a new level.
+pub const FEATURE_LEVEL: u32 = 14;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -68,6 +68,8 @@ pub const LEVEL_OF_SAFE_MERGES: u32 = 13;
 /// From this level on, chunks that only leases keep count towards the quota of their account, and a lease can belong to one
 /// user and one object.
 pub const LEVEL_OF_TARGET_LEASES: u32 = 13;
+/// From this level on, a cluster can have several partition tables, and disks have kinds.
+pub const LEVEL_OF_POOLS: u32 = 14;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].

@@ -4,11 +4,36 @@
 //!  0        2            4                 10                16
 //!  | group  | generation | session (u48)   | counter (u48)   |   big-endian
 //! ```
+//!
+//! The highest byte of the counter names the pool. It is 0 in all incarnations from before there were pools.
 
 use std::fmt;
 
+use crate::limits;
+
 /// The maximum of the two 48-bit fields.
 pub const U48_MAX: u64 = (1 << 48) - 1;
+
+/// The bits of a counter below its pool.
+const POOL_SHIFT: u32 = 40;
+
+/// The number of a partition among those of all pools. `index` is its place in the table of its pool.
+#[must_use]
+pub fn partition_number(pool: u8, index: u32) -> u32 {
+    (u32::from(pool) << limits::PARTITION_BITS_MAX) | index
+}
+
+/// The pool in a [`partition_number`].
+#[must_use]
+pub fn pool_of(partition: u32) -> u8 {
+    u8::try_from(partition >> limits::PARTITION_BITS_MAX).unwrap_or(u8::MAX)
+}
+
+/// The place in the table of its pool that a [`partition_number`] names.
+#[must_use]
+pub fn index_of(partition: u32) -> u32 {
+    partition & ((1 << limits::PARTITION_BITS_MAX) - 1)
+}
 
 /// The session of a gateway. The metadata service assigns the ids and never reuses them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -80,7 +105,29 @@ impl Incarnation {
         splitmix(splitmix(high) ^ low)
     }
 
-    /// The partition number if there are `2^bits` partitions.
+    /// The pool whose partition table places the shards.
+    #[must_use]
+    pub fn pool(self) -> u8 {
+        u8::try_from(self.counter >> POOL_SHIFT).unwrap_or(u8::MAX)
+    }
+
+    /// The incarnation with the same number in another pool.
+    #[must_use]
+    pub fn in_pool(self, pool: u8) -> Self {
+        let number = self.counter & ((1 << POOL_SHIFT) - 1);
+        Self {
+            counter: (u64::from(pool) << POOL_SHIFT) | number,
+            ..self
+        }
+    }
+
+    /// The [`partition_number`] if each pool has `2^bits` partitions.
+    #[must_use]
+    pub fn partition_number(self, bits: u32) -> u32 {
+        partition_number(self.pool(), self.partition(bits))
+    }
+
+    /// The place in the table of its pool, if that has `2^bits` partitions.
     #[must_use]
     pub fn partition(self, bits: u32) -> u32 {
         assert!((1..=32).contains(&bits), "partition bits out of range");
@@ -132,6 +179,15 @@ mod tests {
         fn bytes_round_trip_and_keep_order(a in any_incarnation(), b in any_incarnation()) {
             prop_assert_eq!(Incarnation::from_bytes(&a.to_bytes()), Some(a));
             prop_assert_eq!(a.cmp(&b), a.to_bytes().cmp(&b.to_bytes()));
+        }
+
+        #[test]
+        fn the_number_of_a_partition_names_its_pool(a in any_incarnation(), pool: u8, bits in 1_u32..=16) {
+            let placed = a.in_pool(pool);
+            let number = placed.partition_number(bits);
+            prop_assert_eq!(pool_of(number), pool);
+            prop_assert_eq!(index_of(number), placed.partition(bits));
+            prop_assert_eq!(placed.session, a.session);
         }
 
         #[test]

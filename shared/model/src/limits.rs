@@ -548,6 +548,12 @@ pub const STATE_HASH_EVERY: u64 = 1_000;
 pub const PARTITION_BITS_DEFAULT: u32 = 10;
 /// Maximum number of partitions, as a power of two.
 pub const PARTITION_BITS_MAX: u32 = 16;
+/// Pools of a cluster, with those that are being emptied.
+pub const POOLS_MAX: usize = 32;
+/// Slots in the partition tables of all pools. Every read of the cluster's state includes all of them.
+pub const POOL_SLOTS_MAX: usize = 256 << PARTITION_BITS_DEFAULT;
+/// Chunks that one entry gives another coding.
+pub const RECODED_CHUNKS_PER_ENTRY: usize = 64;
 
 /// Minimum and maximum length of an access key.
 pub const ACCESS_KEY_LEN: (usize, usize) = (3, 128);
@@ -644,6 +650,10 @@ const _: () = {
     assert!(CAS_OBJECT_CHUNKS_MAX <= MANIFEST_PAGES_MAX * PAGE_EXTENTS_MAX);
     assert!(TOKEN_SECS_DEFAULT <= TOKEN_SECS_MAX);
     assert!(PARTITION_BITS_DEFAULT <= PARTITION_BITS_MAX);
+    assert!(STORAGE_CLASSES_MAX < POOLS_MAX && POOLS_MAX < u8::MAX as usize);
+    assert!(POOL_SLOTS_MAX * 48 < RPC_ANSWER_LEN_MAX);
+    assert!(RPC_STRAYS_MAX * 96 + POOL_SLOTS_MAX < WIRE_PAYLOAD_MAX as usize);
+    assert!(RECODED_CHUNKS_PER_ENTRY * (256 + 48 * SHARDS_MAX as usize) < ENTRY_LEN_MAX as usize);
     // Short bodies take no more memory than one frame of each longer body.
     assert!(SHORT_UPLOADS_MAX as u64 * CELL_LEN as u64 <= UPLOADS_MAX as u64 * DATA_FRAME_LEN);
     // A single account can send eight of the longest documents at the same time.

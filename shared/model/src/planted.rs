@@ -158,6 +158,12 @@ bugs! {
     ReleaseBeforeCutOver = "release-before-cut-over",
     /// The state claims full protection for a slot of a lost disk as soon as its move has begun.
     ProtectionClaimedEarly = "protection-claimed-early",
+    /// The table of an old coding is dropped although chunks still need it.
+    PoolDroppedEarly = "pool-dropped-early",
+    /// A failure domain gets one shard of a chunk more than its pool allows.
+    TooManyShardsInDomain = "too-many-shards-in-domain",
+    /// A recoded chunk is committed before its new shards are durable.
+    RecodedBeforeDurable = "recoded-before-durable",
 
     // Gateways and storage nodes.
     /// A gateway commits with only k receipts and does not report the missing shards.

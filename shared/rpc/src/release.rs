@@ -8,35 +8,47 @@ use crate::{ShardError, ShardFound};
 
 /// The slot that one disk has in each partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DiskSlots(Bytes);
+pub struct DiskSlots {
+    /// The pools whose tables follow each other in `slots`.
+    pub(crate) pools: Bytes,
+    pub(crate) slots: Bytes,
+}
 
 impl DiskSlots {
     const NONE: u8 = u8::MAX;
 
-    /// Takes one item for each partition. `None` if their number is not that of a partition table.
+    /// Takes one item for each partition of pool 0. `None` if their number is not that of a partition table.
     pub fn new(slots: impl IntoIterator<Item = Option<u8>>) -> Option<Self> {
+        Self::of_pools(vec![0], slots)
+    }
+
+    /// As [`DiskSlots::new`], for the tables of several pools.
+    pub fn of_pools(pools: Vec<u8>, slots: impl IntoIterator<Item = Option<u8>>) -> Option<Self> {
         let bytes = slots.into_iter().map(|slot| slot.unwrap_or(Self::NONE));
-        Self::from_bytes(bytes.collect())
+        Self::from_bytes(pools.into(), bytes.collect())
     }
 
-    pub(crate) fn from_bytes(bytes: Bytes) -> Option<Self> {
-        let partitions = 2..=1 << limits::PARTITION_BITS_MAX;
-        let is_valid = bytes.len().is_power_of_two() && partitions.contains(&bytes.len());
-        is_valid.then_some(Self(bytes))
+    pub(crate) fn from_bytes(mut pools: Bytes, slots: Bytes) -> Option<Self> {
+        if pools.is_empty() {
+            pools = Bytes::from_static(&[0]);
+        }
+        let partitions = slots.len() / pools.len();
+        let is_valid = slots.len().is_multiple_of(pools.len())
+            && partitions.is_power_of_two()
+            && (2..=1 << limits::PARTITION_BITS_MAX).contains(&partitions);
+        is_valid.then_some(Self { pools, slots })
     }
 
-    pub(crate) fn to_bytes(&self) -> Bytes {
-        self.0.clone()
-    }
-
-    /// Whether this shard belongs on the disk.
+    /// Whether this shard belongs on the disk. One of an unknown pool is no stray: it is an orphan, or its pool is new.
     #[must_use]
     pub fn has(&self, incarnation: Incarnation, shard: u8) -> bool {
-        let partition = incarnation.partition(self.0.len().ilog2());
-        let slot = usize::try_from(partition)
-            .ok()
-            .and_then(|at| self.0.get(at));
-        slot == Some(&shard)
+        let partitions = self.slots.len() / self.pools.len();
+        let mut tables = self.pools.iter().zip(self.slots.chunks(partitions));
+        let Some((_, table)) = tables.find(|(pool, _)| **pool == incarnation.pool()) else {
+            return true;
+        };
+        let index = usize::try_from(incarnation.partition(partitions.ilog2()));
+        index.is_ok_and(|index| table.get(index) == Some(&shard))
     }
 }
 

@@ -159,6 +159,11 @@ commands! {
     MarkAbsent           12 Deletes  Leader   Cluster
     PutRepairSettings    12 Deletes  Gateway  Cluster
     AnnounceMaintenance  12 Deletes  Gateway  Cluster
+    SetCoding            14 Deletes  Gateway  Cluster
+    RecodeChunks         14 Deletes  Gateway  Bucket
+    ClosePool            14 Deletes  Leader   Cluster
+    DropPool             14 Deletes  Leader   Cluster
+    PutDiskKinds         14 Deletes  Gateway  Cluster
 }
 
 /// Returns the disk space that a command needs with these fields.

@@ -1,5 +1,8 @@
-//! The names of jobs that stand for background work of the metadata leader.
+//! The names of jobs that the metadata knows.
 
 /// Moves data between disks, to new disks and away from leaving ones. No gateway works on this job. The leader moves data
 /// unless the job exists and is paused.
 pub const DATA_MOVEMENT: &str = "data-movement";
+
+/// Writes the chunks again whose coding was given up. The entry that changes a coding creates this job, or wakes it.
+pub const CODING_CHANGE: &str = "coding-change";

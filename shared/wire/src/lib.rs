@@ -14,6 +14,7 @@ pub mod commands;
 pub mod frame;
 pub mod jobs;
 pub mod listing;
+pub mod pools;
 
 #[allow(
     missing_docs,

@@ -10,8 +10,10 @@
 //! The table is kept in memory only. A node that has just started accepts any epoch. That is safe,
 //! because the metadata checks the epoch of each chunk when it is committed.
 
+use std::collections::BTreeMap;
 use std::sync::RwLock;
 
+use cairn_model::incarnation::{index_of, partition_number, pool_of};
 use cairn_model::{DiskId, Incarnation, limits};
 use cairn_rpc::{ReleasedShard, ShardError};
 use cairn_world::{read_lock, write_lock};
@@ -32,7 +34,7 @@ pub struct PartitionUpdate {
 /// One row of the partition table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowUpdate {
-    /// The partition number.
+    /// The [number](partition_number) of the partition.
     pub partition: u32,
     /// The epoch of the row.
     pub epoch: u64,
@@ -59,8 +61,8 @@ struct Known {
     generation: u16,
     /// 0 while the table is unknown.
     bits: u32,
-    /// One entry for each of the `2^bits` partitions; `None` if its row is unknown.
-    rows: Vec<Option<Row>>,
+    /// By the numbers of the partitions. The rows of a dropped pool stay: if its number is used again, the epochs are higher.
+    rows: BTreeMap<u32, Row>,
     /// The highest epoch of a call that was newer than the node's row.
     wanted: Option<u64>,
 }
@@ -70,21 +72,18 @@ impl Known {
         if self.bits == 0 {
             return None;
         }
-        let partition = usize::try_from(incarnation.partition(self.bits)).ok()?;
-        self.rows.get(partition)?.as_ref()
+        self.rows.get(&incarnation.partition_number(self.bits))
     }
 
     /// Grows the table to `2^bits` partitions. The row of a partition is copied to all partitions
     /// into which it is split.
     fn widen(&mut self, bits: u32) {
-        let children = match self.bits {
-            0 => 0,
-            known => 1_usize << (bits - known),
-        };
-        let rows = std::mem::take(&mut self.rows);
-        let spread = |row: Option<Row>| std::iter::repeat_n(row, children);
-        self.rows = rows.into_iter().flat_map(spread).collect();
-        self.rows.resize(1 << bits, None);
+        let more = bits - self.bits;
+        for (number, row) in std::mem::take(&mut self.rows) {
+            let first = partition_number(pool_of(number), index_of(number) << more);
+            let children = first..first + (1 << more);
+            self.rows.extend(children.map(|child| (child, row.clone())));
+        }
         self.bits = bits;
     }
 }
@@ -125,7 +124,7 @@ impl Partitions {
             || update
                 .rows
                 .iter()
-                .any(|row| row.partition >> update.bits > 0)
+                .any(|row| index_of(row.partition) >> update.bits > 0)
         {
             return Err(ShardError::Refused("the partition table is invalid"));
         }
@@ -144,16 +143,17 @@ impl Partitions {
             known.widen(update.bits);
         }
         for row in &update.rows {
-            let place = usize::try_from(row.partition).unwrap_or(usize::MAX);
-            let Some(known) = known.rows.get_mut(place) else {
-                continue;
-            };
-            if known.as_ref().is_none_or(|known| known.epoch < row.epoch) {
+            if known
+                .rows
+                .get(&row.partition)
+                .is_none_or(|known| known.epoch < row.epoch)
+            {
                 let own = row.disks.iter().copied().filter(|disk| is_own(*disk));
-                *known = Some(Row {
+                let learned = Row {
                     epoch: row.epoch,
                     own: own.collect(),
-                });
+                };
+                known.rows.insert(row.partition, learned);
             }
         }
         Ok(())
@@ -200,7 +200,7 @@ impl Partitions {
         ordered: u64,
     ) -> Result<(), ShardError> {
         let known = read_lock(&self.known);
-        let newest = known.rows.iter().flatten().map(|row| row.epoch).max();
+        let newest = known.rows.values().map(|row| row.epoch).max();
         let mut is_behind = known.generation != generation || newest < Some(ordered);
         for one in shards {
             match known.row(one.shard.incarnation).map(|row| row.epoch) {

@@ -103,6 +103,7 @@ fn directories_on_one_device_have_the_same_usable_room_whatever_they_hold() {
     let ids: Vec<DiskId> = node.disks().iter().filter_map(|one| one.disk).collect();
     let alone = node.report()[0].usable;
     let node = node.with_notes(DirectoryNotes {
+        kinds: Default::default(),
         shared: ids.iter().map(|id| (*id, "8:1".to_owned())).collect(),
         missing: Vec::new(),
     });

@@ -17,7 +17,7 @@ type Served = Option<Result<Outcome, ShardError>>;
 pub(super) async fn list_strays(service: &dyn ShardRelease, asked: wire::ListStrays) -> Served {
     let disk = convert::disk_of(&asked.disk)?;
     let after = convert::place_of(asked.after.as_ref())?;
-    let slots = DiskSlots::from_bytes(asked.slots)?;
+    let slots = DiskSlots::from_bytes(asked.pools, asked.slots)?;
     let page = service.strays(disk, slots, after).await;
     Some(page.map(|page| {
         Outcome::Strays(wire::Strays {
@@ -64,7 +64,8 @@ impl ShardRelease for ShardClient {
         let asked = RequestCall::ListStrays(wire::ListStrays {
             disk: convert::disk_to(disk),
             after: after.map(convert::place_to),
-            slots: slots.to_bytes(),
+            pools: slots.pools,
+            slots: slots.slots,
         });
         let Outcome::Strays(page) = self.exchange(asked).await? else {
             return Err(unexpected());
