@@ -1,7 +1,7 @@
 //! How many bytes of objects a store can hold, and why the rest of its disks cannot be used.
 //!
-//! A failure domain holds at most one of the k+m shards of each chunk. So the room of a store is k+m columns of equal
-//! *height*, of which k hold data, and no domain contributes more than one column. `shares.rs` caps slots likewise.
+//! The room of a store is k+m columns of equal *height*, of which k hold data. A disk contributes at most one column, and
+//! a failure domain as many as it may have shards of a chunk. `shares.rs` caps slots likewise.
 //!
 //! ```text
 //!   size of all disks = (k+m) × height + unusable room          room for objects = k × height
@@ -44,6 +44,8 @@ pub struct DiskSpace {
 pub struct TableShape {
     /// The erasure code.
     pub coding: Coding,
+    /// The most shards of a chunk in one failure domain.
+    pub per_domain: u64,
     /// The number of partitions.
     pub partitions: u64,
     /// Whether slots are moving or about to move.
@@ -126,31 +128,36 @@ impl StoreCapacity {
     pub fn new(disks: &[DiskSpace], table: TableShape) -> Self {
         let total_of = |state| sum(in_state(disks, state).map(|disk| disk.total));
         let usable = by_domain(disks, |disk| disk.usable);
-        let all_usable = sum(usable.values().copied());
-        let columns = columns(disks, table.coding);
-        let balanced = balanced_height(&usable, columns);
+        let all_usable = sum(usable.values().flatten().copied());
+        let columns = columns(disks, table);
+        let balanced = balanced_height(&usable, columns, table.per_domain);
         let height = balanced.min(table_height(disks, table, |disk| disk.usable));
-        let free = balanced_height(&by_domain(disks, |disk| disk.free), columns);
+        let free = balanced_height(
+            &by_domain(disks, |disk| disk.free),
+            columns,
+            table.per_domain,
+        );
         let free = free.min(table_height(disks, table, |disk| disk.free));
+        let surplus = |rooms: &Vec<u64>| {
+            sum(rooms.iter().copied()) - filled(rooms, balanced, table.per_domain)
+        };
 
         let bytes_of = |reason| match reason {
             UnusableReason::Reserved => total_of(DiskUse::Serving).saturating_sub(all_usable),
             UnusableReason::Leaving => total_of(DiskUse::Leaving),
             UnusableReason::Away => total_of(DiskUse::Away),
             UnusableReason::TooFewDomains if columns == 0 => all_usable,
-            UnusableReason::LargeDomain if columns > 0 => {
-                sum(usable.values().map(|room| room.saturating_sub(balanced)))
-            }
+            UnusableReason::LargeDomain if columns > 0 => sum(usable.values().map(surplus)),
             UnusableReason::Balancing if table.is_moving => (balanced - height) * columns,
             UnusableReason::Uneven if !table.is_moving => (balanced - height) * columns,
             _ => 0,
         };
-        let large = usable.iter().filter(|(_, room)| **room > balanced);
+        let large = usable.iter().filter(|(_, rooms)| surplus(rooms) > 0);
         let large: Vec<String> = large.map(|(name, _)| (*name).to_owned()).collect();
         let unusable = UnusableReason::ALL.map(|reason| UnusableRoom {
             reason,
             bytes: bytes_of(reason),
-            explanation: explain(reason, table.coding, &large),
+            explanation: explain(reason, table, &large),
         });
         let data = table.coding.data() as u64;
         Self {
@@ -162,7 +169,10 @@ impl StoreCapacity {
     }
 }
 
-fn explain(reason: UnusableReason, coding: Coding, large: &[String]) -> String {
+fn explain(reason: UnusableReason, table: TableShape, large: &[String]) -> String {
+    let TableShape {
+        coding, per_domain, ..
+    } = table;
     let shards = coding.shards();
     match reason {
         UnusableReason::Reserved => {
@@ -170,9 +180,12 @@ fn explain(reason: UnusableReason, coding: Coding, large: &[String]) -> String {
         }
         UnusableReason::Leaving => "disks that leave or are lost".to_owned(),
         UnusableReason::Away => "disks that have failed or are silent".to_owned(),
-        UnusableReason::TooFewDomains => format!("{coding} needs {shards} failure domains"),
+        UnusableReason::TooFewDomains => format!(
+            "{coding} needs {} failure domains",
+            (shards as u64).div_ceil(per_domain.max(1))
+        ),
         UnusableReason::LargeDomain => format!(
-            "with {coding} no failure domain can hold more than 1/{shards} of the shards, and these are larger: {}",
+            "with {coding} no failure domain can hold more than {per_domain}/{shards} of the shards, and these are larger: {}",
             crate::survival::names(large).unwrap_or_default()
         ),
         UnusableReason::Balancing => "usable when the slots have moved".to_owned(),
@@ -190,45 +203,59 @@ fn in_state(disks: &[DiskSpace], state: DiskUse) -> impl Iterator<Item = &DiskSp
     disks.iter().filter(move |disk| disk.state == state)
 }
 
-/// Adds up some room of the serving disks of each failure domain.
-fn by_domain(disks: &[DiskSpace], room: fn(&DiskSpace) -> u64) -> BTreeMap<&str, u64> {
-    let mut domains = BTreeMap::new();
+/// Some room of each serving disk, by failure domain.
+fn by_domain(disks: &[DiskSpace], room: fn(&DiskSpace) -> u64) -> BTreeMap<&str, Vec<u64>> {
+    let mut domains: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for disk in in_state(disks, DiskUse::Serving) {
-        let sum: &mut u64 = domains.entry(disk.domain.as_str()).or_default();
-        *sum = sum.saturating_add(room(disk));
+        domains.entry(&disk.domain).or_default().push(room(disk));
     }
     domains
 }
 
 /// The number of columns that the serving disks hold, or 0 if they cannot hold objects. Slots that have no other domain
 /// to go to stay on their disks, and the other columns hold the objects as before.
-fn columns(disks: &[DiskSpace], coding: Coding) -> u64 {
-    let serving = by_domain(disks, |_| 0).len();
+fn columns(disks: &[DiskSpace], table: TableShape) -> u64 {
+    let coding = table.coding;
+    let domains = by_domain(disks, |_| 1);
+    let serving = sum(domains
+        .values()
+        .map(|disks| filled(disks, 1, table.per_domain)));
     let is_placed = disks.iter().any(|disk| disk.slots > 0);
     let needed = if is_placed {
         coding.data()
     } else {
         coding.shards()
     };
-    if serving < needed {
+    if serving < needed as u64 {
         return 0;
     }
-    serving.min(coding.shards()) as u64
+    serving.min(coding.shards() as u64)
+}
+
+/// What the disks of one domain contribute to columns of this height.
+fn filled(rooms: &[u64], height: u64, per_domain: u64) -> u64 {
+    sum(rooms.iter().map(|room| height.min(*room))).min(height.saturating_mul(per_domain))
 }
 
 /// The greatest height of `columns` columns, if the slots can be divided at will.
-fn balanced_height(domains: &BTreeMap<&str, u64>, columns: u64) -> u64 {
-    let mut rooms: Vec<u64> = domains.values().copied().collect();
-    rooms.sort_unstable();
-    let mut rest = sum(rooms.iter().copied());
-    // The largest domain is a column of its own as long as it is higher than the average of the rest.
-    for columns in (1..=columns).rev() {
-        match rooms.pop() {
-            Some(largest) if largest > rest / columns => rest = rest.saturating_sub(largest),
-            _ => return rest / columns,
+fn balanced_height(domains: &BTreeMap<&str, Vec<u64>>, columns: u64, per_domain: u64) -> u64 {
+    let mut low = 0;
+    let mut high = sum(domains.values().flatten().copied())
+        .checked_div(columns)
+        .unwrap_or(0);
+    while low < high {
+        let middle = high - (high - low) / 2;
+        if sum(domains
+            .values()
+            .map(|rooms| filled(rooms, middle, per_domain)))
+            >= middle * columns
+        {
+            low = middle;
+        } else {
+            high = middle - 1;
         }
     }
-    0
+    low
 }
 
 /// The height at which the first disk is full, with the slots that the disks hold now.
@@ -259,6 +286,7 @@ mod tests {
     fn capacity(disks: &[DiskSpace], is_moving: bool) -> StoreCapacity {
         let table = TableShape {
             coding: Coding::new(2, 1).unwrap(),
+            per_domain: 1,
             partitions: 100,
             is_moving,
         };

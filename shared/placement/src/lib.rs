@@ -14,11 +14,13 @@
 //! moves begin, how many run at the same time, and when a cut-over is allowed
 //! (`docs/design/placement.md`).
 
+pub mod advice;
 pub mod amounts;
 pub mod capacity;
 mod chain;
 pub mod plan;
 mod planned_table;
+mod pool_tables;
 mod shares;
 pub mod survival;
 pub mod table;
@@ -26,7 +28,8 @@ mod topology;
 pub mod writable;
 
 pub use plan::{Move, MoveReason, PlacementError, first_table, plan_moves};
+pub use pool_tables::PoolTables;
 pub use survival::Survival;
 pub use table::{PartitionRow, PartitionTable, Slot, TableError};
-pub use topology::{Candidate, DomainLevel};
-pub use writable::{Writable, draw, draws_to_find_best, writable};
+pub use topology::{Candidate, DomainLevel, ShardSpread};
+pub use writable::{Writable, draw, draw_by, draws_by, draws_to_find_best, writable};

@@ -6,7 +6,7 @@ use cairn_model::{DiskId, limits};
 
 use crate::planned_table::{PlannedRow, PlannedSlot, PlannedTable};
 use crate::table::{PartitionRow, PartitionTable, Slot};
-use crate::topology::{Candidate, DomainLevel, Place, Topology};
+use crate::topology::{Candidate, DomainLevel, Place, ShardSpread, Topology};
 
 /// The reasons why a plan is impossible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -26,6 +26,21 @@ pub enum PlacementError {
         /// Number of domains with weight 0.
         leaving: usize,
     },
+    /// The same for a pool with several shards in a domain.
+    #[error(
+        "rows of {need} shards need {need} disks that take data, at most {per_domain} in one {level}, and \
+         there are {have} such disks"
+    )]
+    TooFewDisks {
+        /// The level at which the shards are separated.
+        level: DomainLevel,
+        /// The most shards in one domain.
+        per_domain: usize,
+        /// The number of slots in a row.
+        need: usize,
+        /// The number of slots that the disks can hold.
+        have: usize,
+    },
     /// The view has the same disk twice.
     #[error("disk {0} is in the view twice")]
     Repeated(DiskId),
@@ -44,7 +59,7 @@ pub enum PlacementError {
 pub enum MoveReason {
     /// The disk is not in the view or has weight 0.
     Leaving,
-    /// Another slot of the row is in the same failure domain.
+    /// Too many slots of the row are in the same failure domain.
     Separation,
     /// The disk holds more than its share.
     Balance,
@@ -65,14 +80,14 @@ pub struct Move {
     pub to: DiskId,
 }
 
-/// The table of a new cluster. It has `2^bits` rows of `slots` disks in distinct domains, and each
+/// The table of a new pool. It has `2^bits` rows of `slots` disks that keep `spread`, and each
 /// disk gets its share by weight.
 ///
 /// # Errors
 /// `TooFewDomains` and `Repeated`. `Shape` if the bits or the slots are out of bounds.
 pub fn first_table(
     view: &[Candidate],
-    level: DomainLevel,
+    spread: impl Into<ShardSpread>,
     bits: u32,
     slots: usize,
     seed: u64,
@@ -82,7 +97,7 @@ pub fn first_table(
     if !bits_fit || slots == 0 || slots > limits::SHARDS_MAX as usize {
         return Err(shape);
     }
-    let topology = Topology::new(view, level, slots)?;
+    let topology = Topology::new(view, spread.into(), slots)?;
     let empty = PlannedRow {
         slots: vec![PlannedSlot::Empty; slots],
         left: Vec::new(),
@@ -93,21 +108,39 @@ pub fn first_table(
     let rows = planned.into_rows();
     let rows = rows.iter().map(|row| PartitionRow {
         epoch: 1,
-        slots: (row.slots.iter())
-            .filter_map(|slot| planned_disk(&topology, *slot).map(Slot::at))
-            .collect(),
+        slots: in_turns(&topology, row),
     });
     PartitionTable::new(1, bits, rows.collect()).map_err(|_| shape)
 }
 
-/// The moves that adapt a table to a changed view. They empty the disks that leave, restore one
-/// slot per domain in each row, and bring all disks within a few percent of their share. Nothing
+/// Orders the slots of a new row so that the domains take turns. The copies of a small chunk use the first slots only.
+fn in_turns(topology: &Topology, row: &PlannedRow) -> Vec<Slot> {
+    let disks = row
+        .slots
+        .iter()
+        .filter_map(|slot| planned_disk(topology, *slot));
+    let mut domains = Vec::new();
+    let mut turns = Vec::new();
+    for disk in disks {
+        let domain = topology
+            .place(disk)
+            .and_then(|place| topology.domain(place));
+        let turn = domains.iter().filter(|other| **other == domain).count();
+        domains.push(domain);
+        turns.push((turn, disk));
+    }
+    turns.sort_by_key(|(turn, _)| *turn);
+    turns.into_iter().map(|(_, disk)| Slot::at(disk)).collect()
+}
+
+/// The moves that adapt a table to a changed view. They empty the disks that leave, restore the
+/// spread in each row, and bring all disks within a few percent of their share. Nothing
 /// else moves.
 ///
 /// The view is the membership and does not depend on which disks are up. A disk that is only down
 /// must stay in the view with its weight, or the plan moves all of its data away.
 ///
-/// The moves can begin in any order and any number at a time. At no point does a row have two write
+/// The moves can begin in any order and any number at a time. At no point does a row have too many write
 /// disks in one domain. In a row with a move in progress, only slots on leaving disks move. Other
 /// changes wait for the next plan, so the caller plans again after the cut-overs until no move
 /// results.
@@ -116,11 +149,11 @@ pub fn first_table(
 /// `TooFewDomains` and `Repeated`.
 pub fn plan_moves(
     view: &[Candidate],
-    level: DomainLevel,
+    spread: impl Into<ShardSpread>,
     table: &PartitionTable,
     seed: u64,
 ) -> Result<Vec<Move>, PlacementError> {
-    let topology = Topology::new(view, level, table.slots())?;
+    let topology = Topology::new(view, spread.into(), table.slots())?;
     let opened = (table.rows().iter())
         .map(|row| open_row(&topology, row))
         .collect();
@@ -139,7 +172,7 @@ pub fn plan_moves(
 /// A row of the table in which the slots that must move are empty.
 fn open_row(topology: &Topology, row: &PartitionRow) -> PlannedRow {
     let mut opened = PlannedRow::default();
-    let mut domains = BTreeSet::new();
+    let mut domains = Vec::new();
     for slot in row.slots.iter().filter(|slot| slot.next.is_some()) {
         let target = topology.place(slot.write_disk());
         domains.extend(target.and_then(|place| topology.domain(place)));
@@ -148,9 +181,15 @@ fn open_row(topology: &Topology, row: &PartitionRow) -> PlannedRow {
     for slot in &row.slots {
         let place = topology.place(slot.write_disk());
         let usable = place.filter(|place| topology.takes(*place));
+        let domain = usable.and_then(|place| topology.domain(place));
+        let beside = domains
+            .iter()
+            .filter(|other| Some(**other) == domain)
+            .count();
         let planned = match usable {
             _ if slot.next.is_some() => PlannedSlot::Pinned(place),
-            Some(place) if topology.domain(place).is_some_and(|d| domains.insert(d)) => {
+            Some(place) if beside < topology.per_domain() => {
+                domains.extend(domain);
                 PlannedSlot::Held(place)
             }
             _ => PlannedSlot::Empty,
@@ -171,8 +210,7 @@ fn planned_disk(topology: &Topology, slot: PlannedSlot) -> Option<DiskId> {
 ///
 /// A chain can have passed a disk from slot to slot, so only the difference between the old and the
 /// new disks of the row counts. Disks that stay keep their slots. A new disk takes the slot of a
-/// disk in its own domain if there is one. Each single move then keeps the domains of the row
-/// distinct.
+/// disk in its own domain if there is one. Each single move then keeps the spread of the row.
 fn row_moves(
     topology: &Topology,
     partition: u32,
@@ -244,7 +282,7 @@ fn reason(topology: &Topology, row: &PartitionRow, from: DiskId) -> MoveReason {
     let shared = (row.slots.iter().map(|slot| slot.write_disk()))
         .filter(|disk| topology.place(*disk).and_then(domain) == Some(from_domain))
         .count();
-    if shared > 1 {
+    if shared > topology.per_domain() {
         MoveReason::Separation
     } else {
         MoveReason::Balance

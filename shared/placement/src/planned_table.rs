@@ -218,8 +218,8 @@ impl<'a> PlannedTable<'a> {
             .collect()
     }
 
-    /// The disks that an empty slot of `row` can take. With `apart` they must also be outside the
-    /// domains that slots of the row are just leaving.
+    /// The disks that an empty slot of `row` can take. With `apart` the disks that slots of the row are
+    /// just leaving count too.
     fn candidates(&self, row: usize, apart: bool) -> Vec<Place> {
         let Some(row) = self.rows.get(row) else {
             return Vec::new();
@@ -227,15 +227,26 @@ impl<'a> PlannedTable<'a> {
         (0..self.held.len())
             .filter(|place| self.topology.takes(*place) && !row.left.contains(place))
             .filter(|place| !self.clashes(row, *place, None))
-            .filter(|place| !apart || !row.left.iter().any(|left| self.same_domain(*left, *place)))
+            .filter(|place| {
+                let held = row.slots.iter().filter_map(|slot| slot.place());
+                !apart || !self.is_crowded(held.chain(row.left.iter().copied()), *place)
+            })
             .collect()
     }
 
-    /// Whether `place` is in the same domain as another slot of the row. The slot on `giving` does
+    /// Whether the other slots of the row leave no room for one on `place`. The slot on `giving` does
     /// not count.
     fn clashes(&self, row: &PlannedRow, place: Place, giving: Option<Place>) -> bool {
-        (row.slots.iter().filter_map(|slot| slot.place()))
-            .any(|other| Some(other) != giving && self.same_domain(other, place))
+        let held = row.slots.iter().filter_map(|slot| slot.place());
+        self.is_crowded(held.filter(|other| Some(*other) != giving), place)
+    }
+
+    /// Whether `place` is among `others`, or its domain has as many of them as it may.
+    fn is_crowded(&self, others: impl Iterator<Item = Place>, place: Place) -> bool {
+        let beside = others.filter(|other| self.same_domain(*other, place));
+        (1..)
+            .zip(beside)
+            .any(|(count, other)| other == place || count >= self.topology.per_domain())
     }
 
     fn same_domain(&self, a: Place, b: Place) -> bool {

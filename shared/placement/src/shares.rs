@@ -1,7 +1,7 @@
 //! The number of slots that each disk should hold.
 //!
-//! A domain can hold at most one slot of each row. Heavy domains are therefore capped at the number
-//! of rows, and the others divide the remaining slots by weight. The disks of a domain divide its
+//! A domain can hold only so many slots of each row, and a disk one. Heavy domains are therefore
+//! capped, and the others divide the remaining slots by weight. The disks of a domain divide its
 //! slots by weight.
 //!
 //! A disk keeps its slots if their number is within a band around the ideal, so a table that is
@@ -37,7 +37,9 @@ pub(crate) fn shares(topology: &Topology, rows: u64, slots: u64, held: &[u64]) -
             *sum += held;
         }
     }
-    let by_domain = divide(&weights, &held_by_domain, rows * slots, rows);
+    let caps = topology.domain_slots().into_iter();
+    let caps: Vec<u64> = caps.map(|slots| rows * slots as u64).collect();
+    let by_domain = divide_within(&weights, &held_by_domain, rows * slots, &caps);
     let mut shares = vec![Share::default(); held.len()];
     for (domain, share) in by_domain.iter().enumerate() {
         let of_domain = || {
@@ -61,11 +63,16 @@ pub(crate) fn shares(topology: &Topology, rows: u64, slots: u64, held: &[u64]) -
 /// Divides `total` by weight, with at most `cap` for each item. The sum of the targets is `total`,
 /// as far as the caps and weights of 0 allow.
 fn divide(weights: &[u64], held: &[u64], total: u64, cap: u64) -> Vec<Share> {
-    let ideals = ideals(weights, total, cap);
-    let mut shares: Vec<Share> = (ideals.iter().zip(held))
-        .map(|(ideal, held)| {
+    divide_within(weights, held, total, &vec![cap; weights.len()])
+}
+
+/// As [`divide`], with a cap for each item.
+fn divide_within(weights: &[u64], held: &[u64], total: u64, caps: &[u64]) -> Vec<Share> {
+    let ideals = ideals(weights, total, caps);
+    let mut shares: Vec<Share> = (ideals.iter().zip(held).zip(caps))
+        .map(|((ideal, held), cap)| {
             let low = ideal.scaled_down(BAND - 1);
-            let high = ideal.scaled_up(BAND + 1).min(cap);
+            let high = ideal.scaled_up(BAND + 1).min(*cap);
             let target = (*held).clamp(low, high);
             Share { low, target, high }
         })
@@ -81,22 +88,24 @@ fn divide(weights: &[u64], held: &[u64], total: u64, cap: u64) -> Vec<Share> {
 
 /// Items with a part above the cap get the cap, and the others divide the rest by weight. This
 /// repeats until no part is above the cap.
-fn ideals(weights: &[u64], total: u64, cap: u64) -> Vec<Ideal> {
+fn ideals(weights: &[u64], total: u64, caps: &[u64]) -> Vec<Ideal> {
     let mut capped = vec![false; weights.len()];
     loop {
-        let count = capped.iter().filter(|capped| **capped).count() as u64;
-        let rest = u128::from(total.saturating_sub(count * cap));
+        let reached = caps.iter().zip(&capped).filter(|(_, capped)| **capped);
+        let rest = u128::from(total.saturating_sub(reached.map(|(cap, _)| *cap).sum()));
         let free = || weights.iter().zip(&capped).filter(|(_, capped)| !**capped);
         let weight: u128 = free().map(|(weight, _)| u128::from(*weight)).sum();
         let denominator = weight.max(1);
-        let over: Vec<bool> = (weights.iter().zip(&capped))
-            .map(|(w, capped)| *capped || u128::from(*w) * rest > u128::from(cap) * denominator)
+        let over: Vec<bool> = (weights.iter().zip(&capped).zip(caps))
+            .map(|((w, capped), cap)| {
+                *capped || u128::from(*w) * rest > u128::from(*cap) * denominator
+            })
             .collect();
         if over == capped {
-            let ideal = |(weight, capped): (&u64, &bool)| {
+            let ideal = |((weight, capped), cap): ((&u64, &bool), &u64)| {
                 if *capped {
                     Ideal {
-                        numerator: cap.into(),
+                        numerator: u128::from(*cap),
                         denominator: 1,
                     }
                 } else {
@@ -106,7 +115,7 @@ fn ideals(weights: &[u64], total: u64, cap: u64) -> Vec<Ideal> {
                     }
                 }
             };
-            return weights.iter().zip(&capped).map(ideal).collect();
+            return weights.iter().zip(&capped).zip(caps).map(ideal).collect();
         }
         capped = over;
     }

@@ -17,6 +17,17 @@ pub enum Part {
 }
 
 impl Part {
+    /// Returns the part for the name of a failure domain.
+    #[must_use]
+    pub fn named(domain: &str, is_server: bool) -> Self {
+        match domain {
+            "node" => Self::Node,
+            "zone" => Self::Zone,
+            _ if is_server => Self::Directory,
+            _ => Self::Disk,
+        }
+    }
+
     /// Returns a number of parts in words, such as `1 directory` or `4 directories`.
     #[must_use]
     pub fn count(self, number: usize) -> String {
@@ -56,11 +67,37 @@ pub struct PendingRepair {
     pub failed_directories: usize,
 }
 
+/// Data that still has a coding which its class has given up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OldCoding {
+    /// That coding.
+    pub coding: Coding,
+    /// The length of the data.
+    pub bytes: u64,
+    /// How many parts the least protected of it can lose. Below 0 it cannot be read.
+    pub spare: i32,
+}
+
+/// What there is to say about the coding of a store, besides k and m.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CodingFacts {
+    /// The most shards of a chunk in one part. 0 counts as 1.
+    pub per_part: usize,
+    /// How many disks the least protected data can lose now, if the leader has counted it.
+    pub spare_disks: Option<i32>,
+    /// The data that waits for its recoding.
+    pub old: Vec<OldCoding>,
+    /// A better coding that the disks allow, with the command that sets it.
+    pub advice: Option<String>,
+}
+
 /// What a store consists of, as far as its survival depends on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survival {
     /// The erasure code.
     pub coding: Coding,
+    /// More about it.
+    pub codings: CodingFacts,
     /// The kind of the parts.
     pub part: Part,
     /// The number of parts that have data.
@@ -84,8 +121,24 @@ impl Survival {
         let copies = limits::METADATA_COPIES.min(self.parts).saturating_sub(1);
         match self.part {
             Part::Directory => self.coding.parity().min(copies),
-            _ => self.coding.parity(),
+            _ => self.coding.parity() / self.per_part(),
         }
+    }
+
+    fn per_part(&self) -> usize {
+        self.codings.per_part.max(1)
+    }
+
+    /// The number of parts that the shards of a chunk need.
+    fn needed(&self) -> usize {
+        self.coding.shards().div_ceil(self.per_part())
+    }
+
+    /// The disks that can be lost after `parts` parts, if a part has several shards.
+    fn more_disks(&self, parts: usize) -> usize {
+        let spare = self.codings.spare_disks.filter(|_| self.per_part() > 1);
+        let spare = spare.and_then(|spare| usize::try_from(spare).ok());
+        spare.unwrap_or(0).saturating_sub(parts * self.per_part())
     }
 
     /// The number of parts that the store can lose now. `None` if data cannot be read already.
@@ -102,34 +155,54 @@ impl Survival {
             }
             _ => left,
         };
-        Some(left.min(self.repair.least_spare.unwrap_or(left)))
+        let old = self.codings.old.iter().map(|old| old.spare).min();
+        let left = left.min(usize::try_from(old.unwrap_or(i32::MAX)).ok()?);
+        let listed = self.repair.least_spare.map(|spare| spare / self.per_part());
+        Some(left.min(listed.unwrap_or(left)))
     }
 
     /// What the data survives, in a sentence such as `2+2: survives the loss of any 2 of 4 directories`.
     #[must_use]
     pub fn data(&self) -> String {
         let whole = self.data_when_whole();
-        match self.losses_now() {
-            _ if self.losses() == 0 || self.parts < self.coding.shards() => whole,
-            None => format!("{whole} when it is whole. Now too many are missing"),
-            Some(0) => format!("{whole} when it is whole. Now it survives no loss"),
-            Some(left) if left < self.losses() => {
-                format!("{whole} when it is whole. Now it survives the loss of {left}")
-            }
-            Some(_) => whole,
+        let when = if self.codings.old.is_empty() {
+            "when it is whole"
+        } else {
+            "when the recoding has ended"
+        };
+        if self.losses() == 0 || self.parts < self.needed() {
+            return whole;
         }
+        let Some(left) = self.losses_now() else {
+            return format!("{whole} {when}. Now too many are missing");
+        };
+        let more = self.more_disks(left);
+        let lacks_disks =
+            self.codings.spare_disks.is_some() && more < self.coding.parity() % self.per_part();
+        let now = match (left, more) {
+            _ if left == self.losses() && !lacks_disks => return whole,
+            (0, 0) => "no loss".to_owned(),
+            (0, _) => format!("only the loss of {}", Part::Disk.count(more)),
+            _ if self.per_part() > 1 => format!("the loss of {}", self.part.count(left)),
+            _ => format!("the loss of {left}"),
+        };
+        format!("{whole} {when}. Now it survives {now}")
     }
 
     fn data_when_whole(&self) -> String {
         let (coding, all) = (self.coding, self.part.count(self.parts));
-        if self.parts < coding.shards() {
-            let needed = self.part.count(coding.shards());
+        if self.parts < self.needed() {
+            let needed = self.part.count(self.needed());
             return format!("{coding}: needs {needed}, and there are {}", self.parts);
         }
         match (self.losses(), self.parts) {
             (0, 1) => format!("{coding}: there is {all}, and its loss is the loss of all data"),
             (0, _) => format!("{coding}: the loss of any of {all} is a loss of data"),
-            (losses, _) if losses < coding.parity() => format!(
+            (losses, _) if coding.parity() % self.per_part() > 0 => format!(
+                "{coding}: survives the loss of any {losses} of {all} and of {} more",
+                Part::Disk.count(coding.parity() % self.per_part())
+            ),
+            (losses, _) if losses < coding.parity() / self.per_part() => format!(
                 "{coding}: survives the loss of any {losses} of {all}, because {} have the metadata",
                 limits::METADATA_COPIES
             ),
@@ -169,6 +242,7 @@ impl Survival {
         warnings.extend(self.missing_parts());
         warnings.extend(self.lost_disks());
         warnings.extend(self.incomplete_chunks());
+        warnings.extend(self.codings.old.iter().map(|old| self.old_coding(old)));
         warnings.extend(self.missing_voters());
         warnings.extend(self.few_voters());
         if matches!(self.part, Part::Directory | Part::Disk) && self.losses() > 0 {
@@ -179,6 +253,19 @@ impl Survival {
             warnings.extend(shared);
         }
         warnings
+    }
+
+    fn old_coding(&self, old: &OldCoding) -> String {
+        let state = match usize::try_from(old.spare) {
+            Err(_) => "some of it cannot be read now".to_owned(),
+            Ok(0) => format!("does not survive the loss of {}", self.part.count(1)),
+            Ok(spare) => format!("survives the loss of {}", self.part.count(spare)),
+        };
+        format!(
+            "{} of data still has the old coding {}, and {state}. `cairn admin repair` shows the recoding",
+            crate::amounts::size(old.bytes),
+            old.coding
+        )
     }
 
     fn missing_parts(&self) -> Option<String> {
@@ -202,7 +289,7 @@ impl Survival {
             format!(
                 "lost and not rebuilt yet: {}. The repair needs {} that take data. {further}",
                 Part::Disk.count(lost),
-                self.part.count(self.coding.shards())
+                self.part.count(self.needed())
             )
         })
     }
@@ -223,6 +310,10 @@ impl Survival {
     fn until_then(&self, unreadable: &str) -> String {
         match self.losses_now() {
             None => unreadable.to_owned(),
+            Some(0) if self.more_disks(0) > 0 => format!(
+                "Until then, only the loss of {} more is survived",
+                Part::Disk.count(self.more_disks(0))
+            ),
             Some(0) => "Until then, no further loss is survived".to_owned(),
             Some(left) => format!(
                 "Until then, the loss of {} more is survived",
@@ -281,6 +372,7 @@ mod tests {
     fn server(data: u8, parity: u8, parts: usize) -> Survival {
         Survival {
             coding: Coding::new(data, parity).unwrap(),
+            codings: CodingFacts::default(),
             part: Part::Directory,
             parts,
             incomplete: 0,
@@ -289,6 +381,42 @@ mod tests {
             shared: Vec::new(),
             voters: None,
         }
+    }
+
+    #[test]
+    fn several_shards_on_a_machine_count_in_machines_and_disks() {
+        let with = |disks: i32| {
+            let mut store = server(5, 4, 3);
+            store.part = Part::Node;
+            store.codings.per_part = 3;
+            store.codings.spare_disks = Some(disks);
+            store.repair.counted_spare = Some((disks / 3).into());
+            store.data()
+        };
+        assert_eq!(
+            with(4),
+            "5+4: survives the loss of any 1 of 3 nodes and of 1 disk more"
+        );
+        assert!(with(3).ends_with("Now it survives the loss of 1 node"));
+        assert!(with(1).ends_with("Now it survives only the loss of 1 disk"));
+        assert!(with(0).ends_with("Now it survives no loss"));
+    }
+
+    #[test]
+    fn data_with_an_old_coding_has_the_old_protection() {
+        let mut store = server(2, 2, 4);
+        store.codings.old.push(OldCoding {
+            coding: Coding::new(1, 0).unwrap(),
+            bytes: 3 << 30,
+            spare: 0,
+        });
+        assert_eq!(store.losses_now(), Some(0));
+        assert!(
+            store
+                .data()
+                .ends_with("when the recoding has ended. Now it survives no loss")
+        );
+        assert!(store.warnings()[0].contains("GiB of data still has the old coding 1+0"));
     }
 
     fn cluster(voters: usize, missing: &[&str]) -> Survival {

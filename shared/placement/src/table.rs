@@ -81,7 +81,7 @@ pub enum TableError {
     State(u32, u8),
 }
 
-/// All partitions of a storage class.
+/// All partitions of a pool.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionTable {
     epoch: u64,
@@ -129,7 +129,7 @@ impl PartitionTable {
         self.bits
     }
 
-    /// Number of slots in each row (k + m of the storage class).
+    /// Number of slots in each row (k + m of the pool's widest coding).
     #[must_use]
     pub fn slots(&self) -> usize {
         self.slots

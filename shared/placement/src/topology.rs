@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, NodeId};
 
 use crate::plan::PlacementError;
 
-/// The level at which the shards of a chunk are separated. Each storage class fixes it at `init`.
+/// The level at which the shards of a chunk are separated. Each pool has its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DomainLevel {
     /// Each shard is on another disk. Two can be on one node.
@@ -41,6 +42,34 @@ impl DomainLevel {
 impl fmt::Display for DomainLevel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
+    }
+}
+
+/// How the shards of a chunk are kept apart. No two are ever on one disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ShardSpread {
+    /// The level of the failure domains.
+    pub level: DomainLevel,
+    /// The most shards in one of them.
+    pub per_domain: usize,
+}
+
+impl From<DomainLevel> for ShardSpread {
+    fn from(level: DomainLevel) -> Self {
+        Self {
+            level,
+            per_domain: 1,
+        }
+    }
+}
+
+impl ShardSpread {
+    /// Checks that the disks which take data can hold rows of `slots` shards.
+    ///
+    /// # Errors
+    /// `TooFewDomains`, `TooFewDisks` and `Repeated`.
+    pub fn check(self, view: &[Candidate], slots: usize) -> Result<(), PlacementError> {
+        Topology::new(view, self, slots).map(drop)
     }
 }
 
@@ -82,15 +111,17 @@ pub(crate) struct Topology {
     members: Vec<Member>,
     places: BTreeMap<DiskId, Place>,
     domains: usize,
+    per_domain: usize,
 }
 
 impl Topology {
     /// Fails if the view is too small for rows of `slots` shards.
     pub(crate) fn new(
         view: &[Candidate],
-        level: DomainLevel,
+        spread: ShardSpread,
         slots: usize,
     ) -> Result<Self, PlacementError> {
+        let ShardSpread { level, per_domain } = spread;
         let domain = |candidate: &Candidate| match level {
             DomainLevel::Disk => Domain::Disk(candidate.disk),
             DomainLevel::Node => Domain::Node(candidate.node),
@@ -121,6 +152,7 @@ impl Topology {
             members,
             places,
             domains,
+            per_domain: per_domain.max(1),
         };
         topology.check_room(level, slots)?;
         Ok(topology)
@@ -128,7 +160,15 @@ impl Topology {
 
     fn check_room(&self, level: DomainLevel, need: usize) -> Result<(), PlacementError> {
         let weights = self.domain_weights();
-        let have = weights.iter().filter(|weight| **weight > 0).count();
+        let have = self.domain_slots().iter().sum();
+        if have < need && self.per_domain > 1 {
+            return Err(PlacementError::TooFewDisks {
+                level,
+                per_domain: self.per_domain,
+                need,
+                have,
+            });
+        }
         if have < need {
             let leaving = weights.len() - have;
             return Err(PlacementError::TooFewDomains {
@@ -162,6 +202,22 @@ impl Topology {
         self.members
             .get(place)
             .is_some_and(|member| member.weight > 0)
+    }
+
+    /// The most slots of a row in one domain.
+    pub(crate) fn per_domain(&self) -> usize {
+        self.per_domain + usize::from(self.per_domain > 1 && planted(Bug::TooManyShardsInDomain))
+    }
+
+    /// The slots of a row that each domain can hold.
+    pub(crate) fn domain_slots(&self) -> Vec<usize> {
+        let mut slots = vec![0; self.domains];
+        for member in self.members.iter().filter(|member| member.weight > 0) {
+            if let Some(held) = slots.get_mut(member.domain) {
+                *held = self.per_domain().min(*held + 1);
+            }
+        }
+        slots
     }
 
     /// The weight of each domain.

@@ -50,10 +50,19 @@ pub fn draw(
     coding: Coding,
     stamps: impl IntoIterator<Item = Incarnation>,
 ) -> Option<(Incarnation, Writable)> {
+    draw_by(table, stamps, |row| writable(row, up, coding))
+}
+
+/// As [`draw`], with another rule for what a row can promise.
+pub fn draw_by(
+    table: &PartitionTable,
+    stamps: impl IntoIterator<Item = Incarnation>,
+    judge: impl Fn(&PartitionRow) -> Writable,
+) -> Option<(Incarnation, Writable)> {
     let mut fallback = None;
     for stamp in stamps {
         let (_, row) = table.row_of(stamp);
-        match writable(row, up, coding) {
+        match judge(row) {
             Writable::FullyUp => return Some((stamp, Writable::FullyUp)),
             Writable::MeetsAckRule if fallback.is_none() => {
                 fallback = Some((stamp, Writable::MeetsAckRule));
@@ -68,11 +77,14 @@ pub fn draw(
 /// if no partition accepts a write. This looks at every row.
 #[must_use]
 pub fn draws_to_find_best(table: &PartitionTable, up: &BTreeSet<DiskId>, coding: Coding) -> u32 {
+    draws_by(table, |row| writable(row, up, coding))
+}
+
+/// As [`draws_to_find_best`], for [`draw_by`].
+pub fn draws_by(table: &PartitionTable, judge: impl Fn(&PartitionRow) -> Writable) -> u32 {
     /// The best partitions are all missed with a probability of e^-12.
     const HITS_EXPECTED: usize = 12;
-    let all: Vec<Writable> = (table.rows().iter())
-        .map(|row| writable(row, up, coding))
-        .collect();
+    let all: Vec<Writable> = table.rows().iter().map(judge).collect();
     let Some(best) = all.iter().max().filter(|best| **best != Writable::No) else {
         return 0;
     };
