@@ -63,6 +63,9 @@ pub struct ChunkRow {
     /// How many of the references are leases that count towards the quota.
     #[prost(uint64, tag = "12")]
     pub leases: u64,
+    /// The storage classes that use the chunk. Empty if its pool and coding tell them.
+    #[prost(string, repeated, tag = "13")]
+    pub classes: Vec<String>,
 }
 
 impl ChunkRow {

@@ -57,7 +57,7 @@ impl KeyKind for IncarnationKey {
 /// The live chunks of a partition that have the same protection, whichever disks fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TotalKey {
-    /// The partition table. There is only 0.
+    /// The pool of the partition.
     pub pool: u8,
     /// The partition.
     pub partition: u32,
@@ -131,9 +131,10 @@ impl ChunkTotal {
         let shards = chunk.missing.iter().map(|missing| missing.shard);
         let bits_of_shards = shards.filter_map(|shard| 1_u32.checked_shl(shard));
         let found = chunk.missing.iter().filter(|one| !one.found.is_empty());
+        let incarnation = Incarnation::from_bytes(&chunk.incarnation)?;
         let key = TotalKey {
-            pool: 0,
-            partition: Incarnation::from_bytes(&chunk.incarnation)?.partition(bits),
+            pool: incarnation.pool(),
+            partition: incarnation.partition_number(bits),
             data,
             parity,
             missing: bits_of_shards.fold(0, |all, bit| all | bit),

@@ -4,9 +4,10 @@ use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::planted::{Bug, planted};
 use cairn_wire::metadata::{
-    ChangeLogLimits, Disk, DiskRoom, Header, LeavingDisk, NodeMaintenance, RepairSettings,
-    StorageClass,
+    ChangeLogLimits, Disk, DiskRoom, Header, KindOfDisk, LeavingDisk, NodeMaintenance, Pool,
+    RepairSettings, StorageClass,
 };
+use cairn_wire::pools::{PoolCoding, PoolSet};
 
 use super::KeyKind;
 
@@ -85,6 +86,15 @@ pub struct ClusterRow {
     /// The nodes that an operator has announced to be away.
     #[prost(message, repeated, tag = "22")]
     pub maintenance: Vec<NodeMaintenance>,
+    /// The pools. Empty until a coding has changed, see [`PoolSet::new`].
+    #[prost(message, repeated, tag = "23")]
+    pub pools: Vec<Pool>,
+    /// The kinds of the disks, as far as they are known.
+    #[prost(message, repeated, tag = "24")]
+    pub kinds: Vec<KindOfDisk>,
+    /// How often a coding was set.
+    #[prost(uint64, tag = "25")]
+    pub coding_changes: u64,
 }
 
 /// The layout of rows that this build reads and writes.
@@ -117,6 +127,21 @@ impl ClusterRow {
     #[must_use]
     pub fn is_indexed(&self) -> bool {
         self.has_level(LEVEL_OF_GROWTH) && !self.is_indexing
+    }
+
+    /// The pools, once a coding has changed. Until then the rules from before there were pools hold.
+    #[must_use]
+    pub fn pool_set(&self) -> Option<PoolSet<'_>> {
+        (!self.pools.is_empty()).then(|| PoolSet::new(&self.classes, &self.pools))
+    }
+
+    /// The fewest shards with which such a chunk is acknowledged.
+    #[must_use]
+    pub fn least_shards(&self, stored: PoolCoding) -> usize {
+        let pools = self.pool_set();
+        pools.map_or(stored.coding.ack_shards(), |pools| {
+            pools.least_shards(stored)
+        })
     }
 
     /// Whether a disk belongs to the cluster.

@@ -87,7 +87,8 @@ pub fn index_keys(chunk: ChunkId, row: &ChunkRow) -> BTreeSet<MissingKey> {
 }
 
 impl MissingSlotKey {
-    /// The range of keys for one slot of a partition, of which there are `2^bits`.
+    /// The range of keys for one slot of a partition, of which there are `2^bits`. It has the keys of the
+    /// partitions with the same place in other pools too.
     #[must_use]
     pub fn of(partition: u32, bits: u32, shard: u8) -> (Bound<Vec<u8>>, Bound<Vec<u8>>) {
         let key = |place: u32| {
@@ -95,6 +96,7 @@ impl MissingSlotKey {
             key.extend_from_slice(&place.to_be_bytes());
             key
         };
+        let partition = cairn_model::incarnation::index_of(partition);
         let shift = 32 - bits.clamp(1, 32);
         let from = Bound::Included(key(partition << shift));
         let next = (partition + 1).checked_mul(1 << shift);

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::{KeyKind, last, read_u32};
 
-/// The number of a partition.
+/// The [number](cairn_model::incarnation::partition_number) of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PartitionKey(pub u32);
 

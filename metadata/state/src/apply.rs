@@ -39,6 +39,7 @@ mod adoptions;
 mod annotations;
 mod buckets;
 mod changes;
+mod chunk_classes;
 mod chunk_index;
 mod chunks;
 mod clock;
@@ -62,6 +63,7 @@ mod moves;
 mod nodes;
 mod objects;
 mod pins;
+mod pools;
 mod recodings;
 mod repairs;
 mod replication;
@@ -381,6 +383,11 @@ fn carry_out(
         Command::WeighDisks(command) => disk_states::weigh(txn, context, command),
         Command::MarkAbsent(command) => disk_states::mark_absent(txn, context, command),
         Command::PutRepairSettings(command) => disk_states::put_settings(txn, context, &command),
+        Command::SetCoding(command) => pools::set_coding(txn, context, &command),
+        Command::RecodeChunks(command) => recodings::recode_chunks(txn, context, &command),
+        Command::ClosePool(command) => pools::close(txn, context, command.pool),
+        Command::DropPool(command) => pools::remove(txn, context, command.pool),
+        Command::PutDiskKinds(command) => disk_states::put_kinds(txn, context, command),
         Command::AnnounceMaintenance(command) => disk_states::announce(txn, context, &command),
     }
 }

@@ -125,6 +125,7 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         Asked::GetMembers(_) => Kind::Members(cluster::members(&rows)?),
         // The service answers these, since they are not stored in rows.
         Asked::GetStatus(_) => return Err(QueryError::Malformed("status is no state")),
+        Asked::PlanCoding(_) => return Err(QueryError::Malformed("a plan is no state")),
         Asked::GetRepair(_) => return Err(QueryError::Malformed("a repair is no state")),
         Asked::GetBackup(_) => return Err(QueryError::Malformed("a backup is no state")),
         Asked::GetMasterKey(_) => return Err(QueryError::Malformed("the master key is no state")),

@@ -5,14 +5,16 @@
 
 use bytes::Bytes;
 use cairn_model::planted::{Bug, planted};
-use cairn_model::{ChunkId, Coding, DomainId, Incarnation, Sha256, limits};
+use cairn_model::{ChunkId, DomainId, Incarnation, Sha256, limits};
 use cairn_wire::metadata::{Claim, ExtentWrite, MarkSuspect, MissingShard, Refusal, Reply};
+use cairn_wire::pools::PoolCoding;
 
 use super::{
-    ApplyError, Context, Stop, Transaction, cluster, encryption_keys, leases, malformed, refuse,
-    repairs, sessions, shard_locations,
+    ApplyError, Context, Stop, Transaction, chunk_classes, encryption_keys, leases, malformed,
+    refuse, repairs, sessions, shard_locations,
 };
 use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
+use crate::keyspace::cluster::ClusterRow;
 use crate::keyspace::condemned::CondemnedKey;
 use crate::keyspace::partition::PartitionKey;
 
@@ -49,7 +51,9 @@ pub(super) fn register(
         encrypted,
         ..fresh(extent, missing)
     };
-    let row = match txn.get(&key)? {
+    let stored = txn.get(&key)?;
+    let shared = chunk_classes::of_upload(context.cluster()?, stored.as_ref(), written);
+    let mut row = match stored {
         None => fresh,
         Some(old) if old.incarnation == extent.incarnation => match old.state() {
             ChunkState::Live => ChunkRow {
@@ -63,13 +67,8 @@ pub(super) fn register(
         Some(old) if old.length != extent.chunk_length => {
             return malformed("the chunk has another length");
         }
-        Some(old) if fit(txn, context, &old, written.parity())? => {
-            condemn(
-                txn,
-                id,
-                &extent.incarnation,
-                shard_locations::elsewhere(&fresh.missing),
-            )?;
+        Some(old) if shared.prefers_stored && fit(txn, context, &old)? => {
+            condemn_row(txn, id, &fresh)?;
             extent.incarnation = old.incarnation.clone();
             extent.coding = old.coding;
             ChunkRow {
@@ -83,12 +82,7 @@ pub(super) fn register(
         }
         Some(old) => {
             if old.state() == ChunkState::Live {
-                condemn(
-                    txn,
-                    id,
-                    &old.incarnation,
-                    shard_locations::elsewhere(&old.missing),
-                )?;
+                condemn_row(txn, id, &old)?;
             }
             ChunkRow {
                 refs: old.refs + 1,
@@ -98,6 +92,7 @@ pub(super) fn register(
             }
         }
     };
+    shared.note(context.cluster()?, &mut row);
     repairs::store(txn, id, Some(&row))
 }
 
@@ -116,6 +111,7 @@ pub(super) fn fresh(extent: &ExtentWrite, missing: Vec<MissingShard>) -> ChunkRo
         suspicions: 0,
         encrypted: false,
         leases: 0,
+        classes: Vec::new(),
     }
 }
 
@@ -142,10 +138,18 @@ fn refer(
     sessions::require(context)?;
     let id = chunk_id(domain, &extent.sha256)?;
     let absent = || Stop::Refused(Refusal::NoSuchChunk, id.sha256.to_string());
-    let row = txn.get(&ChunkKey(id))?.ok_or_else(absent)?;
+    let mut row = txn.get(&ChunkKey(id))?.ok_or_else(absent)?;
     let taken = match need {
         Need::Live => row.state() == ChunkState::Live,
-        Need::Fit | Need::FitForSite => fit(txn, context, &row, class_parity(context)?)?,
+        Need::Fit | Need::FitForSite => {
+            let cluster = context.cluster()?;
+            let shared = chunk_classes::of_upload(cluster, Some(&row), standard(cluster)?);
+            shared.note(cluster, &mut row);
+            // A chunk that was just sent is taken even if the coding has changed since. It is recoded with the others.
+            let was_sent = row.leases > 0 || need == Need::FitForSite;
+            let is_excused = was_sent && chunk_classes::is_given_up(cluster, &row);
+            (shared.prefers_stored || is_excused) && fit(txn, context, &row)?
+        }
     };
     // A client that names an encrypted chunk by its hash did not upload it.
     if !taken || row.encrypted && need != Need::FitForSite {
@@ -172,15 +176,10 @@ fn refer(
     repairs::store(txn, id, Some(&row))
 }
 
-/// The number of parity shards of the storage class.
-fn class_parity(context: &Context) -> Result<usize, Stop> {
-    let class = context.cluster()?.classes.first();
-    let coding = class.and_then(cluster::coding_of);
-    coding
-        .map(Coding::parity)
-        .ok_or(Stop::Halt(ApplyError::Inconsistent(
-            "the storage class has no coding",
-        )))
+/// The pool and coding of the class `STANDARD`.
+fn standard(cluster: &ClusterRow) -> Result<PoolCoding, ApplyError> {
+    chunk_classes::coding_of(cluster, "")
+        .ok_or(ApplyError::Inconsistent("the storage class has no coding"))
 }
 
 /// Checks what an uploaded extent says of itself. Returns its coding and its missing shards.
@@ -188,7 +187,7 @@ pub(super) fn verify(
     txn: &Transaction<'_>,
     context: &Context,
     extent: &ExtentWrite,
-) -> Result<(Coding, Vec<MissingShard>), Stop> {
+) -> Result<(PoolCoding, Vec<MissingShard>), Stop> {
     let session = sessions::require(context)?;
     let cluster = context.cluster()?;
     let Some(stamp) = Incarnation::from_bytes(&extent.incarnation) else {
@@ -206,13 +205,16 @@ pub(super) fn verify(
     if u64::from(extent.chunk_length) > limits::CHUNK_LEN_MAX || extent.table_digest.len() != 16 {
         return malformed("chunk length or table digest");
     }
-    let number = stamp.partition(cluster.partition_bits);
-    match txn.get(&PartitionKey(number))? {
+    let number = stamp.partition_number(cluster.partition_bits);
+    let pool = stamp.pool();
+    let stored = PoolCoding { pool, coding };
+    let is_closed = (cluster.pools.iter()).any(|known| known.id() == pool && known.is_closed);
+    match txn.get(&PartitionKey(number))?.filter(|_| !is_closed) {
         Some(row) => Ok((
-            coding,
-            shard_locations::missing_shards(context, &row, extent, coding)?,
+            stored,
+            shard_locations::missing_shards(context, &row, extent, stored)?,
         )),
-        // Without a partition table no upload can have placed its shards.
+        // The gateway has placed the shards by a table that is given up.
         None => refuse(Refusal::RetryUpload),
     }
 }
@@ -225,16 +227,11 @@ fn is_written_by(incarnation: Incarnation, session: u64) -> bool {
 
 /// Whether the stored incarnation of a chunk is good enough for another reference.
 ///
-/// It must be Live and not suspect, have at least `parity` parity shards, and have as many shards
+/// It must be Live and not suspect, and have as many shards
 /// as an upload needs to be acknowledged. While deletion is frozen after a restore, it must also be
 /// of the new generation: before that the cluster may have deleted shards that the backup still
 /// names.
-fn fit(
-    txn: &Transaction<'_>,
-    context: &Context,
-    old: &ChunkRow,
-    parity: usize,
-) -> Result<bool, Stop> {
+fn fit(txn: &Transaction<'_>, context: &Context, old: &ChunkRow) -> Result<bool, Stop> {
     let cluster = context.cluster()?;
     let coding = old.coding.and_then(|coding| coding.read());
     let stamp = Incarnation::from_bytes(&old.incarnation);
@@ -249,8 +246,11 @@ fn fit(
     Ok(u32::from(stamp.generation) >= cluster.frozen_since
         && is_kept(old)
         && is_trusted(old)
-        && coding.parity() >= parity
-        && coding.shards().saturating_sub(missing) >= coding.ack_shards())
+        && coding.shards().saturating_sub(missing)
+            >= cluster.least_shards(PoolCoding {
+                pool: stamp.pool(),
+                coding,
+            }))
 }
 
 /// Whether garbage collection leaves a chunk's shards alone.
@@ -268,7 +268,7 @@ fn is_trusted(row: &ChunkRow) -> bool {
 /// A correct gateway never commits such an incarnation again. If it became current, the chunk would
 /// be referenced and condemned at once, which stops every voter. The incarnation was condemned
 /// after its session began, and the row that says so stays while the session is open.
-fn is_condemned(
+pub(super) fn is_condemned(
     txn: &Transaction<'_>,
     context: &Context,
     chunk: ChunkId,
@@ -309,15 +309,24 @@ pub(super) fn release(txn: &mut Transaction<'_>, domain: u64, sha256: &[u8]) -> 
             "a referenced chunk has no references",
         )))?;
     if row.refs == 0 {
-        condemn(
-            txn,
-            id,
-            &row.incarnation,
-            shard_locations::elsewhere(&row.missing),
-        )?;
+        condemn_row(txn, id, &row)?;
         row.set_state(ChunkState::Condemned);
     }
     repairs::store(txn, id, Some(&row))
+}
+
+/// Condemns the incarnation that a row names.
+pub(super) fn condemn_row(
+    txn: &mut Transaction<'_>,
+    chunk: ChunkId,
+    row: &ChunkRow,
+) -> Result<(), Stop> {
+    condemn(
+        txn,
+        chunk,
+        &row.incarnation,
+        shard_locations::elsewhere(&row.missing),
+    )
 }
 
 /// Condemns an incarnation: its shards are deleted once every session that is open now has ended.

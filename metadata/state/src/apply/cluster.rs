@@ -61,18 +61,7 @@ pub(super) fn init(
         layout: LAYOUT,
         // Another build that applies this entry must write the same row, whatever level it knows.
         level: 0,
-        left_disks: Vec::new(),
-        site: 0,
-        is_site: false,
-        awaits_sites: false,
-        is_summing: false,
-        sealed_site_key: Default::default(),
-        sum_key: Default::default(),
-        is_indexing: false,
-        rooms: Vec::new(),
-        absent: Vec::new(),
-        repair: None,
-        maintenance: Vec::new(),
+        ..ClusterRow::default()
     };
     txn.put(&ClusterKey, &row);
     Ok(Reply::default())

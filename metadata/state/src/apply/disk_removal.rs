@@ -76,8 +76,7 @@ pub(super) fn remove_disk(
     let mut cluster = context.cluster()?.clone();
     require_member(&cluster, &command.disk)?;
     let marked = (cluster.leaving.iter()).any(|known| known.disk == command.disk);
-    let rows =
-        txn.scan::<PartitionKey>(&[PartitionKey::PREFIX], 1 << limits::PARTITION_BITS_MAX)?;
+    let rows = txn.scan::<PartitionKey>(&[PartitionKey::PREFIX], limits::POOL_SLOTS_MAX)?;
     let named = (rows.iter()).any(|(_, row)| row.disks().any(|disk| *disk == command.disk));
     let keys = MissingDiskKey::of(&command.disk);
     let missing = txn.scan::<MissingDiskKey>(&keys, repairs::LOOKED_AT)?;
@@ -105,6 +104,7 @@ pub(super) fn remove_disk(
         }
     }
     disk_states::forget(&mut cluster, &command.disk);
+    cluster.kinds.retain(|disk| disk.disk != command.disk);
     cluster.disks.retain(|disk| disk.disk != command.disk);
     cluster.leaving.retain(|disk| disk.disk != command.disk);
     txn.put(&ClusterKey, &cluster);

@@ -1,11 +1,11 @@
-//! What the planner needs to know besides the members: the sizes of the disks, which of them are absent, and what an
+//! What the planner needs to know besides the members: the sizes and kinds of the disks, which of them are absent, and what an
 //! operator has said about repair.
 
 use bytes::Bytes;
 use cairn_model::limits;
 use cairn_wire::metadata::{
-    AnnounceMaintenance, ChangeEvent, ChangeRecord, MarkAbsent, NodeMaintenance, Origin,
-    PutRepairSettings, Refusal, Reply, WeighDisks,
+    AnnounceMaintenance, ChangeEvent, ChangeRecord, DiskKind, MarkAbsent, NodeMaintenance, Origin,
+    PutDiskKinds, PutRepairSettings, Refusal, Reply, WeighDisks,
 };
 
 use super::{Context, Stop, Transaction, changes, malformed, refuse};
@@ -29,6 +29,40 @@ pub(super) fn weigh(
     }
     txn.put(&ClusterKey, &cluster);
     Ok(Reply::default())
+}
+
+/// Sets the kinds of disks. A detected kind replaces none, because a change moves data.
+pub(super) fn put_kinds(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: PutDiskKinds,
+) -> Result<Reply, Stop> {
+    let mut cluster = context.cluster()?.clone();
+    if command.kinds.len() > limits::DISKS_MAX {
+        return malformed("more disks than there can be");
+    }
+    for one in command.kinds {
+        if !matches!(one.kind(), DiskKind::Ssd | DiskKind::Hdd) {
+            return malformed("the kind of a disk");
+        }
+        if !cluster.has_disk(&one.disk) {
+            return refuse(Refusal::NoSuchDisk);
+        }
+        match cluster
+            .kinds
+            .iter_mut()
+            .find(|known| known.disk == one.disk)
+        {
+            Some(_) if command.is_detected => {}
+            Some(known) => *known = one,
+            None => cluster.kinds.push(one),
+        }
+    }
+    txn.put(&ClusterKey, &cluster);
+    if command.is_detected {
+        return Ok(Reply::default());
+    }
+    log(txn, context, command.origin.as_ref())
 }
 
 /// Marks a disk as absent, so that its slots move away, or takes the mark back.

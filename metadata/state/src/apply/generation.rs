@@ -110,7 +110,7 @@ pub(super) fn is_session_of(generation: u32, session: u64) -> bool {
 fn raise_epochs(txn: &mut Transaction<'_>, generation: u16) -> Result<(), Stop> {
     let first = u64::from(generation) << limits::GENERATION_EPOCH_BITS;
     let epoch = first.max(txn.counters().table_epoch + 1);
-    let most = 1 << limits::PARTITION_BITS_MAX;
+    let most = limits::POOL_SLOTS_MAX;
     for (key, mut row) in txn.scan::<PartitionKey>(&[PartitionKey::PREFIX], most)? {
         row.epoch = epoch;
         row.told_from = epoch;

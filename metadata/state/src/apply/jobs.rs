@@ -55,6 +55,22 @@ pub(super) fn submit(
     Ok(Reply::default())
 }
 
+/// Ends the rest of a permanent job, or creates the job.
+pub(super) fn wake(txn: &mut Transaction<'_>, context: &Context, name: &str) -> Result<(), Stop> {
+    let key = JobKey(name.to_owned());
+    if let Some(mut job) = txn.get(&key)? {
+        job.rests_until_ms = 0;
+        txn.put(&key, &job);
+        return Ok(());
+    }
+    let command = SubmitJob {
+        name: name.to_owned(),
+        kind: name.to_owned(),
+        ..SubmitJob::default()
+    };
+    submit(txn, context, command).map(drop)
+}
+
 fn check_document(document: &Bytes) -> Result<(), Stop> {
     if document.len() > limits::JOB_DOCUMENT_LEN_MAX {
         refuse(Refusal::TooLarge)

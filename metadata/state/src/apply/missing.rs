@@ -19,6 +19,7 @@ use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::{Incarnation, limits};
 use cairn_wire::metadata::{MissingShard, MissingShards, RecordMissing, Refusal, Reply};
+use cairn_wire::pools::PoolCoding;
 
 use super::chunks::chunk_id;
 use super::{Context, Stop, Transaction, malformed, refuse, repairs, shard_locations};
@@ -65,7 +66,9 @@ fn record_one(
     let row = txn
         .get(&ChunkKey(chunk))?
         .filter(|row| row.incarnation == missing.incarnation && row.state() == ChunkState::Live);
-    let partition = txn.get(&PartitionKey(stamp.partition(cluster.partition_bits)))?;
+    let partition = txn.get(&PartitionKey(
+        stamp.partition_number(cluster.partition_bits),
+    ))?;
     let partition = partition.filter(|partition| partition.epoch == missing.epoch);
     let (Some(mut row), Some(partition)) = (row, partition) else {
         return Ok(false);
@@ -81,9 +84,10 @@ fn add_missing(
     partition: &PartitionRow,
     missing: &[MissingShard],
 ) -> Result<(), Stop> {
-    let Some(coding) = row.coding.and_then(|coding| coding.read()) else {
+    let Some(stored) = PoolCoding::of(&row.incarnation, row.coding) else {
         return malformed("a row whose coding cannot be read");
     };
+    let coding = stored.coding;
     let named: BTreeSet<u32> = missing.iter().map(|one| one.shard).collect();
     if named.len() != missing.len() {
         return malformed("a shard is named twice");
@@ -116,7 +120,7 @@ fn add_missing(
         });
     }
     row.missing.sort_by_key(|one| one.shard);
-    if coding.shards().saturating_sub(row.missing.len()) < coding.ack_shards() {
+    if coding.shards().saturating_sub(row.missing.len()) < cluster.least_shards(stored) {
         row.suspect = true;
         row.suspicions = row.suspicions.wrapping_add(1);
     }

@@ -5,24 +5,25 @@
 //! ```
 //!
 //! The chunk row is the authority on the coding, so no object changes. Several objects can share a chunk.
-//! It then keeps the number of parity shards that the most careful of them needs.
+//! It then [follows the strongest](super::chunk_classes) of their classes.
 
-use cairn_model::{Coding, RowVersion, limits};
+use cairn_model::{ChunkId, Coding, RowVersion, limits};
 use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::{
     Attributes, ChangeEvent, ChangeRecord, Content, ExtentWrite, PutStorageClass, RecodeChunk,
-    Refusal, Reply, StorageClass,
+    RecodeChunks, Refusal, Reply, StorageClass,
 };
+use cairn_wire::pools::PoolCoding;
 
+use super::chunk_classes::{self, SharedChunk, coding_of};
 use super::chunks::{self, chunk_id};
 use super::{
-    Context, Stop, Transaction, changes, cluster, malformed, manifests, refuse, repairs,
-    shard_locations, versions,
+    Context, Stop, Transaction, changes, cluster, malformed, manifests, refuse, repairs, versions,
 };
 use crate::keyspace::Present;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
-use crate::keyspace::cluster::{ClusterKey, ClusterRow};
+use crate::keyspace::cluster::ClusterKey;
 use crate::keyspace::recoding::RecodingKey;
 
 /// Gives a storage class a coding, or takes it away.
@@ -32,6 +33,9 @@ pub(super) fn put_class(
     command: PutStorageClass,
 ) -> Result<Reply, Stop> {
     let mut row = context.cluster()?.clone();
+    if !row.pools.is_empty() {
+        return refuse(Refusal::RowChanged);
+    }
     let (Some(class), Some(standard)) = (command.storage_class, row.classes.first().cloned())
     else {
         return malformed("no storage class");
@@ -72,12 +76,6 @@ pub(super) fn put_class(
     Ok(Reply::default())
 }
 
-/// The coding of the chunks of a class.
-fn coding_of(cluster: &ClusterRow, class: &str) -> Option<Coding> {
-    let own = cluster.classes.iter().find(|known| known.name == class);
-    own.or(cluster.classes.first()).and_then(cluster::coding_of)
-}
-
 fn class_of(attributes: Option<&Attributes>) -> &str {
     attributes.map_or("", |attributes| &attributes.storage_class)
 }
@@ -106,7 +104,9 @@ pub(super) fn differ_in_parts<'a>(
     let cluster = context.cluster()?;
     let wanted = coding_of(cluster, class);
     let differs = |extent: &ExtentWrite| {
-        let coding = extent.coding.and_then(|coding| coding.read());
+        let named = extent.coding.and_then(|coding| coding.read());
+        let coding = PoolCoding::of(&extent.incarnation, extent.coding);
+        let coding = coding.or(named.map(|coding| PoolCoding { pool: 0, coding }));
         coding.is_some_and(|coding| !has_coding(coding, wanted))
     };
     let may_differ = |content: &Content| match &content.place {
@@ -118,8 +118,8 @@ pub(super) fn differ_in_parts<'a>(
 }
 
 /// Whether a chunk has the coding of a class. A small chunk consists of copies.
-fn has_coding(coding: Coding, wanted: Option<Coding>) -> bool {
-    wanted.is_none_or(|wanted| coding == wanted || coding == wanted.copies())
+fn has_coding(coding: PoolCoding, wanted: Option<PoolCoding>) -> bool {
+    wanted.is_none_or(|wanted| coding.satisfies(wanted))
 }
 
 /// Notes that the chunks of a version have to be looked at, and perhaps written again.
@@ -160,49 +160,104 @@ pub(super) fn recode(
     let Some(object) = found.map(|found| found.row) else {
         return refuse(Refusal::NoSuchKey);
     };
+    let cluster = context.cluster()?;
     let (coding, missing) = chunks::verify(txn, context, written)?;
     if !has_coding(
         coding,
-        coding_of(context.cluster()?, class_of(object.attributes.as_ref())),
+        coding_of(cluster, class_of(object.attributes.as_ref())),
     ) {
         return refuse(Refusal::RowChanged);
     }
     let id = chunk_id(bucket.domain, &written.sha256)?;
-    let old = txn.get(&ChunkKey(id))?;
-    let is_read = |old: &ChunkRow| {
-        old.incarnation == command.from
-            && old.state() == ChunkState::Live
-            && old.length == written.chunk_length
-    };
-    let Some(old) = old.filter(is_read) else {
+    let Some(mut old) = row_as_read(txn, id, &command.from, written)? else {
         return refuse(Refusal::SourceChanged);
     };
-    let before = old.coding.and_then(|coding| coding.read());
-    let is_weaker = before.is_none_or(|before| coding.parity() < before.parity());
-    if is_weaker && (old.refs > 1 || manifests::is_shared(txn, object.content.as_ref())?) {
-        chunks::condemn(
-            txn,
-            id,
-            &written.incarnation,
-            shard_locations::elsewhere(&missing),
-        )?;
-        return Ok(Reply::default());
+    let mut new = chunks::fresh(written, missing);
+    if old.refs > 1 || manifests::is_shared(txn, object.content.as_ref())? {
+        let shared = chunk_classes::of_upload(cluster, Some(&old), coding);
+        // Before there were pools, a coding with as much parity replaced the stored one.
+        let parity_of = |row: &ChunkRow| row.coding.map(|coding| coding.parity);
+        let is_equal = cluster.pools.is_empty() && parity_of(&old) == parity_of(&new);
+        if shared.prefers_stored && !is_equal {
+            shared.note(cluster, &mut old);
+            repairs::store(txn, id, Some(&old))?;
+            chunks::condemn_row(txn, id, &new)?;
+            return Ok(Reply::default());
+        }
+        shared.note(cluster, &mut new);
     }
-    chunks::condemn(
-        txn,
-        id,
-        &old.incarnation,
-        shard_locations::elsewhere(&old.missing),
-    )?;
-    let row = ChunkRow {
-        refs: old.refs,
-        leases: old.leases,
-        encrypted: old.encrypted,
-        ..chunks::fresh(written, missing)
-    };
-    repairs::store(txn, id, Some(&row))?;
+    replace(txn, id, &old, new)?;
     Ok(Reply {
         number: 1,
         ..Reply::default()
     })
+}
+
+/// Gives chunks the incarnations that a gateway has written because their coding is given up.
+pub(super) fn recode_chunks(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: &RecodeChunks,
+) -> Result<Reply, Stop> {
+    let cluster = context.cluster()?;
+    let is_short = command.chunks.len() <= limits::RECODED_CHUNKS_PER_ENTRY;
+    let Some(pools) = cluster.pool_set().filter(|_| is_short) else {
+        return malformed("too many chunks for one entry, or no coding has changed");
+    };
+    let mut reply = Reply::default();
+    for item in &command.chunks {
+        let Some(written) = &item.chunk else {
+            return malformed("no chunk");
+        };
+        let (coding, missing) = chunks::verify(txn, context, written)?;
+        let id = chunk_id(item.domain, &written.sha256)?;
+        let is_current = |row: ChunkRow| row.incarnation == written.incarnation;
+        if txn.get(&ChunkKey(id))?.is_some_and(is_current)
+            || chunks::is_condemned(txn, context, id, &written.incarnation)?
+        {
+            continue;
+        }
+        let mut new = chunks::fresh(written, missing);
+        let old = row_as_read(txn, id, &item.from, written)?;
+        let is_wanted = |old: &ChunkRow| pools.suits(coding, &chunk_classes::users(&pools, old));
+        let Some(old) = old.filter(is_wanted) else {
+            chunks::condemn_row(txn, id, &new)?;
+            continue;
+        };
+        SharedChunk::of(&chunk_classes::users(&pools, &old)).note(cluster, &mut new);
+        replace(txn, id, &old, new)?;
+        reply.number += 1;
+    }
+    Ok(reply)
+}
+
+/// The row of a chunk, if it is alive and still has the incarnation that a gateway has read.
+fn row_as_read(
+    txn: &Transaction<'_>,
+    id: ChunkId,
+    from: &[u8],
+    written: &ExtentWrite,
+) -> Result<Option<ChunkRow>, Stop> {
+    Ok(txn.get(&ChunkKey(id))?.filter(|old| {
+        old.incarnation == from
+            && old.state() == ChunkState::Live
+            && old.length == written.chunk_length
+    }))
+}
+
+/// Makes the incarnation of `new` the current one. The references stay.
+fn replace(
+    txn: &mut Transaction<'_>,
+    id: ChunkId,
+    old: &ChunkRow,
+    new: ChunkRow,
+) -> Result<(), Stop> {
+    chunks::condemn_row(txn, id, old)?;
+    let row = ChunkRow {
+        refs: old.refs,
+        leases: old.leases,
+        encrypted: old.encrypted,
+        ..new
+    };
+    repairs::store(txn, id, Some(&row))
 }

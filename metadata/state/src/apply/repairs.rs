@@ -179,7 +179,7 @@ fn unchanged_row(
     let Some(row) = row else {
         return refuse(Refusal::RowChanged);
     };
-    let number = stamp.partition(context.cluster()?.partition_bits);
+    let number = stamp.partition_number(context.cluster()?.partition_bits);
     let partition = txn.get(&PartitionKey(number))?;
     if partition.is_none_or(|partition| partition.epoch != epoch) {
         return refuse(Refusal::StaleEpoch);

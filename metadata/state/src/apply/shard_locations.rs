@@ -24,6 +24,7 @@ use bytes::Bytes;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{Coding, Incarnation};
 use cairn_wire::metadata::{ExtentWrite, MissingShard, Refusal};
+use cairn_wire::pools::PoolCoding;
 
 use super::{Context, Stop, Transaction, malformed, refuse};
 use crate::keyspace::chunk::ChunkRow;
@@ -35,9 +36,11 @@ pub(super) fn missing_shards(
     context: &Context,
     row: &PartitionRow,
     extent: &ExtentWrite,
-    coding: Coding,
+    stored: PoolCoding,
 ) -> Result<Vec<MissingShard>, Stop> {
     let cluster = context.cluster()?;
+    let coding = stored.coding;
+    let least = cluster.least_shards(stored);
     let unwritten: BTreeSet<usize> = (extent.missing.iter())
         .filter_map(|missing| usize::try_from(missing.shard).ok())
         .collect();
@@ -70,10 +73,10 @@ pub(super) fn missing_shards(
             },
         });
     }
-    if readable >= coding.ack_shards() {
+    if readable >= least {
         return Ok(missing);
     }
-    if coding.shards() - unwritten.len() < coding.ack_shards() {
+    if coding.shards() - unwritten.len() < least {
         return malformed("the debt breaks the ack rule");
     }
     refuse(Refusal::RetryUpload)
@@ -101,7 +104,9 @@ pub(super) fn count_missing(
     stamp: Incarnation,
     coding: Coding,
 ) -> Result<usize, Stop> {
-    let row = txn.get(&PartitionKey(stamp.partition(cluster.partition_bits)))?;
+    let row = txn.get(&PartitionKey(
+        stamp.partition_number(cluster.partition_bits),
+    ))?;
     let row = row.unwrap_or_default();
     let is_missing = |shard: &usize| {
         let is_it = |missing: &MissingShard| usize::try_from(missing.shard) == Ok(*shard);

@@ -11,6 +11,7 @@
 
 use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_GROWTH;
+use cairn_model::incarnation::pool_of;
 use cairn_model::limits;
 use cairn_wire::metadata::{BeginReleases, EndReleases, Reply, SlotRelease};
 
@@ -81,7 +82,10 @@ fn check(releases: &[SlotRelease]) -> Result<(), Stop> {
     if releases.len() > limits::SLOTS_PER_ENTRY {
         return malformed("too many slots for one entry");
     }
-    if releases.iter().any(|release| release.pool != 0) {
+    if releases
+        .iter()
+        .any(|release| release.pool != u32::from(pool_of(release.partition)))
+    {
         return malformed("no such pool");
     }
     Ok(())

@@ -46,7 +46,8 @@ pub(super) fn all(rows: &Rows<'_>, query: &GetChunkRows) -> Result<ChunkPage, Qu
     let cluster = rows.get(&ClusterKey)?;
     let bits = cluster.as_ref().map_or(1, |row| row.partition_bits);
     let asked: BTreeSet<u32> = query.partitions.iter().copied().collect();
-    let is_asked = |stamp: Incarnation| asked.is_empty() || asked.contains(&stamp.partition(bits));
+    let is_asked =
+        |stamp: Incarnation| asked.is_empty() || asked.contains(&stamp.partition_number(bits));
     if query.from_incarnation.is_empty() {
         by_name(rows, query, is_asked)
     } else if cluster.is_some_and(|cluster| cluster.is_indexed()) {

@@ -1,5 +1,6 @@
 //! Answers with the cluster's members, storage classes and partition table.
 
+use cairn_model::incarnation::pool_of;
 use cairn_wire::jobs::DATA_MOVEMENT;
 use cairn_wire::metadata::{
     ClusterAnswer, MembersAnswer, MoveUnderWay, Node, PartitionRow, SlotRelease,
@@ -24,9 +25,10 @@ pub(super) fn get(rows: &Rows<'_>) -> Result<ClusterAnswer, ApplyError> {
     let mut partitions = Vec::new();
     for row in rows.scan::<PartitionKey>(&[PartitionKey::PREFIX]) {
         let (key, row) = row?;
+        let pool = pool_of(key.0).into();
         moves.extend(moves_of(key, &row));
         releases.extend(row.releases.into_iter().map(|release| SlotRelease {
-            pool: 0,
+            pool,
             partition: key.0,
             slot: release.slot,
             disk: release.disk,
@@ -36,6 +38,7 @@ pub(super) fn get(rows: &Rows<'_>) -> Result<ClusterAnswer, ApplyError> {
             epoch: row.epoch,
             current: row.current,
             next: row.next,
+            pool,
         });
     }
     let nodes = nodes(rows)?;
@@ -64,6 +67,9 @@ pub(super) fn get(rows: &Rows<'_>) -> Result<ClusterAnswer, ApplyError> {
         absent: cluster.absent,
         repair: cluster.repair,
         maintenance: cluster.maintenance,
+        pools: cluster.pools,
+        kinds: cluster.kinds,
+        coding_changes: cluster.coding_changes,
     })
 }
 

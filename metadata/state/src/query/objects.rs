@@ -238,5 +238,7 @@ pub(super) fn chunk(id: ChunkId, row: ChunkRow) -> Chunk {
         domain: id.domain.0,
         suspicions: row.suspicions,
         encrypted: row.encrypted,
+        classes: row.classes,
+        is_leased: row.leases > 0,
     }
 }
