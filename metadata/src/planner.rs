@@ -12,6 +12,7 @@
 //! | [`release_slots`] | deletes the shards of moved slots from their old disks |
 //! | [`index_chunks`] | adds the chunks of an older store to the index by incarnation |
 //! | [`weigh_disks`] | stores the usable room of the disks |
+//! | [`pool_upkeep`] | stores the kinds of disks, and drops the tables of old codings |
 //! | [`find_orphans`] | finds shards on disks that no chunk row names |
 //! | [`recheck_disks`] | finds shards that a disk lost in a crash |
 //! | [`secret_keys`] | introduces the master key, encrypts secret keys that are in clear text |
@@ -39,6 +40,7 @@ use leader_task::{LeaderTask, Runner};
 use maintenance::Maintenance;
 use metadata_audit::MetadataAudit;
 use pace::AvoidedDisks;
+use pool_upkeep::PoolUpkeep;
 use recheck_disks::RecheckDisks;
 use release_slots::ReleaseSlots;
 use repair::{Repair, RepairReplica};
@@ -51,6 +53,7 @@ use weigh_disks::WeighDisks;
 mod absence;
 mod batches;
 mod clear_text;
+pub(crate) mod coding_plan;
 mod count_objects;
 mod delete_keys;
 mod disk_inventory;
@@ -70,9 +73,11 @@ pub mod orphans;
 mod pace;
 pub(crate) mod passes;
 pub mod placement;
+mod pool_upkeep;
 mod protection;
 mod rebuilder;
 mod recheck_disks;
+mod recoding_state;
 mod release_slots;
 pub(crate) mod repair;
 mod repair_rate;
@@ -153,6 +158,7 @@ impl Planner {
                 run(&metadata, &stop, count),
                 run(&metadata, &stop, trim),
                 run(&metadata, &stop, WeighDisks::new(Arc::clone(&metadata))),
+                run(&metadata, &stop, PoolUpkeep::new(Arc::clone(&metadata))),
                 run(&metadata, &stop, keys),
                 run(&metadata, &stop, SiteUpkeep(Arc::clone(&metadata))),
                 clear_text::run(&metadata, stop.clone()),

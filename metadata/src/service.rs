@@ -505,6 +505,12 @@ impl MetadataService for Metadata {
             let answer = Some(Kind::Repair(self.repair_state(view).await?));
             return Ok(Answer { answer });
         }
+        if let Some(Asked::PlanCoding(asked)) = query.query {
+            let answer = Some(Kind::CodingPlan(
+                Box::pin(self.plan_coding(view, asked)).await?,
+            ));
+            return Ok(Answer { answer });
+        }
         let answer = query::answer(view.as_ref(), query);
         drop(view);
         if let Err(QueryError::Store(error)) = &answer

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_model::{DiskId, limits};
-use cairn_wire::metadata::{Disk, DiskStatus, NodeStatus, StatusAnswer};
+use cairn_wire::metadata::{Disk, DiskKind, DiskStatus, NodeStatus, StatusAnswer};
 use cairn_world::lock;
 
 use crate::disk_health::{HealthMap, HeardDisks};
@@ -99,6 +99,11 @@ impl Reports {
     /// The fence of each disk, as last reported.
     pub(crate) fn fences(&self) -> BTreeMap<DiskId, u32> {
         self.by_disk(|status| Some(status.fenced))
+    }
+
+    /// The kinds that the nodes have detected for their open disks.
+    pub(crate) fn kinds(&self) -> BTreeMap<DiskId, DiskKind> {
+        self.by_disk(|status| status.ready.then(|| status.kind()))
     }
 
     /// The room of the disks that are ready and have reported lately. Release 0.1.0 reports none.

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::{DiskId, limits};
 use cairn_placement::DomainLevel;
-use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Disk, Remedy};
+use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Disk, Pool, Remedy};
 
 use super::moves::{self, StoreFill};
 use super::orders::Seats;
@@ -44,8 +44,7 @@ pub(crate) struct AbsenceFacts<'a> {
 impl<'a> AbsenceFacts<'a> {
     /// The disks that are lost, absent or away, each with what happens to its data.
     pub(crate) fn away_disks(&self) -> Vec<AwayDisk> {
-        let rows = self.seats.table.rows().iter();
-        let in_table: BTreeSet<DiskId> = rows.flat_map(|row| row.disks()).collect();
+        let in_table = self.seats.named_disks();
         let mut all = Vec::new();
         for member in &self.cluster.disks {
             let Some(disk) = disk_id(&member.disk) else {
@@ -60,7 +59,7 @@ impl<'a> AbsenceFacts<'a> {
                 ..AwayDisk::default()
             };
             if self.seats.is_gone(disk) {
-                away.set_remedy(self.remedy_of_gone(has_slots));
+                away.set_remedy(self.remedy_of_gone(disk, has_slots));
             } else if away_ms.is_some_and(|time| has_slots || time >= limits::NODE_SILENT_MS) {
                 self.decide(member, disk, &in_table, &mut away);
             } else {
@@ -75,10 +74,10 @@ impl<'a> AbsenceFacts<'a> {
         self.health.get(&disk)?.away_for()
     }
 
-    fn remedy_of_gone(&self, has_slots: bool) -> Remedy {
+    fn remedy_of_gone(&self, disk: DiskId, has_slots: bool) -> Remedy {
         if !has_slots {
             Remedy::Emptied
-        } else if self.has_enough_domains(|_| true) {
+        } else if self.has_enough_domains(disk, |_| true) {
             Remedy::Emptying
         } else {
             Remedy::TooFewDomains
@@ -114,7 +113,7 @@ impl<'a> AbsenceFacts<'a> {
             Remedy::Restore
         } else if self.domains(is_missed) > 1 {
             Remedy::SeveralDomains
-        } else if !self.has_enough_domains(|other| self.away_for(other).is_none()) {
+        } else if !self.has_enough_domains(disk, |other| self.away_for(other).is_none()) {
             Remedy::TooFewDomains
         } else if self.lacking > 0 {
             away.lacking = self.lacking;
@@ -128,12 +127,21 @@ impl<'a> AbsenceFacts<'a> {
         away.set_remedy(remedy);
     }
 
-    /// Whether the disks that take data and pass `counts` have a failure domain for each slot of a partition.
-    fn has_enough_domains(&self, counts: impl Fn(DiskId) -> bool) -> bool {
-        let leaving = self.cluster.leaving.iter();
-        let leaving: BTreeSet<DiskId> = leaving.filter_map(|one| disk_id(&one.disk)).collect();
-        let takes = |disk| !leaving.contains(&disk) && !self.seats.is_gone(disk) && counts(disk);
-        self.domains(takes) >= self.seats.table.slots()
+    /// Whether the disks that take data and pass `counts` have a place for each slot of a partition, in all pools that
+    /// use disks like `away`. A pool that is given up needs none, because its chunks are recoded.
+    fn has_enough_domains(&self, away: DiskId, counts: impl Fn(DiskId) -> bool) -> bool {
+        let fits = |pool: &Pool| {
+            let rule = pool
+                .rule
+                .as_ref()
+                .filter(|rule| self.cluster.admits(rule, &away.0))?;
+            let mut view = placement::candidates_for(self.cluster, rule);
+            view.retain(|one| counts(one.disk));
+            let slots = self.seats.table.pool(pool.id())?.slots();
+            Some(placement::spread(rule)?.check(&view, slots).is_ok())
+        };
+        let mut pools = self.seats.pools.all().iter();
+        pools.all(|pool| pool.is_given_up() || fits(pool).unwrap_or(true))
     }
 
     /// The number of failure domains that have one of the chosen disks.
@@ -167,7 +175,7 @@ pub(super) fn lacking_room(
     let marks = away.iter().map(|disk| Bytes::copy_from_slice(&disk.0));
     without.absent.extend(marks);
     let mut needed: BTreeMap<DiskId, u64> = BTreeMap::new();
-    for step in moves::remaining(&without, seats).unwrap_or_default() {
+    for step in moves::remaining(&without, seats) {
         if away.contains(&step.from) {
             *needed.entry(step.to).or_default() += sizes.of(step.partition, step.slot);
         }

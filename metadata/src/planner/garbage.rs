@@ -105,10 +105,8 @@ pub fn by_disk(cluster: &ClusterAnswer, deleting: &[Condemned]) -> BTreeMap<Disk
 /// The current and next disks of an incarnation's partition, and those that its slots are released from.
 #[must_use]
 pub fn disks_of(cluster: &ClusterAnswer, incarnation: Incarnation) -> BTreeSet<DiskId> {
-    let number = incarnation.partition(cluster.partition_bits.max(1));
-    let row = usize::try_from(number)
-        .ok()
-        .and_then(|number| cluster.partitions.get(number));
+    let number = incarnation.partition_number(cluster.partition_bits.max(1));
+    let row = cluster.partition(number);
     let named = row
         .into_iter()
         .flat_map(|row| row.current.iter().chain(&row.next));
@@ -148,6 +146,7 @@ mod tests {
     fn a_delete_goes_to_current_and_next_and_the_disks_it_names() {
         let bytes = |name: u8| bytes::Bytes::from(vec![name; 16]);
         let row = |current: u8, next: Option<u8>| cairn_wire::metadata::PartitionRow {
+            pool: 0,
             epoch: 1,
             current: vec![bytes(current), bytes(9)],
             next: vec![next.map(bytes).unwrap_or_default(), bytes::Bytes::new()],

@@ -13,19 +13,20 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use cairn_model::incarnation::{partition_number, pool_of};
 use cairn_model::{DiskId, limits};
 use cairn_placement::{
-    Move, MoveReason, PartitionRow, PartitionTable, PlacementError, Slot, plan_moves,
+    Move, MoveReason, PartitionRow, PlacementError, PoolTables, Slot, plan_moves,
 };
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
-    AbandonMove, BeginMove, ClusterAnswer, EndReleases, MoveUnderWay, RemoveDisk,
+    AbandonMove, BeginMove, ClusterAnswer, EndReleases, MoveUnderWay, Pool, RemoveDisk,
 };
 
 use super::orders::Seats;
 pub use super::passes::{Pass, Progress};
-use super::placement;
 use super::slot_sizes::SlotSizes;
+use super::{placement, recoding_state};
 
 /// The bytes that may be on their way to one disk for balance. The old disks get their room back only when moves end, and
 /// the moves of one pass end together.
@@ -122,6 +123,8 @@ pub(super) struct MovePlan {
     pub(super) commands: Vec<Command>,
     /// The disks that have no room for a slot that they should get.
     pub(super) full: BTreeSet<DiskId>,
+    /// Why the slots of a pool have to stay.
+    pub(super) error: Option<PlacementError>,
 }
 
 /// The moves in progress and those of a plan, as far as they limit further ones.
@@ -160,16 +163,23 @@ impl Traffic {
 /// # Errors
 /// Too few failure domains accept data, so the shards have to stay where they are.
 pub fn begin(cluster: &ClusterAnswer, seats: &Seats) -> Result<Vec<Command>, PlacementError> {
-    Ok(plan(cluster, seats, StoreFill::default())?.commands)
+    let plan = plan(cluster, seats, StoreFill::default());
+    plan.error.map_or(Ok(plan.commands), Err)
 }
 
 /// Begins the moves away from lost and absent disks, and as many others as their next disks can take.
-pub(super) fn plan(
-    cluster: &ClusterAnswer,
-    seats: &Seats,
-    mut fill: StoreFill,
-) -> Result<MovePlan, PlacementError> {
-    let mut planned = needed(cluster, &seats.table)?;
+pub(super) fn plan(cluster: &ClusterAnswer, seats: &Seats, mut fill: StoreFill) -> MovePlan {
+    let NeededMoves {
+        moves: mut planned,
+        error,
+    } = needed(cluster, &seats.table);
+    // A disk that is too full for recoded shards has to pass old ones on first.
+    let is_tight = |disk: &DiskId| {
+        fill.free
+            .get(disk)
+            .is_some_and(|free| *free < 2 * recoding_state::reserve(cluster, *disk))
+    };
+    planned.retain(|step| !is_wasted(seats, step) || is_tight(&step.from));
     planned.sort_by_key(|step| (Reverse(seats.danger(step.partition, step.slot)), *step));
     let size_of = |partition, slot| Some(fill.sizes.as_ref()?.of(partition, slot));
     let mut traffic = Traffic::default();
@@ -179,7 +189,10 @@ pub(super) fn plan(
     }
     let may_balance = may_balance(cluster);
     let mut rows = BTreeSet::new();
-    let mut plan = MovePlan::default();
+    let mut plan = MovePlan {
+        error,
+        ..MovePlan::default()
+    };
     for step in planned {
         let is_urgent = seats.is_urgent(step.partition, step.slot);
         let size = size_of(step.partition, step.slot);
@@ -205,7 +218,7 @@ pub(super) fn plan(
         traffic.add(is_urgent, step.to, size);
         plan.commands.extend(first_step(cluster, seats, &step));
     }
-    Ok(plan)
+    plan
 }
 
 /// After a restore the shards may be anywhere, and nothing that moves gives its room back. A disk without a size might get
@@ -231,28 +244,62 @@ fn first_step(cluster: &ClusterAnswer, seats: &Seats, step: &Move) -> Option<Com
     }))
 }
 
-fn needed(cluster: &ClusterAnswer, table: &PartitionTable) -> Result<Vec<Move>, PlacementError> {
-    let Some((_, level)) = placement::class(cluster) else {
-        return Ok(Vec::new());
-    };
-    let view = placement::candidates(cluster);
-    plan_moves(&view, level, table, placement::seed(&cluster.cluster))
+/// The moves that the tables need.
+#[derive(Debug, Default)]
+struct NeededMoves {
+    moves: Vec<Move>,
+    /// Why the slots of a pool have to stay. Those of the others move.
+    error: Option<PlacementError>,
+}
+
+fn needed(cluster: &ClusterAnswer, tables: &PoolTables) -> NeededMoves {
+    let mut needed = NeededMoves::default();
+    for pool in cluster
+        .pool_set()
+        .all()
+        .iter()
+        .filter(|pool| !pool.is_closed)
+    {
+        let rule = pool.rule.clone().unwrap_or_default();
+        let Some((spread, table)) = placement::spread(&rule).zip(tables.pool(pool.id())) else {
+            continue;
+        };
+        let view = placement::candidates_for(cluster, &rule);
+        match plan_moves(&view, spread, table, placement::seed(&cluster.cluster)) {
+            Ok(moves) => needed.moves.extend(moves.into_iter().map(|step| Move {
+                partition: partition_number(pool.id(), step.partition),
+                ..step
+            })),
+            // The recoding takes its data elsewhere.
+            Err(_) if pool.is_given_up() => {}
+            Err(error) => needed.error = Some(error),
+        }
+    }
+    needed
+}
+
+/// Whether a move only balances data that is about to be recoded.
+fn is_wasted(seats: &Seats, step: &Move) -> bool {
+    let pool = seats.pools.get(pool_of(step.partition));
+    step.reason == MoveReason::Balance && pool.is_some_and(Pool::is_given_up)
 }
 
 /// The moves that will be needed when those in progress have ended.
-pub(super) fn remaining(
-    cluster: &ClusterAnswer,
-    seats: &Seats,
-) -> Result<Vec<Move>, PlacementError> {
+pub(super) fn remaining(cluster: &ClusterAnswer, seats: &Seats) -> Vec<Move> {
     let at_rest = |row: &PartitionRow| PartitionRow {
         epoch: row.epoch,
         slots: (row.slots.iter())
             .map(|slot| Slot::at(slot.write_disk()))
             .collect(),
     };
-    let rows = seats.table.rows().iter().map(at_rest).collect();
-    let table = PartitionTable::new(0, seats.table.bits(), rows);
-    table.map_or(Ok(Vec::new()), |table| needed(cluster, &table))
+    let rows = seats
+        .table
+        .rows()
+        .map(|(number, row)| (number, at_rest(row)));
+    let tables = PoolTables::new(seats.table.bits(), rows.collect());
+    let mut moves = tables.map_or(Vec::new(), |tables| needed(cluster, &tables).moves);
+    moves.retain(|step| !is_wasted(seats, step));
+    moves
 }
 
 /// Whether the shards of moving slots are copied now. An operator can pause this, but not while slots move away from
@@ -266,12 +313,7 @@ pub fn may_copy(cluster: &ClusterAnswer, moving: &BTreeSet<Moving>, seats: &Seat
 /// Removes the lost disks that no partition names any more.
 #[must_use]
 pub fn removable(cluster: &ClusterAnswer, seats: &Seats) -> Vec<Command> {
-    let named: BTreeSet<DiskId> = seats
-        .table
-        .rows()
-        .iter()
-        .flat_map(|row| row.disks())
-        .collect();
+    let named = seats.named_disks();
     let lost = cluster.leaving.iter().filter(|one| one.lost);
     lost.filter(|one| placement::disk_id(&one.disk).is_some_and(|disk| !named.contains(&disk)))
         .map(|one| {

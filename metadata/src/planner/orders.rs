@@ -8,21 +8,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cairn_model::{ChunkId, Coding, DiskId, Incarnation, limits};
-use cairn_placement::{PartitionRow, PartitionTable, Slot};
+use cairn_placement::{PartitionRow, PoolTables, Slot};
 use cairn_rpc::Rebuild;
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
     Chunk, ClearSuspect, ClusterAnswer, MissingShard, MissingShards, RecordRepairs,
 };
+use cairn_wire::pools::PoolSet;
 
 use super::{inventory, placement};
 
 /// The partition table and the state of the disks.
 #[derive(Clone, Debug)]
 pub struct Seats {
-    /// The partition table.
-    pub table: PartitionTable,
+    /// The partition tables.
+    pub table: PoolTables,
+    /// The pools that they belong to.
+    pub pools: PoolSet<'static>,
     /// Disks that an operator has declared lost.
     pub lost: BTreeSet<DiskId>,
     /// All other disks of the cluster.
@@ -55,6 +58,7 @@ impl Seats {
             group: u16::try_from(cluster.group).ok()?,
             is_indexed: cluster.is_indexed,
             table: placement::table(cluster)?,
+            pools: cluster.pool_set().into_owned(),
             lost: placement::lost(cluster),
             staying: placement::staying(cluster).into_iter().collect(),
             reachable,
@@ -71,6 +75,11 @@ impl Seats {
     pub(crate) fn slot(&self, partition: u32, slot: u8) -> Option<Slot> {
         let row = self.table.row(partition)?;
         row.slots.get(usize::from(slot)).copied()
+    }
+
+    /// The disks that have a slot in any pool, or get one.
+    pub(crate) fn named_disks(&self) -> BTreeSet<DiskId> {
+        self.table.rows().flat_map(|(_, row)| row.disks()).collect()
     }
 
     /// Whether a disk is lost or absent, so that its shards are rebuilt on other disks.
@@ -109,11 +118,12 @@ pub struct Subject<'a> {
 }
 
 impl<'a> Subject<'a> {
-    /// Reads a row. `None` if this build cannot read it.
+    /// Reads a row. `None` if this build cannot read it, or its pool is newer than `seats`.
     #[must_use]
     pub fn read(row: &'a Chunk, seats: &'a Seats) -> Option<Self> {
         let (incarnation, chunk) = inventory::incarnation_of(row)?;
-        let (partition, place) = seats.table.row_of(incarnation);
+        let partition = incarnation.partition_number(seats.table.bits());
+        let place = seats.table.row(partition)?;
         Some(Self {
             chunk,
             incarnation,
@@ -146,7 +156,7 @@ impl<'a> Subject<'a> {
     pub(super) fn suspect_total(&self) -> ChunkTotal {
         let (data, parity, ..) = self.coding.parts();
         let mut key = TotalKey {
-            pool: 0,
+            pool: self.incarnation.pool(),
             partition: self.partition,
             data,
             parity,

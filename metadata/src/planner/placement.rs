@@ -12,9 +12,10 @@ use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::{Coding, DiskId, NodeId, limits};
 use cairn_placement::{
-    Candidate, DomainLevel, PartitionRow, PartitionTable, PlacementError, Slot, first_table,
+    Candidate, DomainLevel, PartitionRow, PartitionTable, PlacementError, PoolTables, ShardSpread,
+    Slot, first_table,
 };
-use cairn_wire::metadata::{self as wire, ClusterAnswer, Disk, PlaceTable};
+use cairn_wire::metadata::{self as wire, ClusterAnswer, Disk, PlaceTable, PoolRule};
 
 /// How long no disk may join before the first table is placed.
 pub const QUIET: Duration = Duration::from_secs(3);
@@ -69,6 +70,11 @@ pub fn first(cluster: &ClusterAnswer) -> Result<Option<PlaceTable>, PlacementErr
     let view = candidates(cluster);
     let seed = seed(&cluster.cluster);
     let table = first_table(&view, level, cluster.partition_bits, coding.shards(), seed)?;
+    Ok(encode(cluster, &table))
+}
+
+/// Writes a table as commands have it. `None` if it names a disk that is no member.
+pub(super) fn encode(cluster: &ClusterAnswer, table: &PartitionTable) -> Option<PlaceTable> {
     let named = table.rows().iter().flat_map(|row| &row.slots);
     let index = |disk: DiskId| {
         let place = (cluster.disks.iter()).position(|known| known.disk.as_ref() == disk.0);
@@ -77,15 +83,15 @@ pub fn first(cluster: &ClusterAnswer) -> Result<Option<PlaceTable>, PlacementErr
     let slots: Option<Vec<[u8; 2]>> = named
         .map(|slot| index(slot.current).map(u16::to_be_bytes))
         .collect();
-    Ok(slots.map(|slots| PlaceTable {
+    slots.map(|slots| PlaceTable {
         slots: slots.concat().into(),
         disks: (cluster.disks.iter())
             .map(|disk| disk.disk.clone())
             .collect(),
-    }))
+    })
 }
 
-/// The coding and the failure domain of the storage class.
+/// The coding and the failure domain of the class `STANDARD`.
 #[must_use]
 pub fn class(cluster: &ClusterAnswer) -> Option<(Coding, DomainLevel)> {
     let class = cluster.classes.first()?;
@@ -115,6 +121,26 @@ pub fn candidates(cluster: &ClusterAnswer) -> Vec<Candidate> {
         })
     };
     cluster.disks.iter().filter_map(candidate).collect()
+}
+
+/// The [`candidates`] of a pool. Disks of another kind have weight 0.
+pub(super) fn candidates_for(cluster: &ClusterAnswer, rule: &PoolRule) -> Vec<Candidate> {
+    let mut view = candidates(cluster);
+    for candidate in view
+        .iter_mut()
+        .filter(|one| !cluster.admits(rule, &one.disk.0))
+    {
+        candidate.weight = 0;
+    }
+    view
+}
+
+/// How a rule keeps shards apart. `None` if this build does not know its failure domain.
+pub(super) fn spread(rule: &PoolRule) -> Option<ShardSpread> {
+    Some(ShardSpread {
+        level: DomainLevel::from_name(&rule.domain)?,
+        per_domain: rule.most_shards(),
+    })
 }
 
 /// Whether the sizes are known of all disks that take data. Below [`LEVEL_OF_GROWTH`] no size is awaited.
@@ -169,11 +195,13 @@ impl DiskWeights {
     }
 }
 
-/// The partition table; `None` before the first one is placed.
+/// The partition tables; `None` before the first one is placed.
 #[must_use]
-pub fn table(cluster: &ClusterAnswer) -> Option<PartitionTable> {
-    let rows: Option<Vec<PartitionRow>> = cluster.partitions.iter().map(row).collect();
-    PartitionTable::new(0, cluster.partition_bits, rows?).ok()
+pub fn table(cluster: &ClusterAnswer) -> Option<PoolTables> {
+    let rows = cluster
+        .numbered_partitions()
+        .map(|(number, one)| Some((number, row(one)?)));
+    PoolTables::new(cluster.partition_bits, rows.collect::<Option<_>>()?).ok()
 }
 
 fn row(row: &wire::PartitionRow) -> Option<PartitionRow> {

@@ -1,8 +1,8 @@
 //! Computes how much data has how much protection left, and the bytes that have to be written, from the totals of the
 //! partitions. It reads no chunk row. This module does no I/O.
 //!
-//! The shards of a partition are in distinct failure domains, so a chunk can lose as many domains as it has parity shards
-//! left. The slots of a partition are rebuilt in the same order of chunks. The chunks that one of them lacks are therefore
+//! A chunk can lose as many disks as it has parity shards left. The rule of its pool tells how many failure domains that
+//! is. The slots of a partition are rebuilt in the same order of chunks. The chunks that one of them lacks are therefore
 //! among those that a slower one lacks.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +11,7 @@ use cairn_model::DiskId;
 use cairn_model::planted::{Bug, planted};
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey};
 use cairn_wire::metadata::Protection;
+use cairn_wire::pools::STANDARD;
 
 use super::orders::Seats;
 use super::passes::SlotCopied;
@@ -39,6 +40,8 @@ pub(super) struct DataState {
     pub(super) protection: Vec<Protection>,
     /// The least protection of the chunks that lack shards.
     pub(super) least_spare: Option<i32>,
+    /// The disks that the least protected chunks can lose, whether they lack shards or not.
+    pub(super) least_spare_disks: Option<i32>,
     pub(super) degraded_chunks: u64,
     pub(super) repair_bytes: u64,
     pub(super) waiting_bytes: u64,
@@ -55,7 +58,7 @@ fn part(amount: u64, share: u64) -> u64 {
 impl ProtectionFacts<'_> {
     pub(super) fn assess(&self, totals: &[ChunkTotal]) -> DataState {
         let mut state = DataState::default();
-        let mut classes: BTreeMap<(i32, u8), Protection> = BTreeMap::new();
+        let mut classes: BTreeMap<(i32, i32, u32, bool), Protection> = BTreeMap::new();
         for total in totals {
             let mut shares = self.lacking_shares(total, &mut state);
             shares.sort_unstable();
@@ -70,20 +73,42 @@ impl ProtectionFacts<'_> {
                 if chunks == 0 && bytes == 0 {
                     continue;
                 }
-                let spare = spare(&total.key, lacking);
-                if spare < i32::from(total.key.parity) {
+                let disks = spare(&total.key, lacking);
+                state.least_spare_disks = Some(state.least_spare_disks.unwrap_or(disks).min(disks));
+                let spare = self.in_domains(total.key.pool, disks);
+                let parity = self
+                    .in_domains(total.key.pool, total.key.parity.into())
+                    .unsigned_abs();
+                let lacks_shards = disks < i32::from(total.key.parity);
+                if lacks_shards {
                     state.degraded_chunks += chunks;
                     state.least_spare = Some(state.least_spare.unwrap_or(spare).min(spare));
                 }
-                let class = classes.entry((spare, total.key.parity)).or_default();
+                let class = classes
+                    .entry((spare, disks, parity, lacks_shards))
+                    .or_default();
                 class.spare = spare;
-                class.parity = total.key.parity.into();
+                class.parity = parity;
+                class.more_disks = disks.abs_diff(spare);
+                class.lacks_shards = lacks_shards;
                 class.chunks += chunks;
                 class.bytes += bytes;
             }
         }
         state.protection = classes.into_values().collect();
         state
+    }
+
+    /// The failure domains that a chunk of a pool can lose, if it can lose so many disks. They are of the level that
+    /// `STANDARD` has now, so data that is only spread over disks survives no loss of a node.
+    fn in_domains(&self, pool: u8, disks: i32) -> i32 {
+        let pools = &self.seats.pools;
+        let count = || {
+            let standard = pools.rule(pools.of_class(STANDARD)?.pool)?;
+            let losses = pools.rule(pool)?.losses(usize::try_from(disks).ok()?);
+            i32::try_from(losses.of(&standard.domain)).ok()
+        };
+        count().unwrap_or(disks)
     }
 
     /// For each shard, the share of the chunks that lack it. Adds the work on these shards to `state`.
@@ -136,7 +161,7 @@ impl ProtectionFacts<'_> {
     }
 }
 
-/// The domains that chunks can still lose if they lack so many shards.
+/// The disks that chunks can still lose if they lack so many shards.
 fn spare(key: &TotalKey, lacking: usize) -> i32 {
     // A suspect chunk has a damaged shard, unless the missing ones are the reason.
     let damaged = i32::from(key.suspect && key.missing == 0);

@@ -14,6 +14,7 @@ use super::orders::Seats;
 use super::passes::SlotCopied;
 use super::placement::{self, disk_id};
 use super::protection::{DataState, ProtectionFacts};
+use super::recoding_state::RecodingFacts;
 use super::repair_rate::{self, RateMeter};
 use super::slot_sizes::SlotSizes;
 use super::verified::VerifiedTotals;
@@ -36,6 +37,8 @@ pub(super) struct RebuildFailure {
 pub(crate) struct RepairNotes {
     pub(super) progress: Progress,
     pub(super) meter: RateMeter,
+    /// Measures the recoding, which a gateway does.
+    pub(super) recoded: RateMeter,
     /// The moves that have not begun.
     pub(super) remaining: Vec<Move>,
     pub(super) plan_error: Option<PlacementError>,
@@ -96,7 +99,7 @@ impl RepairFacts<'_> {
         answer.planned_slots = count(notes.remaining.len());
         answer.obstacles = self.obstacles(&seats, &away, &notes);
         self.add_data(&seats, &away, &notes, &mut answer);
-        self.add_times(&notes.meter, &mut answer);
+        self.add_times(&notes, &mut answer);
         answer
     }
 
@@ -140,6 +143,15 @@ impl RepairFacts<'_> {
         answer.repair_bytes = state.repair_bytes;
         answer.waiting_bytes = state.waiting_bytes;
         answer.balance_bytes = state.balance_bytes + planned;
+        answer.least_spare_disks = state.least_spare_disks;
+        if !self.cluster.pools.is_empty() {
+            let recoding = RecodingFacts {
+                cluster: self.cluster,
+                protection: &facts,
+                health: self.health,
+            };
+            answer.recoding = Some(recoding.state(&totals, &mut answer.obstacles));
+        }
     }
 
     /// Totals that stand for unknown data: a chunk of the cluster's coding in every partition.
@@ -169,13 +181,11 @@ impl RepairFacts<'_> {
             .collect()
     }
 
-    fn add_times(&self, meter: &RateMeter, answer: &mut RepairAnswer) {
+    fn add_times(&self, notes: &RepairNotes, answer: &mut RepairAnswer) {
         let settings = self.cluster.repair.unwrap_or_default();
-        let balance = if answer.paused {
-            0
-        } else {
-            answer.balance_bytes
-        };
+        let pausable =
+            answer.balance_bytes + answer.recoding.as_ref().map_or(0, |state| state.bytes);
+        let balance = if answer.paused { 0 } else { pausable };
         let bytes = answer.repair_bytes + balance;
         answer.limit = if answer.counting {
             settings.rate
@@ -183,7 +193,20 @@ impl RepairFacts<'_> {
             repair_rate::limit(&settings, bytes, answer.least_spare, self.now_ms)
         };
         if bytes > 0 || answer.counting {
-            answer.rate = meter.rate(self.now);
+            answer.rate = notes.meter.rate(self.now) + notes.recoded.rate(self.now);
+        }
+        if let Some(recoding) = answer.recoding.as_mut().filter(|_| answer.limit != 0) {
+            // The moves come first, and the recoding gets what they leave of the limit.
+            let is_moving = answer.repair_bytes + answer.balance_bytes > 0;
+            let taken = if is_moving {
+                notes.meter.rate(self.now)
+            } else {
+                0
+            };
+            recoding.limit = answer.limit.saturating_sub(taken);
+            if recoding.limit < answer.limit / 4 {
+                recoding.room = 0;
+            }
         }
         if settings.rate != 0 {
             // A step writes the bytes of a second at once, so a young measurement is too high.
@@ -197,7 +220,7 @@ impl RepairFacts<'_> {
                 .filter(|_| bytes > 0)
         };
         answer.repair_ends_in_ms = time_for(answer.repair_bytes);
-        if !answer.paused || answer.balance_bytes == 0 {
+        if !answer.paused || pausable == 0 {
             answer.all_ends_in_ms = time_for(bytes);
         }
         // Under the limit of a deadline the measured rate says nothing about what the disks can do.

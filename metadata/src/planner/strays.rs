@@ -13,6 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use cairn_model::incarnation::pool_of;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, Incarnation};
 use cairn_rpc::{DiskSlots, ReleasedShard, ShardFound};
@@ -31,13 +32,17 @@ pub(super) struct SlotId {
 
 /// The slots whose shards belong on a disk.
 pub(super) fn slots_of(seats: &Seats, disk: DiskId) -> Option<DiskSlots> {
-    DiskSlots::new((0..).zip(seats.table.rows()).map(|(partition, row)| {
-        let mut slots = (0..).zip(&row.slots);
-        let (slot, _) = slots.find(|(_, slot)| slot.read_disks().any(|own| own == disk))?;
-        let is_dropped =
-            planted(Bug::ReleaseBeforeCutOver) && is_released(seats, partition, slot, disk);
-        (!is_dropped).then_some(slot)
-    }))
+    let pools = seats.table.pools().map(|(pool, _)| pool).collect();
+    DiskSlots::of_pools(
+        pools,
+        seats.table.rows().map(|(partition, row)| {
+            let mut slots = (0..).zip(&row.slots);
+            let (slot, _) = slots.find(|(_, slot)| slot.read_disks().any(|own| own == disk))?;
+            let is_dropped =
+                planted(Bug::ReleaseBeforeCutOver) && is_released(seats, partition, slot, disk);
+            (!is_dropped).then_some(slot)
+        }),
+    )
 }
 
 fn is_released(seats: &Seats, partition: u32, slot: u8, disk: DiskId) -> bool {
@@ -77,7 +82,7 @@ impl StrayShards<'_> {
 
     fn slot_of(&self, shard: &ShardFound) -> SlotId {
         SlotId {
-            partition: shard.incarnation.partition(self.seats.table.bits()),
+            partition: shard.incarnation.partition_number(self.seats.table.bits()),
             slot: shard.shard,
         }
     }
@@ -119,7 +124,9 @@ impl StrayShards<'_> {
                 }
                 continue;
             };
-            let epoch = self.seats.table.row_of(shard.incarnation).1.epoch;
+            let Some(epoch) = self.seats.table.row(id.partition).map(|row| row.epoch) else {
+                continue;
+            };
             let is_released = is_released(self.seats, id.partition, id.slot, self.disk);
             let is_at_home = at_home.contains(&key(shard)) || planted(Bug::ReleaseBeforeCutOver);
             if is_released && is_at_home && !row.suspect && row.missing.is_empty() {
@@ -143,7 +150,7 @@ impl StrayShards<'_> {
         }
         let release = |id: SlotId| {
             Some(SlotRelease {
-                pool: 0,
+                pool: pool_of(id.partition).into(),
                 partition: id.partition,
                 slot: id.slot.into(),
                 disk: Bytes::copy_from_slice(&self.disk.0),

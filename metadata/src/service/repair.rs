@@ -1,4 +1,4 @@
-//! What a replica knows about repair: for the leader's task, and for the answer to `GetRepair`.
+//! What a replica knows about repair: for the leader's task, and for the answers to `GetRepair` and `PlanCoding`.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -11,11 +11,13 @@ use cairn_state::apply::ApplyError;
 use cairn_state::keyspace::chunk_index::ChunkTotal;
 use cairn_state::query;
 use cairn_store::View;
-use cairn_wire::metadata::{ClusterAnswer, Disk, RepairAnswer};
+use cairn_wire::metadata::{ClusterAnswer, CodingPlan, Disk, DiskKind, PlanCoding, RepairAnswer};
 use cairn_world::lock;
 
 use super::Metadata;
 use crate::disk_health::{DiskHealth, HealthMap};
+use crate::planner::coding_plan::PlanFacts;
+use crate::planner::placement;
 use crate::planner::repair::RepairReplica;
 use crate::planner::repair_state::{RepairFacts, RepairNotes};
 use crate::raft::Room;
@@ -71,6 +73,39 @@ impl Metadata {
             refuses_objects: room < Room::Rows,
             ..answer
         })
+    }
+
+    pub(super) async fn plan_coding(
+        &self,
+        view: Box<dyn View>,
+        asked: PlanCoding,
+    ) -> Result<CodingPlan, MetadataError> {
+        let mut cluster = self
+            .read_rows(move || query::cluster(view.as_ref()))
+            .await?;
+        // An operator changes the coding just after a start with new disks, which are weighed within seconds.
+        let deadline = self.clock.monotonic() + FIRST_REPORTS_WITHIN;
+        while !(cluster.is_indexed && placement::is_weighed(&cluster))
+            && self.clock.monotonic() < deadline
+        {
+            self.clock.sleep(FIRST_REPORTS_POLL).await;
+            let view = self.host.stale_view();
+            cluster = self
+                .read_rows(move || query::cluster(view.as_ref()))
+                .await?;
+        }
+        let facts = PlanFacts {
+            health: self.proven_health(&cluster.disks).await,
+            totals: self.totals().await?,
+            reported: self.reported_kinds(),
+            cluster,
+        };
+        self.read_rows(move || Ok(facts.answer(&asked))).await
+    }
+
+    /// The kinds of the disks, as last reported to this replica.
+    pub(crate) fn reported_kinds(&self) -> BTreeMap<DiskId, DiskKind> {
+        self.reports.kinds()
     }
 
     /// The state of the disks, in which those that have not reported yet are away. The planner gives them more time, but an

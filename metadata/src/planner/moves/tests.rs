@@ -23,6 +23,7 @@ pub(in crate::planner) fn cluster(bits: u32, disks: u8) -> ClusterAnswer {
         domain: "node".into(),
     };
     let row = PartitionRow {
+        pool: 0,
         epoch: 4,
         current: (1..=3).map(bytes).collect(),
         next: vec![Bytes::new(); 3],
@@ -326,7 +327,7 @@ fn moves_for_balance_are_limited_by_the_bytes_for_each_disk() {
     let cluster = cluster(9, 4);
     let begun = |slot_bytes| {
         let plan = plan(&cluster, &seats(&cluster), fill(slot_bytes, &[]));
-        plan.unwrap().commands.len()
+        plan.commands.len()
     };
     assert!(begun(1 << 20) > 360, "the whole share of the new disk");
     assert_eq!(begun(1 << 30), 32);
@@ -336,11 +337,11 @@ fn moves_for_balance_are_limited_by_the_bytes_for_each_disk() {
 #[test]
 fn only_a_repair_moves_slots_to_a_disk_without_room() {
     let mut cluster = cluster(3, 4);
-    let planned = plan(&cluster, &seats(&cluster), fill(100, &[(4, 250)])).unwrap();
+    let planned = plan(&cluster, &seats(&cluster), fill(100, &[(4, 250)]));
     assert_eq!(planned.commands.len(), 2);
     assert_eq!(planned.full, BTreeSet::from([id(4)]));
     lose(&mut cluster, 1, true);
-    let planned = plan(&cluster, &seats(&cluster), fill(100, &[(4, 250)])).unwrap();
+    let planned = plan(&cluster, &seats(&cluster), fill(100, &[(4, 250)]));
     assert_eq!(planned.commands.len(), 8);
 }
 

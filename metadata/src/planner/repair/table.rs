@@ -7,7 +7,9 @@ use bytes::Bytes;
 use cairn_model::DiskId;
 use cairn_rpc::MetadataError;
 use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::{ClusterAnswer, Disk, DiskRoom, LeavingDisk, MarkAbsent, Remedy};
+use cairn_wire::metadata::{
+    ClusterAnswer, Disk, DiskRoom, KindOfDisk, LeavingDisk, MarkAbsent, Pool, Remedy,
+};
 use cairn_world::{buggify, lock};
 
 use super::Repair;
@@ -25,6 +27,8 @@ const LATE: Duration = Duration::from_secs(25);
 const END_MOVES_EVERY: Duration = Duration::from_secs(2);
 /// Time between two looks at the room of the disks, while a decision waits for it.
 const ROOM_EVERY: Duration = Duration::from_secs(4);
+/// The same during a recoding, which may fill a disk.
+const RECODING_EVERY: Duration = Duration::from_secs(60);
 
 /// The state of the cluster that moves were planned for.
 #[derive(Debug, PartialEq)]
@@ -33,6 +37,8 @@ struct Planned {
     leaving: Vec<LeavingDisk>,
     absent: Vec<Bytes>,
     rooms: Vec<DiskRoom>,
+    kinds: Vec<KindOfDisk>,
+    pools: Vec<Pool>,
     reachable: BTreeSet<DiskId>,
     epoch: u64,
     frozen_since: u32,
@@ -172,6 +178,8 @@ impl Repair {
             leaving: cluster.leaving.clone(),
             absent: cluster.absent.clone(),
             rooms: cluster.rooms.clone(),
+            kinds: cluster.kinds.clone(),
+            pools: cluster.pools.clone(),
             reachable: seats.reachable.clone(),
             epoch: seats.table.epoch(),
             frozen_since: cluster.frozen_since,
@@ -184,15 +192,20 @@ impl Repair {
         }
         let fill = self.fill(cluster, seats, health).await?;
         let plan = moves::plan(cluster, seats, fill);
-        let plan_error = plan.as_ref().err().copied();
+        let plan_error = plan.error;
         if let Some(error) = plan_error {
             tracing::warn!(%error, "shards that should move have to stay");
         }
-        let plan = plan.unwrap_or_default();
-        let remaining = moves::remaining(cluster, seats).unwrap_or_default();
+        let remaining = moves::remaining(cluster, seats);
         // The plan is done once it leaves no move to begin.
         self.table.planned = plan.commands.is_empty().then_some(planned);
-        self.table.replan_due = (!plan.full.is_empty()).then_some(now + ROOM_EVERY);
+        let recoding = seats
+            .pools
+            .has_old_codings()
+            .then_some(now + RECODING_EVERY);
+        self.table.replan_due = (!plan.full.is_empty())
+            .then_some(now + ROOM_EVERY)
+            .or(recoding);
         let mut notes = lock(&self.notes);
         notes.remaining = remaining;
         notes.plan_error = plan_error;
