@@ -1,13 +1,15 @@
 //! The ack rule: it decides from the receipts of the disks whether a chunk can be committed.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_model::DiskId;
 use cairn_model::planted::{Bug, planted};
-use cairn_model::{Coding, DiskId};
+use cairn_placement::{PartitionRow, Writable};
 
 use crate::tuning;
-use crate::view::View;
+use crate::view::{ClassPlacement, View};
 
 /// The ack rule is met, and the chunk can be committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,45 +18,104 @@ pub(crate) struct Met {
     pub(crate) missing: Vec<(u8, DiskId)>,
 }
 
-/// Applies the ack rule to one chunk. Returns `None` if the rule is not met. `disks` has the disk of each shard and
-/// whether it has confirmed that the shard is durable.
-///
-/// At least [`Coding::ack_shards`] shards must be durable, each in another failure domain. A disk that is not a member
-/// of the cluster does not count.
-pub(crate) fn evaluate(view: &View, coding: Coding, disks: &[(DiskId, bool)]) -> Option<Met> {
-    let durable = disks.iter().filter(|(_, durable)| *durable);
-    let domains: BTreeSet<_> = durable.filter_map(|(disk, _)| view.domain(*disk)).collect();
-    let enough = if planted(Bug::WeakAck) {
-        coding.data()
-    } else {
-        coding.ack_shards()
-    };
-    if disks.len() != coding.shards() || domains.len() < enough {
-        return None;
-    }
-    let missing = (0_u8..)
-        .zip(disks)
-        .filter(|(_, (_, durable))| !durable)
-        .filter(|_| !planted(Bug::WeakAck) && !planted(Bug::MissingShardsNotRecorded))
-        .map(|(shard, (disk, _))| (shard, *disk))
-        .collect();
-    Some(Met { missing })
+/// The ack rule for one chunk.
+#[derive(Clone, Debug)]
+pub struct AckRule {
+    pub(crate) view: Arc<View>,
+    pub(crate) placement: ClassPlacement,
 }
 
-/// Returns the earliest time at which the disks that had answered met the ack rule, or `None` if they never did.
-/// `answered` has the time of each answer.
-pub(crate) fn met_at(
-    view: &View,
-    coding: Coding,
-    answered: &[(DiskId, Option<Duration>)],
-) -> Option<Duration> {
-    let is_met = |moment: &Duration| {
-        let by_then = |at: Option<Duration>| at.is_some_and(|at| at <= *moment);
-        let disks = answered.iter().map(|(disk, at)| (*disk, by_then(*at)));
-        evaluate(view, coding, &disks.collect::<Vec<_>>()).is_some()
-    };
-    let moments = answered.iter().filter_map(|(_, at)| *at);
-    moments.filter(is_met).min()
+impl AckRule {
+    /// Returns the rule for a chunk of `length` bytes in a storage class.
+    #[must_use]
+    pub fn new(view: Arc<View>, class: &str, length: u64) -> Self {
+        let placement = view.placement(class).for_length(length);
+        Self { view, placement }
+    }
+
+    /// Applies the rule. Returns `None` if it is not met. `disks` has the disk of each shard and whether it has confirmed
+    /// that the shard is durable. `is_silent` tells whether a disk does not answer.
+    pub(crate) fn evaluate(
+        &self,
+        disks: &[(DiskId, bool)],
+        is_silent: impl Fn(DiskId) -> bool,
+    ) -> Option<Met> {
+        if disks.len() != self.placement.coding.shards() || !self.is_enough(disks, is_silent) {
+            return None;
+        }
+        let missing = (0_u8..)
+            .zip(disks)
+            .filter(|(_, (_, durable))| !durable)
+            .filter(|_| !planted(Bug::WeakAck) && !planted(Bug::MissingShardsNotRecorded))
+            .map(|(shard, (disk, _))| (shard, *disk))
+            .collect();
+        Some(Met { missing })
+    }
+
+    /// With one shard in each failure domain, [`Coding::ack_shards`](cairn_model::Coding::ack_shards) must be durable.
+    /// With several, k must remain without any one domain, and while one is away k + 1 suffice. A disk that is not a
+    /// member of the cluster does not count.
+    fn is_enough(&self, disks: &[(DiskId, bool)], is_silent: impl Fn(DiskId) -> bool) -> bool {
+        let ClassPlacement { coding, spread, .. } = self.placement;
+        let domain = |disk: DiskId| self.view.domain_at(spread.level, disk);
+        let durable = disks.iter().filter(|(_, durable)| *durable);
+        let mut held: Vec<_> = durable.filter_map(|(disk, _)| domain(*disk)).collect();
+        held.sort_unstable();
+        let counts = held.chunk_by(|a, b| a == b).map(<[_]>::len);
+        if planted(Bug::WeakAck) {
+            return held.len() >= coding.data();
+        }
+        if spread.per_domain == 1 {
+            return counts.count() >= coding.ack_shards();
+        }
+        let is_away = |(one, _): &(DiskId, bool)| {
+            let mut beside = disks
+                .iter()
+                .filter(|(disk, _)| domain(*disk) == domain(*one));
+            beside.all(|(disk, durable)| !durable && is_silent(*disk))
+        };
+        held.len() > coding.data()
+            && (held.len() - counts.max().unwrap_or(0) >= coding.data()
+                || disks.iter().any(is_away))
+    }
+
+    /// Returns what a partition can promise while the disks `up` take shards.
+    pub fn judge(
+        &self,
+        row: &PartitionRow,
+        up: &BTreeSet<DiskId>,
+        is_silent: impl Fn(DiskId) -> bool,
+    ) -> Writable {
+        let coding = self.placement.coding;
+        let counted = cairn_placement::writable(row, up, coding);
+        if counted == Writable::FullyUp || self.placement.spread.per_domain == 1 {
+            return counted;
+        }
+        let disks = row
+            .slots
+            .iter()
+            .take(coding.shards())
+            .map(|slot| slot.write_disk());
+        let disks: Vec<_> = disks.map(|disk| (disk, up.contains(&disk))).collect();
+        if self.is_enough(&disks, is_silent) {
+            Writable::MeetsAckRule
+        } else {
+            Writable::No
+        }
+    }
+
+    /// Returns the earliest time at which the disks that had answered met the rule, or `None` if they never did.
+    /// `answered` has the time of each answer. A failure domain that is late is not away.
+    pub(crate) fn met_at(&self, answered: &[(DiskId, Option<Duration>)]) -> Option<Duration> {
+        let is_met = |moment: &Duration| {
+            let by_then = |at: Option<Duration>| at.is_some_and(|at| at <= *moment);
+            let disks = answered.iter().map(|(disk, at)| (*disk, by_then(*at)));
+            self.evaluate(&disks.collect::<Vec<_>>(), |_| false)
+                .is_some()
+        };
+        let moments = answered.iter().filter_map(|(_, at)| *at);
+        moments.filter(is_met).min()
+    }
 }
 
 /// Returns whether a disk that answered at `at` was late in a call that began at `begun` and met the ack rule at `met`.
@@ -67,16 +128,58 @@ pub(crate) fn is_late(begun: Duration, met: Duration, at: Duration) -> bool {
 mod tests {
     use super::*;
     use cairn_fakes::{FakeDisks, FakeMetadata};
+    use cairn_model::Coding;
     use proptest::prelude::*;
 
-    fn view(coding: Coding, domain: &str, node_of: impl Fn(usize) -> u64) -> View {
-        let fake = FakeMetadata::new(coding, 6);
+    fn rule(coding: Coding, domain: &str, node_of: impl Fn(usize) -> u64) -> AckRule {
+        let fake = FakeMetadata::new(coding, 9);
         let mut cluster = fake.cluster();
         cluster.classes[0].domain = domain.to_owned();
         for (at, disk) in cluster.disks.iter_mut().enumerate() {
             disk.node = node_of(at);
         }
-        View::read(cluster).unwrap()
+        AckRule::new(Arc::new(View::read(cluster).unwrap()), "", u64::MAX)
+    }
+
+    fn evaluate(rule: &AckRule, disks: &[(DiskId, bool)]) -> Option<Met> {
+        rule.evaluate(disks, |_| false)
+    }
+
+    /// Whether three machines acknowledge a chunk. A disk is durable (`d`), silent (`s`), or answers without a receipt.
+    fn three_machines_ack(coding: Coding, states: &str) -> bool {
+        let nodes: Vec<u64> = (0..)
+            .zip(states.split(' '))
+            .flat_map(|(node, disks)| vec![node; disks.len()])
+            .collect();
+        let mut rule = rule(coding, "node", |at| nodes.get(at).copied().unwrap_or(0));
+        rule.placement.spread.per_domain = 3;
+        let states = states.replace(' ', "");
+        let disks = disks(&states.chars().map(|state| state == 'd').collect::<Vec<_>>());
+        let is_silent = |disk| {
+            disks
+                .iter()
+                .zip(states.chars())
+                .any(|(one, state)| one.0 == disk && state == 's')
+        };
+        rule.evaluate(&disks, is_silent).is_some()
+    }
+
+    #[test]
+    fn while_all_machines_answer_k_shards_remain_without_any_of_them() {
+        let coding = Coding::new(5, 4).unwrap();
+        assert!(three_machines_ack(coding, "ddd ddd dd-"));
+        for states in ["ddd dd- dd-", "ddd ddd ---", "ddd ddd ss-", "dds dds dds"] {
+            assert!(!three_machines_ack(coding, states), "{states}");
+        }
+        assert!(three_machines_ack(coding.copies(), "d- d- -"));
+        assert!(!three_machines_ack(coding.copies(), "dd -- -"));
+    }
+
+    #[test]
+    fn while_a_machine_is_away_one_spare_shard_suffices() {
+        let coding = Coding::new(5, 4).unwrap();
+        assert!(three_machines_ack(coding, "ddd sss ddd"));
+        assert!(!three_machines_ack(coding, "dd- sss ddd"));
     }
 
     fn disks(durable: &[bool]) -> Vec<(DiskId, bool)> {
@@ -91,7 +194,7 @@ mod tests {
         fn an_ack_needs_k_and_half_of_m_and_lists_the_rest(durable in proptest::collection::vec(any::<bool>(), 6)) {
             let coding = Coding::new(4, 2).unwrap();
             let there = durable.iter().filter(|durable| **durable).count();
-            let met = evaluate(&view(coding, "disk", |_| 1), coding, &disks(&durable));
+            let met = evaluate(&rule(coding, "disk", |_| 1), &disks(&durable));
             prop_assert_eq!(met.is_some(), there >= 5);
             if let Some(met) = met {
                 prop_assert_eq!(met.missing.len(), 6 - there);
@@ -103,11 +206,11 @@ mod tests {
     #[test]
     fn a_disk_is_late_by_what_the_others_take() {
         let coding = Coding::new(4, 2).unwrap();
-        let view = view(coding, "disk", |_| 1);
+        let rule = rule(coding, "disk", |_| 1);
         let late = |millis: [u64; 6]| {
             let moments = millis.map(Duration::from_millis);
             let answered: Vec<_> = (0..).map(FakeDisks::id).zip(moments.map(Some)).collect();
-            let met = met_at(&view, coding, &answered).unwrap();
+            let met = rule.met_at(&answered).unwrap();
             moments.map(|at| is_late(Duration::ZERO, met, at))
         };
         let third = [false, false, true, false, false, false];
@@ -127,17 +230,17 @@ mod tests {
     fn two_shards_in_one_domain_count_once() {
         let coding = Coding::new(4, 2).unwrap();
         let all = disks(&[true; 6]);
-        assert!(evaluate(&view(coding, "node", |at| at as u64), coding, &all).is_some());
-        assert!(evaluate(&view(coding, "node", |at| at as u64 / 2), coding, &all).is_none());
+        assert!(evaluate(&rule(coding, "node", |at| at as u64), &all).is_some());
+        assert!(evaluate(&rule(coding, "node", |at| at as u64 / 2), &all).is_none());
     }
 
     #[test]
     fn strangers_and_short_rows_count_for_nothing() {
         let coding = Coding::new(1, 1).unwrap();
-        let view = view(coding, "disk", |_| 1);
+        let rule = rule(coding, "disk", |_| 1);
         let stranger = (DiskId([0xee; 16]), true);
-        assert!(evaluate(&view, coding, &[(FakeDisks::id(0), true), stranger]).is_none());
-        assert!(evaluate(&view, coding, &[(FakeDisks::id(0), true)]).is_none());
-        assert!(evaluate(&view, coding, &disks(&[true, true])).is_some());
+        assert!(evaluate(&rule, &[(FakeDisks::id(0), true), stranger]).is_none());
+        assert!(evaluate(&rule, &[(FakeDisks::id(0), true)]).is_none());
+        assert!(evaluate(&rule, &disks(&[true, true])).is_some());
     }
 }

@@ -26,6 +26,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_erasure::{CellTable, RangePlan, StripeDecoder};
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, Sha256, limits};
+use cairn_placement::PartitionRow;
 use cairn_rpc::trace;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -36,7 +37,6 @@ use self::waves::Waves;
 use crate::metadata::{Metadata, QueryError};
 use crate::session::Entered;
 use crate::tuning;
-use crate::view::View;
 use crate::{DataPath, ReadError};
 
 /// The part of a chunk row that a reader needs.
@@ -176,7 +176,13 @@ impl ChunkReader {
         let (mut resolved, mut damage) = (false, false);
         for _ in 0..tuning::READ_ATTEMPTS {
             let plan = RangePlan::new(self.row.coding, self.row.length, range.clone());
-            match self.attempt(&view, &plan).await {
+            let Some(partition) = view.tables.row_of(self.row.incarnation) else {
+                // The pool is newer than the view, or the chunk has left it since the row was read.
+                Box::pin(self.resolve()).await?;
+                view = self.path.views.newer_than(Some(&view)).await?;
+                continue;
+            };
+            match self.attempt(partition, &plan).await {
                 Ok(pieces) => return Ok(pieces),
                 Err(AttemptError::Stale) => view = self.path.views.newer_than(Some(&view)).await?,
                 Err(AttemptError::Lost { missing, damaged }) => {
@@ -212,10 +218,9 @@ impl ChunkReader {
 
     async fn attempt(
         &mut self,
-        view: &Arc<View>,
+        partition: &PartitionRow,
         plan: &RangePlan,
     ) -> Result<Vec<Bytes>, AttemptError> {
-        let partition = view.partition(self.row.incarnation);
         let mut waves = Waves::new(&self.path, &self.row, partition, self.decoder.is_none());
         let data = self.row.coding.data();
         let mut gather = Gather::new(

@@ -16,21 +16,22 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use cairn_digest::{Chain, sha256};
 use cairn_erasure::StripeEncoder;
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, Sha256};
+use cairn_placement::PartitionRow;
 use cairn_rpc::{ShardError, ShardHeader, ShardTrailer, ShardUpload};
 use cairn_wire::metadata as wire;
 use cairn_world::buggify;
 use futures_util::future::join_all;
 
 use self::sealing::Sealing;
+use crate::ack::AckRule;
 use crate::hashing::BodyDigest;
 use crate::nodes::Failure;
 use crate::session::Entered;
 use crate::tuning;
-use crate::view::View;
 use crate::{DataPath, WriteError, ack};
 
 /// An incarnation and the disks of its partition.
@@ -58,10 +59,13 @@ struct Lane {
 #[derive(Debug)]
 pub(crate) struct ChunkWriter {
     path: Arc<DataPath>,
-    view: Arc<View>,
+    rule: AckRule,
     domain: DomainId,
     length: u64,
-    coding: Coding,
+    /// The bytes that have not been pushed yet.
+    left: u64,
+    /// The beginning of a stripe, which waits for its end.
+    begun_stripe: BytesMut,
     incarnation: Incarnation,
     epoch: u64,
     lanes: Vec<Lane>,
@@ -100,7 +104,7 @@ impl ChunkSha256 {
 }
 
 impl ChunkWriter {
-    /// Reserves shards for a chunk of `length` bytes in `domain`, for an object with this coding.
+    /// Reserves shards for a chunk of `length` bytes in `domain`, for an object of this storage class.
     ///
     /// # Errors
     /// `NotEnoughDisks`, `Full`, or an error of the metadata.
@@ -108,17 +112,17 @@ impl ChunkWriter {
         path: &Arc<DataPath>,
         session: &Entered,
         domain: DomainId,
-        coding: Coding,
+        class: &str,
         length: u64,
     ) -> Result<Self, WriteError> {
-        let coding = coding.for_length(length);
-        let mut view = path.views.get().await?;
+        let mut rule = AckRule::new(path.views.get().await?, class, length);
         let deadline = path.clock.monotonic() + tuning::OPEN_PATIENCE;
         let mut rereads = tuning::VIEW_REREADS;
         let mut pause = tuning::PREPARE_PAUSE;
         let mut rounds = 0;
         loop {
-            let drawn = draw(path, &view, session, coding);
+            let coding = rule.placement.coding;
+            let drawn = draw(path, &rule, session);
             let asked = drawn.disks.iter().filter(|(_, ask)| *ask).count();
             let left = deadline.saturating_sub(path.clock.monotonic());
             let patience = tuning::PREPARE_PATIENCE.min(left);
@@ -126,7 +130,11 @@ impl ChunkWriter {
             let prepared = prepare(path, &drawn, coding, length, patience, may_reread).await;
             if prepared.stale {
                 rereads -= 1;
-                view = path.views.newer_than(Some(&view)).await?;
+                rule = AckRule::new(
+                    path.views.newer_than(Some(&rule.view)).await?,
+                    class,
+                    length,
+                );
                 continue;
             }
             let lanes = prepared.lanes;
@@ -137,15 +145,16 @@ impl ChunkWriter {
                 rounds += 1;
             }
             let last = rounds >= tuning::PREPARE_ROUNDS || left.is_zero();
-            if could_be_met(&view, coding, &lanes) {
+            if could_be_met(path, &rule, &lanes) {
                 if accepted == asked || last {
                     let encoder = StripeEncoder::new(coding, length).map_err(internal)?;
                     return Ok(Self {
                         path: Arc::clone(path),
-                        view,
+                        rule,
                         domain,
                         length,
-                        coding,
+                        left: length,
+                        begun_stripe: BytesMut::new(),
                         incarnation: drawn.incarnation,
                         epoch: drawn.epoch,
                         lanes,
@@ -154,7 +163,7 @@ impl ChunkWriter {
                 }
                 continue;
             }
-            let refusal = too_few(path, &view, coding, &lanes);
+            let refusal = too_few(path, &rule, &lanes);
             if prepared.away && pause < left {
                 path.clock.sleep(pause).await;
                 pause = (pause * 2).min(tuning::PREPARE_PAUSE_MAX);
@@ -164,12 +173,16 @@ impl ChunkWriter {
         }
     }
 
-    /// Encodes and sends the next whole stripes; only the last one of the chunk may be shorter. It returns when every
-    /// disk that still takes part has accepted its cells.
+    /// Encodes and sends the next bytes. They are copied unless they are whole stripes or end the chunk. It returns when
+    /// every disk that still takes part has accepted its cells.
     ///
     /// # Errors
     /// `NotEnoughDisks` or `Full` if the ack rule can no longer be met.
     pub(crate) async fn push(&mut self, bytes: Bytes) -> Result<(), WriteError> {
+        let bytes = self.whole_stripes(bytes);
+        if bytes.is_empty() {
+            return Ok(());
+        }
         let stripes = self.encoder.push(bytes).map_err(internal)?;
         let path = &self.path;
         let begun = path.clock.monotonic();
@@ -182,11 +195,24 @@ impl ChunkWriter {
         });
         let accepted = join_all(writes).await;
         self.leave_late(begun, &accepted);
-        if could_be_met(&self.view, self.coding, &self.lanes) {
+        if could_be_met(&self.path, &self.rule, &self.lanes) {
             Ok(())
         } else {
-            Err(too_few(&self.path, &self.view, self.coding, &self.lanes))
+            Err(too_few(&self.path, &self.rule, &self.lanes))
         }
+    }
+
+    /// Returns what can be encoded with `bytes`. The caller may have cut them for another coding.
+    fn whole_stripes(&mut self, bytes: Bytes) -> Bytes {
+        let stripe = usize::try_from(self.rule.placement.coding.stripe_len()).unwrap_or(usize::MAX);
+        self.left = self.left.saturating_sub(bytes.len() as u64);
+        let length = self.begun_stripe.len() + bytes.len();
+        let kept = if self.left == 0 { 0 } else { length % stripe };
+        if self.begun_stripe.is_empty() && kept == 0 {
+            return bytes;
+        }
+        self.begun_stripe.extend_from_slice(&bytes);
+        self.begun_stripe.split_to(length - kept).freeze()
     }
 
     /// Leaves out the disks that are always late and were late again with the cells sent at `begun`. `accepted` has the
@@ -198,7 +224,7 @@ impl ChunkWriter {
         }
         let disks = self.lanes.iter().map(|lane| lane.disk);
         let answered: Vec<_> = disks.zip(accepted.iter().copied()).collect();
-        let Some(met) = ack::met_at(&self.view, self.coding, &answered) else {
+        let Some(met) = self.rule.met_at(&answered) else {
             return;
         };
         for (lane, at) in self.lanes.iter_mut().zip(accepted) {
@@ -206,6 +232,17 @@ impl ChunkWriter {
             if is_late && self.path.nodes.was_late(lane.disk, begun) {
                 tracing::warn!(disk = %lane.disk, "a disk that is always late was left out of an upload");
                 lane.upload = None;
+            }
+        }
+    }
+
+    /// Gives up all shards that the ack rule can do without, for a planted bug.
+    pub(crate) fn drop_spare_shards(&mut self) {
+        for at in 0..self.lanes.len() {
+            let upload = self.lanes.get_mut(at).and_then(|lane| lane.upload.take());
+            let is_needed = !could_be_met(&self.path, &self.rule, &self.lanes);
+            if let Some(lane) = self.lanes.get_mut(at).filter(|_| is_needed) {
+                lane.upload = upload;
             }
         }
     }
@@ -228,8 +265,7 @@ impl ChunkWriter {
         };
         let sealing = Sealing {
             path: &self.path,
-            view: &self.view,
-            coding: self.coding,
+            rule: &self.rule,
             incarnation: self.incarnation,
             begun: self.path.clock.monotonic(),
         };
@@ -246,7 +282,7 @@ impl ChunkWriter {
             length,
             crc64nvme,
             table_digest: Bytes::copy_from_slice(&table.digest()),
-            coding: Some(self.coding.into()),
+            coding: Some(self.rule.placement.coding.into()),
             epoch: self.epoch,
             missing: met.missing.into_iter().map(wire_missing).collect(),
             claim: wire::Claim::Written.into(),
@@ -301,16 +337,19 @@ impl Lane {
 ///
 /// Disks that are always late are used only if no partition suffices without them. If no partition suffices at all, all
 /// disks of the last incarnation are asked, because the remembered failures may be over.
-fn draw(path: &DataPath, view: &View, session: &Entered, coding: Coding) -> Draw {
-    let stamp = || session.stamp(view.group);
+fn draw(path: &DataPath, rule: &AckRule, session: &Entered) -> Draw {
+    let coding = rule.placement.coding;
+    let table = rule.view.table_of(rule.placement);
+    let stamp = || session.stamp(rule.view.group).in_pool(rule.placement.pool);
     let among = |up: &BTreeSet<DiskId>| {
+        let judge = |row: &PartitionRow| rule.judge(row, up, |disk| path.nodes.is_silent(disk));
         let draws = if path.nodes.has_full_disk() {
-            cairn_placement::draws_to_find_best(view.table(), up, coding)
+            cairn_placement::draws_by(table, judge)
         } else {
             0
         };
         let stamps = (0..draws.max(tuning::INCARNATION_DRAWS)).map(|_| stamp());
-        cairn_placement::draw(view.table(), up, coding, stamps)
+        cairn_placement::draw_by(table, stamps, judge)
     };
     let mut up = path.nodes.writable(false);
     let mut drawn = among(&up);
@@ -319,7 +358,7 @@ fn draw(path: &DataPath, view: &View, session: &Entered, coding: Coding) -> Draw
         drawn = among(&up);
     }
     let incarnation = drawn.map_or_else(stamp, |(incarnation, _)| incarnation);
-    let row = view.partition(incarnation);
+    let (_, row) = table.row_of(incarnation);
     let disks = row.slots.iter().take(coding.shards()).map(|slot| {
         let disk = slot.write_disk();
         (disk, drawn.is_none() || up.contains(&disk))
@@ -397,13 +436,13 @@ async fn prepare(
     Prepared { lanes, stale, away }
 }
 
-fn could_be_met(view: &View, coding: Coding, lanes: &[Lane]) -> bool {
-    meets(view, coding, lanes, |lane| lane.upload.is_some())
+fn could_be_met(path: &DataPath, rule: &AckRule, lanes: &[Lane]) -> bool {
+    meets(path, rule, lanes, |lane| lane.upload.is_some())
 }
 
 /// Returns the error for a chunk that cannot meet the ack rule: `Full` if it could be met with the full disks.
-fn too_few(path: &DataPath, view: &View, coding: Coding, lanes: &[Lane]) -> WriteError {
-    if meets(view, coding, lanes, |lane| {
+fn too_few(path: &DataPath, rule: &AckRule, lanes: &[Lane]) -> WriteError {
+    if meets(path, rule, lanes, |lane| {
         lane.upload.is_some() || lane.is_full
     }) {
         WriteError::Full
@@ -412,10 +451,11 @@ fn too_few(path: &DataPath, view: &View, coding: Coding, lanes: &[Lane]) -> Writ
     }
 }
 
-fn meets(view: &View, coding: Coding, lanes: &[Lane], takes: impl Fn(&Lane) -> bool) -> bool {
+fn meets(path: &DataPath, rule: &AckRule, lanes: &[Lane], takes: impl Fn(&Lane) -> bool) -> bool {
     let accepting: Vec<(DiskId, bool)> =
         lanes.iter().map(|lane| (lane.disk, takes(lane))).collect();
-    ack::evaluate(view, coding, &accepting).is_some()
+    rule.evaluate(&accepting, |disk| path.nodes.is_silent(disk))
+        .is_some()
 }
 
 fn internal(error: impl std::fmt::Display) -> WriteError {

@@ -14,7 +14,7 @@
 //! Writers and readers work inside a [session](session) and find the disks of a chunk with a cached [view](view). Each
 //! holds a fixed number of stripes, whatever the length of the object.
 
-mod ack;
+pub mod ack;
 pub mod chunk_reader;
 mod chunk_writer;
 pub mod content_digest;

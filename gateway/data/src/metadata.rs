@@ -217,6 +217,10 @@ queries! {
     status(GetStatus) -> Status: wire::StatusAnswer;
     /// Returns the protection of the data and the work that is left. A leader of 0.1.0 refuses this query.
     repair(GetRepair) -> Repair: wire::RepairAnswer;
+    /// Returns what another coding would mean, and the command that sets it.
+    plan_coding(PlanCoding) -> CodingPlan: wire::CodingPlan;
+    /// Returns a page of the rows of all chunks.
+    chunk_rows(GetChunkRows) -> ChunkPage: wire::ChunkPage;
     /// Returns the user with an access key, if there is one.
     user(GetUser) -> Users: wire::UsersAnswer;
     /// Returns all users.

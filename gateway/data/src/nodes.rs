@@ -152,6 +152,15 @@ impl Nodes {
         self.routes.is_reachable(disk)
     }
 
+    /// Returns whether the disk does not answer writes. One that is late, full or broken does.
+    pub(crate) fn is_silent(&self, disk: DiskId) -> bool {
+        let is_silent = |down: &Down| {
+            matches!(down.failure, Failure::Unreachable | Failure::Unwritable)
+                && !self.is_over(disk, down)
+        };
+        !self.routes.is_reachable(disk) || self.down().get(&disk).is_some_and(is_silent)
+    }
+
     /// Returns how far the disk is from this gateway.
     pub(crate) fn distance(&self, disk: DiskId) -> Distance {
         self.routes.distance(disk)

@@ -180,6 +180,8 @@ fn field(command: &mut Command) -> Option<&mut Option<wire::Origin>> {
         Command::PutRepairSettings(command) => &mut command.origin,
         Command::AnnounceMaintenance(command) => &mut command.origin,
         Command::PutStorageClass(command) => &mut command.origin,
+        Command::SetCoding(command) => &mut command.origin,
+        Command::PutDiskKinds(command) => &mut command.origin,
         Command::AcceptClock(command) => &mut command.origin,
         Command::PutTarget(command) => &mut command.origin,
         Command::ChangeSites(command) => &mut command.origin,

@@ -1,12 +1,13 @@
-//! Writes the chunks of an object again with another coding.
+//! Writes chunks again with another coding.
 //!
 //! The row of a chunk is the authority on its coding, so readers of the object do not notice it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
-use cairn_model::{Coding, DomainId, segments};
+use bytes::Bytes;
+use cairn_model::planted::{Bug, planted};
+use cairn_model::{DomainId, segments};
 use cairn_wire::metadata as wire;
 
 use crate::chunk_reader::ChunkRow;
@@ -15,6 +16,7 @@ use crate::layout::{Layout, Run};
 use crate::metadata::QueryError;
 use crate::reader::Reader;
 use crate::session::Entered;
+use crate::view::ClassPlacement;
 use crate::{DataPath, ReadError, WriteError, tuning};
 
 /// Some consecutive chunks of an object.
@@ -28,7 +30,7 @@ pub struct Chunks {
 
 impl Chunks {
     /// Reads the rows of the chunks from an offset on. The chunks of the object belong to `domain`, and are to have the
-    /// coding `wanted`. The rows can be used in a session that was entered before.
+    /// placement `wanted`. The rows can be used in a session that was entered before.
     ///
     /// # Errors
     /// See [`QueryError`].
@@ -37,7 +39,7 @@ impl Chunks {
         domain: DomainId,
         object: &wire::Object,
         offset: u64,
-        wanted: Coding,
+        wanted: ClassPlacement,
     ) -> Result<Self, QueryError> {
         let mut place = Place::at(offset.min(object.length));
         let mut ends = BTreeMap::new();
@@ -55,7 +57,8 @@ impl Chunks {
         if !ends.is_empty() {
             let rows = ChunkRow::fetch(&path.metadata, ends.keys().copied()).await?;
             let rows = rows.into_iter().filter_map(|(chunk, row)| {
-                let is_other = row.coding != wanted.for_length(row.length);
+                let is_other = row.coding != wanted.coding.for_length(row.length)
+                    || row.incarnation.pool() != wanted.pool;
                 ends.get(&chunk).filter(|_| is_other).map(|end| (*end, row))
             });
             others.extend(rows);
@@ -117,7 +120,7 @@ pub enum RecodeError {
     Write(#[from] WriteError),
 }
 
-/// Reads a chunk, whose row was read in the session, and writes it with another coding. Returns the new extent and the
+/// Reads a chunk, whose row was read in the session, and writes it for a storage class. Returns the new extent and the
 /// incarnation that was read.
 ///
 /// # Errors
@@ -126,7 +129,7 @@ pub async fn write(
     path: &Arc<DataPath>,
     session: &Entered,
     row: ChunkRow,
-    coding: Coding,
+    class: &str,
 ) -> Result<(wire::ExtentWrite, Bytes), RecodeError> {
     let ChunkRow {
         chunk,
@@ -135,29 +138,22 @@ pub async fn write(
         crc64nvme,
         ..
     } = row;
-    let coding = coding.for_length(length);
-    let mut writer = ChunkWriter::open(path, session, chunk.domain, coding, length).await?;
+    let mut writer = ChunkWriter::open(path, session, chunk.domain, class, length).await?;
     let mut reader = Reader::of_chunk(path, session.clone(), row, 0..length);
-    let stripe = usize::try_from(coding.stripe_len());
-    let stripe = stripe.map_err(|error| WriteError::Internal(error.to_string()))?;
-    let mut read = BytesMut::new();
     while let Some(pieces) = reader.next().await? {
-        pieces
-            .iter()
-            .for_each(|piece| read.extend_from_slice(piece));
-        let whole = read.len() - read.len() % stripe;
-        if whole > 0 {
-            writer.push(read.split_to(whole).freeze()).await?;
-        }
+        writer.push(pieces.concat().into()).await?;
     }
-    if !read.is_empty() {
-        writer.push(read.freeze()).await?;
+    if planted(Bug::RecodedBeforeDurable) {
+        writer.drop_spare_shards();
     }
     let digests = ChunkDigests {
         sha256: ChunkSha256::Known(chunk.sha256),
         crc64nvme,
     };
-    let extent = writer.seal(digests).await?;
+    let mut extent = writer.seal(digests).await?;
+    if planted(Bug::RecodedBeforeDurable) {
+        extent.missing.clear();
+    }
     let incarnation = Bytes::copy_from_slice(&incarnation.to_bytes());
     Ok((extent, incarnation))
 }

@@ -8,12 +8,13 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, RwLock};
 
 use bytes::Bytes;
-use cairn_model::{Coding, DiskId, Incarnation, NodeId};
+use cairn_model::{Coding, DiskId, NodeId};
 use cairn_objects::S3Error;
 use cairn_objects::lifecycle::Day;
 use cairn_objects::storage_class::rank;
-use cairn_placement::{DomainLevel, PartitionRow, PartitionTable, Slot};
+use cairn_placement::{DomainLevel, PartitionRow, PartitionTable, PoolTables, ShardSpread, Slot};
 use cairn_wire::metadata as wire;
+use cairn_wire::pools::{PoolCoding, PoolSet, STANDARD};
 use cairn_world::{Clock, buggify, read_lock, write_lock};
 
 use crate::metadata::{Metadata, QueryError};
@@ -26,7 +27,7 @@ struct Location {
     zone: String,
 }
 
-/// A failure domain at the level of the storage class. No two shards of a chunk may be in the same one.
+/// A failure domain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Domain<'v> {
     /// One disk.
@@ -35,6 +36,40 @@ pub enum Domain<'v> {
     Node(NodeId),
     /// One zone.
     Zone(&'v str),
+}
+
+/// Where the chunks of a storage class are written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClassPlacement {
+    /// The pool.
+    pub pool: u8,
+    /// The coding.
+    pub coding: Coding,
+    /// How the pool keeps shards apart.
+    pub spread: ShardSpread,
+}
+
+impl ClassPlacement {
+    fn read(pools: &PoolSet<'_>, tables: &PoolTables, class: &str) -> Option<Self> {
+        let PoolCoding { pool, coding } = pools.of_class(class)?;
+        let rule = pools.rule(pool)?;
+        let spread = ShardSpread {
+            level: DomainLevel::from_name(&rule.domain)?,
+            per_domain: rule.most_shards(),
+        };
+        (tables.pool(pool)?.slots() >= coding.shards()).then_some(Self {
+            pool,
+            coding,
+            spread,
+        })
+    }
+
+    /// Returns the placement of a chunk of `length` bytes.
+    #[must_use]
+    pub fn for_length(self, length: u64) -> Self {
+        let coding = self.coding.for_length(length);
+        Self { coding, ..self }
+    }
 }
 
 /// A view of the cluster.
@@ -60,11 +95,15 @@ pub struct View {
     pub frozen_since: u32,
     /// The feature level of the cluster.
     pub feature_level: u32,
-    coding: Coding,
-    /// The codings of the storage classes that have one of their own.
-    codings: BTreeMap<String, Coding>,
-    level: DomainLevel,
-    table: PartitionTable,
+    /// How often a coding was set.
+    pub coding_changes: u64,
+    /// The pools.
+    pub pools: PoolSet<'static>,
+    /// Their partition tables.
+    pub tables: PoolTables,
+    standard: ClassPlacement,
+    /// The storage classes that have a coding of their own.
+    classes: BTreeMap<String, ClassPlacement>,
     disks: BTreeMap<DiskId, Location>,
     addresses: BTreeMap<NodeId, String>,
 }
@@ -88,25 +127,13 @@ impl View {
                 "the cluster has no partition table, because it waits for disks".to_owned(),
             ));
         }
-        let class = answer.classes.first().ok_or(MALFORMED)?;
-        let coding = class
-            .coding
-            .and_then(|coding| coding.read())
-            .ok_or(MALFORMED)?;
-        let codings = codings(answer.classes.get(1..).unwrap_or_default())?;
-        let rows: Vec<PartitionRow> = answer
-            .partitions
-            .into_iter()
-            .map(partition)
-            .collect::<Result<_, _>>()?;
-        let table = PartitionTable::new(0, answer.partition_bits, rows).map_err(|error| {
-            tracing::error!(%error, "the partition table is invalid");
-            MALFORMED
-        })?;
-        let most = codings.values().map(|coding| coding.shards()).max();
-        if table.slots() < coding.shards().max(most.unwrap_or(0)) {
-            return Err(MALFORMED);
-        }
+        let tables = tables(&answer)?;
+        let pools = answer.pool_set().into_owned();
+        let placed = |class: &str| ClassPlacement::read(&pools, &tables, class).ok_or(MALFORMED);
+        let standard = placed(STANDARD)?;
+        let others = answer.classes.iter().skip(1);
+        let others = others.map(|class| Ok((class.name.clone(), placed(&class.name)?)));
+        let classes = others.collect::<Result<_, QueryError>>()?;
         Ok(Self {
             group: u16::try_from(answer.group).map_err(|_| MALFORMED)?,
             location_constraints: answer.location_constraints,
@@ -118,17 +145,18 @@ impl View {
             day: setting(&answer.extra, "defaults.lifecycle_day")
                 .and_then(day)
                 .unwrap_or(Day::REAL),
-            own_classes: own_classes(&answer.extra, &codings),
+            own_classes: own_classes(&answer.extra, &classes),
             customer_keys_over_http: setting(&answer.extra, "defaults.sse_over_http")
                 == Some("true"),
             roles_need_consent: setting(&answer.extra, "defaults.roles_need_consent")
                 == Some("true"),
             frozen_since: answer.frozen_since,
             feature_level: answer.feature_level,
-            coding,
-            codings,
-            level: level(&class.domain)?,
-            table,
+            coding_changes: answer.coding_changes,
+            pools,
+            tables,
+            standard,
+            classes,
             disks: answer
                 .disks
                 .into_iter()
@@ -145,27 +173,33 @@ impl View {
 
     /// Returns the coding of a chunk of `length` bytes in an object of the class `STANDARD`.
     pub fn coding(&self, length: u64) -> Coding {
-        self.coding.for_length(length)
+        self.standard.coding.for_length(length)
     }
 
     /// Returns the coding of objects of a storage class.
     pub fn coding_of(&self, class: &str) -> Coding {
-        *self.codings.get(class).unwrap_or(&self.coding)
+        self.placement(class).coding
     }
 
     /// Returns whether a storage class has a coding of its own.
     pub fn has_codings(&self) -> bool {
-        !self.codings.is_empty()
+        !self.classes.is_empty()
     }
 
-    /// Returns the partition table. Slot i of a row holds shard i.
+    /// Returns where the chunks of a storage class are written.
+    pub fn placement(&self, class: &str) -> ClassPlacement {
+        *self.classes.get(class).unwrap_or(&self.standard)
+    }
+
+    /// Returns the partition table of `STANDARD`. Slot i of a row holds shard i.
     pub fn table(&self) -> &PartitionTable {
-        &self.table
+        self.table_of(self.standard)
     }
 
-    /// Returns the partition of an incarnation.
-    pub fn partition(&self, incarnation: Incarnation) -> &PartitionRow {
-        self.table.row_of(incarnation).1
+    /// Returns the partition table for a placement of this view.
+    pub(crate) fn table_of(&self, placement: ClassPlacement) -> &PartitionTable {
+        let table = self.tables.pool(placement.pool);
+        table.expect("a view has the tables of its classes")
     }
 
     /// Returns the addresses of the nodes that have one, as `HOST:PORT`. Gateways have none.
@@ -173,21 +207,18 @@ impl View {
         &self.addresses
     }
 
-    /// Returns the failure domain of a disk, or `None` if the disk is not a member of the cluster.
+    /// Returns the failure domain of a disk for `STANDARD`, or `None` if the disk is not a member of the cluster.
     pub fn domain(&self, disk: DiskId) -> Option<Domain<'_>> {
+        self.domain_at(self.standard.spread.level, disk)
+    }
+
+    pub(crate) fn domain_at(&self, level: DomainLevel, disk: DiskId) -> Option<Domain<'_>> {
         let location = self.disks.get(&disk)?;
-        Some(match self.level {
+        Some(match level {
             DomainLevel::Disk => Domain::Disk(disk),
             DomainLevel::Node => Domain::Node(location.node),
             DomainLevel::Zone => Domain::Zone(&location.zone),
         })
-    }
-}
-
-fn level(name: &str) -> Result<DomainLevel, QueryError> {
-    match name {
-        "" => Ok(DomainLevel::Disk),
-        name => DomainLevel::from_name(name).ok_or(MALFORMED),
     }
 }
 
@@ -208,7 +239,10 @@ fn day(text: &str) -> Option<Day> {
 }
 
 /// Returns the classes that the operator has named, and those that AWS does not have.
-fn own_classes(settings: &[wire::Header], codings: &BTreeMap<String, Coding>) -> Vec<String> {
+fn own_classes(
+    settings: &[wire::Header],
+    codings: &BTreeMap<String, ClassPlacement>,
+) -> Vec<String> {
     let named = setting(settings, "defaults.extra_storage_classes").unwrap_or_default();
     let named = named.split(',').filter(|name| !name.is_empty());
     let others = codings.keys().filter(|name| rank(name).is_none());
@@ -218,12 +252,15 @@ fn own_classes(settings: &[wire::Header], codings: &BTreeMap<String, Coding>) ->
         .collect()
 }
 
-fn codings(classes: &[wire::StorageClass]) -> Result<BTreeMap<String, Coding>, QueryError> {
-    let coding = |class: &wire::StorageClass| {
-        let coding = class.coding.and_then(|coding| coding.read());
-        Ok((class.name.clone(), coding.ok_or(MALFORMED)?))
-    };
-    classes.iter().map(coding).collect()
+fn tables(answer: &wire::ClusterAnswer) -> Result<PoolTables, QueryError> {
+    let rows = answer
+        .numbered_partitions()
+        .map(|(number, row)| Ok((number, partition(row)?)));
+    let rows = rows.collect::<Result<_, QueryError>>()?;
+    PoolTables::new(answer.partition_bits, rows).map_err(|error| {
+        tracing::error!(%error, "the partition table is invalid");
+        MALFORMED
+    })
 }
 
 fn location(row: wire::Disk) -> Result<(DiskId, Location), QueryError> {
@@ -234,7 +271,7 @@ fn location(row: wire::Disk) -> Result<(DiskId, Location), QueryError> {
     Ok((disk(&row.disk)?, location))
 }
 
-fn partition(row: wire::PartitionRow) -> Result<PartitionRow, QueryError> {
+fn partition(row: &wire::PartitionRow) -> Result<PartitionRow, QueryError> {
     let slot = |(at, current): (usize, &Bytes)| {
         let next = row.next.get(at).filter(|next| !next.is_empty());
         Ok(Slot {

@@ -147,6 +147,9 @@ struct Destination {
     bucket: Option<u64>,
     /// The length at which the stored bytes are cut.
     chunk_len_max: u64,
+    /// The storage class. Each chunk gets the coding that it has by then.
+    class: String,
+    /// The coding for which the body is cut into steps.
     coding: Coding,
     form: StoredForm,
 }
@@ -172,6 +175,7 @@ pub async fn write<S: Source>(
         domain: DomainId(bucket.domain),
         bucket: Some(bucket.id),
         chunk_len_max: limits::CHUNK_LEN_DEFAULT,
+        class: class.to_owned(),
         coding: path.views.get().await?.coding_of(class),
         form: form.clone(),
     };
@@ -196,6 +200,7 @@ pub async fn write_chunk<S: Source>(
         domain,
         bucket: None,
         chunk_len_max: limits::CHUNK_LEN_MAX,
+        class: String::new(),
         coding: path.views.get().await?.coding_of(""),
         form: StoredForm::Plain,
     };
@@ -244,8 +249,14 @@ async fn chunks<S: Source>(
     intake.hash(&mut source, step).await;
     let (proof, sha256) = source.finish().await.map_err(WriteError::Body)?;
     let digests = intake.end_chunk(sha256)?;
-    let mut chunk =
-        ChunkWriter::open(path, &session, destination.domain, coding, stored_len).await?;
+    let mut chunk = ChunkWriter::open(
+        path,
+        &session,
+        destination.domain,
+        &destination.class,
+        stored_len,
+    )
+    .await?;
     session.hold(stored_len);
     chunk.push(stored).await?;
     let extent = wire::ExtentWrite {
@@ -604,7 +615,7 @@ impl Chunks {
             &self.path,
             &self.session,
             self.destination.domain,
-            self.destination.coding,
+            &self.destination.class,
             length,
         )
         .await

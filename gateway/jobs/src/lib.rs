@@ -17,6 +17,7 @@
 //! The crate uses the object service as requests do. [`Notifications`] are no job, but another gateway continues them too.
 
 mod batch;
+mod coding_change;
 mod held;
 mod import;
 mod info;
@@ -54,5 +55,6 @@ fn kinds() -> Vec<Arc<dyn Kind>> {
     kinds.push(Arc::new(inventory::Inventories));
     kinds.push(Arc::new(lifecycle::Lifecycle));
     kinds.push(Arc::new(recoding::Recoding));
+    kinds.push(Arc::new(coding_change::CodingChange));
     kinds
 }

@@ -12,7 +12,7 @@ use cairn_data::recoding::{self, Chunks, RecodeError};
 use cairn_data::session::Entered;
 use cairn_data::view::View;
 use cairn_data::{ReadError, error};
-use cairn_model::{Coding, DomainId, limits};
+use cairn_model::{DomainId, limits};
 use cairn_objects::{Code, S3Error, Timestamp, VersionId};
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
@@ -119,14 +119,14 @@ async fn recode(
         cursor.offset = offset;
         let class = object.attributes.as_ref();
         let class = class.map_or("", |attributes| &attributes.storage_class);
-        let wanted = view.coding_of(class);
+        let wanted = view.placement(class);
         let session = service.enter().await?;
         let domain = DomainId(version.domain);
         let page = Chunks::after(&service.path, domain, object, offset, wanted).await;
         let page = page.map_err(error::of_query)?;
         next = page.next;
         for (end, row) in page.others {
-            match write_again(service, &session, version, row, wanted).await? {
+            match write_again(service, &session, version, row, class).await? {
                 Outcome::Written => {}
                 Outcome::Lost => {
                     tally.failures.push(lost(version));
@@ -152,15 +152,15 @@ async fn recode(
     Ok(work.goes_on().await)
 }
 
-/// Writes a chunk with the coding `wanted`, and commits it.
+/// Writes a chunk with the coding of a class, and commits it.
 async fn write_again(
     service: &Service,
     session: &Entered,
     version: &wire::Recoding,
     row: ChunkRow,
-    wanted: Coding,
+    class: &str,
 ) -> Result<Outcome, S3Error> {
-    let (chunk, from) = match recoding::write(&service.path, session, row, wanted).await {
+    let (chunk, from) = match recoding::write(&service.path, session, row, class).await {
         Ok(written) => written,
         Err(RecodeError::Read(ReadError::Lost)) => return Ok(Outcome::Lost),
         Err(RecodeError::Read(other)) => return Err(error::of_read(other)),

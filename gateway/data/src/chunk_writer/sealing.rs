@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairn_model::{Coding, DiskId, Incarnation};
+use cairn_model::{DiskId, Incarnation};
 use cairn_rpc::{ShardError, ShardReceipt, ShardTrailer};
 use cairn_world::buggify;
 use futures_util::StreamExt;
@@ -11,14 +11,12 @@ use futures_util::stream::FuturesUnordered;
 use super::Lane;
 use crate::nodes::Failure;
 use crate::tuning;
-use crate::view::View;
 use crate::{DataPath, ack};
 
 /// The chunk whose receipts are awaited.
 pub(super) struct Sealing<'a> {
     pub(super) path: &'a DataPath,
-    pub(super) view: &'a View,
-    pub(super) coding: Coding,
+    pub(super) rule: &'a ack::AckRule,
     pub(super) incarnation: Incarnation,
     /// When sealing began.
     pub(super) begun: Duration,
@@ -46,7 +44,8 @@ impl Sealing<'_> {
             })
             .collect();
         let mut deadline = self.path.clock.sleep(tuning::SHARD_FINISH_PATIENCE);
-        let (mut met, mut met_at) = (None, None);
+        let is_silent = |disk| self.path.nodes.is_silent(disk);
+        let mut met_at = None;
         loop {
             tokio::select! {
                 biased;
@@ -59,8 +58,8 @@ impl Sealing<'_> {
                 }
                 () = &mut deadline => break,
             }
-            let now_met = ack::evaluate(self.view, self.coding, &durable);
-            if met.is_none() && now_met.is_some() {
+            let now_met = self.rule.evaluate(&durable, is_silent);
+            if met_at.is_none() && now_met.is_some() {
                 let grace = if buggify("grace-left-out") {
                     Duration::ZERO
                 } else {
@@ -69,14 +68,14 @@ impl Sealing<'_> {
                 deadline = self.path.clock.sleep(grace);
                 met_at = Some(self.path.clock.monotonic());
             }
-            met = now_met;
         }
         for ((disk, _), failure) in durable.iter().zip(failures) {
             if let Some(failure) = failure {
                 self.path.nodes.failed(*disk, failure, self.begun);
             }
         }
-        met
+        // Only now is it known which disks have not answered.
+        self.rule.evaluate(&durable, is_silent)
     }
 
     /// Records the answer of a disk and returns its failure, if any. `met_at` is when the ack rule was met, if it has

@@ -12,18 +12,33 @@ async fn a_chunk_gets_another_coding() {
     rig.put("a", Script::new(pattern(300_000))).await.unwrap();
     let session = rig.sessions.enter().await.unwrap();
     let object = rig.object("a").await;
-    let others = async |coding| {
-        Chunks::after(&rig.path, domain, &object, 0, coding)
+    let wanted = cairn_model::Coding::new(1, 2).unwrap();
+    let class = wire::StorageClass {
+        name: "SAFE".to_owned(),
+        coding: Some(wanted.into()),
+        domain: String::new(),
+    };
+    let command = wire::PutStorageClass {
+        storage_class: Some(class),
+        origin: None,
+    };
+    session
+        .propose(wire::entry::Command::PutStorageClass(command))
+        .await
+        .unwrap();
+    let view = rig.path.views.get().await.unwrap();
+    let view = rig.path.views.newer_than(Some(&view)).await.unwrap();
+    let others = async |class| {
+        Chunks::after(&rig.path, domain, &object, 0, view.placement(class))
             .await
             .unwrap()
     };
-    let same = others(Coding::new(2, 1).unwrap()).await;
+    let same = others("").await;
     assert_eq!((same.others.len(), same.next), (0, None));
-    let wanted = Coding::new(1, 2).unwrap();
-    let [(end, row)] = <[(u64, ChunkRow); 1]>::try_from(others(wanted).await.others).unwrap();
+    let [(end, row)] = <[(u64, ChunkRow); 1]>::try_from(others("SAFE").await.others).unwrap();
     assert_eq!(end, 300_000);
     let (chunk, read) = (row.chunk, row.incarnation.to_bytes());
-    let (extent, from) = write(&rig.path, &session, row, wanted).await.unwrap();
+    let (extent, from) = write(&rig.path, &session, row, "SAFE").await.unwrap();
     assert_eq!(from, read.as_slice());
     assert_ne!(extent.incarnation, from);
     assert_eq!(extent.sha256, chunk.sha256.0.as_slice());

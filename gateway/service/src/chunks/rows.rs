@@ -10,6 +10,7 @@ use cairn_model::{DomainId, Incarnation, Sha256, limits};
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
+use cairn_wire::pools::{PoolCoding, STANDARD};
 
 use super::ChunkTarget;
 use crate::Service;
@@ -66,16 +67,26 @@ impl Service {
 ///
 /// While deletion is frozen, shards of an older generation may be lost, so the client must send the bytes again.
 pub(super) fn is_fit(view: &View, row: &wire::Chunk) -> bool {
-    let Some(coding) = row.coding.and_then(|coding| coding.read()) else {
+    let Some(stored) = PoolCoding::of(&row.incarnation, row.coding) else {
         return false;
     };
+    let coding = stored.coding;
+    let has_coding = if view.coding_changes == 0 {
+        coding.parity() >= view.coding(row.length.into()).parity()
+    } else {
+        let mut classes = view.pools.classes_of(stored, &row.classes);
+        classes.insert(STANDARD);
+        view.pools.suits(stored, &classes) || (row.is_leased && view.pools.due_class(row).is_some())
+    };
+    // Only the metadata can judge a chunk whose pool is newer than the view.
+    let is_new = view.pools.get(stored.pool).is_none();
     let is_recent = Incarnation::from_bytes(&row.incarnation)
         .is_some_and(|stamp| u32::from(stamp.generation) >= view.frozen_since);
     row.live
         && !row.suspect
         && is_recent
-        && coding.parity() >= view.coding(row.length.into()).parity()
-        && coding.shards().saturating_sub(row.missing.len()) >= coding.ack_shards()
+        && (has_coding || is_new)
+        && coding.shards().saturating_sub(row.missing.len()) >= view.pools.least_shards(stored)
 }
 
 /// Creates a reference to a whole chunk that is already stored.
