@@ -5,6 +5,7 @@ mod backup;
 mod buckets;
 mod change_log;
 pub(crate) mod cluster;
+mod codings;
 mod import;
 mod import_all;
 mod import_iam;
@@ -55,6 +56,7 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::Replication(args) => replication::run(&client, args.command),
         AdminCommand::Receipts(command) => receipts::run(&client, command),
         AdminCommand::Witness(command) => receipts::witness(&client, &command),
+        AdminCommand::Coding(command) => codings::run(&client, &command),
         AdminCommand::StorageClass(command) => storage_classes::run(&client, command),
         AdminCommand::ChangeLog(command) => change_log::run(&client, &command),
         AdminCommand::Backup { file } => backup::run(&client, &file),

@@ -3,6 +3,7 @@
 mod accounts;
 mod admin;
 mod bench;
+mod codings;
 mod console;
 mod cp;
 mod import;
@@ -45,6 +46,7 @@ pub(crate) use admin::{
     StorageClassCommand, UserCommand,
 };
 pub(crate) use bench::{BenchArgs, Work};
+pub(crate) use codings::{CodingCommand, SetCodingArgs};
 pub(crate) use console::ConsoleArgs;
 pub(crate) use cp::{AccessArgs, CpArgs, LsArgs, Place, SyncArgs, TransferArgs};
 pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};

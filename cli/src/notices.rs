@@ -210,6 +210,13 @@ pub(crate) fn survives(store: &Survival) -> Vec<String> {
     let said = std::iter::once(store.data()).chain(store.metadata());
     let warnings = store.warnings().into_iter();
     said.chain(warnings.map(|warning| format!("WARNING: {warning}")))
+        .chain(
+            store
+                .codings
+                .advice
+                .iter()
+                .map(|advice| format!("hint: {advice}")),
+        )
         .collect()
 }
 

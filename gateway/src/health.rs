@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
+use cairn_data::ack::AckRule;
+use cairn_data::view::View;
 use cairn_model::{Coding, DiskId, limits};
-use cairn_placement::{PartitionRow, PartitionTable};
+use cairn_placement::{PartitionRow, PartitionTable, Writable};
 use cairn_requests::json;
 use cairn_rpc::{ShardError, ShardService};
 use cairn_service::cluster::RepairInfo;
@@ -26,6 +28,7 @@ use crate::metrics::names;
 use crate::state::AppState;
 use crate::{members, tuning};
 
+const DISKS_FULL: &str = "the disks are full: delete objects, or add disks";
 const SOME_UNREADABLE: &str = "so many disks are away that some objects may be unreadable";
 const DATA_UNREADABLE: &str =
     "some data has too few shards to be read: `cairn admin repair` says how much";
@@ -282,13 +285,44 @@ async fn check(inner: &AppState) -> Judged {
         Room::Free if !steady.contains(&disk) => (disk, Room::Fails),
         room => (disk, room),
     });
-    let mut judged = judge(view.table(), coding, &rooms.collect(), |disk| {
-        view.domain(disk)
-    });
+    let rooms = rooms.collect();
+    let mut judged = judge(view.table(), coding, &rooms, |disk| view.domain(disk));
+    if view.placement("").spread.per_domain > 1 {
+        judge_by_rows(&view, &rooms, &mut judged);
+    }
     if let Some(why) = site.refusal() {
         judged.writes = Err(why.into());
     }
     judged
+}
+
+/// With several shards in a failure domain, the number of domains says too little. An upload finds a partition that takes
+/// it if a quarter of them do.
+fn judge_by_rows(view: &Arc<View>, rooms: &BTreeMap<DiskId, Room>, judged: &mut Judged) {
+    let rule = AckRule::new(Arc::clone(view), "", limits::CHUNK_LEN_DEFAULT);
+    let rows = view.table().rows();
+    let writes_with = |counted: &[Room]| {
+        let up = rooms.iter().filter(|(_, room)| counted.contains(room));
+        let up = up.map(|(disk, _)| *disk).collect();
+        let takes = |row: &&PartitionRow| {
+            rule.judge(row, &up, |disk| !rooms.contains_key(&disk)) != Writable::No
+        };
+        enough(4 * rows.iter().filter(takes).count(), rows.len())
+    };
+    judged.writes = writes_with(&[Room::Free]);
+    if judged.writes.is_err() && writes_with(&[Room::Free, Room::Full]).is_ok() {
+        judged.writes = Err(DISKS_FULL.into());
+    }
+    let present = |row: &PartitionRow| {
+        row.slots
+            .iter()
+            .filter(|slot| rooms.contains_key(&slot.current))
+            .count()
+    };
+    judged.reads = enough(
+        rows.iter().map(present).max().unwrap_or(0),
+        view.coding_of("").data(),
+    );
 }
 
 /// Judges by the `rooms` of the disks that answer. Only disks with slots count: one that has been emptied may stay away.
@@ -311,7 +345,7 @@ fn judge<D: Ord>(
     let writable = domains(|room| room == Some(&Room::Free));
     let with_full = domains(|room| matches!(room, Some(Room::Free | Room::Full)));
     let writes = if writable + spare < needed && with_full + spare >= needed {
-        Err("the disks are full: delete objects, or add disks".into())
+        Err(DISKS_FULL.into())
     } else {
         enough(writable + spare, needed)
     };

@@ -105,7 +105,7 @@ pub(crate) fn storage_node(
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StoreIn {
     /// No store. A server would create one that survives this.
-    Nothing(Survival),
+    Nothing(Box<Survival>),
     /// The store of a server, which also had these directories.
     Server(Vec<PathBuf>),
 }
@@ -129,8 +129,9 @@ pub fn store_in(dirs: &[PathBuf]) -> Option<StoreIn> {
         let named: Vec<&Path> = dirs.iter().map(PathBuf::as_path).collect();
         return Some(StoreIn::Server(store.missing(&named)));
     }
-    Some(StoreIn::Nothing(Survival {
+    Some(StoreIn::Nothing(Box::new(Survival {
         coding: default_coding(dirs.len()).ok()?,
+        codings: Default::default(),
         part: Part::Directory,
         parts: dirs.len(),
         incomplete: 0,
@@ -138,7 +139,7 @@ pub fn store_in(dirs: &[PathBuf]) -> Option<StoreIn> {
         repair: Default::default(),
         shared: Vec::new(),
         voters: None,
-    }))
+    })))
 }
 
 /// Finds out which directories are missing, and which of the open ones share a device. `dirs` are in the order in which
@@ -163,6 +164,10 @@ fn notes(directories: &Directories, dirs: &[&PathBuf], node: &StorageNode) -> Di
         });
     let missing = directories.missing(&open).into_iter();
     DirectoryNotes {
+        kinds: ready
+            .iter()
+            .map(|(disk, dir)| (*disk, crate::disk_kind::detect(dir)))
+            .collect(),
         shared: shared.collect(),
         missing: missing.map(|dir| dir.display().to_string()).collect(),
     }

@@ -22,6 +22,7 @@ pub mod certificate;
 mod console_port;
 pub mod credentials;
 pub mod data_dirs;
+mod disk_kind;
 pub mod endpoint;
 pub mod file_permissions;
 pub mod file_system;

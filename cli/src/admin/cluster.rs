@@ -56,6 +56,7 @@ struct UnusableRoom {
 struct Survival {
     data: String,
     metadata: Option<String>,
+    advice: Option<String>,
     warnings: Vec<String>,
 }
 
@@ -98,6 +99,7 @@ struct Disk {
     /// The directory of the disk on its node. Older gateways do not report it.
     directory: Option<String>,
     detail: Option<String>,
+    kind: Option<String>,
 }
 
 /// The state of a gateway, as its health check shows it.
@@ -165,6 +167,14 @@ pub(super) fn disk(client: &Client, command: &DiskCommand) -> Result<(), Fatal> 
         DiskCommand::Leave { id } => leave(id, r#"{"lost":false}"#)?,
         DiskCommand::Lost { id, force: false } => leave(id, r#"{"lost":true}"#)?,
         DiskCommand::Lost { id, force: true } => leave(id, r#"{"lost":true,"force":true}"#)?,
+        DiskCommand::Kind { id, kind } => {
+            let document = serde_json::json!({ "kind": kind }).to_string();
+            client.call(
+                "PUT",
+                &format!("/v1/disks/{id}/kind"),
+                document.into_bytes(),
+            )?
+        }
         DiskCommand::Stay { id } => client.call("POST", &format!("/v1/disks/{id}/stay"), vec![])?,
         DiskCommand::Remove { id } => client.call("DELETE", &format!("/v1/disks/{id}"), vec![])?,
     };
@@ -218,6 +228,12 @@ fn lines(cluster: &Cluster) -> Vec<String> {
         lines.extend(survival.metadata.clone());
         let warnings = survival.warnings.iter();
         lines.extend(warnings.map(|warning| format!("WARNING: {warning}")));
+        lines.extend(
+            survival
+                .advice
+                .iter()
+                .map(|advice| format!("hint: {advice}")),
+        );
     }
     lines.extend(cluster.nodes.iter().filter_map(not_heard_yet));
     lines.extend(cluster.repair.iter().flat_map(RepairState::summary));
@@ -322,8 +338,13 @@ fn disk_line(cluster: &Cluster, disk: &Disk) -> String {
         (Some(free), Some(total)) => format!("{} of {} MiB free", free >> 20, total >> 20),
         _ => "-".to_owned(),
     };
+    let kind = disk
+        .kind
+        .as_ref()
+        .map(|kind| format!("\tkind {kind}"))
+        .unwrap_or_default();
     format!(
-        "disk {}\ton {}\t{state}\t{} partitions\t{room}\t{}\t{}",
+        "disk {}\ton {}\t{state}\t{} partitions\t{room}\t{}\t{}{kind}",
         disk.id,
         disk.node,
         disk.partitions,

@@ -14,6 +14,8 @@ use crate::{Fatal, console};
 pub(super) struct RepairState {
     counting: bool,
     protection: Vec<Protection>,
+    #[serde(default)]
+    old_codings: Vec<OldCoding>,
     limit: Option<u64>,
     paused: bool,
     moving_slots: u64,
@@ -30,6 +32,17 @@ pub(super) struct RepairState {
 struct Protection {
     spare: i64,
     parity: i64,
+    #[serde(default)]
+    spare_disks: i64,
+    #[serde(default)]
+    lacks_shards: bool,
+    chunks: u64,
+    bytes: u64,
+}
+
+#[derive(Debug, Deserialize)]
+struct OldCoding {
+    coding: String,
     chunks: u64,
     bytes: u64,
 }
@@ -117,6 +130,14 @@ impl RepairState {
         } else if lines.is_empty() {
             lines.push("data\tnone on the disks".to_owned());
         }
+        for old in &self.old_codings {
+            lines.push(format!(
+                "old coding\t{}\t{} chunks\t{}",
+                size(old.bytes),
+                old.chunks,
+                old.coding
+            ));
+        }
         let has_slots = self.moving_slots > 0 || self.planned_slots > 0;
         let work = match &self.progress {
             Some(progress) => progress,
@@ -145,7 +166,18 @@ impl Protection {
     fn line(&self) -> String {
         let state = match self.spare {
             ..0 => "CANNOT BE READ: too many shards are missing".to_owned(),
-            0 if self.parity == 0 => "whole, and stored without protection".to_owned(),
+            spare if self.spare_disks > spare => format!(
+                "{}, and survives the loss of {spare} of the failure domains or {} of the disks",
+                if self.lacks_shards {
+                    "lacks shards"
+                } else {
+                    "whole"
+                },
+                self.spare_disks
+            ),
+            0 if self.parity == 0 && !self.lacks_shards => {
+                "whole, and stored without protection".to_owned()
+            }
             0 => "lacks shards, and has NO PROTECTION left".to_owned(),
             spare if spare < self.parity => {
                 format!("lacks shards, and survives the loss of {spare} more")

@@ -43,7 +43,7 @@ fn path(name: &str) -> String {
     format!("/v1/storage-classes/{name}")
 }
 
-fn read<'a, T: Deserialize<'a>>(answer: &'a str) -> Result<T, Fatal> {
+pub(super) fn read<'a, T: Deserialize<'a>>(answer: &'a str) -> Result<T, Fatal> {
     serde_json::from_str(answer).map_err(|error| Fatal::new("the answer", error))
 }
 

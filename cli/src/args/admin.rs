@@ -6,6 +6,7 @@ use cairn_model::{Coding, typed};
 use clap::{ArgGroup, Parser, Subcommand};
 
 use super::accounts::{GroupCommand, KeyCommand, KmsKeysCommand, PolicyCommand, RoleCommand};
+use super::codings::CodingCommand;
 use super::import::{ImportArgs, ImportIamArgs};
 use super::jobs::JobCommand;
 use super::receipts::{ReceiptsCommand, WitnessCommand};
@@ -88,6 +89,9 @@ pub(crate) enum AdminCommand {
     /// Sign the checkpoints of the logs of other stores
     #[command(subcommand)]
     Witness(WitnessCommand),
+    /// Show or change the erasure coding of the store or of a storage class
+    #[command(subcommand)]
+    Coding(CodingCommand),
     /// Give storage classes an erasure coding of their own
     #[command(subcommand)]
     StorageClass(StorageClassCommand),
@@ -216,6 +220,14 @@ pub(crate) enum DiskCommand {
         /// Declare the disk lost even if its node reports it as ready
         #[arg(long)]
         force: bool,
+    },
+    /// Set the kind of a disk, if it was not detected or is wrong
+    Kind {
+        /// Id of the disk, as `cairn admin cluster` shows it
+        id: String,
+        /// Its kind
+        #[arg(value_parser = ["ssd", "hdd"], ignore_case = true)]
+        kind: String,
     },
     /// Cancel `leave` and keep the disk in the cluster
     Stay {

@@ -60,7 +60,7 @@ const survival = ({ survival: known }) => {
   const kind = known.losses_now === null ? 'bad' : known.losses_now === 0 || isDegraded(known) ? 'warn' : 'good'
   return h('section', { class: `card padded stack tight survival ${kind}`, 'aria-label': 'What the store survives' },
     [known.data, known.metadata].filter(Boolean).map((text) => h('p', {}, sentence(text))),
-    known.warnings.map((text) => h('p', { class: 'small' }, sentence(text))))
+    [...known.warnings, known.advice].filter(Boolean).map((text) => h('p', { class: 'small' }, sentence(text))))
 }
 
 const warning = ({ title, text, command: line, isBad }) =>

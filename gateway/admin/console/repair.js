@@ -7,7 +7,7 @@ export const sentence = (text) => text[0].toUpperCase() + text.slice(1)
 
 const section = (title, ...content) => h('section', { class: 'stack tight' }, h('h2', {}, title), content)
 
-const isDegraded = (data) => data.spare < data.parity
+const isDegraded = (data) => data.lacks_shards || data.spare < data.parity
 
 // Sums up the data that lacks shards. `repair` has been counted.
 export const missing = (repair) => {
@@ -21,6 +21,7 @@ export const missing = (repair) => {
 
 const protection = (data) => {
   if (data.spare < 0) return h('span', { class: 'badge bad' }, 'cannot be read')
+  if (data.spare === 0 && data.spare_disks > 0) return h('span', { class: 'badge warn' }, `survives only the loss of ${plural(data.spare_disks, 'disk', 'disks')}`)
   if (!isDegraded(data)) return h('span', { class: 'badge good' }, data.spare ? `whole, survives ${plural(data.spare, 'loss', 'losses')}` : 'whole, stored once')
   return data.spare === 0 ? h('span', { class: 'badge bad' }, 'no protection left')
     : h('span', { class: 'badge warn' }, `survives ${plural(data.spare, 'more loss', 'more losses')}`)

@@ -10,6 +10,7 @@ mod caller;
 mod change_log;
 mod clock;
 mod cluster;
+mod codings;
 mod description;
 mod disks;
 mod imports;

@@ -310,6 +310,12 @@ impl FakeMetadata {
         if matches!(asked, Asked::GetRepair(_)) {
             return Kind::Repair(repair(self.cluster()));
         }
+        if matches!(asked, Asked::PlanCoding(_)) {
+            return Kind::CodingPlan(wire::CodingPlan {
+                refusal: "the fake has no planner".to_owned(),
+                ..Default::default()
+            });
+        }
         if matches!(asked, Asked::GetMasterKey(_)) {
             let key = Bytes::copy_from_slice(master_key().as_bytes());
             return Kind::MasterKey(wire::MasterKeyAnswer { key });

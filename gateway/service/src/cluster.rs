@@ -10,6 +10,7 @@
 //!   repair     how much data has how much protection, and the work that is left
 //!   repair_settings  the pace of that work, when it begins, and the maintenance of nodes
 //!   classes    the codings of storage classes
+//!   codings    changes of codings, and the kinds of disks
 //!   clock      the state-machine time, and its suspension after a jump
 //!   change_log how much the change log keeps
 //! ```
@@ -19,6 +20,7 @@ mod capacity;
 mod change_log;
 mod classes;
 mod clock;
+mod codings;
 mod info;
 mod leaving;
 mod refusal;
@@ -37,6 +39,7 @@ pub use capacity::CapacityInfo;
 pub use change_log::{ChangeLogInfo, KeepChanges};
 pub use classes::ClassCoding;
 pub use clock::ClockInfo;
+pub use codings::{CodingChange, PlannedCoding};
 pub use info::{AuditInfo, ClusterInfo, DiskInfo, Leaving, NodeInfo, ReportInfo, is_ready};
 pub use leaving::LeaveDisk;
 pub use refusal::{ClusterError, Obstacle};

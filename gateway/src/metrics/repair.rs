@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_service::cluster::{CapacityInfo, REMEDIES, UnusableReason};
+use cairn_service::cluster::{CapacityInfo, REMEDIES, RepairInfo, UnusableReason};
 use cairn_telemetry::Registry;
 use cairn_wire::metadata::RepairAnswer;
 
@@ -27,7 +27,7 @@ const PROTECTION: GaugeFamily = GaugeFamily {
 };
 const LEFT_BYTES: GaugeFamily = GaugeFamily {
     name: "cairn_repair_left_bytes",
-    help: "Shards that are being rebuilt, that wait for a disk that is away, or that move for balance.",
+    help: "Shards that are being rebuilt, that wait for a disk that is away, that move for balance, or that a change of a coding has yet to write.",
     labels: &["kind"],
 };
 const LEFT_SECONDS: GaugeFamily = GaugeFamily {
@@ -111,6 +111,7 @@ pub(super) fn show(registry: &Registry, answer: Option<&RepairAnswer>) {
         ("repair", counted.map(|state| state.repair_bytes)),
         ("waiting", counted.map(|state| state.waiting_bytes)),
         ("balance", counted.map(|state| state.balance_bytes)),
+        ("recoding", counted.map(RepairInfo::recoding_bytes)),
     ];
     LEFT_BYTES.set_each(registry, bytes);
     let repair = counted.and_then(|state| {
@@ -119,7 +120,7 @@ pub(super) fn show(registry: &Registry, answer: Option<&RepairAnswer>) {
     });
     let all = counted.and_then(|state| {
         let bytes = state.repair_bytes.saturating_add(state.waiting_bytes);
-        let bytes = bytes.saturating_add(state.balance_bytes);
+        let bytes = bytes.saturating_add(state.balance_bytes + RepairInfo::recoding_bytes(state));
         seconds_left(bytes, state.all_ends_in_ms)
     });
     LEFT_SECONDS.set_each(registry, [("repair", repair), ("all", all)]);
@@ -161,7 +162,7 @@ fn protection(answer: &RepairAnswer) -> BTreeMap<Vec<String>, u64> {
     let labels = |spare: i32, state: &str| vec![spare.max(-1).to_string(), state.to_owned()];
     let mut series = BTreeMap::from([(labels(-1, "degraded"), 0), (labels(0, "degraded"), 0)]);
     for data in &answer.protection {
-        let is_whole = i64::from(data.spare) >= i64::from(data.parity);
+        let is_whole = !RepairInfo::lacks_shards(data);
         let state = if is_whole { "whole" } else { "degraded" };
         let bytes: &mut u64 = series.entry(labels(data.spare, state)).or_default();
         *bytes = bytes.saturating_add(data.bytes);

@@ -86,14 +86,8 @@ fn row(disk: DiskId, node: NodeId) -> Disk {
 
 /// The default erasure code for a number of disks.
 pub(crate) fn default_coding(disks: usize) -> Result<Coding, Fatal> {
-    let (data, parity) = match disks {
-        0 | 1 => (1, 0),
-        2 => (1, 1),
-        3 => (2, 1),
-        4 | 5 => (2, 2),
-        _ => (4, 2),
-    };
-    Coding::new(data, parity).map_err(|error| Fatal::new("coding", error))
+    cairn_placement::advice::usual_coding(disks)
+        .ok_or_else(|| Fatal::new("coding", "there is none for these disks"))
 }
 
 fn init(

@@ -83,6 +83,7 @@ fn render_survival(survival: &Survival) -> Value {
         "losses_now": survival.losses_now(),
         "missing": survival.missing,
         "shares_device": !survival.shared.is_empty(),
+        "advice": survival.codings.advice,
         "warnings": survival.warnings(),
     })
 }
@@ -128,6 +129,7 @@ fn render_disk(disk: &DiskInfo) -> Value {
         "id": hex::encode(&disk.id),
         "node": format!("{:016x}", disk.node),
         "zone": disk.zone,
+        "kind": disk.kind.name(),
         "partitions": disk.partitions,
         "leaving": disk.leaving.map(|leaving| match leaving {
             Leaving::Moving => "leaving",
@@ -175,6 +177,7 @@ mod tests {
                 lost: true,
             }],
             partitions: vec![wire::PartitionRow {
+                pool: 0,
                 epoch: 1,
                 current: vec![disk(1), disk(2)],
                 next: vec![Bytes::new(), disk(3)],

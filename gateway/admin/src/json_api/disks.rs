@@ -1,4 +1,4 @@
-//! `/v1/disks/{id}`: lets disks leave the cluster, and removes them.
+//! `/v1/disks/{id}`: sets the kinds of disks, lets them leave the cluster, and removes them.
 
 use std::sync::Arc;
 
@@ -7,10 +7,11 @@ use axum::extract::{Path, State};
 use cairn_model::DiskId;
 use cairn_requests::json;
 use cairn_service::cluster::LeaveDisk;
+use cairn_wire::metadata::DiskKind;
 use http::{Request, Response};
 use serde::Deserialize;
 
-use super::{admit, cluster};
+use super::{admit, cluster, codings};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
@@ -21,6 +22,27 @@ struct LeaveDocument {
     lost: bool,
     #[serde(default)]
     force: bool,
+}
+
+/// The document that sets the kind of a disk.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct KindDocument {
+    kind: String,
+}
+
+/// `PUT /v1/disks/{id}/kind`
+pub(crate) async fn set_kind(
+    State(gateway): State<Arc<AdminState>>,
+    Path(id): Path<String>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let document = admit(&gateway, request).await?;
+    let document: KindDocument =
+        json::read(&document, "the kind of a disk").map_err(ApiError::invalid)?;
+    let kind = codings::kind(&document.kind, &[DiskKind::Ssd, DiskKind::Hdd])?;
+    let cluster = gateway.service.set_disk_kind(parse(&id)?, kind).await?;
+    Ok(cluster::answer(&cluster))
 }
 
 /// `POST /v1/disks/{id}/leave`

@@ -15,7 +15,7 @@ use http::{Request, Response, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{admit, nodes};
+use super::{admit, codings, nodes};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 
@@ -139,6 +139,13 @@ pub(super) fn render(repair: &RepairInfo) -> Value {
     let counted = |number: u64| (!state.counting).then_some(number);
     let maintenance = repair.maintenance.iter();
     let maintenance = maintenance.map(|node| render_maintenance(node, state.time_ms));
+    let outdated = state
+        .recoding
+        .iter()
+        .flat_map(|recoding| &recoding.outdated);
+    let outdated = outdated.map(|old| {
+        json!({ "coding": codings::text(old.coding), "chunks": old.chunks, "bytes": old.bytes, "spare": old.spare })
+    });
     json!({
         "counting": state.counting,
         "protection": state.protection.iter().map(render_protection).collect::<Vec<_>>(),
@@ -147,6 +154,8 @@ pub(super) fn render(repair: &RepairInfo) -> Value {
         "repair_bytes": counted(state.repair_bytes),
         "waiting_bytes": counted(state.waiting_bytes),
         "balance_bytes": counted(state.balance_bytes),
+        "recoding_bytes": counted(RepairInfo::recoding_bytes(state)),
+        "old_codings": outdated.collect::<Vec<_>>(),
         "bytes_per_second": state.rate,
         "limit": (state.limit != 0).then_some(state.limit),
         "repair_seconds_left": state.repair_ends_in_ms.map(seconds),
@@ -168,6 +177,8 @@ fn render_protection(protection: &Protection) -> Value {
     json!({
         "spare": protection.spare,
         "parity": protection.parity,
+        "spare_disks": protection.spare.saturating_add_unsigned(protection.more_disks),
+        "lacks_shards": RepairInfo::lacks_shards(protection),
         "chunks": protection.chunks,
         "bytes": protection.bytes,
     })

@@ -6,9 +6,9 @@ use axum::Router;
 use axum::routing::{any, delete, get, post, put};
 
 use super::{
-    accounts, backup, caller, change_log, clock, cluster, description, disks, imports, jobs, keys,
-    limits, load, nodes, receipts, repair, replication, replication_targets, restore, sites,
-    storage_classes, targets, usage, users, witness,
+    accounts, backup, caller, change_log, clock, cluster, codings, description, disks, imports,
+    jobs, keys, limits, load, nodes, receipts, repair, replication, replication_targets, restore,
+    sites, storage_classes, targets, usage, users, witness,
 };
 use crate::state::AdminState;
 
@@ -116,6 +116,9 @@ routes! {
     get "/v1/storage-classes" storage_classes::list;
     put "/v1/storage-classes/{name}" storage_classes::set;
     delete "/v1/storage-classes/{name}" storage_classes::reset;
+    get "/v1/codings" codings::list;
+    put "/v1/codings/{class}" codings::set;
+    put "/v1/disks/{id}/kind" disks::set_kind;
     post "/v1/disks/{id}/leave" disks::leave;
     post "/v1/disks/{id}/stay" disks::stay;
     delete "/v1/disks/{id}" disks::remove;

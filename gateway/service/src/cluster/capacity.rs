@@ -20,9 +20,12 @@ pub struct CapacityInfo {
 /// Describes the room for objects of the class `STANDARD`. Returns `None` before the cluster is founded.
 pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<CapacityInfo> {
     let class = cluster.classes.first()?;
+    let pools = cluster.pool_set();
+    let pool = pools.of_class(&class.name)?.pool;
+    let rule = pools.rule(pool)?;
     let places = DiskPlaces::new(&info.nodes);
     let mut slots: BTreeMap<&[u8], u64> = BTreeMap::new();
-    for disk in cluster.partitions.iter().flat_map(|row| &row.current) {
+    for disk in cluster.table(pool).iter().flat_map(|row| &row.current) {
         *slots.entry(disk).or_default() += 1;
     }
     let mut sharers: BTreeMap<(u64, &str), u64> = BTreeMap::new();
@@ -56,14 +59,19 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
         }
         space
     };
-    let disks: Vec<DiskSpace> = info.disks.iter().map(space).collect();
+    let disks = info
+        .disks
+        .iter()
+        .filter(|disk| cluster.admits(rule, &disk.id));
+    let disks: Vec<DiskSpace> = disks.map(space).collect();
     let planned = info
         .repair
         .as_ref()
         .map(|repair| repair.state.planned_slots);
     let table = TableShape {
         coding: class.coding.as_ref()?.read()?,
-        partitions: cluster.partitions.len() as u64,
+        per_domain: rule.most_shards() as u64,
+        partitions: cluster.table(pool).len() as u64,
         is_moving: !cluster.moves.is_empty() || planned.is_some_and(|planned| planned > 0),
     };
     let is_unmeasured = |disk: &DiskInfo| match &disk.report {

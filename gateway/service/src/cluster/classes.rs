@@ -9,6 +9,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 
+use super::CodingChange;
 use crate::Service;
 
 /// A storage class that has a coding of its own.
@@ -35,7 +36,8 @@ impl Service {
         Ok(cluster.classes.into_iter().filter_map(read).collect())
     }
 
-    /// Gives a storage class a coding of its own, or that of `STANDARD` again. Objects that exist keep their coding.
+    /// Gives a storage class a coding of its own, or that of `STANDARD` again. Objects that exist keep their coding
+    /// while the cluster has no pools.
     ///
     /// # Errors
     /// `InvalidStorageClass`, `InvalidArgument` for a coding that does not fit the cluster, `NotImplemented` below the
@@ -52,41 +54,69 @@ impl Service {
         if coding.is_some() {
             self.check_class(&name).await?;
         }
-        let codings = self.class_codings().await?;
-        let standard = codings.first().ok_or_else(not_initialised)?.coding;
+        let cluster = self.read_cluster().await?;
+        let standard = cluster
+            .pool_set()
+            .of_class(STANDARD)
+            .ok_or_else(not_initialised)?
+            .coding;
         check(&name, coding, standard)?;
-        let class = wire::StorageClass {
-            name: name.clone(),
-            coding: coding.map(Into::into),
-            ..wire::StorageClass::default()
+        let command = if cluster.pools.is_empty() {
+            let class = wire::StorageClass {
+                name: name.clone(),
+                coding: coding.map(Into::into),
+                ..wire::StorageClass::default()
+            };
+            Command::PutStorageClass(wire::PutStorageClass {
+                origin: None,
+                storage_class: Some(class),
+            })
+        } else if let Some(coding) = coding {
+            let plan = self.plan_coding(&CodingChange::new(&name, coding)).await?;
+            Command::SetCoding(plan.command.unwrap_or_default())
+        } else {
+            Command::SetCoding(wire::SetCoding {
+                storage_class: name.clone(),
+                ..wire::SetCoding::default()
+            })
         };
-        let command = Command::PutStorageClass(wire::PutStorageClass {
-            origin: None,
-            storage_class: Some(class),
-        });
+        self.commit_coding(command).await?;
+        let coding = coding.unwrap_or(standard);
+        Ok(ClassCoding { name, coding })
+    }
+
+    /// Commits a command that changes a coding.
+    pub(super) async fn commit_coding(&self, command: Command) -> Result<(), S3Error> {
         let session = self.enter().await?;
         let outcome = session.propose(command).await;
         outcome.map_err(|error| match error {
             CommitError::Refused {
                 refusal: Refusal::TooMany,
                 ..
-            } => invalid("too many storage classes have a coding".to_owned()),
+            } => invalid(
+                "too many storage classes have a coding, or wait for their recoding".to_owned(),
+            ),
+            CommitError::Refused {
+                refusal: Refusal::RowChanged | Refusal::TooSoon | Refusal::DeletionFrozen,
+                ..
+            } => S3Error::because(
+                Code::ServiceUnavailable,
+                "the cluster has just changed, or is being checked after a restore",
+            ),
             error => error::of_commit(error),
         })?;
         // This gateway need not wait until it reads the cluster again.
         let views = &self.path.views;
         let view = views.get().await.map_err(error::of_query)?;
         let newer = views.newer_than(Some(&view)).await;
-        newer.map_err(error::of_query)?;
-        let coding = coding.unwrap_or(standard);
-        Ok(ClassCoding { name, coding })
+        newer.map(drop).map_err(error::of_query)
     }
 }
 
 /// Checks that the partitions of the cluster have a disk for each shard, and that a class keeps some protection.
 fn check(name: &str, coding: Option<Coding>, standard: Coding) -> Result<(), S3Error> {
     if name == STANDARD {
-        let message = "the coding of STANDARD was chosen when the cluster was created";
+        let message = "`cairn admin coding set` changes the coding of STANDARD";
         return Err(invalid(message.to_owned()));
     }
     let Some(coding) = coding else {
@@ -95,7 +125,7 @@ fn check(name: &str, coding: Option<Coding>, standard: Coding) -> Result<(), S3E
     if coding.shards() > standard.shards() {
         let most = standard.shards();
         return Err(invalid(format!(
-            "{coding} needs {} disks for each chunk, and the cluster places each chunk on at most {most}",
+            "{coding} needs {} disks for each chunk, and STANDARD places each chunk on at most {most}. `cairn admin coding set {coding} --class {name}` takes any width",
             coding.shards()
         )));
     }
@@ -107,7 +137,7 @@ fn check(name: &str, coding: Option<Coding>, standard: Coding) -> Result<(), S3E
     Ok(())
 }
 
-fn invalid(message: String) -> S3Error {
+pub(super) fn invalid(message: String) -> S3Error {
     S3Error::because(Code::InvalidArgument, message)
 }
 

@@ -7,7 +7,7 @@ use cairn_objects::S3Error;
 use cairn_placement::Survival;
 use cairn_wire::metadata as wire;
 
-use super::{BuildInfo, CapacityInfo, ClockInfo, RepairInfo, capacity, survival};
+use super::{BuildInfo, CapacityInfo, ClockInfo, RepairInfo, capacity, codings, survival};
 use crate::{Service, tuning};
 
 /// The cluster.
@@ -88,6 +88,8 @@ pub struct DiskInfo {
     pub node: u64,
     /// Its zone.
     pub zone: String,
+    /// Whether it is an SSD or a hard disk.
+    pub kind: wire::DiskKind,
     /// The number of partitions that have a slot on it, or that move one to it.
     pub partitions: usize,
     /// Whether and how it leaves the cluster.
@@ -161,8 +163,11 @@ impl ClusterInfo {
         let nodes: Vec<_> = nodes.map(|node| NodeInfo::new(node, status)).collect();
         let disks = disks.map(|disk| DiskInfo::new(disk, cluster, status));
         let disks: Vec<_> = disks.collect();
-        let survival =
+        let mut survival =
             class.and_then(|class| survival::of(class, &nodes, &disks, status, repair.as_ref()));
+        if let Some(survival) = &mut survival {
+            survival.codings = codings::facts(cluster, &disks, repair.as_ref()).unwrap_or_default();
+        }
         let mut info = Self {
             id: cluster.cluster.to_vec(),
             coding: coding.map(|coding| (coding.data, coding.parity)),
@@ -233,6 +238,7 @@ impl DiskInfo {
             id: disk.disk.to_vec(),
             node: disk.node,
             zone: disk.zone.clone(),
+            kind: cluster.kind_of(&disk.disk),
             partitions,
             leaving: leaving.map(|leaving| match (leaving.lost, partitions) {
                 (true, _) => Leaving::Lost,

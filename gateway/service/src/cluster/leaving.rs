@@ -169,6 +169,7 @@ mod tests {
         let id = Bytes::copy_from_slice(&disk.0);
         let mut cluster = wire::ClusterAnswer {
             partitions: vec![wire::PartitionRow {
+                pool: 0,
                 epoch: 1,
                 current: vec![id.clone()],
                 next: vec![],

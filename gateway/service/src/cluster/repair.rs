@@ -144,19 +144,35 @@ impl RepairInfo {
         }
         let paused = if state.paused { " (paused)" } else { "" };
         let balancing = format!("to balance{paused}");
+        let recoding = format!("to recode{paused}");
         let kinds = [
             (state.repair_bytes, "to rebuild"),
             (state.balance_bytes, balancing.as_str()),
+            (Self::recoding_bytes(state), recoding.as_str()),
             (state.waiting_bytes, "waiting for disks that are away"),
         ];
         let kinds = kinds.into_iter().filter(|(bytes, _)| *bytes > 0);
         let kinds = kinds.map(|(bytes, kind)| format!("{} {kind}", size(bytes)));
         let mut parts: Vec<String> = kinds.collect();
-        if state.repair_bytes > 0 || (state.balance_bytes > 0 && !state.paused) {
+        if state.repair_bytes > 0
+            || (state.balance_bytes + Self::recoding_bytes(state) > 0 && !state.paused)
+        {
             parts.push(rate(state.rate));
             parts.push(self.end());
         }
         (!parts.is_empty()).then(|| parts.join(", "))
+    }
+
+    /// The bytes of shards that a change of a coding has yet to write.
+    #[must_use]
+    pub fn recoding_bytes(state: &wire::RepairAnswer) -> u64 {
+        state.recoding.as_ref().map_or(0, |recoding| recoding.bytes)
+    }
+
+    /// Whether some data lacks shards. A leader without pools tells this only by the numbers.
+    #[must_use]
+    pub fn lacks_shards(data: &wire::Protection) -> bool {
+        data.lacks_shards || i64::from(data.spare) < i64::from(data.parity)
     }
 
     fn end(&self) -> String {
@@ -203,7 +219,9 @@ impl RepairInfo {
         if left_ms == 0 {
             return "the deadline has passed, and the work has not ended".to_owned();
         }
-        let bytes = state.repair_bytes.saturating_add(state.balance_bytes);
+        let bytes = state
+            .repair_bytes
+            .saturating_add(state.balance_bytes + Self::recoding_bytes(state));
         format!(
             "the deadline in {} cannot be met: it needs {}, and the rate is {}",
             duration(left_ms.div_ceil(1_000)),
@@ -246,7 +264,7 @@ impl AwayInfo {
                 "disks of several failure domains are away. Bring them back, or declare lost those that are gone",
             ),
             Remedy::TooFewDomains => not_rebuilt(
-                "the other failure domains are fewer than the shards of a chunk. Bring it back, or add a replacement",
+                "the other failure domains are fewer than the shards of a chunk need. Bring it back, add a replacement, or set a narrower coding",
             ),
             Remedy::NoRoom => not_rebuilt(&format!(
                 "the other disks lack {}. Add disks, or delete data",

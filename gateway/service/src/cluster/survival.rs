@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_model::limits;
-use cairn_placement::survival::{Part, PendingRepair, Survival, Voters};
+use cairn_placement::survival::{CodingFacts, Part, PendingRepair, Survival, Voters};
 use cairn_wire::metadata as wire;
 
 use super::info::{DiskInfo, Leaving, NodeInfo};
@@ -19,12 +19,7 @@ pub(super) fn of(
 ) -> Option<Survival> {
     let places = DiskPlaces::new(nodes);
     let is_server = places.is_server;
-    let part = match class.domain.as_str() {
-        "node" => Part::Node,
-        "zone" => Part::Zone,
-        _ if is_server => Part::Directory,
-        _ => Part::Disk,
-    };
+    let part = Part::named(&class.domain, is_server);
     let has_failed = |disk: &&DiskInfo| disk.is_ready == Some(false) && places.of(disk).is_some();
     let failed_directories = disks.iter().filter(has_failed).count();
     let has_data = |disk: &&DiskInfo| disk.leaving.is_none() || disk.partitions > 0;
@@ -56,6 +51,7 @@ pub(super) fn of(
     };
     Some(Survival {
         coding: class.coding.as_ref()?.read()?,
+        codings: CodingFacts::default(),
         part,
         parts: count_parts(&disks),
         incomplete: count_parts(&missing),

@@ -101,6 +101,8 @@ fn expected(operation: &Value) -> u16 {
         "resumeReceipts" | "resumeReceiptsOfCluster" | "receipt" => 409,
         "addCheckpoint" => 400,
         "witnessedCheckpoint" => 404,
+        // Only a real leader plans tables.
+        "setCoding" => 400,
         "removeDisk" | "removeNode" => 409,
         // The cluster is no site.
         "siteToken" | "joinSites" | "removeSite" | "repairSite" | "bucketDifferences" => 409,

@@ -39,7 +39,7 @@ async fn a_coding_that_does_not_fit_is_refused() {
         ("/GLACIER", r#"{"coding":"3+0"}"#, "no parity"),
         ("/GLACIER", r#"{"coding":"3"}"#, "k+m"),
         ("/GLACIER", r#"{"code":"2+1"}"#, "unknown field"),
-        ("/STANDARD", r#"{"coding":"1+1"}"#, "was created"),
+        ("/STANDARD", r#"{"coding":"1+1"}"#, "coding set"),
         ("/A%20B", r#"{"coding":"1+1"}"#, "storage class"),
         ("/GLACEIR", r#"{"coding":"1+1"}"#, "GLACEIR"),
     ] {

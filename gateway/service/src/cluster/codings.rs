@@ -1,0 +1,204 @@
+//! Changes of codings, and the kinds of disks.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use cairn_data::error;
+use cairn_model::format_version::LEVEL_OF_POOLS;
+use cairn_model::{Coding, DiskId};
+use cairn_objects::S3Error;
+use cairn_objects::storage_class::{self, STANDARD};
+use cairn_placement::survival::{CodingFacts, OldCoding, Part};
+use cairn_placement::{DomainLevel, ShardSpread, Survival, advice};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::DiskKind;
+use cairn_wire::metadata::entry::Command;
+
+use super::classes::invalid;
+use super::{ClusterError, ClusterInfo, DiskInfo};
+use crate::Service;
+
+/// The coding that an operator wants for a storage class.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CodingChange {
+    /// The storage class.
+    pub class: String,
+    /// The coding.
+    pub coding: Coding,
+    /// The name of the failure domain, if it changes.
+    pub domain: Option<String>,
+    /// The most shards of a chunk in one failure domain. By default they are as few as possible.
+    pub shards_per_domain: Option<u8>,
+    /// The kind of the disks, if it changes.
+    pub kind: Option<DiskKind>,
+    /// Whether data that has parity may lose it.
+    pub allows_no_parity: bool,
+    /// Whether nothing is changed.
+    pub is_dry_run: bool,
+}
+
+impl CodingChange {
+    pub(super) fn new(class: &str, coding: Coding) -> Self {
+        Self {
+            class: class.to_owned(),
+            coding,
+            domain: None,
+            shards_per_domain: None,
+            kind: None,
+            allows_no_parity: false,
+            is_dry_run: false,
+        }
+    }
+}
+
+/// What a change of a coding means.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PlannedCoding {
+    /// The room and the work.
+    pub plan: wire::CodingPlan,
+    /// What the class survives afterwards, in a sentence.
+    pub survives: String,
+    /// Whether writes go on while one failure domain is away.
+    pub writes_during_loss: bool,
+}
+
+impl Service {
+    /// Changes the coding of a storage class. New data gets it at once, and a job recodes the rest.
+    ///
+    /// # Errors
+    /// `InvalidArgument` that says why the disks do not allow it, `InvalidStorageClass`, `NotImplemented` below the
+    /// feature level of pools, `ServiceUnavailable`.
+    pub async fn change_coding(&self, change: &CodingChange) -> Result<PlannedCoding, S3Error> {
+        let plan = self.plan_coding(change).await?;
+        let cluster = self.read_cluster().await?;
+        let coding = change.coding;
+        let command = plan.command.clone().unwrap_or_default();
+        let before = cluster.pool_set().of_class(&command.storage_class);
+        let drops_parity =
+            coding.parity() == 0 && before.is_some_and(|before| before.coding.parity() > 0);
+        if drops_parity && !change.allows_no_parity && !change.is_dry_run {
+            return Err(invalid(format!(
+                "{coding} has no parity: the failure of one disk would lose data. --allow-no-parity accepts that"
+            )));
+        }
+        let rule = command.rule.clone().unwrap_or_default();
+        let survival = Survival {
+            coding,
+            codings: CodingFacts {
+                per_part: rule.most_shards(),
+                ..CodingFacts::default()
+            },
+            part: Part::named(&rule.domain, cluster.nodes.is_empty()),
+            parts: usize::try_from(plan.domains).unwrap_or(0),
+            incomplete: 0,
+            missing: Vec::new(),
+            repair: Default::default(),
+            shared: Vec::new(),
+            voters: None,
+        };
+        if !change.is_dry_run {
+            self.commit_coding(Command::SetCoding(command)).await?;
+        }
+        let has_spare_domain = rule.most_shards() == 1 && survival.parts > coding.shards();
+        Ok(PlannedCoding {
+            plan,
+            survives: survival.data(),
+            writes_during_loss: has_spare_domain
+                || coding.shards() >= rule.least_shards(coding) + rule.most_shards(),
+        })
+    }
+
+    pub(super) async fn plan_coding(
+        &self,
+        change: &CodingChange,
+    ) -> Result<wire::CodingPlan, S3Error> {
+        let views = &self.path.views;
+        views
+            .require_level(LEVEL_OF_POOLS, "Changes of codings", "changing one")
+            .await?;
+        let storage_class = storage_class::parse(&change.class)?;
+        self.check_class(&storage_class).await?;
+        let asked = wire::PlanCoding {
+            storage_class,
+            coding: Some(change.coding.into()),
+            domain: change.domain.clone().unwrap_or_default(),
+            shards_per_domain: change.shards_per_domain.map_or(0, u32::from),
+            kind: change.kind.map(i32::from),
+        };
+        let plan = self
+            .path
+            .metadata
+            .plan_coding(asked)
+            .await
+            .map_err(error::of_query)?;
+        if plan.command.is_none() {
+            return Err(invalid(plan.refusal));
+        }
+        Ok(plan)
+    }
+
+    /// Sets the kind of a disk. The data of classes that are bound to another kind moves away from it.
+    ///
+    /// # Errors
+    /// An obstacle, `NotImplemented` below the feature level of pools, `ServiceUnavailable`.
+    pub async fn set_disk_kind(
+        &self,
+        disk: DiskId,
+        kind: DiskKind,
+    ) -> Result<ClusterInfo, ClusterError> {
+        let views = &self.path.views;
+        views
+            .require_level(LEVEL_OF_POOLS, "Kinds of disks", "setting one")
+            .await?;
+        let chosen = wire::KindOfDisk {
+            disk: Bytes::copy_from_slice(&disk.0),
+            kind: kind.into(),
+        };
+        let command = Command::PutDiskKinds(wire::PutDiskKinds {
+            kinds: vec![chosen],
+            ..wire::PutDiskKinds::default()
+        });
+        self.enter().await?.propose(command).await?;
+        Ok(self.cluster_info().await?)
+    }
+}
+
+/// Describes the coding of `STANDARD`, and the data that has an old one.
+pub(super) fn facts(
+    cluster: &wire::ClusterAnswer,
+    disks: &[DiskInfo],
+    repair: Option<&wire::RepairAnswer>,
+) -> Option<CodingFacts> {
+    let pools = cluster.pool_set();
+    let standard = pools.of_class(STANDARD)?;
+    let rule = pools.rule(standard.pool)?;
+    let spread = ShardSpread {
+        level: DomainLevel::from_name(&rule.domain)?,
+        per_domain: rule.most_shards(),
+    };
+    let mut machines: BTreeMap<u64, usize> = BTreeMap::new();
+    let works = |disk: &&DiskInfo| {
+        disk.leaving.is_none() && disk.is_ready == Some(true) && cluster.admits(rule, &disk.id)
+    };
+    for disk in disks.iter().filter(works) {
+        *machines.entry(disk.node).or_default() += 1;
+    }
+    let machines: Vec<usize> = machines.into_values().collect();
+    let recoding = repair.and_then(|repair| repair.recoding.as_ref());
+    let old = recoding
+        .into_iter()
+        .flat_map(|recoding| &recoding.outdated)
+        .filter_map(|old| {
+            Some(OldCoding {
+                coding: old.coding?.read()?,
+                bytes: old.bytes,
+                spare: old.spare,
+            })
+        });
+    Some(CodingFacts {
+        per_part: spread.per_domain,
+        spare_disks: repair.and_then(|repair| repair.least_spare_disks),
+        old: old.collect(),
+        advice: advice::better_coding(standard.coding, spread, &machines),
+    })
+}
