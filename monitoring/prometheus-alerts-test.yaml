@@ -49,6 +49,21 @@ tests:
               description: 12 slots are left. Until they have moved, the store survives fewer losses.
       - {eval_time: 15m, alertname: CairnLostDiskNotRebuilt, exp_alerts: []}
 
+  - name: a recoding stalls
+    interval: 1m
+    input_series:
+      - {series: 'cairn_repair_left_bytes{job="cairn",instance="gateway1",kind="recoding"}', values: 1024x100}
+      - {series: 'cairn_repair_bytes_per_second{job="cairn",instance="gateway1"}', values: 5x30 0x70}
+    alert_rule_test:
+      - {eval_time: 80m, alertname: CairnRecodingStalled, exp_alerts: []}
+      - eval_time: 95m
+        alertname: CairnRecodingStalled
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn}
+            exp_annotations:
+              summary: The recoding does not advance, so data keeps its old protection.
+              description: "`cairn admin repair` names what holds it up."
+
   - name: a repair stalls while data has no protection left
     interval: 1m
     input_series:

@@ -129,6 +129,16 @@ groups:
           summary: The repair does not advance, and {{ $value | humanize1024 }}B are left.
           description: "`cairn admin repair` names what holds it up."
 
+      - alert: CairnRecodingStalled
+        expr: |
+          max by (job) (cairn_repair_left_bytes{kind="recoding"}) > 0
+            and on (job) max by (job) (cairn_repair_bytes_per_second) == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The recoding does not advance, so data keeps its old protection.
+          description: "`cairn admin repair` names what holds it up."
+
       # The remedies that are left out are the normal course of a repair, and an announced maintenance.
       - alert: CairnRepairDoesNotBegin
         expr: max by (job, remedy) (cairn_disks_away{remedy!~"waiting|emptying|emptied|maintenance"}) > 0
