@@ -36,7 +36,7 @@ fn use_directories(site: &mut Site, names: &[&str]) {
     }
 }
 
-fn write(server: &Server<'_>) {
+pub(crate) fn write(server: &Server<'_>) {
     make_bucket(&server.client, "grown");
     for name in 0..OBJECTS {
         must_put(
@@ -47,7 +47,7 @@ fn write(server: &Server<'_>) {
     }
 }
 
-fn must_be_there(server: &Server<'_>) {
+pub(crate) fn must_be_there(server: &Server<'_>) {
     for name in 0..OBJECTS {
         let read = Call::new("GET", &format!("grown/{name}"));
         let body = send(&server.client, &read, 200).body;
@@ -55,17 +55,22 @@ fn must_be_there(server: &Server<'_>) {
     }
 }
 
-fn admin(server: &Server<'_>, words: &[&str]) -> Value {
+pub(crate) fn admin(server: &Server<'_>, words: &[&str]) -> Value {
     let told = must_run(server.admin(words).arg("--json"));
     serde_json::from_str(&told).expect("the answer is JSON")
 }
 
-fn number(document: &Value, pointer: &str) -> u64 {
+pub(crate) fn number(document: &Value, pointer: &str) -> u64 {
     let number = document.pointer(pointer).and_then(Value::as_u64);
     number.unwrap_or_else(|| panic!("{pointer} is no number: {document}"))
 }
 
-fn wait_for(server: &Server<'_>, command: &str, what: &str, is_met: impl Fn(&Value) -> bool) {
+pub(crate) fn wait_for(
+    server: &Server<'_>,
+    command: &str,
+    what: &str,
+    is_met: impl Fn(&Value) -> bool,
+) {
     eventually(what, PATIENCE, || {
         std::thread::sleep(LOOK_EVERY);
         let state = admin(server, &[command]);
@@ -207,16 +212,7 @@ fn a_new_store_is_stopped_in_the_middle_of_moves() {
         (1..moving - 2_000_000).contains(&number(state, "/balance_bytes"))
     });
     server.stop();
-    if let Some(archive) = std::env::var_os("CAIRN_ARCHIVE") {
-        for name in NAMES {
-            // The file has the paths of the temporary folder.
-            let paths = site.home().join(name).join("cairn-directories");
-            std::fs::write(paths, "").expect("the file is writable");
-        }
-        let mut tar = Command::new("tar");
-        tar.arg("-czSf").arg(archive).arg("-C").arg(site.home());
-        must_run(tar.args(NAMES));
-    }
+    archive_if_asked(&site, &NAMES);
     must_go_on(site);
 }
 
@@ -240,4 +236,19 @@ fn must_go_on(mut site: Site) {
     wait_for_releases(&server);
     must_be_there(&server);
     server.stop();
+}
+
+/// Packs directories of a stopped server into the file that `CAIRN_ARCHIVE` names, if it is set.
+pub(crate) fn archive_if_asked(site: &Site, names: &[&str]) {
+    let Some(archive) = std::env::var_os("CAIRN_ARCHIVE") else {
+        return;
+    };
+    for name in names {
+        // The file has the paths of the temporary folder.
+        let paths = site.home().join(name).join("cairn-directories");
+        std::fs::write(paths, "").expect("the file is writable");
+    }
+    let mut tar = Command::new("tar");
+    tar.arg("-czSf").arg(archive).arg("-C").arg(site.home());
+    must_run(tar.args(names));
 }

@@ -22,6 +22,8 @@ pub const BEFORE_RETRY: Duration = Duration::from_millis(250);
 /// Time limit until an object is readable after the load has ended.
 const READ_PATIENCE: Duration = Duration::from_secs(60);
 
+/// The statuses after which SDKs send a request again.
+const RETRIED: [u16; 4] = [500, 502, 503, 504];
 /// Number of attempts for each request. The SDKs of AWS have the same default.
 pub const SDK_ATTEMPTS: usize = 3;
 
@@ -53,6 +55,13 @@ impl SteadyLoad {
             attempts,
             users: (0..users).map(User::new).collect(),
             counted: Counted::default(),
+        }
+    }
+
+    /// Lets each client wait between its requests, so that a long test does not fill the disks.
+    pub fn pause_between_requests(&mut self, pause: Duration) {
+        for user in &mut self.users {
+            user.pause = pause;
         }
     }
 
@@ -149,7 +158,7 @@ impl Caller<'_> {
         let client = gateway.ok_or("no gateway")?.with_patience(ANSWER_PATIENCE);
         let watch = Stopwatch::start();
         let why = match client.send(call) {
-            Ok(response) if response.status < 500 => return Ok(response),
+            Ok(response) if !RETRIED.contains(&response.status) => return Ok(response),
             Ok(response) => format!("{} {}", response.status, response.text()),
             Err(why) => why.to_string(),
         };
@@ -162,6 +171,7 @@ impl Caller<'_> {
 struct User {
     name: u64,
     random: Random,
+    pause: Duration,
     held: Vec<Option<Piece>>,
 }
 
@@ -169,6 +179,7 @@ impl User {
     fn new(name: u64) -> Self {
         Self {
             name,
+            pause: Duration::ZERO,
             random: Random::new(name + 77),
             held: (0..KEYS).map(|_| None).collect(),
         }
@@ -181,6 +192,7 @@ impl User {
     fn run(&mut self, caller: &Caller<'_>, stop: &AtomicBool) -> Result<(), String> {
         while !stop.load(Ordering::Relaxed) {
             self.step(caller)?;
+            std::thread::sleep(self.pause);
         }
         Ok(())
     }

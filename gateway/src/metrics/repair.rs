@@ -203,6 +203,7 @@ mod tests {
             parity: 2,
             chunks: 1,
             bytes,
+            ..Protection::default()
         };
         RepairAnswer {
             protection: vec![data(-2, 1), data(-1, 2), data(1, 30), data(2, 400)],
