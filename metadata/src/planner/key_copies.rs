@@ -3,7 +3,7 @@
 //! | change | members that must have confirmed the key before it |
 //! |---|---|
 //! | a learner becomes a voter | the learner |
-//! | a member is removed | the leader, and a majority of the voters that remain |
+//! | a member is removed, or loses its vote | the leader, and a majority of the voters that remain |
 //! | another voter is to lead | this voter |
 
 use super::leader_task::StepError;
@@ -94,7 +94,7 @@ fn needed(step: &Step, members: &Members, me: u64) -> Option<Needed> {
             count: 1,
             of: among(&members.voters, |member| member == id),
         }),
-        Step::Remove(id) => {
+        Step::Demote(id) | Step::Remove(id) => {
             let of = among(&members.voters, |member| member != id && member != me);
             // Together with the leader that is a majority.
             let count = of.len().div_ceil(2);

@@ -1,7 +1,8 @@
 //! Keeps the members of the Raft group equal to the cluster's metadata nodes.
 //!
 //! ```text
-//!   a metadata node that is no member  ──> learner ──(caught up, fewer voters than allowed)──> voter
+//!   a metadata node that is no member  ──> learner ──(caught up, and chosen)──> voter
+//!   a voter in a zone with too many    ──> learner
 //!   a member that is no metadata node  ──> removed; the leader hands over its leadership first
 //! ```
 //!
@@ -30,10 +31,41 @@ pub enum Step {
     Add(Member),
     /// Makes a learner a voter.
     Promote(u64),
+    /// Makes a voter a learner.
+    Demote(u64),
     /// Removes a member.
     Remove(u64),
     /// Makes this voter lead, so that the current leader can be removed.
     HandOver(u64),
+}
+
+/// Chooses the nodes that should vote: one of each zone in turn, and those first that vote already. With three zones or
+/// more, no zone gets half of the votes, so the majority survives the loss of any one. A node without a zone shares it
+/// with no other.
+fn spread(mut candidates: Vec<&Node>, votes: impl Fn(u64) -> bool, me: u64) -> BTreeSet<u64> {
+    let in_zone = |chosen: &[&Node], node: &Node| {
+        let is_near = |other: &&&Node| !node.zone.is_empty() && other.zone == node.zone;
+        chosen.iter().filter(is_near).count()
+    };
+    let mut chosen: Vec<&Node> = Vec::new();
+    let mut zones = 0;
+    while chosen.len() < limits::VOTERS_MAX {
+        let rank = |node: &&Node| (in_zone(&chosen, node), node.node != me, !votes(node.node));
+        let Some(next) = candidates.iter().copied().min_by_key(rank) else {
+            break;
+        };
+        zones += usize::from(in_zone(&chosen, next) == 0);
+        candidates.retain(|node| node.node != next.node);
+        chosen.push(next);
+    }
+    while zones >= 3
+        && chosen
+            .iter()
+            .any(|node| 2 * in_zone(&chosen, node) >= chosen.len())
+    {
+        chosen.pop();
+    }
+    chosen.iter().map(|node| node.node).collect()
 }
 
 /// Decides the next step. The function is pure.
@@ -65,8 +97,16 @@ pub fn next_step(
             address: node.address.clone(),
         }));
     }
-    let due = |member: &&Member| wanted.contains(&member.id) && !stuck.contains(&member.id);
-    if members.voters.len() < limits::VOTERS_MAX
+    let votes = |id: u64| members.voters.iter().any(|voter| voter.id == id);
+    let is_able = |node: &&Node| votes(node.node) || !stuck.contains(&node.node);
+    let chosen = spread(
+        nodes.iter().filter(may_vote).filter(is_able).collect(),
+        votes,
+        me,
+    );
+    let due = |member: &&Member| chosen.contains(&member.id);
+    // A full group has one more voter until the one that is replaced has lost its vote.
+    if members.voters.len() <= limits::VOTERS_MAX
         && let Some(learner) = members.learners.iter().find(due)
     {
         return Some(Step::Promote(learner.id));
@@ -77,14 +117,16 @@ pub fn next_step(
     }
     // An even number of voters tolerates no more failures than one voter less, an odd number does.
     let replacement_is_late = members.learners.iter().any(|one| stuck.contains(&one.id));
-    if replacement_is_late && members.voters.len() % 2 == 1 {
+    let is_any_leaving = members.voters.iter().any(|one| !wanted.contains(&one.id));
+    if is_any_leaving && replacement_is_late && members.voters.len() % 2 == 1 {
         return None;
     }
     if let Some(voter) = members.voters.iter().find(gone) {
         return Some(Step::Remove(voter.id));
     }
     if wanted.contains(&me) {
-        return None;
+        let spare = members.voters.iter().find(|one| !chosen.contains(&one.id));
+        return spare.map(|voter| Step::Demote(voter.id));
     }
     let can_lead = |member: &&Member| member.id != me && !stuck.contains(&member.id);
     let successor = members.voters.iter().find(can_lead);
@@ -144,7 +186,13 @@ impl LeaderTask for Voters {
             _ => return Ok(Self::POLL),
         };
         let me = host.metrics().node_id;
-        let Some(step) = next_step(&host.members(), &nodes, me, &self.stuck) else {
+        let members = host.members();
+        let learners = members.learners.iter().map(|learner| learner.id);
+        let mut stuck: BTreeSet<u64> = learners.filter(|id| !host.keeps_up(*id)).collect();
+        stuck.extend(&self.stuck);
+        // A promotion that has just failed is tried again, and would bring back a vote that is taken now.
+        let is_due = |step: &Step| !matches!(step, Step::Demote(_)) || self.stuck.is_empty();
+        let Some(step) = next_step(&members, &nodes, me, &stuck).filter(is_due) else {
             self.stuck.clear();
             return Ok(Self::POLL);
         };
@@ -154,6 +202,7 @@ impl LeaderTask for Voters {
         let done = match &step {
             Step::Add(member) => host.add_learner(member.clone()).await,
             Step::Promote(id) => host.promote(*id).await,
+            Step::Demote(id) => host.demote(*id).await,
             Step::Remove(id) => host.remove(*id).await,
             Step::HandOver(id) => host.hand_over(*id).await,
         };
@@ -163,7 +212,7 @@ impl LeaderTask for Voters {
                 return Ok(Duration::ZERO);
             }
             Err(MembershipError::Behind { id, entries }) => {
-                tracing::debug!(id, entries, "a learner has not caught up");
+                tracing::debug!(id, entries, "a member has not caught up");
                 self.stuck.insert(id);
             }
             Err(error) => {
@@ -230,6 +279,54 @@ mod tests {
         let ids: Vec<u64> = (1..=9).collect();
         let (voting, learning) = ids.split_at(limits::VOTERS_MAX);
         assert_eq!(next(&members(voting, learning), &nodes(&ids, &[])), None);
+    }
+
+    /// Lets nodes join one by one, each in the zone of its letter. Returns the zones of the voters.
+    fn voting_zones(zones: &str, stuck: &[u64]) -> String {
+        let stuck = stuck.iter().copied().collect();
+        let mut all = Vec::new();
+        let mut voters = vec![1];
+        for (id, zone) in (1..).zip(zones.chars()) {
+            all.push(Node {
+                zone: zone.to_string().replace('-', ""),
+                ..nodes(&[id], &[]).remove(0)
+            });
+            for round in 0.. {
+                assert!(round < 9, "{zones}: the votes do not settle");
+                let learners: Vec<u64> = (1..=id).filter(|id| !voters.contains(id)).collect();
+                match next_step(&members(&voters, &learners), &all, 1, &stuck) {
+                    Some(Step::Promote(id)) => voters.push(id),
+                    Some(Step::Demote(id)) => voters.retain(|voter| *voter != id),
+                    None => break,
+                    other => panic!("{other:?}"),
+                }
+            }
+        }
+        assert!(voters.contains(&1), "the leader keeps its vote");
+        let voting = (1..)
+            .zip(zones.chars())
+            .filter(|(id, _)| voters.contains(id));
+        voting.map(|(_, zone)| zone).collect()
+    }
+
+    #[test]
+    fn voters_are_spread_so_that_the_majority_survives_a_zone() {
+        for (zones, voting) in [
+            ("aaaabbbbcccc", "aaabbcc"),
+            ("aaaaaaabbbb", "aaaabbb"),
+            ("aaabc", "abc"),
+            ("aaabbc", "aabbc"),
+            ("aab", "aab"),
+            ("---bc", "---bc"),
+        ] {
+            assert_eq!(voting_zones(zones, &[]), voting, "{zones}");
+        }
+    }
+
+    #[test]
+    fn no_vote_is_moved_for_a_learner_that_is_away() {
+        assert_eq!(voting_zones("aaabc", &[5]), "aaab");
+        assert_eq!(voting_zones("abcab", &[5]), "abc");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Adds, promotes and removes members, one at a time.
+//! Adds, promotes, demotes and removes members, one at a time.
 //!
 //! ```text
 //!  (no member) --add_learner--> learner --promote, once it has caught up--> voter
@@ -34,6 +34,7 @@ pub struct Members {
 enum Step {
     Add(Member),
     Promote(u64),
+    Demote(u64),
     Remove(u64),
 }
 
@@ -56,6 +57,12 @@ fn after(
                 return Err(MembershipError::NotAMember(*id));
             }
             voters.insert(*id);
+        }
+        Step::Demote(id) => {
+            voters.remove(id);
+            if voters.is_empty() {
+                return Err(MembershipError::LastVoter);
+            }
         }
         Step::Remove(id) => {
             if nodes.remove(id).is_none() {
@@ -118,6 +125,25 @@ impl RaftHost {
             }
         }
         self.change(&Step::Promote(id)).await
+    }
+
+    /// Makes a voter a learner. Fails unless all other voters keep up, because the majority may need this vote.
+    pub(crate) async fn demote(&self, id: u64) -> Result<(), MembershipError> {
+        for voter in self.members().voters.iter().filter(|voter| voter.id != id) {
+            let entries = self.behind(voter.id)?;
+            if entries > PROMOTE_LAG {
+                return Err(MembershipError::Behind {
+                    id: voter.id,
+                    entries,
+                });
+            }
+        }
+        self.change(&Step::Demote(id)).await
+    }
+
+    /// Whether a member answers the leader and has enough of the log to vote.
+    pub(crate) fn keeps_up(&self, id: u64) -> bool {
+        self.behind(id).is_ok_and(|entries| entries <= PROMOTE_LAG)
     }
 
     /// How many entries of the leader's log member `id` lacks, as far as the leader knows.

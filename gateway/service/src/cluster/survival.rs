@@ -79,9 +79,11 @@ fn counted_spare(repair: &wire::RepairAnswer, missing: &[&DiskInfo]) -> Option<i
     Some(repair.least_spare.map_or(i64::MAX, i64::from))
 }
 
-/// The metadata nodes. Each of them gets a vote, up to a limit.
+/// The metadata nodes. Each of them gets a vote, up to a limit, unless its zone has enough.
 fn voters(nodes: &[NodeInfo], missing_disks: &[&DiskInfo]) -> Voters {
+    let knows_votes = nodes.iter().any(|node| node.votes);
     let nodes = nodes.iter().filter(|node| node.roles.contains(&"metadata"));
+    let nodes = nodes.filter(|node| node.votes || node.zone.is_empty() || !knows_votes);
     let is_unheard = |node: &NodeInfo| {
         node.silent_ms.is_none() && missing_disks.iter().any(|disk| disk.node == node.id)
     };
