@@ -23,6 +23,16 @@ pub(crate) fn draw_site(entropy: &dyn Entropy) -> u32 {
     u32::try_from(entropy.next_u64() % sites).map_or(1, |site| site + 1)
 }
 
+impl Metadata {
+    /// Raises the feature level as far as all processes allow, for a start that cannot wait for the planner.
+    ///
+    /// # Errors
+    /// The metadata service failed.
+    pub async fn raise_level(&self) -> Result<(), MetadataError> {
+        Level::new(self.clock().monotonic()).raise(self).await
+    }
+}
+
 /// What the leader knows of the cluster's feature level.
 #[derive(Debug)]
 pub(super) struct Level {

@@ -12,6 +12,7 @@
 //! not used again.
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_SAFE_MERGES;
 use cairn_model::limits;
 use cairn_wire::metadata::{
     AddDisks, ChangeEvent, Disk, MoveNode, Node, PlaceTable, PutJoinToken, Refusal, RegisterNode,
@@ -110,12 +111,33 @@ pub(super) fn register(
     txn.delete(&token);
     let row = Node {
         joined_ms: context.now_ms,
-        left_disks: Vec::new(),
+        left_disks: adopt_disks(txn, context, &node)?,
         ..node
     };
     txn.put(&key, &row);
     changes::log_member(txn, context, ChangeEvent::NodeJoined, key.0, Bytes::new())?;
     Ok(Reply::default())
+}
+
+/// A server that becomes the first node of a cluster has disks already. They get its zone. Returns
+/// the disks that were removed from it, which must not come back.
+fn adopt_disks(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    node: &Node,
+) -> Result<Vec<Bytes>, Stop> {
+    let cluster = context.cluster()?;
+    let is_own = |disk: &Disk| disk.node == node.node;
+    if !cluster.has_level(LEVEL_OF_SAFE_MERGES) || !cluster.disks.iter().any(is_own) {
+        return Ok(Vec::new());
+    }
+    let mut cluster = cluster.clone();
+    for disk in cluster.disks.iter_mut().filter(|disk| is_own(disk)) {
+        disk.zone.clone_from(&node.zone);
+    }
+    let left = std::mem::take(&mut cluster.left_disks);
+    txn.put(&ClusterKey, &cluster);
+    Ok(left)
 }
 
 fn check(node: &Node) -> Result<(), Stop> {

@@ -223,6 +223,37 @@ fn a_server_alone_takes_disks_in_and_remembers_who_left() {
 }
 
 #[test]
+fn a_server_that_becomes_a_node_brings_its_disks_into_its_zone_and_remembers_who_left() {
+    for (level, zone, left) in [(12, "", vec![]), (13, "east", vec![disk(6)])] {
+        let mut state = wide();
+        state.done(leave(6, false));
+        state.done(remove(6));
+        let mut state = state.raised_to(level);
+        let roles = Role::Storage as u32;
+        state.done(Command::PutJoinToken(PutJoinToken {
+            digest: vec![1; 32].into(),
+            roles,
+            lifetime_ms: 60_000,
+        }));
+        state.done(Command::RegisterNode(RegisterNode {
+            token: vec![1; 32].into(),
+            node: Some(Node {
+                node: 1,
+                address: "m1:9100".to_owned(),
+                public_key: vec![1; 32].into(),
+                zone: "east".to_owned(),
+                roles,
+                ..Node::default()
+            }),
+        }));
+        for disk in view(&state).disks {
+            assert_eq!(disk.zone, if disk.node == 1 { zone } else { "" });
+        }
+        assert_eq!(state.row(&NodeKey(1)).unwrap().left_disks, left);
+    }
+}
+
+#[test]
 fn a_table_made_for_other_disks_is_not_placed() {
     let mut state = State {
         now_ms: 1_000_000,
