@@ -4,8 +4,10 @@
 use std::sync::Arc;
 
 use cairn_gateway::{Gateway, Settings};
+use cairn_rpc::MetadataService;
 use cairn_rpc::quic::{Role, Roles};
 use cairn_rpc::sockets::ANY_ADDRESS;
+use cairn_storage_node::StorageNode;
 
 use crate::budget::ProcessBudget;
 use crate::member::{Member, Members, World, join};
@@ -45,8 +47,7 @@ pub async fn run(settings: GatewaySettings) -> Result<(), Fatal> {
     let members = Arc::new(Members::new(node_dir.profile.node, node_dir.members()?));
     let build = Some(settings.build.clone());
     let member = Member::connect(node_dir, ANY_ADDRESS, None, None, members, build, &world)?;
-    let gateway = open(s3, &member, &world);
-    gateway.watch_members(Arc::new(member.peers.clone()));
+    let gateway = open(s3, &member, None, None, &world);
     let process = ("cairn-gateway", member.node);
     let traces = Traces::of_gateway(&gateway, &settings.serve, process, &world);
     let address = port.address;
@@ -66,17 +67,30 @@ pub async fn run(settings: GatewaySettings) -> Result<(), Fatal> {
     served
 }
 
-fn open(settings: Settings, member: &Member, world: &World) -> Gateway {
-    let disks = member.peers.disks(None);
+/// Opens the gateway of a member. It calls `replica` and `storage`, which a server has, without the network.
+pub(crate) fn open(
+    settings: Settings,
+    member: &Member,
+    replica: Option<Arc<dyn MetadataService>>,
+    storage: Option<Arc<StorageNode>>,
+    world: &World,
+) -> Gateway {
+    let metadata: Arc<dyn MetadataService> = match replica {
+        Some(replica) => Arc::new(member.peers.metadata_of_gateway(replica)),
+        None => Arc::clone(&member.metadata),
+    };
+    let disks = member.peers.disks(storage);
     let settings = Settings {
         name: format!("gateway-{:016x}", member.node.0),
         ..settings
     };
-    Gateway::new(
+    let gateway = Gateway::new(
         settings,
         Arc::clone(&world.clock),
         Arc::clone(&world.entropy),
-        Arc::clone(&member.metadata),
+        metadata,
         Arc::new(disks),
-    )
+    );
+    gateway.watch_members(Arc::new(member.peers.clone()));
+    gateway
 }

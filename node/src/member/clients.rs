@@ -17,6 +17,8 @@ use super::peers::Peers;
 pub(super) struct ReplicaClients {
     pub(super) peers: Peers,
     pub(super) own: Option<Arc<dyn MetadataService>>,
+    /// Whether another replica is asked to pass a call on to a leader that this process cannot reach.
+    pub(super) uses_relays: bool,
 }
 
 impl Replicas for ReplicaClients {
@@ -40,21 +42,21 @@ impl Replicas for ReplicaClients {
     }
 
     fn relay(&self, node: u64) -> Option<Arc<dyn MetadataService>> {
-        match self.own {
-            Some(_) => None,
-            None => self.peers.network.metadata(NodeId(node), true),
+        if !self.uses_relays {
+            return None;
         }
+        self.peers.network.metadata(NodeId(node), true)
     }
 }
 
 impl MemberWatch for Peers {
     fn members(&self) -> Vec<MemberState> {
         let voters = self.members.voters();
-        let addresses = self.members.addresses().into_iter();
+        let addresses = self.members.all_addresses().into_iter();
         let state = |(node, address)| MemberState {
             address,
             votes: voters.contains(&node),
-            answers: self.network.is_reachable(node),
+            answers: node == self.members.me() || self.network.is_reachable(node),
         };
         addresses.map(state).collect()
     }

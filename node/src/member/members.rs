@@ -108,8 +108,15 @@ impl Members {
 
     /// The addresses of the other members. Gateways have none, because they answer no calls.
     pub(crate) fn addresses(&self) -> Vec<(NodeId, String)> {
+        let mut others = self.all_addresses();
+        others.retain(|(node, _)| *node != self.me);
+        others
+    }
+
+    /// The same with the address of this process.
+    pub(crate) fn all_addresses(&self) -> Vec<(NodeId, String)> {
         let called = |(id, node): (&NodeId, &Node)| {
-            (*id != self.me && !node.address.is_empty()).then(|| (*id, node.address.clone()))
+            (!node.address.is_empty()).then(|| (*id, node.address.clone()))
         };
         self.known().nodes.iter().filter_map(called).collect()
     }

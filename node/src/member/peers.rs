@@ -168,7 +168,17 @@ impl Peers {
     pub fn metadata(&self, own: Option<Arc<dyn MetadataService>>) -> MetadataGroup {
         MetadataGroup::new(Arc::new(ReplicaClients {
             peers: self.clone(),
+            uses_relays: own.is_none(),
             own,
+        }))
+    }
+
+    /// The same for the gateway of a server. Its calls have not been passed on yet, so another replica may do that.
+    pub(crate) fn metadata_of_gateway(&self, own: Arc<dyn MetadataService>) -> MetadataGroup {
+        MetadataGroup::new(Arc::new(ReplicaClients {
+            peers: self.clone(),
+            uses_relays: true,
+            own: Some(own),
         }))
     }
 
