@@ -1,0 +1,196 @@
+//! The directories on fast disks: `--metadata-dir` and `--index-dir`.
+//!
+//! ```text
+//!   FAST/cairn-owner         the cluster and the node that use the directory
+//!   DIR/cairn-fast-dirs      the last choice of the operator, in every data directory
+//! ```
+//!
+//! Nothing exists only in these directories, so a process goes on without one that is not mounted.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use crate::identity::{self, Directories, NEW_DISK};
+use crate::settings::{FastDirChoice, FastDirSettings};
+use crate::{Fatal, file_permissions, files, new_store};
+
+/// The file that marks a directory as used.
+pub(crate) const OWNER: &str = "cairn-owner";
+const NOTE: &str = "cairn-fast-dirs";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+struct ChoiceNote {
+    /// The data directory with this note. A copy of it elsewhere must not take the directories of the original.
+    written_in: PathBuf,
+    /// Counts the changes, because a disk that was away has an old note.
+    revision: u64,
+    metadata: Option<PathBuf>,
+    index: Option<PathBuf>,
+}
+
+/// The usable directories for one of the two options.
+#[derive(Clone, Debug)]
+pub(crate) struct FastDir {
+    pub(crate) current: Option<PathBuf>,
+    /// The directory of the last start, if the operator has chosen another.
+    pub(crate) former: Option<PathBuf>,
+}
+
+impl FastDir {
+    pub(crate) fn both(&self) -> impl Iterator<Item = &PathBuf> {
+        self.current.iter().chain(&self.former)
+    }
+}
+
+/// The directories of a process on fast disks.
+#[derive(Debug)]
+pub(crate) struct FastDirs {
+    pub(crate) metadata: FastDir,
+    pub(crate) index: FastDir,
+    note: ChoiceNote,
+}
+
+impl FastDirs {
+    /// Refuses wrong directories before a start creates a store or uses up its token.
+    pub(crate) fn check(settings: &FastDirSettings, data: &[PathBuf]) -> Result<(), Fatal> {
+        let is_new = data.iter().all(|dir| new_store::lacks_identity(dir));
+        for choice in [&settings.metadata, &settings.index] {
+            let FastDirChoice::At(dir) = choice else {
+                continue;
+            };
+            let is_data = |other: &PathBuf| identity::place(other) == identity::place(dir);
+            if data.iter().any(is_data) || dir.join(identity::FILE).exists() {
+                let why = "it is a data directory: --metadata-dir and --index-dir need another one, which may be on the same disk";
+                return Err(Fatal::new(dir.display(), why));
+            }
+            if is_new && dir.join(OWNER).exists() {
+                let why = "it belongs to a store, but the data directories are empty. Mount their disks. For a new store or node, name an empty directory";
+                return Err(Fatal::new(dir.display(), why));
+            }
+        }
+        Ok(())
+    }
+
+    /// Finds the directories, and takes new ones.
+    pub(crate) fn open(
+        settings: &FastDirSettings,
+        directories: &Directories,
+    ) -> Result<Self, Fatal> {
+        let notes = directories.paths.iter().filter_map(|dir| note_in(dir));
+        let before = notes.max_by_key(|note| note.revision).unwrap_or_default();
+        let chosen = |choice: &FastDirChoice, before: &Option<PathBuf>| match choice {
+            FastDirChoice::AsBefore => before.clone(),
+            FastDirChoice::Off => None,
+            FastDirChoice::At(dir) => {
+                Some(std::path::absolute(dir).unwrap_or_else(|_| dir.clone()))
+            }
+        };
+        let mut note = ChoiceNote {
+            metadata: chosen(&settings.metadata, &before.metadata),
+            index: chosen(&settings.index, &before.index),
+            ..before.clone()
+        };
+        note.revision += u64::from(note != before);
+        let owner = format!(
+            "{} {:016x}\n",
+            hex::encode(directories.cluster),
+            directories.node.0
+        );
+        let open = |option: &str, now: &Option<PathBuf>, last: &Option<PathBuf>| {
+            let was_used = is_same(now, &before.metadata) || is_same(now, &before.index);
+            let current = match now {
+                Some(dir) if take(option, dir, &owner, was_used)? => Some(dir.clone()),
+                _ => None,
+            };
+            let is_left =
+                |dir: &PathBuf| !is_same(now, last) && owner_of(dir).as_ref() == Some(&owner);
+            let former = last.clone().filter(is_left);
+            Ok::<_, Fatal>(FastDir { current, former })
+        };
+        Ok(Self {
+            metadata: open("--metadata-dir", &note.metadata, &before.metadata)?,
+            index: open("--index-dir", &note.index, &before.index)?,
+            note,
+        })
+    }
+
+    /// The directories that may have metadata, in the order in which they are preferred.
+    pub(crate) fn with_metadata(&self, data: &[PathBuf]) -> Vec<PathBuf> {
+        let FastDir { current, former } = &self.metadata;
+        current.iter().chain(data).chain(former).cloned().collect()
+    }
+
+    /// Records the choice for later starts. This comes after the moves, so that an interrupted one is repeated.
+    pub(crate) fn remember(&self, directories: &Directories) {
+        if self.note.revision == 0 {
+            return;
+        }
+        for dir in &directories.paths {
+            let note = ChoiceNote {
+                written_in: identity::place(dir),
+                ..self.note.clone()
+            };
+            if note_in(dir).as_ref() == Some(&note) {
+                continue;
+            }
+            let text = toml::to_string(&note).map_err(std::io::Error::other);
+            let written =
+                text.and_then(|text| files::replace(&dir.join(NOTE), text.as_bytes(), files::OPEN));
+            if let Err(error) = written {
+                tracing::warn!(dir = %dir.display(), %error, "this directory does not record --metadata-dir and --index-dir");
+            }
+        }
+    }
+}
+
+/// Whether two paths name one directory, also through a link or another mount.
+fn is_same(one: &Option<PathBuf>, other: &Option<PathBuf>) -> bool {
+    let (Some(one), Some(other)) = (one, other) else {
+        return false;
+    };
+    match (one.metadata(), other.metadata()) {
+        (Ok(one), Ok(other)) => one.dev() == other.dev() && one.ino() == other.ino(),
+        _ => identity::place(one) == identity::place(other),
+    }
+}
+
+fn note_in(dir: &Path) -> Option<ChoiceNote> {
+    let note: ChoiceNote = toml::from_str(&std::fs::read_to_string(dir.join(NOTE)).ok()?).ok()?;
+    (note.written_in == identity::place(dir)).then_some(note)
+}
+
+fn owner_of(dir: &Path) -> Option<String> {
+    std::fs::read_to_string(dir.join(OWNER)).ok()
+}
+
+/// Checks that a directory belongs to `owner`, or marks an empty one. Returns false if its disk is missing.
+fn take(option: &str, dir: &Path, owner: &str, was_used: bool) -> Result<bool, Fatal> {
+    let fail = |why: &dyn std::fmt::Display| Fatal::new(format!("{option} {}", dir.display()), why);
+    match owner_of(dir) {
+        Some(found) if found == owner => file_permissions::check(&[dir.to_path_buf()])?,
+        Some(_) => {
+            return Err(fail(
+                &"it belongs to another store or node: check the mount points, or name an empty directory",
+            ));
+        }
+        None if was_used && !dir.join(NEW_DISK).exists() => {
+            tracing::error!(dir = %dir.display(), "going on without {option}, with the data directories: it was in use, and is empty or cannot be read. Mount it; where the disk is a new one, put an empty file {NEW_DISK} there");
+            return Ok(false);
+        }
+        None => {
+            files::create_dir(dir)?;
+            let path = dir.join(OWNER);
+            // An interrupted start may have left this file.
+            let _ = std::fs::remove_file(files::temporary(&path));
+            if let Some(why) = new_store::occupied(dir).map_err(|error| fail(&error))? {
+                return Err(fail(&why));
+            }
+            files::replace(&path, owner.as_bytes(), files::OPEN).map_err(|error| fail(&error))?;
+            // The mark holds only for this disk, not for a later one.
+            let _ = std::fs::remove_file(dir.join(NEW_DISK));
+        }
+    }
+    Ok(true)
+}
