@@ -1,0 +1,134 @@
+//! The options that make a server one machine of a cluster, and those for its fast disks.
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+
+use cairn_model::{limits, typed};
+use cairn_node::settings::{FastDirChoice, FastDirSettings, MachineSettings, TokenRequest};
+use cairn_rpc::quic::TcpPort;
+use clap::Parser;
+
+use super::setting::{self, Setting};
+use super::{JoinArgs, parse};
+
+/// Options with which a server takes part in a cluster.
+#[derive(Debug, Parser)]
+pub(crate) struct MachineArgs {
+    /// Address under which other machines reach this one (UDP). With it, the store becomes the first node of a cluster,
+    /// for good. With a token too, empty directories join a cluster
+    #[arg(long, value_name = "HOST:PORT", env = "CAIRN_ADVERTISE", value_parser = Setting(advertised))]
+    advertise: Option<String>,
+    /// UDP address on which a member listens for other machines; by default the port of --advertise. It has no effect on
+    /// a server that is alone
+    #[arg(long, value_name = "ADDRESS", env = "CAIRN_NODE_LISTEN", value_parser = Setting(typed::listen_address))]
+    node_listen: Option<SocketAddr>,
+    /// TCP port of a member for the bytes of objects: a number that a firewall permits, `any` free port, or `off`
+    #[arg(long, value_name = "PORT", default_value = "any", env = "CAIRN_TCP_PORT", value_parser = Setting(parse::tcp_port))]
+    tcp_port: TcpPort,
+    /// Zone of the machine: a room, a rack or a data centre. It counts when the server becomes a member
+    #[arg(long, env = "CAIRN_ZONE", value_parser = Setting(zone))]
+    zone: Option<String>,
+    #[command(flatten)]
+    join: JoinArgs,
+    /// Write a one-time join token to a file when the server becomes the first node, for example server=FILE. Can be
+    /// given more than once
+    #[arg(long, value_name = "ROLES=FILE", conflicts_with_all = ["token", "token_file"], value_parser = parse::issue)]
+    issue: Vec<TokenRequest>,
+}
+
+impl MachineArgs {
+    pub(super) fn settings(self) -> MachineSettings {
+        MachineSettings {
+            token: self.join.token(),
+            advertised: self.advertise,
+            listen: self.node_listen,
+            tcp_port: self.tcp_port,
+            zone: self.zone.unwrap_or_default(),
+            issue: self.issue,
+        }
+    }
+}
+
+fn advertised(text: &str) -> Result<String, String> {
+    let text = typed::trim(text);
+    let is_name = |host: &str| {
+        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._".contains(letter);
+        !host.is_empty() && host.chars().all(is_plain) && host.parse::<IpAddr>().is_err()
+    };
+    let is_callable = match (text.parse::<SocketAddr>(), text.rsplit_once(':')) {
+        (Ok(address), _) => !address.ip().is_unspecified() && address.port() != 0,
+        (_, Some((host, port))) => is_name(host) && port.parse().is_ok_and(|port: u16| port != 0),
+        _ => false,
+    };
+    if !is_callable || text.len() > limits::ADDRESS_LEN_MAX {
+        return Err("write the name or the address of this machine with a port, such as m1:9100, 10.0.0.1:9100 or [fd00::1]:9100".to_owned());
+    }
+    Ok(text.to_owned())
+}
+
+fn zone(text: &str) -> Result<String, String> {
+    if text.len() > limits::ZONE_LEN_MAX {
+        return Err(format!(
+            "the name of a zone has at most {} bytes",
+            limits::ZONE_LEN_MAX
+        ));
+    }
+    Ok(text.to_owned())
+}
+
+/// Options for directories on fast disks.
+#[derive(Debug, Parser)]
+pub(crate) struct FastDirArgs {
+    /// Directory on an SSD for the metadata. The start moves it there, and keeps copies of its log in the data
+    /// directories. Later starts remember the directory; `off` moves the metadata back
+    #[arg(long, value_name = "DIR", env = "CAIRN_METADATA_DIR", value_parser = setting::path())]
+    metadata_dir: Option<PathBuf>,
+    /// Directory on an SSD for the indexes of all data directories, which may be that of --metadata-dir. Later starts
+    /// remember it; `off` moves the indexes back
+    #[arg(long, value_name = "DIR", env = "CAIRN_INDEX_DIR", value_parser = setting::path())]
+    index_dir: Option<PathBuf>,
+}
+
+impl FastDirArgs {
+    pub(super) fn settings(self) -> FastDirSettings {
+        let choice = |dir: Option<PathBuf>| match dir {
+            None => FastDirChoice::AsBefore,
+            Some(dir) if dir.as_os_str().eq_ignore_ascii_case("off") => FastDirChoice::Off,
+            Some(dir) => FastDirChoice::At(dir),
+        };
+        FastDirSettings {
+            metadata: choice(self.metadata_dir),
+            index: choice(self.index_dir),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_address_that_others_can_call_is_advertised() {
+        for good in [
+            "m1:9100",
+            "pod-0.cairn:1",
+            "10.0.0.1:9100",
+            "[fd00::1]:9100",
+        ] {
+            assert_eq!(advertised(good).as_deref(), Ok(good));
+        }
+        for bad in [
+            "",
+            "m1",
+            ":9100",
+            "m1:0",
+            "m1:70000",
+            "0.0.0.0:9100",
+            "[::]:9100",
+            "fd00::1",
+            "http://m1:9100",
+        ] {
+            assert!(advertised(bad).is_err(), "{bad}");
+        }
+    }
+}

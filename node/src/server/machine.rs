@@ -1,0 +1,152 @@
+//! Runs a server as one machine of a cluster: gateway, storage node and voter in one process.
+//!
+//! The start does not wait for a majority, because the other machines may be waiting for this one.
+
+use std::convert::Infallible;
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_gateway::Settings as S3Settings;
+use cairn_rpc::MetadataService;
+use tokio::sync::{Notify, watch};
+
+use super::membership::Membership;
+use super::parts::Parts;
+use super::{ClientSide, OpenServer, SERVICE, survival};
+use crate::credentials::Credentials;
+use crate::member::REFRESH_EVERY;
+use crate::storage_node::{ClusterNode, LocalServices, NodePort};
+use crate::traces::Traces;
+use crate::{Fatal, buckets, gateway, outdated_options, users};
+
+/// How long the start waits for the cluster, so that `cairn admin --dir` and `--buckets` work once the server is ready.
+const CLUSTER_WITHIN: Duration = Duration::from_secs(3);
+/// The time in which every running node has reported its disks.
+const REPORTS_WITHIN: Duration = Duration::from_secs(5);
+
+/// Serves clients and the other members until the process has to stop.
+pub(super) async fn serve(
+    server: &OpenServer,
+    membership: Membership,
+    services: &LocalServices,
+    parts: Option<&Parts>,
+    s3: S3Settings,
+    clients: ClientSide,
+) -> Result<(), Fatal> {
+    let OpenServer {
+        settings,
+        directories,
+        world,
+    } = server;
+    let traces = Traces::start(
+        settings.serve.traces.as_ref(),
+        SERVICE,
+        directories.node,
+        world,
+    );
+    let port = NodePort {
+        addresses: membership.addresses.clone(),
+        tcp_port: settings.machine.tcp_port,
+        build: settings.build.clone(),
+        recorder: traces.as_ref().map(|traces| Arc::clone(&traces.recorder)),
+    };
+    let node_dir = membership.settle(server, parts).await;
+    let node = node_dir.and_then(|node_dir| ClusterNode::connect(services, node_dir, port, world));
+    let node = match (node, &clients.root) {
+        (Err(error), Some(root)) => return Err(root.origin.explain(error, directories.first()?)),
+        (node, _) => node?,
+    };
+    let (stop, stopped) = watch::channel(false);
+    let tasks = node.work(&stopped);
+    let replica = services.metadata.clone().map(|own| own as _);
+    let storage = Some(Arc::clone(&services.storage));
+    let gateway = gateway::open(s3, &node.member, replica, storage, world);
+    if let Some(traces) = &traces {
+        gateway.trace_to(Arc::clone(&traces.recorder));
+    }
+    let has_answered = Notify::new();
+    let answer_clients = async {
+        tokio::select! {
+            () = has_answered.notified() => {}
+            () = world.clock.sleep(CLUSTER_WITHIN) => {}
+        }
+        node.tell_ready(settings.notify)?;
+        clients.serve(server, &gateway).await
+    };
+    let failure = async {
+        match parts {
+            Some(parts) => parts.until_failed(&gateway).await,
+            None => pending().await,
+        }
+    };
+    let served = tokio::select! {
+        served = answer_clients => served,
+        served = node.serve(world) => served,
+        failure = failure => Err(failure),
+        never = follow(server, node.member.metadata.as_ref(), &has_answered) => match never {},
+    };
+    drop(gateway);
+    let closed = node.close(stop, tasks, world).await;
+    Traces::finish(traces).await;
+    served.and(closed)
+}
+
+/// Does the part of a start that needs the cluster, and then keeps the credentials in the directories up to date.
+async fn follow(
+    server: &OpenServer,
+    metadata: &dyn MetadataService,
+    has_answered: &Notify,
+) -> Infallible {
+    let settings = &server.settings;
+    let clock = server.world.clock.as_ref();
+    let mut root = copy_root(server, metadata).await;
+    if matches!(Credentials::from_environment(), Ok(Some(given)) if given != root) {
+        tracing::warn!(
+            "ignoring the keys of root in the environment: the cluster has others. `cairn root-keys DIR` replaces them"
+        );
+    }
+    outdated_options::warn_when_known(metadata, settings.coding, settings.domain, clock).await;
+    if let Err(error) = buckets::ensure_of_root(metadata, &settings.buckets).await {
+        tracing::warn!(%error, "a bucket of --buckets could not be created");
+    }
+    has_answered.notify_one();
+    let tell = async {
+        clock.sleep(REPORTS_WITHIN).await;
+        if let Err(error) = survival::tell(metadata, settings.notify).await {
+            tracing::warn!(%error, "the cluster did not say what it survives");
+        }
+    };
+    let watch = async {
+        let mut copied: Option<Bytes> = None;
+        loop {
+            clock.sleep(REFRESH_EVERY).await;
+            if let Ok(stored) = users::sealed_secret(metadata, &root.access_key).await
+                && (stored.is_none() || stored != copied)
+            {
+                root = copy_root(server, metadata).await;
+                copied = stored;
+            }
+        }
+    };
+    let ((), never) = tokio::join!(tell, watch);
+    never
+}
+
+/// Waits for the credentials of root, and writes them to the directories for `cairn admin --dir`.
+async fn copy_root(server: &OpenServer, metadata: &dyn MetadataService) -> Credentials {
+    loop {
+        if let Ok(Some(root)) = users::root(metadata).await {
+            let dirs = server.directories.paths.clone();
+            let copy = root.clone();
+            // A disk that hangs must not stop the task that accepts clients.
+            let written =
+                tokio::task::spawn_blocking(move || dirs.iter().for_each(|dir| copy.keep(dir)));
+            if written.await.is_ok() {
+                return root;
+            }
+        }
+        server.world.clock.sleep(REFRESH_EVERY).await;
+    }
+}

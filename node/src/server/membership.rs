@@ -1,0 +1,303 @@
+//! How a server becomes a member of a cluster.
+//!
+//! | the directories have | no `--advertise` | `--advertise` | with a token too |
+//! |---|---|---|---|
+//! | nothing | a new store | a new store, as the first node | joins |
+//! | a store | stays alone | becomes the first node | refused |
+//! | a member | goes on, at its last address | goes on, at this address | the same |
+//!
+//! The first node keeps the ids of its store and its Raft group, so nothing is copied. Every step can be repeated.
+
+use std::net::{Ipv6Addr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use cairn_metadata::Metadata;
+use cairn_model::format_version::FEATURE_LEVEL;
+use cairn_model::typed;
+use cairn_rpc::quic::{ClusterCa, ClusterId, NodeKey, Role, Roles};
+use cairn_rpc::sockets;
+
+use super::OpenServer;
+use super::parts::Parts;
+use crate::member::node_dir::{NodeAddresses, NodeDir, Profile, State};
+use crate::member::{World, join};
+use crate::settings::{MachineSettings, ServerSettings};
+use crate::storage_node::check_key;
+use crate::storage_node::founding::{self, TokenIssuer};
+use crate::{Fatal, identity, new_store, startup_calls};
+
+/// How long the first node waits for the feature level. After a restore, older gateways get half a minute to call.
+const LEVEL_WITHIN: Duration = Duration::from_secs(120);
+const LEVEL_EVERY: Duration = Duration::from_millis(200);
+
+/// A server that is a member of a cluster, or is to become one.
+pub(super) struct Membership {
+    /// `None` until the server has joined, or has become the first node.
+    pub(super) node_dir: Option<NodeDir>,
+    pub(super) addresses: NodeAddresses,
+}
+
+impl Membership {
+    /// Compares the directories with the options, and changes nothing. Returns `None` for a server that stays alone.
+    pub(super) fn find(settings: &ServerSettings) -> Result<Option<Self>, Fatal> {
+        let machine = &settings.machine;
+        let node_dir = NodeDir::newest(&settings.dirs)?;
+        if let Some(other) = node_dir.as_ref().filter(|found| !found.is_server()) {
+            return Err(identity::of_another_command(other.data_dir()));
+        }
+        let Some(addresses) = addresses(machine, node_dir.as_ref().and_then(NodeDir::addresses))
+        else {
+            if node_dir.is_none() && machine.token.is_none() && machine.issue.is_empty() {
+                return Ok(None);
+            }
+            let why = "say with --advertise HOST:PORT where the other machines reach this one";
+            return Err(Fatal::new("a server in a cluster needs an address", why));
+        };
+        // There is no way back from a cluster, so a port that is in use has to show first.
+        let listen = addresses.listen;
+        sockets::bind_udp(listen)
+            .map_err(|error| Fatal::new(format!("cannot listen on {listen} (UDP)"), error))?;
+        Ok(Some(Self {
+            node_dir,
+            addresses,
+        }))
+    }
+
+    /// Joins the cluster of the token, unless the server is a member or becomes the first node.
+    pub(super) async fn join(
+        mut self,
+        settings: &ServerSettings,
+        world: &World,
+    ) -> Result<Self, Fatal> {
+        let MachineSettings {
+            zone, token, issue, ..
+        } = &settings.machine;
+        let used = settings
+            .dirs
+            .iter()
+            .find(|dir| !new_store::lacks_identity(dir));
+        let address = &self.addresses.advertised;
+        let joined = match (&self.node_dir, used) {
+            (Some(member), _) if member.state() != State::Asking => {
+                if !zone.is_empty() && *zone != member.profile.zone {
+                    tracing::warn!(
+                        "ignoring --zone {zone}: a member keeps the zone with which it began, here {:?}",
+                        member.profile.zone
+                    );
+                }
+                return Ok(self);
+            }
+            (Some(asking), _) if token.is_none() => {
+                let why = "it has asked to join a cluster, and is not admitted yet: give --token-file with a token of `cairn token`";
+                return Err(Fatal::new(asking.data_dir().display(), why));
+            }
+            // After a restore, a server asks again as what it is.
+            (Some(asking), Some(_)) => {
+                let Profile { roles, zone, .. } = &asking.profile;
+                join(
+                    asking.data_dir(),
+                    *roles,
+                    zone,
+                    address,
+                    token.as_ref(),
+                    world,
+                )
+                .await?
+            }
+            (None, _) if token.is_none() => return founding::check_first(issue).map(|()| self),
+            (None, Some(dir)) => {
+                let why = "it has a store of its own, and only empty directories can join a cluster. Without the token, this store becomes the first node of a cluster";
+                return Err(Fatal::new(dir.display(), why));
+            }
+            (asking, None) => {
+                // The directories are checked before the token is used up.
+                for dir in &settings.dirs {
+                    if let Some(why) = new_store::obstacle(dir) {
+                        return Err(Fatal::new(dir.display(), why));
+                    }
+                }
+                let first = asking
+                    .as_ref()
+                    .map(NodeDir::data_dir)
+                    .or(settings.dirs.first().map(PathBuf::as_path));
+                let first = first.ok_or_else(|| Fatal::new("server", "no directory"))?;
+                join(
+                    first,
+                    Roles::of(&Role::ALL),
+                    zone,
+                    address,
+                    token.as_ref(),
+                    world,
+                )
+                .await?
+            }
+        };
+        self.node_dir = Some(joined);
+        Ok(self)
+    }
+
+    /// Returns the identity of the member, with all its copies. The first node creates it, and registers itself.
+    pub(super) async fn settle(
+        self,
+        server: &OpenServer,
+        parts: Option<&Parts>,
+    ) -> Result<NodeDir, Fatal> {
+        let mut node_dir = match self.node_dir {
+            Some(node_dir) => node_dir,
+            None => draw(server)?,
+        };
+        // `cairn restore` needs the identity and the metadata in one directory.
+        let mut dirs = server.directories.paths.clone();
+        dirs.sort_by_key(|dir| !parts.is_some_and(|parts| parts.dirs.has_copy(dir)));
+        node_dir.spread(&dirs, &self.addresses);
+        server.directories.note_founded()?;
+        let Some(parts) = parts else {
+            return Ok(node_dir);
+        };
+        if node_dir.state() == State::Founding || parts.voters().await == [node_dir.profile.node.0]
+        {
+            register(
+                &mut node_dir,
+                &self.addresses.advertised,
+                &parts.metadata,
+                server,
+            )
+            .await?;
+        }
+        check_key(&parts.metadata)?;
+        Ok(node_dir)
+    }
+}
+
+/// The addresses of this start. `before` are those of the last one.
+fn addresses(machine: &MachineSettings, before: Option<&NodeAddresses>) -> Option<NodeAddresses> {
+    let advertised = machine
+        .advertised
+        .as_ref()
+        .or(before.map(|before| &before.advertised))?;
+    let kept = before.filter(|before| before.advertised == *advertised);
+    let usual = || match typed::listen_address(advertised) {
+        Ok(local) if local.ip().is_loopback() => Some(local),
+        _ => Some(SocketAddr::from((
+            Ipv6Addr::UNSPECIFIED,
+            advertised.rsplit_once(':')?.1.parse().ok()?,
+        ))),
+    };
+    Some(NodeAddresses {
+        advertised: advertised.clone(),
+        listen: machine
+            .listen
+            .or(kept.map(|kept| kept.listen))
+            .or_else(usual)?,
+    })
+}
+
+/// Creates the keys of the cluster and of its first node, for the ids that the store has.
+fn draw(server: &OpenServer) -> Result<NodeDir, Fatal> {
+    let key =
+        || NodeKey::draw(server.world.entropy.as_ref()).map_err(|error| Fatal::new("key", error));
+    let profile = Profile {
+        cluster: ClusterId(server.directories.cluster),
+        node: server.directories.node,
+        roles: Roles::of(&Role::ALL),
+        zone: server.settings.machine.zone.clone(),
+    };
+    let authority = ClusterCa::new(profile.cluster, key()?);
+    let authority = authority.map_err(|error| Fatal::new("authority", error))?;
+    let first = server.directories.first()?;
+    NodeDir::create_beside_data(first, profile, State::Founding, &key()?, Some(&authority))
+}
+
+/// Puts the only voter into the list of members. It is also missing there after the restore of a backup from the time
+/// before the cluster.
+async fn register(
+    node_dir: &mut NodeDir,
+    address: &str,
+    metadata: &Metadata,
+    server: &OpenServer,
+) -> Result<(), Fatal> {
+    let is_unknown = startup_calls::members(metadata).await?.nodes.is_empty();
+    let checked = metadata.check_key(true);
+    checked.map_err(|error| Fatal::new("master key", error))?;
+    let is_founding = node_dir.state() == State::Founding;
+    if !is_unknown && !is_founding {
+        return Ok(());
+    }
+    reach_level(metadata, &server.world).await?;
+    let entropy = server.world.entropy.as_ref();
+    let row = founding::row_of(node_dir, address)?;
+    node_dir.keep_members(&founding::introduce(row, metadata, entropy).await?)?;
+    if is_founding {
+        let issuer = TokenIssuer::of(node_dir)?;
+        for issue in &server.settings.machine.issue {
+            issuer
+                .write_token(metadata, address, issue, entropy)
+                .await?;
+        }
+    }
+    tracing::info!(
+        "this server is the first node of a cluster now: `cairn token DIR` admits another machine"
+    );
+    node_dir.advance(State::Member)
+}
+
+/// Waits for the level at which a node takes over the disks that it had as a server.
+async fn reach_level(metadata: &Metadata, world: &World) -> Result<(), Fatal> {
+    let deadline = world.clock.monotonic() + LEVEL_WITHIN;
+    loop {
+        let raised = metadata.raise_level().await;
+        if startup_calls::cluster(metadata).await?.feature_level >= FEATURE_LEVEL {
+            return Ok(());
+        }
+        if world.clock.monotonic() > deadline {
+            let why = raised.map_or_else(
+                |error| error.to_string(),
+                |()| "it does not rise".to_owned(),
+            );
+            return Err(Fatal::new(
+                format!("a cluster needs feature level {FEATURE_LEVEL}"),
+                why,
+            ));
+        }
+        world.clock.sleep(LEVEL_EVERY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_rpc::quic::TcpPort;
+
+    use super::*;
+
+    fn found(
+        advertised: Option<&str>,
+        listen: Option<&str>,
+        before: Option<&NodeAddresses>,
+    ) -> Option<NodeAddresses> {
+        let machine = MachineSettings {
+            advertised: advertised.map(str::to_owned),
+            listen: listen.map(|listen| listen.parse().unwrap()),
+            tcp_port: TcpPort::Off,
+            zone: String::new(),
+            token: None,
+            issue: Vec::new(),
+        };
+        addresses(&machine, before)
+    }
+
+    #[test]
+    fn a_member_keeps_its_addresses_until_it_advertises_another() {
+        assert_eq!(found(None, Some("[::]:9100"), None), None);
+        let before = found(Some("m1:9100"), Some("10.0.0.1:9200"), None);
+        assert_eq!(found(None, None, before.as_ref()), before);
+        for (advertised, listen) in [
+            ("m1:9100", "10.0.0.1:9200"),
+            ("m2:9300", "[::]:9300"),
+            ("localhost:9300", "127.0.0.1:9300"),
+        ] {
+            let now = found(Some(advertised), None, before.as_ref()).unwrap();
+            assert_eq!(now.listen.to_string(), listen);
+        }
+    }
+}
