@@ -9,6 +9,7 @@ mod cp;
 mod import;
 mod import_all;
 mod jobs;
+mod machine;
 mod new_store;
 mod parse;
 mod proxy;
@@ -51,6 +52,7 @@ pub(crate) use console::ConsoleArgs;
 pub(crate) use cp::{AccessArgs, CpArgs, LsArgs, Place, SyncArgs, TransferArgs};
 pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};
 pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
+use machine::{FastDirArgs, MachineArgs};
 use new_store::NewStoreArgs;
 pub(crate) use receipts::{
     GetReceiptArgs, LogArgs, ReceiptCommand, ReceiptsCommand, VerifyArgs, WitnessArgs,
@@ -74,12 +76,12 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a whole store in one process, on one or more directories
-    Server(ServerArgs),
+    /// Run a whole store in one process, on one or more directories, or one machine of a cluster
+    Server(Box<ServerArgs>),
     /// Run a storage node of a cluster, with or without a replica of the metadata
     StorageNode(StorageNodeArgs),
     /// Run a gateway, which serves S3 in front of a cluster
-    Gateway(GatewayArgs),
+    Gateway(Box<GatewayArgs>),
     /// Create a one-time token with which a node joins a cluster
     Token(TokenArgs),
     /// Replace the credentials of a cluster's root user, for example if they are lost
@@ -438,12 +440,20 @@ pub(crate) struct ServerArgs {
     /// Write the log as JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// File with users, buckets and settings (TOML), applied at every start
+    /// File with users, buckets and settings (TOML), applied at every start until the server is a member of a cluster
     #[arg(long)]
     pub(crate) bootstrap: Option<PathBuf>,
-    /// Number of data and parity shards, for example 4+2. Fixed at the first start
+    /// Number of data and parity shards of a new store, for example 4+2. `cairn admin coding set` changes it later
     #[arg(long, value_parser = parse::coding)]
     pub(crate) coding: Option<Coding>,
+    /// Failure domain of a new store: disk (the default), node or zone. The last two need --advertise, and their coding
+    /// is 1+2 by default
+    #[arg(long, value_name = "DOMAIN", value_parser = parse::level)]
+    pub(crate) failure_domain: Option<DomainLevel>,
+    #[command(flatten)]
+    pub(crate) fast_dirs: FastDirArgs,
+    #[command(flatten)]
+    pub(crate) machine: MachineArgs,
 }
 
 impl ServerArgs {
@@ -463,6 +473,9 @@ impl ServerArgs {
             buckets: self.new_store.buckets(),
             forbids_new_store: self.new_store.is_forbidden,
             coding: self.coding,
+            domain: self.failure_domain,
+            fast_dirs: self.fast_dirs.settings(),
+            machine: self.machine.settings(),
             master_key_file: self.master_key.file,
             build: version::build_name(),
             notify: if self.quiet {
@@ -525,6 +538,8 @@ pub(crate) struct StorageNodeArgs {
     pub(crate) scrub: ScrubArgs,
     #[command(flatten)]
     pub(crate) memory: MemoryArgs,
+    #[command(flatten)]
+    pub(crate) fast_dirs: FastDirArgs,
     /// Keep a replica of the metadata and vote
     #[arg(long)]
     pub(crate) metadata: bool,
@@ -541,12 +556,12 @@ pub(crate) struct StorageNodeArgs {
     /// Found a new cluster if the directory belongs to none yet. Implies --metadata
     #[arg(long)]
     pub(crate) init: bool,
-    /// Number of data and parity shards of the new cluster, for example 4+2. With --init
-    #[arg(long, value_parser = parse::coding, default_value = "4+2")]
-    pub(crate) coding: Coding,
-    /// Failure domain of the new cluster: disk, node or zone. No two shards of a chunk share one. With --init
-    #[arg(long = "failure-domain", visible_alias = "domain", value_parser = parse::level, default_value = "node")]
-    pub(crate) domain: DomainLevel,
+    /// Number of data and parity shards of the new cluster, 4+2 by default. With --init
+    #[arg(long, value_parser = parse::coding)]
+    pub(crate) coding: Option<Coding>,
+    /// Failure domain of the new cluster: disk, node (the default) or zone. No two shards of a chunk share one. With --init
+    #[arg(long = "failure-domain", visible_alias = "domain", value_parser = parse::level)]
+    pub(crate) domain: Option<DomainLevel>,
     /// File with users and settings of the new cluster (TOML). With --init
     #[arg(long, requires = "init")]
     pub(crate) bootstrap: Option<PathBuf>,
@@ -566,6 +581,7 @@ impl StorageNodeArgs {
             scrub_period: self.scrub.scrub_period,
             listen: self.listen,
             memory: self.memory.memory,
+            fast_dirs: self.fast_dirs.settings(),
             tcp_port: self.tcp_port,
             zone: self.zone,
             is_voter: self.metadata,
@@ -636,11 +652,12 @@ impl GatewayArgs {
 
 #[derive(Debug, Parser)]
 pub(crate) struct TokenArgs {
-    /// First data directory of a metadata node that runs on this machine
+    /// Data directory of a server in a cluster, or the first one of a metadata node, that runs on this machine
     pub(crate) dir: PathBuf,
-    /// Roles of the new node: storage, storage+metadata or gateway
-    #[arg(long, value_parser = parse::roles, default_value = "storage")]
-    pub(crate) roles: Roles,
+    /// Roles of the new node: server (all three), storage, storage+metadata or gateway. By default server if the
+    /// directory is that of a server, and storage otherwise
+    #[arg(long, value_parser = parse::roles)]
+    pub(crate) roles: Option<Roles>,
     /// Hours for which the token is valid
     #[arg(long, default_value = "1", value_parser = parse::token_hours)]
     pub(crate) hours: u64,

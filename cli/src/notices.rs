@@ -26,6 +26,7 @@ pub(crate) fn show(notice: &Notice<'_>) {
 pub(crate) fn show_quietly(notice: &Notice<'_>) {
     match notice {
         Notice::ServerReady { origin, .. } if *origin != Origin::Generated => systemd::ready(),
+        Notice::StorageNodeReady { .. } => {}
         _ => show(notice),
     }
 }
@@ -53,7 +54,10 @@ fn print(notice: &Notice<'_>) {
             let is_tls = certificate.is_some();
             server_ready(address, (domains, websites), certificate);
             web_console(console, is_tls);
-            root_credentials(address, certificate, (root, origin));
+            match root {
+                Some(root) => root_credentials(address, certificate, (root, origin)),
+                None => console::line("root credentials: those of the cluster"),
+            }
         }
         Notice::GatewayReady {
             address,

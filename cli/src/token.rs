@@ -11,7 +11,10 @@ use crate::{Fatal, console};
 /// Creates a join token and prints it, or writes it to a file.
 pub(crate) async fn run(args: TokenArgs) -> Result<(), Fatal> {
     let lifetime = Duration::from_secs(args.hours * 3_600);
-    let text = borrowed_identity::join_token(&args.dir, args.roles, lifetime).await?;
+    let roles = args
+        .roles
+        .map_or_else(|| borrowed_identity::usual_roles(&args.dir), Ok)?;
+    let text = borrowed_identity::join_token(&args.dir, roles, lifetime).await?;
     match &args.output {
         Some(path) => files::replace(path, text.as_bytes(), files::SECRET)
             .map_err(|error| Fatal::new(path.display(), error)),

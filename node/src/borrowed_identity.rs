@@ -15,17 +15,34 @@ use zeroize::Zeroizing;
 use crate::credentials::Credentials;
 use crate::member::node_dir::{NodeDir, State};
 use crate::member::{Member, Members, World, members_of};
-use crate::storage_node::make_token;
-use crate::{Fatal, users};
+use crate::storage_node::founding::TokenIssuer;
+use crate::{Fatal, identity, users};
 
 fn open(dir: &Path) -> Result<NodeDir, Fatal> {
     let none = || {
         Fatal::new(
             dir.display(),
-            "this is not the first data directory of a cluster member; a process that waits for its token is none yet",
+            "this is not the first data directory of a cluster member; a process that waits for its token is none yet, and a server becomes one with --advertise",
         )
     };
-    NodeDir::open(dir)?.ok_or_else(none)
+    if let Some(node_dir) = NodeDir::open(dir)? {
+        return Ok(node_dir);
+    }
+    // Any directory of a server will do, because the operator does not choose those with the identity.
+    let found = NodeDir::newest(&identity::siblings(dir))?;
+    found.filter(NodeDir::is_server).ok_or_else(none)
+}
+
+/// The roles of a token if the operator names none: a server admits servers, and a storage node storage nodes.
+///
+/// # Errors
+/// A directory that belongs to no member.
+pub fn usual_roles(dir: &Path) -> Result<Roles, Fatal> {
+    if open(dir)?.is_server() {
+        Ok(Roles::of(&Role::ALL))
+    } else {
+        Ok(Roles::of(&[Role::StorageNode]))
+    }
 }
 
 /// Connects to the cluster with the identity in `node_dir`.
@@ -68,15 +85,16 @@ pub async fn join_token(
     let world = World::real();
     let member = connect_as_voter(dir, &world).await?;
     let lifetime_ms = u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX);
-    let text = make_token(
-        member.metadata.as_ref(),
-        &member,
-        member.peers.members().admission_addresses(),
-        roles,
-        lifetime_ms,
-        world.entropy.as_ref(),
-    )
-    .await?;
+    let issuer = member.node_dir(|node_dir| TokenIssuer::of(node_dir))?;
+    let text = issuer
+        .make_token(
+            member.metadata.as_ref(),
+            member.peers.members().admission_addresses(),
+            roles,
+            lifetime_ms,
+            world.entropy.as_ref(),
+        )
+        .await?;
     member.leave().await;
     Ok(text)
 }

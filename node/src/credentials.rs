@@ -15,7 +15,7 @@ use self::variables::OF_CAIRN;
 use crate::{Fatal, files, text};
 
 /// Name of the file in the first data directory.
-const FILE: &str = "root-credentials";
+pub(crate) const FILE: &str = "root-credentials";
 /// This file records that the credentials follow the variables of MinIO, with which the store was created.
 const FOLLOWS_MINIO: &str = "root-credentials-from-minio";
 const UPPER: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";

@@ -5,33 +5,40 @@
 //!                                  snapshots in the next two directories
 //!   every directory    shards/     segments        index/   an index of the segments, which can be rebuilt
 //! ```
+//!
+//! `--metadata-dir` and `--index-dir` name other places, see `fast_dirs`.
+
+mod index_dirs;
+mod metadata_dirs;
 
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_metadata::raft::{
-    ForceError, RaftHost, RaftSettings, RaftTransport, StoreFactory, look_at_log,
-};
-use cairn_metadata::{Machine, mirror};
+use cairn_metadata::Machine;
+use cairn_metadata::raft::{RaftHost, RaftSettings, RaftTransport, StoreFactory};
 use cairn_model::{DiskId, limits};
 use cairn_placement::survival::{Part, Survival};
 use cairn_state::keyspace::KeyKind;
 use cairn_state::keyspace::object::InlineKey;
 use cairn_storage_node::{
-    DirectoryNotes, DiskSource, DiskState, IndexEngine, Settings as StorageSettings, StorageNode,
+    DirectoryNotes, DiskSource, DiskState, Settings as StorageSettings, StorageNode,
 };
 use cairn_store::{LsmSettings, LsmStore, OrderedStore, StoreError};
+use cairn_world::Disk as _;
 use cairn_world::real::RealDisk;
-use cairn_world::{Disk, Entropy};
 
+use crate::Fatal;
 use crate::budget::ProcessBudget;
+use crate::fast_dirs::FastDirs;
 use crate::files::{self, PRIVATE};
 use crate::identity::Directories;
 use crate::member::{World, node_dir};
 use crate::server::cluster::default_coding;
-use crate::{Fatal, file_system};
+use index_dirs::SegmentIndex;
+
+pub(crate) use metadata_dirs::{MetadataDirs, has_log};
 
 /// Subdirectory for metadata: journal, ordered stores, snapshots.
 pub(crate) const METADATA: &str = "metadata";
@@ -43,6 +50,7 @@ pub(crate) const INDEX: &str = "index";
 /// Opens the segments in all data directories. A directory that fails is logged and left out, unless all of them fail.
 pub(crate) fn storage_node(
     directories: &Directories,
+    fast: &FastDirs,
     keep_free: u8,
     scrub_period: Duration,
     budget: ProcessBudget,
@@ -56,10 +64,12 @@ pub(crate) fn storage_node(
                 smallest = smallest.min(total);
                 sources.push(DiskSource {
                     disk: Arc::new(disk),
-                    index: Box::new(SegmentIndex {
-                        dir: dir.join(INDEX),
-                        settings: budget.index_store(),
-                    }),
+                    index: Box::new(SegmentIndex::new(
+                        dir,
+                        &fast.index,
+                        budget.index_store(),
+                        world,
+                    )),
                 });
                 dirs.push(dir);
             }
@@ -97,6 +107,13 @@ pub(crate) fn storage_node(
             tracing::error!(?dir, state = ?status.state, "going on without this directory");
         }
     }
+    let ready = node
+        .disks()
+        .into_iter()
+        .filter(|status| status.state == DiskState::Ready);
+    if directories.left_out.is_empty() && ready.count() == directories.paths.len() {
+        index_dirs::remove_unused(&fast.index, &directories.paths);
+    }
     let notes = notes(directories, &dirs, &node);
     Ok(node.with_notes(notes))
 }
@@ -110,10 +127,14 @@ pub enum StoreIn {
     Server(Vec<PathBuf>),
 }
 
-/// Finds out what `dirs` contain. Returns `None` for the directories of a cluster member, and for none.
+/// Finds out what `dirs` contain. Returns `None` for the directories of a storage node or a gateway, and for none.
 #[must_use]
 pub fn store_in(dirs: &[PathBuf]) -> Option<StoreIn> {
-    if dirs.is_empty() || dirs.iter().any(|dir| node_dir::is_node_dir(dir)) {
+    let is_no_server = |dir: &PathBuf| {
+        node_dir::is_node_dir(dir)
+            && !matches!(node_dir::NodeDir::open(dir), Ok(Some(found)) if found.is_server())
+    };
+    if dirs.is_empty() || dirs.iter().any(is_no_server) {
         return None;
     }
     // A first start that failed leaves identities, and the next one can still choose the coding.
@@ -209,120 +230,17 @@ fn space_out_snapshots(settings: &mut RaftSettings, disk: u64) {
     settings.snapshot_entries *= times;
 }
 
-/// The directory of a metadata replica.
-pub(crate) struct MetadataDir {
-    /// The data directory that has the ordered store.
-    pub(crate) directory: PathBuf,
-    disk: Arc<dyn Disk>,
-}
-
-/// Opens the metadata of a voter. It is only in the first directory, because the other voters have copies.
-pub(crate) fn metadata_of_voter(directories: &Directories) -> Result<MetadataDir, Fatal> {
-    let directory = directories.first()?.to_path_buf();
-    let disk = metadata_in(&directory)?;
-    Ok(MetadataDir { directory, disk })
-}
-
-fn metadata_in(directory: &Path) -> Result<Arc<dyn Disk>, Fatal> {
-    let dir = directory.join(METADATA);
-    let disk = RealDisk::open(made(&dir)?).map_err(|error| Fatal::new(dir.display(), error))?;
-    if let Some(name) = file_system::copies_on_write(&dir) {
-        tracing::warn!(dir = %dir.display(), "{}", file_system::advice(name));
-    }
-    Ok(Arc::new(disk))
-}
-
-/// Whether any of the directories has a journal of the metadata.
-pub(crate) fn has_log(directories: &[PathBuf], settings: &RaftSettings) -> bool {
-    let log = Path::new(METADATA).join(&settings.journal.dir);
-    let has_files = |dir: &PathBuf| {
-        let files = std::fs::read_dir(dir.join(&log)).into_iter().flatten();
-        files.flatten().any(|file| file.file_name() != "lock")
-    };
-    directories.iter().any(has_files)
-}
-
-/// Opens the metadata of a server. No other process has it, so it is kept in up to three data directories. Also returns
-/// the directories in the order of the copies' places.
-pub(crate) fn metadata_of_server(
-    directories: &Directories,
-    settings: &RaftSettings,
-    entropy: &Arc<dyn Entropy>,
-) -> Result<(MetadataDir, mirror::Copies, Vec<PathBuf>), Fatal> {
-    let (mut disks, mut dirs) = (Vec::new(), Vec::new());
-    let mut failed = None;
-    for directory in &directories.paths {
-        let names = |dir: &Path| dir.canonicalize().unwrap_or_else(|_| dir.to_path_buf());
-        if dirs
-            .iter()
-            .any(|other: &PathBuf| names(other) == names(directory))
-        {
-            continue;
-        }
-        match metadata_in(directory) {
-            Ok(disk) => {
-                disks.push(disk);
-                dirs.push(directory.clone());
-            }
-            Err(error) => {
-                tracing::error!(%error, "this directory cannot hold a copy of the metadata");
-                failed.get_or_insert(error);
-            }
-        }
-    }
-    // The directory that failed may have the only journal, so no new one may be created.
-    if let (false, Some(error)) = (has_log(&dirs, settings), failed) {
-        return Err(error);
-    }
-    let folders = mirror::Folders {
-        log: settings.journal.dir.clone(),
-        snapshots: settings.snapshot_dir.clone(),
-    };
-    let ends = |disk| match look_at_log(settings, disk, entropy.as_ref()) {
-        Ok(last) => Ok((last.term, last.index)),
-        Err(ForceError::Empty) => Ok((0, 0)),
-        Err(error) => Err(error.to_string()),
-    };
-    let opened = mirror::open(&disks, folders, limits::METADATA_COPIES, entropy, ends);
-    let opened = opened.map_err(|error| Fatal::new("metadata", error))?;
-    let none = || Fatal::new("metadata", "no directory");
-    let directory = dirs.get(opened.source).cloned().ok_or_else(none)?;
-    for other in dirs.iter().filter(|other| **other != directory) {
-        remove_stores(&other.join(METADATA));
-    }
-    let copies = opened.copies();
-    let disk = opened.disk;
-    Ok((MetadataDir { directory, disk }, copies, dirs))
-}
-
-/// Removes the ordered stores of a copy that is not read any more. They are rebuilt from the journal and the snapshots
-/// if this copy is read again.
-fn remove_stores(dir: &Path) {
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    let is_store =
-        |entry: &std::fs::DirEntry| entry.path().is_dir() && is_store(&entry.file_name());
-    for old in entries.filter(is_store) {
-        if let Err(error) = std::fs::remove_dir_all(old.path()) {
-            tracing::warn!(path = %old.path().display(), %error, "an old store could not be removed");
-        }
-    }
-}
-
-fn is_store(name: &std::ffi::OsStr) -> bool {
-    name.to_str().is_some_and(|name| name.starts_with("gen-"))
-}
-
 /// Opens a metadata replica. The caller decides whether it may be empty.
 pub(crate) async fn raft_host<T: RaftTransport>(
-    metadata_dir: MetadataDir,
+    place: &MetadataDirs,
     keep_free: u8,
     budget: ProcessBudget,
     mut settings: RaftSettings,
     world: &World,
     transport: T,
 ) -> Result<RaftHost, Fatal> {
-    let MetadataDir { directory, disk } = metadata_dir;
-    let dir = directory.join(METADATA);
+    let disk = Arc::clone(&place.disk);
+    let dir = place.source.join(METADATA);
     let fail = |error: &dyn std::fmt::Display| Fatal::new(dir.display(), error);
     let space = disk.space().map_err(|error| fail(&error))?;
     space_out_snapshots(&mut settings, space.total);
@@ -403,23 +321,6 @@ impl StoreFactory for StoreGenerations {
 
     fn row_cache_len(&self) -> usize {
         self.budget.metadata_cache()
-    }
-}
-
-/// The index of the segments in one data directory.
-#[derive(Debug)]
-struct SegmentIndex {
-    dir: PathBuf,
-    settings: LsmSettings,
-}
-
-impl IndexEngine for SegmentIndex {
-    fn open(&self) -> Result<Arc<dyn OrderedStore>, StoreError> {
-        Ok(Arc::new(LsmStore::open(&self.dir, self.settings)?))
-    }
-
-    fn discard(&self) -> Result<(), StoreError> {
-        remove_store(&self.dir)
     }
 }
 

@@ -15,7 +15,7 @@ use rustix::process::{getegid, geteuid};
 
 use crate::data_dirs::{INDEX, METADATA, SHARDS};
 use crate::member::node_dir;
-use crate::{Fatal, certificate, identity};
+use crate::{Fatal, certificate, fast_dirs, identity};
 
 /// A file that the process may not open.
 #[derive(Debug)]
@@ -97,7 +97,7 @@ fn look(dir: &Path) -> Result<(), Refused> {
         may_add(dir)?;
     }
     // The directory of a gateway has no such subdirectories. If there are any, they belong to another program.
-    if known.is_some() {
+    if known.is_some() || dir.join(fast_dirs::OWNER).exists() {
         for name in [SHARDS, INDEX, METADATA] {
             open_all(dir.join(name), Use::Write)?;
         }

@@ -21,7 +21,7 @@ const FOUNDED: &str = "cairn-founded";
 const SEEN: &str = "cairn-directories";
 /// The operator creates this file in a directory after replacing its disk. Without it, an empty directory that held a
 /// disk counts as not mounted.
-const NEW_DISK: &str = "cairn-new-disk";
+pub(crate) const NEW_DISK: &str = "cairn-new-disk";
 /// The file with the identity of a data directory.
 pub(crate) const FILE: &str = "cairn-directory.toml";
 /// The name of this file while it is written.
@@ -52,8 +52,7 @@ impl Directories {
     /// Opens the directories of a server. The first start creates their identity. Later starts may add directories.
     pub(crate) fn open(dirs: &[PathBuf], entropy: &dyn Entropy) -> Result<Self, Fatal> {
         if let Some(dir) = dirs.iter().find(|dir| node_dir::is_node_dir(dir)) {
-            let why = "it belongs to a cluster's node or gateway: `cairn storage-node` or `cairn gateway` starts it";
-            return Err(Fatal::new(dir.display(), why));
+            return Err(of_another_command(dir));
         }
         let (cluster, node) = match owner(dirs) {
             Some((dir, identity)) => identity.parts().ok_or_else(|| damaged(dir))?,
@@ -83,6 +82,15 @@ impl Directories {
         if let Some(first) = dirs.first() {
             files::create_dir(first).and_then(|()| read(first))?;
         }
+        Self::of_machine(dirs, cluster, node)
+    }
+
+    /// Opens the directories of a server that is a member. It can do without any one of them.
+    pub(crate) fn of_machine(
+        dirs: &[PathBuf],
+        cluster: [u8; 16],
+        node: NodeId,
+    ) -> Result<Self, Fatal> {
         Self::taken(dirs, seen(dirs).unwrap_or_default(), cluster, node)
     }
 
@@ -233,7 +241,7 @@ fn names(dir: &Path) -> [PathBuf; 2] {
 }
 
 /// The absolute path of a directory, with symbolic links resolved as far as it exists.
-fn place(dir: &Path) -> PathBuf {
+pub(crate) fn place(dir: &Path) -> PathBuf {
     let [resolved, named] = names(dir);
     if resolved != named {
         return resolved;
@@ -248,6 +256,20 @@ fn place(dir: &Path) -> PathBuf {
 /// Whether a directory has an identity.
 pub(crate) fn is_taken(dir: &Path) -> Result<bool, Fatal> {
     Ok(read(dir)?.is_some())
+}
+
+/// The directories that belong to the same process as `dir`. A copy in another place has none.
+pub(crate) fn siblings(dir: &Path) -> Vec<PathBuf> {
+    let Ok(Some(own)) = read(dir) else {
+        return Vec::new();
+    };
+    let all = seen(&[dir.to_path_buf()]).unwrap_or_default();
+    if !all.contains(&place(dir)) {
+        return Vec::new();
+    }
+    all.into_iter()
+        .filter(|other| matches!(read(other), Ok(Some(found)) if found == own))
+        .collect()
 }
 
 /// Finds the identity of the store in the first directory that has one. A later directory that contains only an
@@ -288,6 +310,12 @@ fn note_seen(paths: &[PathBuf], mut seen: BTreeSet<PathBuf>, dirs: &[PathBuf]) {
 fn is_noted(path: &Path) -> Result<bool, Fatal> {
     let exists = path.try_exists();
     exists.map_err(|error| Fatal::new(path.display(), error))
+}
+
+/// The error of a server that gets the directory of a storage node or a gateway.
+pub(crate) fn of_another_command(dir: &Path) -> Fatal {
+    let why = "it belongs to a cluster's node or gateway: `cairn storage-node` or `cairn gateway` starts it";
+    Fatal::new(dir.display(), why)
 }
 
 fn damaged(dir: &Path) -> Fatal {

@@ -1,7 +1,7 @@
 //! The runtime of one Cairn process: its data directories, its membership of a cluster, and the services it runs.
 //!
 //! ```text
-//!   settings ─┬─> server         a whole store in one process
+//!   settings ─┬─> server         a whole store in one process, or one machine of a cluster
 //!             ├─> storage_node   the disks of one machine, and on a voter a replica of the metadata
 //!             └─> gateway        S3 in front of a cluster
 //!                    │
@@ -24,6 +24,7 @@ pub mod credentials;
 pub mod data_dirs;
 mod disk_kind;
 pub mod endpoint;
+mod fast_dirs;
 pub mod file_permissions;
 pub mod file_system;
 pub mod files;
@@ -36,6 +37,7 @@ mod metrics_token;
 pub mod new_store;
 mod notice;
 mod notifications;
+mod outdated_options;
 pub mod restore;
 mod s3_port;
 pub mod server;

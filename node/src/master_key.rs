@@ -22,7 +22,7 @@ use crate::{Fatal, files, text};
 /// The environment variable with the key.
 const VARIABLE: &str = "CAIRN_MASTER_KEY";
 /// Name of the file with the generated key.
-const FILE: &str = "master-key";
+pub(crate) const FILE: &str = "master-key";
 /// Name of the file with the check value in hexadecimal.
 const CHECK_FILE: &str = "master-key-check";
 

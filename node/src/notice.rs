@@ -38,8 +38,8 @@ pub enum Notice<'a> {
         certificate: Option<&'a Certificate>,
         /// The web console.
         console: ConsoleState<'a>,
-        /// The credentials of the root user.
-        root: &'a Credentials,
+        /// The credentials of the root user; `None` if the cluster keeps them.
+        root: Option<&'a Credentials>,
         /// Where these credentials come from.
         origin: Origin,
     },
@@ -52,7 +52,7 @@ pub enum Notice<'a> {
         /// The web console.
         console: ConsoleState<'a>,
     },
-    /// A storage node serves the cluster.
+    /// A storage node, or a server that is a member, serves the cluster.
     StorageNodeReady {
         /// The id of the node.
         node: NodeId,

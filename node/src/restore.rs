@@ -25,7 +25,7 @@ use cairn_world::{Clock as _, Disk, WallMillis};
 
 use crate::backup_file::BackupFile;
 use crate::data_dirs::METADATA;
-use crate::identity::Directories;
+use crate::identity::{self, Directories};
 use crate::member::node_dir::{NodeDir, State};
 use crate::{Fatal, file_permissions, files, master_key};
 
@@ -66,7 +66,7 @@ pub fn restore_cluster(
     key: Option<&MasterKey>,
     clock: Clock,
 ) -> Result<LogPosition, Fatal> {
-    let node = Stopped::open(dir)?;
+    let mut node = Stopped::open(dir)?;
     check_key(dir, key)?;
     node.become_only_voter(generation, clock)
 }
@@ -95,7 +95,7 @@ pub fn from_backup(
     }
     check_key(dir, key)?;
     let unpacked = dir.join(UNPACKED);
-    let node = Stopped::create(dir, &unpacked)?;
+    let mut node = Stopped::create(dir, &unpacked)?;
     let made = node.unpack(backup);
     let made = made.and_then(|()| node.become_only_voter(generation, clock));
     drop(node);
@@ -147,6 +147,22 @@ pub fn keep_disks_only(dir: &Path) -> Result<(), Fatal> {
         Ok(metadata)
     });
     node?.keep_disks_only()
+}
+
+/// Does for the other directories of a former voter what [`keep_disks_only`] did for one.
+pub(crate) fn put_copies_aside(dirs: &[PathBuf]) {
+    for dir in dirs.iter().filter(|dir| dir.join(METADATA).exists()) {
+        if let Err(error) = put_aside(dir) {
+            tracing::warn!(%error, "this copy of the old metadata could not be put aside");
+        }
+    }
+}
+
+fn put_aside(dir: &Path) -> Result<(), Fatal> {
+    let (from, to) = (dir.join(METADATA), dir.join(PUT_ASIDE));
+    std::fs::rename(&from, &to).map_err(|error| Fatal::new(from.display(), error))?;
+    // Storage nodes have no master key. It is not deleted, because this may be the last copy.
+    master_key::put_aside(dir, &to)
 }
 
 /// Makes a stopped storage node or gateway ask for admission at its next start, with the identity and the disks that it
@@ -214,6 +230,15 @@ impl<'a> Stopped<'a> {
         file_permissions::check(&[dir.to_path_buf()])?;
         let directories = Directories::existing(dir)?;
         let node_dir = NodeDir::open(dir)?;
+        if node_dir.is_none()
+            && let Ok(Some(found)) = NodeDir::newest(&identity::siblings(dir))
+        {
+            let why = format!(
+                "the identity of this node is in {}: name that directory",
+                found.data_dir().display()
+            );
+            return Err(Fatal::new(dir.display(), why));
+        }
         let votes = |node_dir: &NodeDir| node_dir.profile.roles.has(Role::MetadataVoter);
         if !node_dir.as_ref().is_none_or(votes) {
             let why = "the node keeps no metadata: name the directory of a voter";
@@ -252,7 +277,7 @@ impl<'a> Stopped<'a> {
 
     /// Makes the voter a cluster of its own, in the next generation or in `generation` if that is higher. Returns where
     /// its log ends.
-    fn become_only_voter(&self, generation: u16, clock: Clock) -> Result<LogPosition, Fatal> {
+    fn become_only_voter(&mut self, generation: u16, clock: Clock) -> Result<LogPosition, Fatal> {
         if clock == Clock::MustBeRight {
             self.check_clock()?;
         }
@@ -261,13 +286,10 @@ impl<'a> Stopped<'a> {
         let disk = Arc::clone(&self.disk);
         let end = restore(&self.settings(), disk, &OsEntropy, &alone, generation)
             .map_err(|error| self.fail(&error))?;
-        if self.node_dir.is_none() {
-            // The other directories of a server still have the old metadata. The claim makes this copy the newest, so
-            // that the next start replaces the others.
-            let now = RealClock::new().wall();
-            let claimed = mirror::claim(self.disk.as_ref(), now, &OsEntropy);
-            claimed.map_err(|error| Fatal::new(self.dir.display(), error))?;
-        }
+        // The other directories of a server, and `--metadata-dir`, still have the old metadata. The claim makes this copy
+        // the newest, so that the next start replaces the others.
+        let claimed = mirror::claim(self.disk.as_ref(), RealClock::new().wall(), &OsEntropy);
+        claimed.map_err(|error| Fatal::new(self.dir.display(), error))?;
         Ok(end)
     }
 
@@ -295,10 +317,10 @@ impl<'a> Stopped<'a> {
 
     /// Returns the only remaining voter. Removes the votes of all other nodes from the stored list of members, which
     /// the next start reads.
-    fn alone(&self) -> Result<Member, Fatal> {
+    fn alone(&mut self) -> Result<Member, Fatal> {
         let id = self.directories.node.0;
         let mut address = String::new();
-        if let Some(node_dir) = &self.node_dir {
+        if let Some(node_dir) = &mut self.node_dir {
             let mut members = node_dir.members()?;
             for node in &mut members.nodes {
                 if node.node == id {
@@ -311,6 +333,8 @@ impl<'a> Stopped<'a> {
                 .nodes
                 .retain(|node| node.roles != NodeRole::None as u32);
             node_dir.keep_members(&members)?;
+            // This makes it the newest among the copies of a server's identity.
+            node_dir.advance(node_dir.state())?;
         }
         Ok(Member { id, address })
     }
@@ -324,10 +348,7 @@ impl<'a> Stopped<'a> {
             return Err(Fatal::new(self.dir.display(), why));
         };
         node_dir.give_up_metadata()?;
-        let (from, to) = (self.dir.join(METADATA), self.dir.join(PUT_ASIDE));
-        std::fs::rename(&from, &to).map_err(|error| Fatal::new(from.display(), error))?;
-        // Storage nodes have no master key. It is not deleted, because this may be the last copy.
-        master_key::put_aside(self.dir, &to)
+        put_aside(self.dir)
     }
 }
 

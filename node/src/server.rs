@@ -6,20 +6,27 @@
 //!                                         planner <───┤
 //!                                         gateway <───┘ ─> serve until SIGTERM, finish requests, close in reverse
 //! ```
+//!
+//! With `--advertise` the same process is one machine of a cluster, see `membership` and `machine`.
 
 pub(crate) mod cluster;
+mod machine;
+mod membership;
 mod parts;
 mod survival;
 
 use std::sync::Arc;
 
+use cairn_gateway::{Gateway, Settings as S3Settings};
 use cairn_metadata::Metadata;
 use cairn_world::Entropy;
 use tokio::sync::watch;
 
 use crate::bootstrap::Bootstrap;
 use crate::budget::ProcessBudget;
+use crate::certificate::Certificate;
 use crate::credentials::{Credentials, Origin};
+use crate::fast_dirs::FastDirs;
 use crate::identity::Directories;
 use crate::member::World;
 use crate::s3_port::S3Port;
@@ -28,9 +35,13 @@ use crate::signals::Signals;
 use crate::traces::Traces;
 use crate::{
     Fatal, Notice, buckets, certificate, endpoint, file_permissions, master_key, metrics_token,
-    new_store, notifications, startup_calls, users, vault,
+    new_store, notifications, outdated_options, startup_calls, users, vault,
 };
+use membership::Membership;
 use parts::Parts;
+
+/// The name of the process in traces.
+const SERVICE: &str = "cairn-server";
 
 /// Runs a server until it receives SIGTERM or SIGINT.
 ///
@@ -38,60 +49,186 @@ use parts::Parts;
 /// A start that fails, and metadata that fails later.
 pub async fn run(settings: ServerSettings) -> Result<(), Fatal> {
     Signals::outlive_hangup()?;
-    let bootstrap = settings
-        .bootstrap
-        .as_deref()
-        .map(Bootstrap::read)
-        .transpose()?;
     let world = World::real();
     settings.serve.check()?;
     let mut s3 = notifications::with_credentials(&settings.serve)?;
     vault::complete(&mut s3, &settings.serve)?;
     s3.metrics_token = metrics_token::given(&settings.serve)?;
     let port = S3Port::bind(&settings.serve).await?;
-    let directories = open_directories(&settings, &world)?;
-    let dir = directories.first()?;
-    let dirs = &directories.paths;
-    let certificate = certificate::asked(&settings.serve, port.address, dirs, &*world.clock)?;
     let master_key = master_key::given(settings.master_key_file.as_deref())?;
+    check_directories(&settings)?;
+    let found = Membership::find(&settings)?;
+    let is_member = found.as_ref().is_some_and(|found| found.node_dir.is_some());
+    let bootstrap = read_bootstrap(&settings, is_member || settings.machine.token.is_some())?;
+    let mut signals = None;
+    let membership = match found {
+        // The wait for a token has no limit, and the first process of a container ignores signals without a handler.
+        Some(found) => tokio::select! {
+            joined = found.join(&settings, &world) => Some(joined?),
+            () = signals.insert(Signals::listen()?).until_stop(None) => return Ok(()),
+        },
+        None => None,
+    };
+    let member = membership.as_ref().and_then(|one| one.node_dir.as_ref());
+    let directories = match member.map(|member| &member.profile) {
+        Some(profile) => Directories::of_machine(&settings.dirs, profile.cluster.0, profile.node)?,
+        None => Directories::open(&settings.dirs, world.entropy.as_ref())?,
+    };
+    let certificate = certificate::asked(
+        &settings.serve,
+        port.address,
+        &directories.paths,
+        &*world.clock,
+    )?;
     let budget = ProcessBudget::establish(settings.memory, settings.dirs.len());
     budget.limit_gateway(&mut s3);
-    let parts = parts::open(&directories, &settings, budget, master_key, &world).await?;
-    let notify = settings.notify;
-    ensure_cluster(&parts, &directories, &settings).await?;
-    parts.tell_survival(notify).await?;
+    let (services, parts) =
+        parts::open(&directories, &settings, member, budget, master_key, &world).await?;
+    let root = match (&parts, member) {
+        (Some(parts), None) => {
+            Some(prepare(parts, &directories, &settings, bootstrap.as_ref(), &world).await?)
+        }
+        _ => None,
+    };
+    let clients = ClientSide {
+        port,
+        certificate,
+        root,
+        signals: signals.map_or_else(Signals::listen, Ok)?,
+    };
+    let server = OpenServer {
+        settings,
+        directories,
+        world,
+    };
+    match (membership, parts) {
+        (Some(membership), parts) => {
+            machine::serve(&server, membership, &services, parts.as_ref(), s3, clients).await
+        }
+        (None, Some(parts)) => serve_alone(&server, parts, s3, clients).await,
+        (None, None) => Err(Fatal::new(
+            "server",
+            "it has neither metadata nor a cluster",
+        )),
+    }
+}
+
+/// Reads the bootstrap file. A member ignores it, or each restart would undo what the file of another machine says.
+fn read_bootstrap(settings: &ServerSettings, is_member: bool) -> Result<Option<Bootstrap>, Fatal> {
+    match &settings.bootstrap {
+        Some(_) if is_member => {
+            tracing::warn!(
+                "ignoring --bootstrap: a member of a cluster applies no bootstrap file. Change users and settings with `cairn admin`"
+            );
+            Ok(None)
+        }
+        file => file.as_deref().map(Bootstrap::read).transpose(),
+    }
+}
+
+/// A server whose directories are open.
+struct OpenServer {
+    settings: ServerSettings,
+    directories: Directories,
+    world: World,
+}
+
+/// The credentials that this start has given to root.
+struct RootKeys {
+    credentials: Credentials,
+    origin: Origin,
+}
+
+/// What a server needs to answer clients.
+struct ClientSide {
+    port: S3Port,
+    certificate: Option<Certificate>,
+    root: Option<RootKeys>,
+    signals: Signals,
+}
+
+impl ClientSide {
+    /// Says that the server is ready, and answers requests until it has to stop.
+    async fn serve(self, server: &OpenServer, gateway: &Gateway) -> Result<(), Fatal> {
+        let settings = &server.settings;
+        let certificate = self.certificate.as_ref();
+        let url = endpoint::local(self.port.address, certificate.is_some());
+        for dir in &server.directories.paths {
+            endpoint::note(dir, &url);
+        }
+        (settings.notify)(&Notice::ServerReady {
+            address: self.port.address,
+            domains: &settings.serve.gateway.domains,
+            websites: &settings.serve.gateway.website_domains,
+            certificate,
+            console: self.port.console.state(),
+            root: self.root.as_ref().map(|root| &root.credentials),
+            origin: self.root.as_ref().map_or(Origin::Kept, |root| root.origin),
+        });
+        self.port.serve(gateway, certificate, self.signals).await
+    }
+}
+
+/// Makes the metadata agree with the directories and the options. Only a server that is no member may do that: it has
+/// all sessions, and no other command line competes with its own.
+async fn prepare(
+    parts: &Parts,
+    directories: &Directories,
+    settings: &ServerSettings,
+    bootstrap: Option<&Bootstrap>,
+    world: &World,
+) -> Result<RootKeys, Fatal> {
+    let dir = directories.first()?;
+    let metadata = parts.metadata.as_ref();
+    let is_member =
+        parts.voters().await.len() > 1 || !startup_calls::members(metadata).await?.nodes.is_empty();
+    if is_member {
+        let why = "its metadata belongs to a cluster, but the identity of the node is missing: name all directories, or put a copy of the folder `cluster` back";
+        return Err(Fatal::new(dir.display(), why));
+    }
+    cluster::ensure(
+        metadata,
+        directories,
+        &parts.disks(),
+        &parts.weights(),
+        settings,
+    )
+    .await?;
+    if settings.machine.advertised.is_none() {
+        let cluster = startup_calls::cluster(metadata).await?;
+        outdated_options::warn(&cluster, settings.coding, settings.domain);
+        parts.tell_survival(settings.notify).await?;
+    }
     directories.note_founded()?;
-    let checked = parts.metadata.check_key(true);
+    let checked = metadata.check_key(true);
     checked.map_err(|error| Fatal::new("master key", error))?;
     secure(&parts.metadata).await?;
-    startup_calls::end_sessions(parts.metadata.as_ref()).await?;
+    startup_calls::end_sessions(metadata).await?;
     let entropy = world.entropy.as_ref();
-    let (root, origin) = root(&parts, &directories, &settings, entropy).await?;
-    let filled = fill(&parts.metadata, bootstrap.as_ref(), &settings, entropy).await;
+    let (credentials, origin) = root(parts, directories, settings, entropy).await?;
+    let filled = fill(metadata, bootstrap, settings, entropy).await;
     filled.map_err(|refused| origin.explain(refused, dir))?;
+    Ok(RootKeys {
+        credentials,
+        origin,
+    })
+}
 
+async fn serve_alone(
+    server: &OpenServer,
+    parts: Parts,
+    s3: S3Settings,
+    clients: ClientSide,
+) -> Result<(), Fatal> {
     let (stop, stopped) = watch::channel(false);
     let planner = tokio::spawn(parts.planner().run(stopped));
-    let gateway = parts.gateway(s3, &world);
-    let process = ("cairn-server", directories.node);
-    let traces = Traces::of_gateway(&gateway, &settings.serve, process, &world);
-    let url = endpoint::local(port.address, certificate.is_some());
-    dirs.iter().for_each(|dir| endpoint::note(dir, &url));
-    let signals = Signals::listen()?;
-    notify(&Notice::ServerReady {
-        address: port.address,
-        domains: &settings.serve.gateway.domains,
-        websites: &settings.serve.gateway.website_domains,
-        certificate: certificate.as_ref(),
-        console: port.console.state(),
-        root: &root,
-        origin,
-    });
+    let gateway = parts.gateway(s3, &server.world);
+    let process = (SERVICE, server.directories.node);
+    let traces = Traces::of_gateway(&gateway, &server.settings.serve, process, &server.world);
     let served = tokio::select! {
-        served = port.serve(&gateway, certificate.as_ref(), signals) => served,
-        () = parts.keep(&gateway) => Ok(()),
-        // Without metadata no request can be answered. The next start repairs what can be repaired.
-        reason = parts.until_failed() => Err(Fatal::new("the metadata failed", reason)),
+        served = clients.serve(server, &gateway) => served,
+        () = parts.keep() => Ok(()),
+        failure = parts.until_failed(&gateway) => Err(failure),
     };
     stop.send_replace(true);
     if let Err(error) = planner.await {
@@ -103,14 +240,14 @@ pub async fn run(settings: ServerSettings) -> Result<(), Fatal> {
     served.and(closed)
 }
 
-/// Opens the data directories. If a new store is forbidden, nothing is written to the mount points of missing disks.
-fn open_directories(settings: &ServerSettings, world: &World) -> Result<Directories, Fatal> {
+/// Checks the directories. If a new store is forbidden, nothing is written to the mount points of missing disks.
+fn check_directories(settings: &ServerSettings) -> Result<(), Fatal> {
     let dirs = &settings.dirs;
     if settings.forbids_new_store && dirs.iter().all(|dir| new_store::lacks_identity(dir)) {
         return Err(new_store::forbidden(dirs));
     }
     file_permissions::check(dirs)?;
-    Directories::open(dirs, world.entropy.as_ref())
+    FastDirs::check(&settings.fast_dirs, dirs)
 }
 
 /// Creates what the bootstrap file and the options name. The file comes first, because it has the defaults of buckets.
@@ -124,23 +261,6 @@ async fn fill(
         users::apply_bootstrap(metadata, bootstrap, settings.notify, entropy).await?;
     }
     buckets::ensure_of_root(metadata, &settings.buckets).await
-}
-
-/// Creates the cluster of a new store, or adds new disks to it.
-async fn ensure_cluster(
-    parts: &Parts,
-    directories: &Directories,
-    settings: &ServerSettings,
-) -> Result<(), Fatal> {
-    cluster::ensure(
-        parts.metadata.as_ref(),
-        directories,
-        &parts.disks(),
-        &parts.weights(),
-        settings.coding,
-        settings.notify,
-    )
-    .await
 }
 
 /// Introduces the master key. If that fails, a store with users still works with their secret keys in clear text, and the
@@ -170,11 +290,15 @@ async fn root(
     }
     // The credentials are read from the directory whose metadata is in use, because one that was missing for a while
     // may have older ones.
-    let (root, origin) = Credentials::find(&parts.source, known.clone(), entropy)?;
+    let (root, origin) = Credentials::find(&parts.dirs.found_in, known.clone(), entropy)?;
     users::ensure_root(parts.metadata.as_ref(), &root, entropy).await?;
-    directories.paths.iter().for_each(|dir| root.keep(dir));
+    let mut dirs = directories.paths.clone();
+    if !dirs.contains(&parts.dirs.source) {
+        dirs.push(parts.dirs.source.clone());
+    }
+    dirs.iter().for_each(|dir| root.keep(dir));
     let is_unchanged = known.as_ref() == Some(&root);
-    origin.keep(is_unchanged, &parts.source, &directories.paths);
+    origin.keep(is_unchanged, &parts.dirs.found_in, &dirs);
     if is_new {
         (settings.notify)(&Notice::StoreCreated(&directories.paths));
     }

@@ -126,14 +126,58 @@ pub struct ServerSettings {
     pub forbids_new_store: bool,
     /// The most memory in bytes. `None` follows the limit of the container or the machine.
     pub memory: Option<u64>,
-    /// The erasure code. It is fixed at the first start; `None` derives it from the number of disks.
+    /// The erasure code of a new store. `None` derives it from the number of disks.
     pub coding: Option<Coding>,
+    /// The failure domain of a new store. `None` is the disk.
+    pub domain: Option<DomainLevel>,
+    /// Where the metadata and the indexes are.
+    pub fast_dirs: FastDirSettings,
+    /// How the server takes part in a cluster.
+    pub machine: MachineSettings,
     /// A file with the master key. Without it the key comes from the environment, or is generated.
     pub master_key_file: Option<PathBuf>,
     /// The program that the process runs.
     pub build: BuildName,
     /// Receives what the operator is told.
     pub notify: Notify,
+}
+
+/// How a server takes part in a cluster. A member remembers its addresses and its zone.
+#[derive(Clone, Debug)]
+pub struct MachineSettings {
+    /// The address (host:port) under which the other members call the server. With it, a server becomes a member.
+    pub advertised: Option<String>,
+    /// The UDP address that a member listens on. `None` derives it from the advertised one.
+    pub listen: Option<SocketAddr>,
+    /// The TCP port on which a member accepts and returns the cells of shards.
+    pub tcp_port: TcpPort,
+    /// The zone of the machine, or nothing.
+    pub zone: String,
+    /// The token with which a server with empty directories joins a cluster.
+    pub token: Option<TokenSource>,
+    /// Join tokens that the server writes when it becomes the first node.
+    pub issue: Vec<TokenRequest>,
+}
+
+/// The directories on fast disks.
+#[derive(Clone, Debug, Default)]
+pub struct FastDirSettings {
+    /// The directory from which the metadata is read.
+    pub metadata: FastDirChoice,
+    /// The directory with the indexes of all data directories.
+    pub index: FastDirChoice,
+}
+
+/// What the operator says about a directory on a fast disk.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum FastDirChoice {
+    /// Nothing, so the last choice holds.
+    #[default]
+    AsBefore,
+    /// Its contents belong into the data directories.
+    Off,
+    /// This directory.
+    At(PathBuf),
 }
 
 /// The settings of a storage node.
@@ -147,6 +191,8 @@ pub struct StorageNodeSettings {
     pub scrub_period: Duration,
     /// The most memory in bytes. `None` follows the limit of the container or the machine.
     pub memory: Option<u64>,
+    /// Where the metadata and the indexes are.
+    pub fast_dirs: FastDirSettings,
     /// The UDP address that the node listens on.
     pub listen: SocketAddr,
     /// The TCP port on which the node accepts and returns the cells of shards.
@@ -188,10 +234,10 @@ pub enum TokenSource {
 /// The properties of a new cluster.
 #[derive(Clone, Debug)]
 pub struct FoundingSettings {
-    /// The erasure code.
-    pub coding: Coding,
-    /// The failure domain over which the shards of a chunk are spread.
-    pub domain: DomainLevel,
+    /// The erasure code. `None` is 4+2.
+    pub coding: Option<Coding>,
+    /// The failure domain over which the shards of a chunk are spread. `None` is the node.
+    pub domain: Option<DomainLevel>,
     /// A file of users and settings.
     pub bootstrap: Option<PathBuf>,
     /// Buckets of the root user.

@@ -11,7 +11,8 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    ClusterAnswer, EndSession, GetCluster, GetMasterKey, GetSessions, Query, Refusal, Reply,
+    ClusterAnswer, EndSession, GetCluster, GetMasterKey, GetMembers, GetSessions, MembersAnswer,
+    Query, Refusal, Reply,
 };
 
 use crate::Fatal;
@@ -43,6 +44,14 @@ pub(crate) async fn ask(metadata: &dyn MetadataService, asked: Asked) -> Result<
 pub(crate) async fn cluster(metadata: &dyn MetadataService) -> Result<ClusterAnswer, Fatal> {
     match ask(metadata, Asked::GetCluster(GetCluster {})).await? {
         Kind::Cluster(cluster) => Ok(cluster),
+        _ => Err(Fatal::new("metadata", "another answer than asked")),
+    }
+}
+
+/// The nodes and the disks of the cluster. A server that is alone has no nodes.
+pub(crate) async fn members(metadata: &dyn MetadataService) -> Result<MembersAnswer, Fatal> {
+    match ask(metadata, Asked::GetMembers(GetMembers {})).await? {
+        Kind::Members(members) => Ok(members),
         _ => Err(Fatal::new("metadata", "another answer than asked")),
     }
 }

@@ -8,7 +8,7 @@
 //!                        planners <───────┘ admission   └──> the node registers its disks and its address
 //! ```
 
-mod founding;
+pub(crate) mod founding;
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -19,7 +19,10 @@ use cairn_metadata::raft::{RaftHost, RaftSettings};
 use cairn_metadata::{Metadata, Planner, recorded_check};
 use cairn_model::NodeId;
 use cairn_rpc::MetadataService;
-use cairn_rpc::quic::{Dispatcher, HeartbeatHandler, MetadataHandler, Role, Roles, ShardHandler};
+use cairn_rpc::quic::{
+    Dispatcher, HeartbeatHandler, MetadataHandler, Role, Roles, ShardHandler, TcpPort,
+};
+use cairn_rpc::trace::Recorder;
 use cairn_storage_node::{Rebuilder, StorageNode, upkeep};
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::MembersAnswer;
@@ -27,20 +30,24 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::budget::ProcessBudget;
+use crate::data_dirs::MetadataDirs;
+use crate::fast_dirs::FastDirs;
 use crate::identity::Directories;
-use crate::master_key::{self, KeyDirs};
-use crate::member::node_dir::{NodeDir, State};
+use crate::master_key;
+use crate::member::node_dir::{NodeAddresses, NodeDir, State};
 use crate::member::{
     ConsensusHandler, GROUP, LateDiskClients, Member, Members, Peers, RaftClient, VoterAdmission,
     World, join, register,
 };
-use crate::settings::StorageNodeSettings;
+use crate::settings::{BuildName, StorageNodeSettings};
 use crate::signals::Signals;
 use crate::traces::Traces;
-use crate::{Fatal, Notice, data_dirs, file_permissions, new_store};
+use crate::{
+    Fatal, Notice, Notify, data_dirs, file_permissions, new_store, outdated_options, restore,
+};
 
-pub(crate) use founding::make_token;
-
+/// Why a voter without a journal does not start.
+const VOTE_LOST: &str = "its metadata is lost, so it cannot vote under this id any more. Remove the node from the cluster, empty the directory, and join again";
 /// Time that a stopping leader waits for its successor.
 const HAND_OVER: Duration = Duration::from_secs(3);
 /// How often a metadata node compares its master key with that of the cluster.
@@ -54,20 +61,56 @@ pub async fn run(settings: StorageNodeSettings) -> Result<(), Fatal> {
     let world = World::real();
     let mut signals = Signals::listen()?;
     file_permissions::check(&settings.dirs)?;
+    FastDirs::check(&settings.fast_dirs, &settings.dirs)?;
     let node_dir = tokio::select! {
         node_dir = node_dir(&settings, &world) => node_dir?,
         () = signals.until_stop(None) => return Ok(()),
     };
-    let node = Node::open(&settings, node_dir, &world).await?;
+    let profile = node_dir.profile.clone();
+    let directories = Directories::of_member(&settings.dirs, profile.cluster.0, profile.node)?;
+    let services = open(&settings, &directories, &node_dir, &world).await?;
+    let traces = Traces::start(
+        settings.traces.as_ref(),
+        "cairn-storage-node",
+        profile.node,
+        &world,
+    );
+    let port = NodePort {
+        addresses: NodeAddresses {
+            advertised: settings.advertised.clone(),
+            listen: settings.listen,
+        },
+        tcp_port: settings.tcp_port,
+        build: settings.build.clone(),
+        recorder: traces.as_ref().map(|traces| Arc::clone(&traces.recorder)),
+    };
+    let node = ClusterNode::connect(&services, node_dir, port, &world)?;
     let (stop, stopped) = watch::channel(false);
     let tasks = node.work(&stopped);
+    let start = async {
+        if let Some(metadata) = &node.metadata {
+            founding::found(&node, &directories, metadata, &settings, &world).await?;
+        }
+        node.tell_ready(settings.notify)?;
+        let asked = &settings.founding;
+        let metadata = node.member.metadata.as_ref();
+        outdated_options::warn_when_known(
+            metadata,
+            asked.coding,
+            asked.domain,
+            world.clock.as_ref(),
+        )
+        .await;
+        Ok(())
+    };
     let served = tokio::select! {
-        served = node.serve(&settings, &world) => served,
+        served = async { tokio::try_join!(node.serve(&world), start) } => served.map(drop),
         () = signals.until_stop(None) => Ok(()),
     };
     tracing::info!("stopping");
-    node.close(stop, tasks, &world).await?;
-    served
+    let closed = node.close(stop, tasks, &world).await;
+    Traces::finish(traces).await;
+    closed.and(served)
 }
 
 /// Opens the identity of the node. Founds or joins a cluster if there is none yet.
@@ -101,38 +144,76 @@ async fn node_dir(settings: &StorageNodeSettings, world: &World) -> Result<NodeD
     join(first, roles, zone, address, settings.token.as_ref(), world).await
 }
 
-/// A running storage node.
-struct Node {
-    member: Arc<Member>,
-    storage: Arc<StorageNode>,
-    metadata: Option<Arc<Metadata>>,
-    directories: Directories,
-    address: String,
-    traces: Option<Traces>,
+/// Opens the disks of the node, and the replica of a voter.
+async fn open(
+    settings: &StorageNodeSettings,
+    directories: &Directories,
+    node_dir: &NodeDir,
+    world: &World,
+) -> Result<LocalServices, Fatal> {
+    let budget = ProcessBudget::establish(settings.memory, settings.dirs.len());
+    let fast = FastDirs::open(&settings.fast_dirs, directories)?;
+    let storage = data_dirs::storage_node(
+        directories,
+        &fast,
+        settings.keep_free,
+        settings.scrub_period,
+        budget,
+        world,
+    )?;
+    let raft = RaftClient::default();
+    let metadata = if node_dir.profile.roles.has(Role::MetadataVoter) {
+        Some(replica(directories, &fast, settings, budget, node_dir, &raft, world).await?)
+    } else {
+        restore::put_copies_aside(&fast.with_metadata(&[]));
+        None
+    };
+    fast.remember(directories);
+    Ok(LocalServices {
+        storage: Arc::new(storage),
+        metadata,
+        raft,
+        budget,
+    })
 }
 
-impl Node {
-    async fn open(
-        settings: &StorageNodeSettings,
+/// The open disks of a process, and its replica of the metadata if it has one.
+#[derive(Debug)]
+pub(crate) struct LocalServices {
+    pub(crate) storage: Arc<StorageNode>,
+    pub(crate) metadata: Option<Arc<Metadata>>,
+    /// The calls of the replica. They fail until the process is connected.
+    pub(crate) raft: RaftClient,
+    pub(crate) budget: ProcessBudget,
+}
+
+/// How a process answers the other members.
+pub(crate) struct NodePort {
+    pub(crate) addresses: NodeAddresses,
+    pub(crate) tcp_port: TcpPort,
+    pub(crate) build: BuildName,
+    pub(crate) recorder: Option<Arc<Recorder>>,
+}
+
+/// A storage node or a server that offers its services to a cluster.
+pub(crate) struct ClusterNode {
+    pub(crate) member: Arc<Member>,
+    storage: Arc<StorageNode>,
+    metadata: Option<Arc<Metadata>>,
+    address: String,
+}
+
+impl ClusterNode {
+    /// Begins to answer the other members.
+    pub(crate) fn connect(
+        services: &LocalServices,
         node_dir: NodeDir,
+        port: NodePort,
         world: &World,
     ) -> Result<Self, Fatal> {
         let profile = node_dir.profile.clone();
-        let directories = Directories::of_member(&settings.dirs, profile.cluster.0, profile.node)?;
-        let budget = ProcessBudget::establish(settings.memory, settings.dirs.len());
-        let storage = Arc::new(data_dirs::storage_node(
-            &directories,
-            settings.keep_free,
-            settings.scrub_period,
-            budget,
-            world,
-        )?);
-        let raft = RaftClient::default();
-        let metadata = if profile.roles.has(Role::MetadataVoter) {
-            Some(replica(&directories, settings, budget, &node_dir, &raft, world).await?)
-        } else {
-            None
-        };
+        let storage = Arc::clone(&services.storage);
+        let metadata = services.metadata.clone();
         let members = Arc::new(Members::new(profile.node, node_dir.members()?));
         let disks = LateDiskClients::default();
         let (group, peers) = (Arc::default(), Arc::default());
@@ -141,23 +222,20 @@ impl Node {
             dispatcher = voter(dispatcher, metadata, &node_dir, &group, &peers)?;
         }
         dispatcher = heartbeats(dispatcher, profile.node, metadata.as_ref());
-        let traces = settings.traces.as_ref();
-        let traces = Traces::start(traces, "cairn-storage-node", profile.node, world);
-        let recorder = traces.as_ref().map(|traces| Arc::clone(&traces.recorder));
-        dispatcher = dispatcher.tracing(recorder).with_tcp(settings.tcp_port);
-        dispatcher = dispatcher.with_tcp_connections(budget.member_connections());
+        dispatcher = dispatcher.tracing(port.recorder).with_tcp(port.tcp_port);
+        dispatcher = dispatcher.with_tcp_connections(services.budget.member_connections());
         let own = metadata.clone().map(|own| own as Arc<dyn MetadataService>);
         let member = Member::connect(
             node_dir,
-            settings.listen,
+            port.addresses.listen,
             Some(dispatcher),
             own,
             members,
-            Some(settings.build.clone()),
+            Some(port.build),
             world,
         )?;
         // These values are set only here, so `set` cannot fail.
-        let _ = raft.0.set(Arc::clone(&member.pool));
+        let _ = services.raft.0.set(Arc::clone(&member.pool));
         let _ = peers.set(member.peers.clone());
         let _ = group.set(Arc::clone(&member.metadata) as _);
         let _ = disks.0.set(member.peers.disks(Some(Arc::clone(&storage))));
@@ -165,14 +243,22 @@ impl Node {
             member: Arc::new(member),
             storage,
             metadata,
-            directories,
-            address: settings.advertised.clone(),
-            traces,
+            address: port.addresses.advertised,
         })
     }
 
+    /// Tells the operator where the other members reach the node.
+    pub(crate) fn tell_ready(&self, notify: Notify) -> Result<(), Fatal> {
+        notify(&Notice::StorageNodeReady {
+            node: self.member.node,
+            address: self.member.address()?,
+            advertised: &self.address,
+        });
+        Ok(())
+    }
+
     /// Starts the background work of a voter.
-    fn work(&self, stopped: &watch::Receiver<bool>) -> Vec<JoinHandle<()>> {
+    pub(crate) fn work(&self, stopped: &watch::Receiver<bool>) -> Vec<JoinHandle<()>> {
         let Some(metadata) = &self.metadata else {
             return Vec::new();
         };
@@ -185,22 +271,11 @@ impl Node {
     }
 
     /// Serves the cluster for as long as the future is polled.
-    async fn serve(&self, settings: &StorageNodeSettings, world: &World) -> Result<(), Fatal> {
+    pub(crate) async fn serve(&self, world: &World) -> Result<(), Fatal> {
         let own = self.metadata.as_deref();
         let keep = async {
             let register = async |members: &_| self.register(members).await;
             self.member.keep(own, register).await;
-            Ok(())
-        };
-        let start = async {
-            if let Some(metadata) = &self.metadata {
-                founding::found(self, metadata, settings, world).await?;
-            }
-            (settings.notify)(&Notice::StorageNodeReady {
-                node: self.member.node,
-                address: self.member.address()?,
-                advertised: &self.address,
-            });
             Ok(())
         };
         let report = self.member.peers.report(&self.storage, own);
@@ -211,7 +286,7 @@ impl Node {
             Ok(())
         };
         let key = watch_key(own, world);
-        tokio::try_join!(keep, start, beside, key).map(drop)
+        tokio::try_join!(keep, beside, key).map(drop)
     }
 
     /// Registers the address and the disks of this node if `members` do not contain them yet. Records that the node is
@@ -233,7 +308,7 @@ impl Node {
     }
 
     /// Stops the node: another voter takes the lead, calls end, and the data directories are closed.
-    async fn close(
+    pub(crate) async fn close(
         self,
         stop: watch::Sender<bool>,
         tasks: Vec<JoinHandle<()>>,
@@ -250,15 +325,14 @@ impl Node {
         }
         self.member.leave().await;
         let host = self.metadata.as_ref().map(|metadata| metadata.host());
-        let closed = data_dirs::close(host, self.storage).await;
-        Traces::finish(self.traces).await;
-        closed
+        data_dirs::close(host, self.storage).await
     }
 }
 
 /// Opens the metadata replica of this node.
 async fn replica(
     directories: &Directories,
+    fast: &FastDirs,
     options: &StorageNodeSettings,
     budget: ProcessBudget,
     node_dir: &NodeDir,
@@ -268,12 +342,12 @@ async fn replica(
     let mut settings = RaftSettings::new(directories.cluster, directories.node.0);
     settings.joining = node_dir.state() == State::Joining;
     settings.delays_level = true;
-    let place = data_dirs::metadata_of_voter(directories)?;
+    // The other voters have copies too, so the first directory is enough.
+    let first = [directories.first()?.to_path_buf()];
+    let place = MetadataDirs::open(&first, fast, &settings, &world.entropy)?;
     let given = master_key::given(options.master_key_file.as_deref())?;
-    let first = directories.first()?;
-    let key_dirs = KeyDirs::new(vec![first.to_path_buf()], first, |_| true);
     let host = data_dirs::raft_host(
-        place,
+        &place,
         options.keep_free,
         budget,
         settings,
@@ -282,13 +356,10 @@ async fn replica(
     );
     let host = host.await?;
     if node_dir.state() == State::Member && !host.is_initialized() {
-        return Err(Fatal::new(
-            directories.first()?.display(),
-            "its metadata is lost, so it cannot vote under this id any more. Remove the node from the cluster, empty the directory, and join again",
-        ));
+        return Err(Fatal::new(directories.first()?.display(), VOTE_LOST));
     }
     let recorded = recorded_check(&host);
-    let keys = master_key::keys(given, key_dirs, recorded.as_deref(), &world.entropy)?;
+    let keys = master_key::keys(given, place.key_dirs(), recorded.as_deref(), &world.entropy)?;
     let metadata = Metadata::new(host, Arc::clone(&world.clock))
         .with_keys(Arc::new(keys))
         .with_build(options.build.clone());
@@ -297,7 +368,7 @@ async fn replica(
 }
 
 /// Refuses a master key of the operator that is not the key of the cluster.
-fn check_key(metadata: &Metadata) -> Result<(), Fatal> {
+pub(crate) fn check_key(metadata: &Metadata) -> Result<(), Fatal> {
     let checked = metadata.check_key(false);
     checked.map_err(|error| Fatal::new("master key", error))
 }

@@ -36,6 +36,25 @@ pub(crate) async fn root(metadata: &dyn MetadataService) -> Result<Option<Creden
     Ok(Some(Credentials::typed(&root.access_key, &root.secret_key)))
 }
 
+/// The secret of an access key as it is stored, which tells whether it has changed without the master key.
+pub(crate) async fn sealed_secret(
+    metadata: &dyn MetadataService,
+    access_key: &str,
+) -> Result<Option<Bytes>, Fatal> {
+    let query = GetUser {
+        access_key: access_key.to_owned(),
+        sealed: true,
+    };
+    let Kind::Users(found) = ask(metadata, Asked::GetUser(query)).await? else {
+        return Err(Fatal::new("metadata", "another answer than asked"));
+    };
+    Ok(found
+        .users
+        .into_iter()
+        .next()
+        .map(|user| user.sealed_secret))
+}
+
 /// Decrypts the secret key of a user. Asks for the master key only if it is needed, because a store with secret keys in
 /// clear text may not have one yet.
 async fn open(metadata: &dyn MetadataService, user: &mut User) -> Result<(), Fatal> {

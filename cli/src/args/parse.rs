@@ -42,7 +42,12 @@ pub(super) fn level(text: &str) -> Result<DomainLevel, String> {
 
 /// Parses roles such as `storage+metadata`.
 pub(super) fn roles(text: &str) -> Result<Roles, String> {
-    let role = |name: &str| Role::from_name(name).ok_or("roles are storage, metadata, gateway");
+    if text == "server" {
+        return Ok(Roles::of(&Role::ALL));
+    }
+    let role = |name: &str| {
+        Role::from_name(name).ok_or("roles are storage, metadata, gateway, or server for all three")
+    };
     let roles: Result<Vec<Role>, _> = text.split('+').map(role).collect();
     Ok(Roles::of(&roles?))
 }

@@ -49,7 +49,7 @@ fn judge(refusal: Refusal, detail: &str) -> Result<(), NotAdmitted> {
     match refusal {
         Refusal::None => Ok(()),
         Refusal::NoSuchToken => Err(refused(
-            "the token is not known: it was used, has ended, or is for other roles. Create a new one with `cairn token` on a metadata node",
+            "the token is not known: it was used, has ended, or is for other roles. Create a new one with `cairn token` on a metadata node; a server needs --roles server",
         )),
         Refusal::NodeConflict => Err(refused(
             "another node has its id or key: if its directory is a copy, start with an empty one",

@@ -87,6 +87,7 @@ pub(crate) async fn join(
 fn other_roles(node_dir: &NodeDir, asked: Roles) -> String {
     let votes = |roles: Roles| roles.has(Role::MetadataVoter);
     let hint = match (votes(node_dir.profile.roles), votes(asked)) {
+        _ if node_dir.is_server() => ": `cairn server` starts it",
         (true, false) => ": start it with --metadata",
         (false, true) => ": start it without --metadata and --init",
         _ => "",

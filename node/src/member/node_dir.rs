@@ -13,6 +13,9 @@
 //! metadata replica of a voter may be empty in the states `founding` and `joining`. A `member` without a journal has lost
 //! it and cannot vote under its id any more.
 
+mod copies;
+
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -20,6 +23,8 @@ use cairn_model::{DiskId, NodeId, format_version};
 use cairn_rpc::quic::{Certificate, ClusterCa, ClusterId, Identity, NodeKey, Role, Roles};
 use cairn_wire::control::Joined;
 use cairn_wire::metadata::{Disk, MembersAnswer, Node};
+use cairn_world::Clock as _;
+use cairn_world::real::RealClock;
 use serde::{Deserialize, Serialize};
 
 use crate::{Fatal, files, identity, text};
@@ -56,6 +61,25 @@ struct Record {
     roles: Vec<String>,
     zone: String,
     state: State,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    server: Option<ServerRecord>,
+}
+
+/// What only a server has in its identity.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct ServerRecord {
+    /// Of the copies in several directories, the one with the highest number counts.
+    revision: u64,
+    addresses: NodeAddresses,
+}
+
+/// Where the other members reach a process.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NodeAddresses {
+    pub(crate) advertised: String,
+    pub(crate) listen: SocketAddr,
 }
 
 #[derive(Debug, Default, Deserialize, Serialize)]
@@ -98,8 +122,11 @@ pub(crate) struct Profile {
 #[derive(Debug)]
 pub(crate) struct NodeDir {
     dir: PathBuf,
+    /// The further subdirectories of a server, which get the same writes.
+    copies: Vec<PathBuf>,
     pub(crate) profile: Profile,
     state: State,
+    server: Option<ServerRecord>,
 }
 
 /// Whether `first` is the first data directory of a cluster member.
@@ -138,6 +165,8 @@ impl NodeDir {
             dir,
             profile,
             state: record.state,
+            copies: Vec::new(),
+            server: record.server,
         }))
     }
 
@@ -160,9 +189,22 @@ impl NodeDir {
             };
             return Err(Fatal::new(first.display(), why));
         }
+        Self::create_beside_data(first, profile, state, key, authority)
+    }
+
+    /// Like [`NodeDir::create`], also in a directory with disks. `profile` must have their ids.
+    pub(crate) fn create_beside_data(
+        first: &Path,
+        profile: Profile,
+        state: State,
+        key: &NodeKey,
+        authority: Option<&ClusterCa>,
+    ) -> Result<Self, Fatal> {
         let dir = first.join(DIR);
         files::create_dir(&dir)?;
-        let node_dir = Self {
+        let mut node_dir = Self {
+            copies: Vec::new(),
+            server: None,
             dir,
             profile,
             state,
@@ -182,6 +224,11 @@ impl NodeDir {
     }
 
     fn put(&self, name: &str, bytes: &[u8], mode: u32) -> Result<(), Fatal> {
+        for path in self.copies.iter().map(|copy| copy.join(name)) {
+            if let Err(error) = files::replace(&path, bytes, mode) {
+                tracing::warn!(path = %path.display(), %error, "this copy of the identity could not be written");
+            }
+        }
         let path = self.dir.join(name);
         files::replace(&path, bytes, mode).map_err(|error| Fatal::new(path.display(), error))
     }
@@ -196,7 +243,14 @@ impl NodeDir {
         self.put(AUTHORITY, authority.as_bytes(), files::OPEN)
     }
 
-    fn write(&self) -> Result<(), Fatal> {
+    fn write(&mut self) -> Result<(), Fatal> {
+        if let Some(server) = &mut self.server {
+            // With the time, a restore of an old copy outranks the copies that were used since.
+            server.revision = server
+                .revision
+                .saturating_add(1)
+                .max(RealClock::new().wall());
+        }
         let Profile {
             cluster,
             node,
@@ -210,6 +264,7 @@ impl NodeDir {
             roles: roles.each().map(|role| role.name().to_owned()).collect(),
             zone: zone.clone(),
             state: self.state,
+            server: self.server.clone(),
         };
         let text = toml::to_string(&record).map_err(|error| Fatal::new(NODE, error))?;
         self.put(NODE, text.as_bytes(), files::OPEN)

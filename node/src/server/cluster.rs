@@ -11,6 +11,8 @@ use cairn_wire::metadata::{AddDisks, ClusterAnswer, Disk, InitCluster, StorageCl
 
 use crate::bootstrap::first_settings;
 use crate::identity::Directories;
+use crate::settings::ServerSettings;
+use crate::storage_node::founding;
 use crate::{Fatal, Notice, Notify, startup_calls};
 
 /// The generation of a new cluster. A restore from a backup increases it.
@@ -22,11 +24,31 @@ pub(super) async fn ensure(
     directories: &Directories,
     disks: &[DiskId],
     weights: &DiskWeights,
-    asked: Option<Coding>,
-    notify: Notify,
+    settings: &ServerSettings,
 ) -> Result<(), Fatal> {
+    let asked = settings.coding;
+    let notify = settings.notify;
     let cluster = startup_calls::cluster(metadata).await?;
-    if cluster.cluster.is_empty() {
+    let wider = settings
+        .domain
+        .filter(|domain| *domain != DomainLevel::Disk);
+    let needs_machines = if cluster.cluster.is_empty() {
+        wider.is_some()
+    } else {
+        cluster.disks.is_empty()
+    };
+    if needs_machines && settings.machine.advertised.is_none() {
+        let why = "a store that is spread over nodes or zones needs other machines: add --advertise HOST:PORT";
+        return Err(Fatal::new("--failure-domain", why));
+    }
+    if let Some(domain) = wider
+        && cluster.cluster.is_empty()
+    {
+        // Three copies suit the usual three machines, whatever disks they have.
+        let coding = asked.map_or_else(|| Coding::new(1, 2), Ok);
+        let coding = coding.map_err(|error| Fatal::new("coding", error))?;
+        founding::create_without_disks(metadata, directories, coding, domain, notify).await?;
+    } else if cluster.cluster.is_empty() {
         let coding = match asked {
             Some(coding) => coding,
             None => default_coding(disks.len())?,
@@ -35,8 +57,10 @@ pub(super) async fn ensure(
         startup_calls::command(metadata, Command::InitCluster(init)).await?;
         startup_calls::command(metadata, Command::PutSettings(first_settings())).await?;
     } else {
-        check(&cluster, directories, asked)?;
-        add(metadata, &cluster, directories.node, disks, notify).await?;
+        check(&cluster, directories)?;
+        if !needs_machines {
+            add(metadata, &cluster, directories.node, disks, notify).await?;
+        }
     }
     Ok(())
 }
@@ -162,24 +186,9 @@ fn init(
     })
 }
 
-fn check(
-    cluster: &ClusterAnswer,
-    directories: &Directories,
-    asked: Option<Coding>,
-) -> Result<(), Fatal> {
+fn check(cluster: &ClusterAnswer, directories: &Directories) -> Result<(), Fatal> {
     if cluster.cluster != directories.cluster.as_slice() {
         return Err(Fatal::new("metadata", "it belongs to another store"));
-    }
-    let coding = cluster.classes.first().and_then(|class| class.coding);
-    if let (Some(asked), Some(coding)) = (asked, coding)
-        && (asked.data() as u64, asked.parity() as u64)
-            != (u64::from(coding.data), u64::from(coding.parity))
-    {
-        let why = format!(
-            "this store is coded {}+{}, fixed at its first start",
-            coding.data, coding.parity
-        );
-        return Err(Fatal::new("--coding", why));
     }
     Ok(())
 }
@@ -252,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn another_coding_or_store_is_refused_later() {
+    fn another_store_is_refused_later() {
         let (ours, disks) = directories(2);
         let made = init(&ours, &disks, Coding::new(1, 1).unwrap()).unwrap();
         let cluster = ClusterAnswer {
@@ -261,14 +270,12 @@ mod tests {
             classes: made.classes,
             ..ClusterAnswer::default()
         };
-        assert!(check(&cluster, &ours, None).is_ok());
-        assert!(check(&cluster, &ours, Some(Coding::new(1, 1).unwrap())).is_ok());
-        assert!(check(&cluster, &ours, Some(Coding::new(2, 1).unwrap())).is_err());
+        assert!(check(&cluster, &ours).is_ok());
         assert_eq!(unknown(&cluster, &directories(3).1), [DiskId([3; 16])]);
         let foreign = Directories {
             cluster: [8; 16],
             ..ours
         };
-        assert!(check(&cluster, &foreign, None).is_err());
+        assert!(check(&cluster, &foreign).is_err());
     }
 }

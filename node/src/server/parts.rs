@@ -1,109 +1,161 @@
 //! The services of a server: opened in order, and closed in reverse.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_gateway::{Gateway, Settings};
 use cairn_keys::MasterKey;
-use cairn_metadata::mirror::Copies;
 use cairn_metadata::planner::placement::DiskWeights;
-use cairn_metadata::raft::network::NoPeers;
-use cairn_metadata::raft::{Member, RaftSettings};
+use cairn_metadata::raft::{Member, RaftHost, RaftSettings};
 use cairn_metadata::{Metadata, Planner, recorded_check};
 use cairn_model::DiskId;
+use cairn_rpc::quic::Role;
 use cairn_rpc::{DiskRoute, MetadataService, ShardInventory, ShardRoutes, ShardService};
 use cairn_storage_node::{Rebuilder, StorageNode, upkeep};
 use cairn_world::Clock;
 
 use super::survival;
 use crate::budget::ProcessBudget;
+use crate::data_dirs::MetadataDirs;
+use crate::fast_dirs::FastDirs;
 use crate::identity::Directories;
-use crate::master_key::{self, KeyDirs};
-use crate::member::World;
+use crate::member::node_dir::{NodeDir, State};
+use crate::member::{RaftClient, World};
 use crate::settings::ServerSettings;
-use crate::{Fatal, Notify, data_dirs};
+use crate::storage_node::LocalServices;
+use crate::{Fatal, Notify, data_dirs, master_key, restore};
 
 /// Interval at which the state of the metadata is checked.
 const FAILURE_EVERY: Duration = Duration::from_secs(1);
 /// Interval at which the metadata learns the state of the disks.
 const REPORT_EVERY: Duration = Duration::from_secs(2);
+/// How long a start waits for Raft to name its members.
+const MEMBERS_WITHIN: Duration = Duration::from_secs(10);
 
-/// The running services.
+/// The running services of a server with metadata.
 #[derive(Debug)]
 pub(super) struct Parts {
     pub(super) metadata: Arc<Metadata>,
-    /// The data directory whose copy of the metadata is in use.
-    pub(super) source: PathBuf,
-    copies: Copies,
+    pub(super) dirs: MetadataDirs,
     node: Arc<StorageNode>,
     clock: Arc<dyn Clock>,
 }
 
-/// Opens the storage node and the metadata replica of a server.
+/// Opens the disks and the metadata of a server. `member` is its identity in a cluster. There are no [`Parts`] if it has
+/// lost its vote in a restore.
 pub(super) async fn open(
     directories: &Directories,
     server: &ServerSettings,
+    member: Option<&NodeDir>,
     budget: ProcessBudget,
     master_key: Option<MasterKey>,
     world: &World,
-) -> Result<Parts, Fatal> {
-    let keep_free = server.keep_free;
-    let node = data_dirs::storage_node(directories, keep_free, server.scrub_period, budget, world)?;
-    let mut settings = RaftSettings::new(directories.cluster, directories.node.0);
-    settings.delays_level = true;
-    // This check comes before any file is created. If the missing metadata comes back later, it must not look older
-    // than a new one.
-    if !data_dirs::has_log(&directories.paths, &settings)
-        && (directories.is_founded()? || holds_shards(&node).await?)
-    {
-        return Err(lost(directories)?);
-    }
-    let (metadata_dir, copies, dirs) =
-        data_dirs::metadata_of_server(directories, &settings, &world.entropy)?;
-    let source = metadata_dir.directory.clone();
-    let host = data_dirs::raft_host(
-        metadata_dir,
-        keep_free,
+) -> Result<(LocalServices, Option<Parts>), Fatal> {
+    let fast = FastDirs::open(&server.fast_dirs, directories)?;
+    let node = data_dirs::storage_node(
+        directories,
+        &fast,
+        server.keep_free,
+        server.scrub_period,
         budget,
-        settings.clone(),
         world,
-        NoPeers,
-    );
-    let host = host.await;
-    let host = host.inspect_err(|_| copies.leave_first())?;
-    if !host.is_initialized() {
-        if directories.is_founded()? || holds_shards(&node).await? {
-            return Err(lost(directories)?);
-        }
-        let member = Member {
-            id: directories.node.0,
-            address: String::new(),
-        };
-        let founded = host.initialize(vec![member]).await;
-        founded.map_err(|error| Fatal::new("metadata", error))?;
+    )?;
+    let mut services = LocalServices {
+        storage: Arc::new(node),
+        metadata: None,
+        raft: RaftClient::default(),
+        budget,
+    };
+    if member.is_some_and(|member| !member.profile.roles.has(Role::MetadataVoter)) {
+        restore::put_copies_aside(&fast.with_metadata(&directories.paths));
+        fast.remember(directories);
+        return Ok((services, None));
     }
-    let with_copy = copies.clone();
-    let key_dirs = KeyDirs::new(dirs, &source, move |place| with_copy.is_on(place));
+    let state = member.map(NodeDir::state);
+    let (host, dirs) = open_replica(directories, &fast, server, state, &services, world).await?;
+    fast.remember(directories);
     let recorded = recorded_check(&host);
-    let keys = master_key::keys(master_key, key_dirs, recorded.as_deref(), &world.entropy)?;
+    let keys = master_key::keys(
+        master_key,
+        dirs.key_dirs(),
+        recorded.as_deref(),
+        &world.entropy,
+    )?;
     let metadata = Metadata::new(host, Arc::clone(&world.clock))
         .with_keys(Arc::new(keys))
         .with_build(server.build.clone());
-    Ok(Parts {
+    let parts = Parts {
         metadata: Arc::new(metadata),
-        source,
-        copies,
-        node: Arc::new(node),
+        dirs,
+        node: Arc::clone(&services.storage),
         clock: Arc::clone(&world.clock),
-    })
+    };
+    services.metadata = Some(Arc::clone(&parts.metadata));
+    Ok((services, Some(parts)))
+}
+
+async fn open_replica(
+    directories: &Directories,
+    fast: &FastDirs,
+    server: &ServerSettings,
+    state: Option<State>,
+    services: &LocalServices,
+    world: &World,
+) -> Result<(RaftHost, MetadataDirs), Fatal> {
+    let mut settings = RaftSettings::new(directories.cluster, directories.node.0);
+    settings.joining = state == Some(State::Joining);
+    // A server that becomes the first node needs the newest level at once, and has no older gateways to wait for.
+    settings.delays_level = state.is_some() || server.machine.advertised.is_none();
+    let check_new = async || {
+        let had_log = match state {
+            Some(state) => state != State::Joining,
+            None => directories.is_founded()? || holds_shards(&services.storage).await?,
+        };
+        if had_log {
+            return Err(lost(directories.first()?, state));
+        }
+        Ok::<_, Fatal>(())
+    };
+    // This check comes before any file is created. If the missing metadata comes back later, it must not look older
+    // than a new one.
+    if !data_dirs::has_log(&fast.with_metadata(&directories.paths), &settings) {
+        check_new().await?;
+    }
+    let dirs = MetadataDirs::open(&directories.paths, fast, &settings, &world.entropy)?;
+    let raft = services.raft.clone();
+    let host = data_dirs::raft_host(
+        &dirs,
+        server.keep_free,
+        services.budget,
+        settings,
+        world,
+        raft,
+    );
+    let host = host.await.inspect_err(|_| dirs.copies.leave_first())?;
+    if !host.is_initialized() {
+        check_new().await?;
+        if state.is_none() {
+            let member = Member {
+                id: directories.node.0,
+                address: String::new(),
+            };
+            let founded = host.initialize(vec![member]).await;
+            founded.map_err(|error| Fatal::new("metadata", error))?;
+        }
+    }
+    Ok((host, dirs))
 }
 
 /// The error if the metadata of an existing store is missing. New, empty metadata would treat all objects as garbage.
-fn lost(directories: &Directories) -> Result<Fatal, Fatal> {
-    let why = "its metadata is lost. The objects are still in the shards: name the directories that hold it too, or restore a backup with `cairn restore --backup`";
-    Ok(Fatal::new(directories.first()?.display(), why))
+fn lost(dir: &Path, state: Option<State>) -> Fatal {
+    let why = if state.is_some() {
+        "its metadata is lost, so it cannot vote: name the directories that hold it too. Otherwise replace the machine like a lost one, or, if no other voter is left, restore a backup with `cairn restore --backup`"
+    } else {
+        "its metadata is lost. The objects are still in the shards: name the directories that hold it too, or restore a backup with `cairn restore --backup`"
+    };
+    Fatal::new(dir.display(), why)
 }
 
 async fn holds_shards(node: &StorageNode) -> Result<bool, Fatal> {
@@ -131,7 +183,23 @@ impl Parts {
 
     /// Tells the operator what the store survives.
     pub(super) async fn tell_survival(&self, notify: Notify) -> Result<(), Fatal> {
-        survival::tell(&self.metadata, &self.node, notify).await
+        self.metadata
+            .note_status(self.node.id(), upkeep::status(&self.node));
+        survival::tell(self.metadata.as_ref(), notify).await
+    }
+
+    /// The voters, as far as this replica knows. A single one answers without the network.
+    pub(super) async fn voters(&self) -> Vec<u64> {
+        let host = self.metadata.host();
+        // Raft publishes its members shortly after its start.
+        let deadline = self.clock.monotonic() + MEMBERS_WITHIN;
+        while host.is_initialized()
+            && host.members().voters.is_empty()
+            && self.clock.monotonic() < deadline
+        {
+            self.clock.sleep(Duration::from_millis(5)).await;
+        }
+        host.members().voters.iter().map(|voter| voter.id).collect()
     }
 
     fn routes(&self) -> Arc<dyn ShardRoutes> {
@@ -143,17 +211,8 @@ impl Parts {
         })
     }
 
-    /// Runs the background work between disks and metadata, and updates the metric of metadata copies, for as long as
-    /// the future is polled.
-    pub(super) async fn keep(&self, gateway: &Gateway) {
-        let copies = async {
-            let help = "Directories that hold all metadata of this server: one, or up to three of several.";
-            let shown = gateway.registry().gauge("cairn_metadata_copies", help, &[]);
-            loop {
-                shown.set(i64::try_from(self.copies.count()).unwrap_or(i64::MAX));
-                self.clock.sleep(FAILURE_EVERY).await;
-            }
-        };
+    /// Runs the background work between disks and metadata for as long as the future is polled.
+    pub(super) async fn keep(&self) {
         let upkeep = upkeep::keep(&self.node, self.metadata.as_ref(), self.clock.as_ref());
         let report = async {
             loop {
@@ -162,15 +221,20 @@ impl Parts {
                 self.clock.sleep(REPORT_EVERY).await;
             }
         };
-        let ((), (), ()) = tokio::join!(upkeep, report, copies);
+        tokio::join!(upkeep, report);
     }
 
-    /// Waits until the journal or the store of the metadata fails. Returns the reason.
-    pub(super) async fn until_failed(&self) -> String {
+    /// Updates the metric of metadata copies until the journal or the store fails. The process then has to end, so that
+    /// the next start repairs what can be repaired.
+    pub(super) async fn until_failed(&self, gateway: &Gateway) -> Fatal {
+        let help =
+            "Directories that hold all metadata of this server: one, or up to three of several.";
+        let shown = gateway.registry().gauge("cairn_metadata_copies", help, &[]);
         loop {
+            shown.set(i64::try_from(self.dirs.copies.count()).unwrap_or(i64::MAX));
             if let Some(reason) = self.metadata.host().metrics().failure {
-                self.copies.leave_first();
-                return reason;
+                self.dirs.copies.leave_first();
+                return Fatal::new("the metadata failed", reason);
             }
             self.clock.sleep(FAILURE_EVERY).await;
         }

@@ -1,8 +1,7 @@
 //! Tells the operator at each start what the store survives.
 
-use cairn_metadata::Metadata;
+use cairn_rpc::MetadataService;
 use cairn_service::cluster::ClusterInfo;
-use cairn_storage_node::{StorageNode, upkeep};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{GetRepair, GetStatus};
@@ -10,12 +9,7 @@ use cairn_wire::metadata::{GetRepair, GetStatus};
 use crate::{Fatal, Notice, Notify, startup_calls};
 
 /// Reports what the store survives with the directories that this start has opened.
-pub(super) async fn tell(
-    metadata: &Metadata,
-    storage: &StorageNode,
-    notify: Notify,
-) -> Result<(), Fatal> {
-    metadata.note_status(storage.id(), upkeep::status(storage));
+pub(super) async fn tell(metadata: &dyn MetadataService, notify: Notify) -> Result<(), Fatal> {
     let cluster = startup_calls::cluster(metadata).await?;
     let Kind::Status(status) = startup_calls::ask(metadata, Asked::GetStatus(GetStatus {})).await?
     else {

@@ -10,23 +10,27 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_metadata::Metadata;
 use cairn_metadata::raft::Member as Replica;
-use cairn_model::{NodeId, limits};
+use cairn_model::{Coding, NodeId, limits};
+use cairn_placement::DomainLevel;
 use cairn_rpc::MetadataService;
 use cairn_rpc::quic::join::JoinToken;
-use cairn_rpc::quic::{ClusterCa, ClusterId, NodeKey, Roles};
+use cairn_rpc::quic::{ClusterCa, ClusterId, NodeKey, PublicKey, Role, Roles};
 use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::{InitCluster, Node as Row, PutJoinToken, RegisterNode, StorageClass};
+use cairn_wire::metadata::{
+    InitCluster, MembersAnswer, Node as Row, PutJoinToken, RegisterNode, StorageClass,
+};
 use cairn_world::Entropy;
 use zeroize::Zeroizing;
 
-use super::Node;
+use super::ClusterNode;
 use crate::bootstrap::first_settings;
 use crate::credentials::{Credentials, Origin};
+use crate::identity::Directories;
 use crate::member::node_dir::{NodeDir, Profile, State};
-use crate::member::{Member, World, digest, members_of};
+use crate::member::{World, digest};
 use crate::server::cluster::GENERATION;
-use crate::settings::{FoundingSettings, StorageNodeSettings, TokenRequest};
-use crate::{Fatal, Notice, buckets, files, startup_calls, users};
+use crate::settings::{StorageNodeSettings, TokenRequest};
+use crate::{Fatal, Notice, Notify, buckets, files, startup_calls, users};
 
 /// Lifetime of the join tokens that a founder writes.
 const TOKEN_MS: u64 = 24 * 3_600_000;
@@ -35,7 +39,7 @@ const TOKEN_MS: u64 = 24 * 3_600_000;
 ///
 /// The files with join tokens outlive the data directory of the founder. If they exist and the directory is empty, the
 /// founder has lost its disk and was started again with the same arguments.
-pub(super) fn check_first(issues: &[TokenRequest]) -> Result<(), Fatal> {
+pub(crate) fn check_first(issues: &[TokenRequest]) -> Result<(), Fatal> {
     let mut issued = issues.iter().map(|issue| &issue.file);
     let Some((file, cluster)) = issued.find_map(|file| Some((file, cluster_of_token(file)?)))
     else {
@@ -44,7 +48,7 @@ pub(super) fn check_first(issues: &[TokenRequest]) -> Result<(), Fatal> {
     let why = format!(
         "this join token belongs to cluster {cluster}, which exists already. If this node founded it, its disk is lost or not mounted. \
          Replace a lost disk like that of any other node: start the node with a token of another voter (`cairn token DIR --roles storage+metadata`), \
-         and with --metadata --token-file FILE in the place of --init and --issue. To found another cluster, remove the tokens first"
+         and with --metadata --token-file FILE in the place of --init and --issue. A server needs a token with --roles server, and no --metadata. To found another cluster, remove the tokens first"
     );
     Err(Fatal::new(file.display(), why))
 }
@@ -74,7 +78,8 @@ pub(super) fn draw(
 
 /// Continues the founding where it was interrupted. Does nothing if the node is a member already.
 pub(super) async fn found(
-    node: &Node,
+    node: &ClusterNode,
+    directories: &Directories,
     metadata: &Arc<Metadata>,
     settings: &StorageNodeSettings,
     world: &World,
@@ -94,22 +99,22 @@ pub(super) async fn found(
     }
     let cluster = startup_calls::cluster(metadata.as_ref()).await?;
     if cluster.cluster.is_empty() {
-        let init = Command::InitCluster(init(founding, node));
-        startup_calls::command(metadata.as_ref(), init).await?;
-        let settings = Command::PutSettings(first_settings());
-        startup_calls::command(metadata.as_ref(), settings).await?;
-        notify(&Notice::StoreCreated(&node.directories.paths));
-        notify(&Notice::ClusterFounded {
-            coding: founding.coding,
-            domain: founding.domain,
-        });
+        let coding = founding.coding.map_or_else(|| Coding::new(4, 2), Ok);
+        let coding = coding.map_err(|error| Fatal::new("coding", error))?;
+        let domain = founding.domain.unwrap_or(DomainLevel::Node);
+        notify(&Notice::StoreCreated(&directories.paths));
+        create_without_disks(metadata.as_ref(), directories, coding, domain, notify).await?;
     }
     let entropy = world.entropy.as_ref();
-    introduce(node, metadata.as_ref(), entropy).await?;
+    let row = node
+        .member
+        .node_dir(|node_dir| row_of(node_dir, &node.address))?;
+    let members = introduce(row, metadata.as_ref(), entropy).await?;
+    node.member.peers.learn(&members);
     // No secret key is ever stored in clear text.
     startup_calls::secure(metadata).await?;
     let metadata = metadata.as_ref();
-    let first = node.directories.first()?;
+    let first = directories.first()?;
     let known = users::root(metadata).await?;
     let (root, origin) = Credentials::find(first, known, entropy)?;
     users::ensure_root(metadata, &root, entropy).await?;
@@ -122,64 +127,77 @@ pub(super) async fn found(
         users::apply_bootstrap(metadata, &bootstrap, notify, entropy).await?;
     }
     buckets::ensure_of_root(metadata, &founding.buckets).await?;
+    let issuer = node.member.node_dir(|node_dir| TokenIssuer::of(node_dir))?;
     for issue in &founding.issue {
-        write_token(node, metadata, issue, entropy).await?;
+        issuer
+            .write_token(metadata, &node.address, issue, entropy)
+            .await?;
     }
     node.member
         .node_dir(|node_dir| node_dir.advance(State::Member))
 }
 
-fn init(founding: &FoundingSettings, node: &Node) -> InitCluster {
+/// Creates a cluster that gets its partition table when enough disks have joined.
+pub(crate) async fn create_without_disks(
+    metadata: &dyn MetadataService,
+    directories: &Directories,
+    coding: Coding,
+    domain: DomainLevel,
+    notify: Notify,
+) -> Result<(), Fatal> {
+    let init = Command::InitCluster(init(directories, coding, domain));
+    startup_calls::command(metadata, init).await?;
+    startup_calls::command(metadata, Command::PutSettings(first_settings())).await?;
+    notify(&Notice::ClusterFounded { coding, domain });
+    Ok(())
+}
+
+fn init(directories: &Directories, coding: Coding, domain: DomainLevel) -> InitCluster {
     InitCluster {
-        cluster: Bytes::copy_from_slice(&node.directories.cluster),
+        cluster: Bytes::copy_from_slice(&directories.cluster),
         generation: GENERATION,
         disks: Vec::new(),
         classes: vec![StorageClass {
             name: "STANDARD".to_owned(),
-            coding: Some(founding.coding.into()),
-            domain: founding.domain.name().to_owned(),
+            coding: Some(coding.into()),
+            domain: domain.name().to_owned(),
         }],
         partition_bits: limits::PARTITION_BITS_DEFAULT,
         slots: Bytes::new(),
     }
 }
 
-/// Registers the first node with a join token, like any other node.
-async fn introduce(
-    node: &Node,
+/// The row of a node in the list of members.
+pub(crate) fn row_of(node_dir: &NodeDir, address: &str) -> Result<Row, Fatal> {
+    Ok(Row {
+        node: node_dir.profile.node.0,
+        address: address.to_owned(),
+        public_key: Bytes::copy_from_slice(&node_dir.key()?.public().0),
+        zone: node_dir.profile.zone.clone(),
+        roles: node_dir.profile.roles.bits(),
+        ..Row::default()
+    })
+}
+
+/// Registers the first node with a join token, like any other node. Returns the members.
+pub(crate) async fn introduce(
+    row: Row,
     metadata: &dyn MetadataService,
     entropy: &dyn Entropy,
-) -> Result<(), Fatal> {
-    let asked = members_of(metadata).await;
-    let mut members = asked.map_err(|error| Fatal::new("metadata", error))?;
-    let me = node.member.node.0;
-    if !members.nodes.iter().any(|row| row.node == me) {
-        let (roles, zone, key) = node.member.node_dir(|node_dir| {
-            let profile = node_dir.profile.clone();
-            (profile.roles, profile.zone, node_dir.key())
-        });
-        let mut secret = [0; 32];
-        entropy.fill(&mut secret);
-        put_token(metadata, &secret, roles, TOKEN_MS).await?;
-        let row = Row {
-            node: me,
-            address: node.address.clone(),
-            public_key: Bytes::copy_from_slice(&key?.public().0),
-            zone,
-            roles: roles.bits(),
-            joined_ms: 0,
-            left_disks: Vec::new(),
-        };
-        let command = Command::RegisterNode(RegisterNode {
-            token: digest(&secret),
-            node: Some(row),
-        });
-        startup_calls::command(metadata, command).await?;
-        let asked = members_of(metadata).await;
-        members = asked.map_err(|error| Fatal::new("metadata", error))?;
+) -> Result<MembersAnswer, Fatal> {
+    let members = startup_calls::members(metadata).await?;
+    if members.nodes.iter().any(|known| known.node == row.node) {
+        return Ok(members);
     }
-    node.member.peers.learn(&members);
-    Ok(())
+    let mut secret = [0; 32];
+    entropy.fill(&mut secret);
+    put_token(metadata, &secret, Roles::of(&Role::ALL), TOKEN_MS).await?;
+    let command = Command::RegisterNode(RegisterNode {
+        token: digest(&secret),
+        node: Some(row),
+    });
+    startup_calls::command(metadata, command).await?;
+    startup_calls::members(metadata).await
 }
 
 /// Registers a join token.
@@ -197,55 +215,61 @@ pub(crate) async fn put_token(
     startup_calls::command(metadata, command).await.map(drop)
 }
 
-/// Creates and registers a join token for the cluster of `member`, which is a voter. The token contains the addresses at
-/// which the new member can ask.
-pub(crate) async fn make_token(
-    metadata: &dyn MetadataService,
-    member: &Member,
-    addresses: Vec<String>,
-    roles: Roles,
-    lifetime_ms: u64,
-    entropy: &dyn Entropy,
-) -> Result<Zeroizing<String>, Fatal> {
-    let (cluster, authority) =
-        member.node_dir(|node_dir| (node_dir.profile.cluster, node_dir.authority()));
-    let authority = authority?.key().public();
-    let mut secret = Zeroizing::new([0; 32]);
-    entropy.fill(secret.as_mut_slice());
-    put_token(metadata, &secret, roles, lifetime_ms).await?;
-    let token = JoinToken {
-        cluster,
-        authority,
-        secret,
-        addresses,
-    };
-    Ok(token.text())
+/// What a voter needs to create join tokens.
+pub(crate) struct TokenIssuer {
+    cluster: ClusterId,
+    authority: PublicKey,
 }
 
-/// Writes a join token to a file, where the new member waits for it. A token of this cluster stays; a token of an
-/// earlier cluster is useless and is replaced.
-async fn write_token(
-    node: &Node,
-    metadata: &dyn MetadataService,
-    issue: &TokenRequest,
-    entropy: &dyn Entropy,
-) -> Result<(), Fatal> {
-    let cluster = node.member.node_dir(|node_dir| node_dir.profile.cluster);
-    if cluster_of_token(&issue.file) == Some(cluster) {
-        return Ok(());
+impl TokenIssuer {
+    /// Reads it from the identity of a voter.
+    pub(crate) fn of(node_dir: &NodeDir) -> Result<Self, Fatal> {
+        Ok(Self {
+            cluster: node_dir.profile.cluster,
+            authority: node_dir.authority()?.key().public(),
+        })
     }
-    let addresses = vec![node.address.clone()];
-    let text = make_token(
-        metadata,
-        &node.member,
-        addresses,
-        issue.roles,
-        TOKEN_MS,
-        entropy,
-    )
-    .await?;
-    files::replace(&issue.file, text.as_bytes(), files::SECRET)
-        .map_err(|error| Fatal::new(issue.file.display(), error))
+
+    /// Creates and registers a join token. It contains the addresses at which the new member can ask.
+    pub(crate) async fn make_token(
+        &self,
+        metadata: &dyn MetadataService,
+        addresses: Vec<String>,
+        roles: Roles,
+        lifetime_ms: u64,
+        entropy: &dyn Entropy,
+    ) -> Result<Zeroizing<String>, Fatal> {
+        let mut secret = Zeroizing::new([0; 32]);
+        entropy.fill(secret.as_mut_slice());
+        put_token(metadata, &secret, roles, lifetime_ms).await?;
+        let token = JoinToken {
+            cluster: self.cluster,
+            authority: self.authority,
+            secret,
+            addresses,
+        };
+        Ok(token.text())
+    }
+
+    /// Writes a join token to a file, where the new member waits for it. A token of this cluster stays; a token of an
+    /// earlier cluster is useless and is replaced.
+    pub(crate) async fn write_token(
+        &self,
+        metadata: &dyn MetadataService,
+        address: &str,
+        issue: &TokenRequest,
+        entropy: &dyn Entropy,
+    ) -> Result<(), Fatal> {
+        if cluster_of_token(&issue.file) == Some(self.cluster) {
+            return Ok(());
+        }
+        let addresses = vec![address.to_owned()];
+        let text = self
+            .make_token(metadata, addresses, issue.roles, TOKEN_MS, entropy)
+            .await?;
+        files::replace(&issue.file, text.as_bytes(), files::SECRET)
+            .map_err(|error| Fatal::new(issue.file.display(), error))
+    }
 }
 
 /// The cluster of the join token in a file.
@@ -257,7 +281,6 @@ fn cluster_of_token(file: &Path) -> Option<ClusterId> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use cairn_rpc::quic::PublicKey;
 
     #[test]
     fn no_cluster_is_founded_beside_the_tokens_of_another() {
