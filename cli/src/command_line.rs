@@ -1,7 +1,7 @@
 //! Reads the command line together with the environment variables that stand for options.
 
 use std::collections::BTreeSet;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 
 use cairn_node::text;
 use clap::builder::StyledStr;
@@ -21,6 +21,9 @@ fn parse() -> Result<Args, clap::Error> {
     let invocation = Invocation::new(std::env::args_os().collect()).map_err(refusal)?;
     let command = minio::with_variables(Args::command()).map_err(refusal)?;
     let mut command = without_empty_variables(command);
+    if !advertises(&invocation.words) {
+        command = command.mut_subcommands(without_empty_tokens);
+    }
     let matches = command.try_get_matches_from_mut(&invocation.words);
     let matches = matches.map_err(|error| name_variables(error, &command))?;
     let mut args = Args::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
@@ -41,6 +44,26 @@ fn without_empty_variables(command: Command) -> Command {
     command
         .mut_args(unset)
         .mut_subcommands(without_empty_variables)
+}
+
+fn advertises(words: &[OsString]) -> bool {
+    words
+        .iter()
+        .any(|word| word.to_string_lossy().starts_with("--advertise"))
+        || matches!(text::variable("CAIRN_ADVERTISE"), Ok(Some(_)))
+}
+
+/// Lets a server without `--advertise` ignore an empty token. With that option it would found a second cluster.
+fn without_empty_tokens(command: Command) -> Command {
+    if command.get_name() != "server" {
+        return command;
+    }
+    command.mut_args(|option| {
+        let name = option.get_env().and_then(OsStr::to_str).unwrap_or_default();
+        let is_empty = name.starts_with("CAIRN_JOIN_TOKEN")
+            && std::env::var(name).is_ok_and(|value| text::is_blank(&value));
+        if is_empty { option.env(None) } else { option }
+    })
 }
 
 /// Adds to an error about options that need or exclude each other which of them a variable has set.

@@ -65,7 +65,7 @@ fn mistaken(name: &str) -> Option<String> {
         && ["http", "https", "s3", "file"].contains(&scheme.to_ascii_lowercase().as_str())
     {
         return Some(
-            "a URL is no data directory. Name directories of this machine. For several machines, run `cairn storage-node` on each of them"
+            "a URL is no data directory. Name directories of this machine. For several machines, run `cairn server --advertise` on each of them"
                 .to_owned(),
         );
     }
@@ -104,8 +104,8 @@ mod tests {
             ("disk{a,b}", "A shell expands disk{a,b}"),
             ("disk{a...d}", "A shell expands disk{a..d}"),
             ("disk{1...900000}", "Name each directory. A shell"),
-            ("http://n1:9100/srv/disk1", "cairn storage-node"),
-            ("HTTPS://n{1...4}/srv", "cairn storage-node"),
+            ("http://n1:9100/srv/disk1", "cairn server --advertise"),
+            ("HTTPS://n{1...4}/srv", "cairn server --advertise"),
         ] {
             let why = mistaken(name).unwrap();
             assert!(why.contains(hint), "{why}");

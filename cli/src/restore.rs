@@ -12,7 +12,7 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
     if args.disks_only {
         restore::keep_disks_only(dir)?;
         console::line(format_args!(
-            "{} is a storage node now; its metadata is put aside in {}. Start it without --metadata and --init.",
+            "{} is a storage node now; its metadata is put aside in {}. Start it without --metadata and --init. A server starts as before, and goes on serving clients.",
             dir.display(),
             restore::PUT_ASIDE
         ));
