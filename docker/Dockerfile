@@ -66,7 +66,7 @@ ENV CAIRN_MINIO_VARIABLES=on
 USER 10001:10001
 WORKDIR /data
 VOLUME /data
-# S3 and the web console of a server or a gateway, and QUIC of a storage node.
+# S3 and the web console of a server or a gateway, and QUIC between the members of a cluster.
 EXPOSE 9000/tcp 9001/tcp 9100/udp
 # Cairn completes the current requests. A metadata leader first transfers its role.
 STOPSIGNAL SIGTERM

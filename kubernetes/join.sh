@@ -3,27 +3,41 @@
 # waits for it. Kubernetes takes up to a minute to show the secret to the pods.
 #
 #   join.sh                    the pods of a new cluster
-#   join.sh cairn-storage-3    a pod that was added, or one that has lost its volume
+#   join.sh cairn-3            a pod that was added, or one that has lost its volume
 set -eu
 
-if [ $# = 0 ]; then
-    set -- cairn-metadata-1 cairn-metadata-2 cairn-storage-0 cairn-storage-1 cairn-storage-2 \
+if [ -n "$(kubectl get statefulset cairn-metadata --ignore-not-found --output name)" ]; then
+    voters=cairn-metadata
+    [ $# != 0 ] || set -- cairn-metadata-1 cairn-metadata-2 cairn-storage-0 cairn-storage-1 cairn-storage-2 \
         cairn-gateway-0 cairn-gateway-1
+else
+    voters=cairn
+    [ $# != 0 ] || set -- cairn-1 cairn-2
 fi
 
-# Any metadata node can admit others. The first one may be the pod that has lost its volume.
-admitting=cairn-metadata-0
+# Any voter can admit others. The first one may be the pod that has lost its volume.
+admitting=$voters-0
 for pod in "$@"; do
-    [ "$pod" != cairn-metadata-0 ] || admitting=cairn-metadata-1
+    [ "$pod" != "$voters-0" ] || admitting=$voters-1
 done
-kubectl wait --for=condition=Ready "pod/$admitting" --timeout=10m
+# The first server is not ready for clients before the others have joined.
+tries=0
+until said=$(kubectl exec "$admitting" -- cairn health --node /data/node 2>&1); do
+    tries=$((tries + 1))
+    if [ $tries = 300 ]; then
+        echo "$admitting does not answer: $said" >&2
+        exit 1
+    fi
+    sleep 2
+done
 
-# From now on, an empty cairn-metadata-0 joins the cluster instead of founding another one.
+# From now on, an empty first pod joins the cluster instead of founding another one.
 kubectl get secret cairn-join >/dev/null 2>&1 ||
     kubectl create secret generic cairn-join --from-literal=founded=yes
 
 for pod in "$@"; do
     case $pod in
+        cairn-[0-9]*) roles=server ;;
         cairn-metadata-*) roles=storage+metadata ;;
         cairn-storage-*) roles=storage ;;
         cairn-gateway-*) roles=gateway ;;

@@ -8,6 +8,8 @@ use clap::Parser as _;
 use super::*;
 
 const COMPOSE: &str = include_str!("../../../docker/compose.yaml");
+const SEPARATE: &str = include_str!("../../../docker/separate.yaml");
+const SERVERS: &str = include_str!("../../../kubernetes/servers.yaml");
 const DOCKERFILE: &str = include_str!("../../../docker/Dockerfile");
 const NODES: &str = include_str!("../../../kubernetes/nodes.yaml");
 const GATEWAYS: &str = include_str!("../../../kubernetes/gateways.yaml");
@@ -33,9 +35,9 @@ fn after<'a>(text: &'a str, key: &str) -> Vec<&'a str> {
     found.map(|(at, _)| &text[at + key.len()..]).collect()
 }
 
-/// The services of the compose file and their parsed commands.
-fn services() -> BTreeMap<String, Command> {
-    let (_, text) = COMPOSE.split_once("\nservices:\n").unwrap();
+/// The services of a compose file and their parsed commands.
+fn services(file: &str) -> BTreeMap<String, Command> {
+    let (_, text) = file.split_once("\nservices:\n").unwrap();
     let (text, _) = text.split_once("\nvolumes:\n").unwrap();
     let mut services = BTreeMap::new();
     for service in text.split("\n\n") {
@@ -47,10 +49,39 @@ fn services() -> BTreeMap<String, Command> {
     services
 }
 
+fn server(command: Command) -> ServerSettings {
+    match command {
+        Command::Server(server) => server.settings(),
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn the_first_of_three_servers_writes_the_tokens_of_the_others() {
+    let mut issued = Vec::new();
+    let mut awaited = Vec::new();
+    for (name, command) in services(COMPOSE) {
+        let ServerSettings {
+            machine, domain, ..
+        } = server(command);
+        assert_eq!(machine.advertised, Some(format!("{name}:9100")));
+        issued.extend(machine.issue);
+        match machine.token {
+            Some(TokenSource::File(file)) => awaited.push(TokenRequest {
+                roles: Roles::of(&Role::ALL),
+                file,
+            }),
+            _ => assert_eq!(domain, Some(DomainLevel::Node)),
+        }
+    }
+    assert_eq!(issued.len(), 2);
+    assert_eq!(issued, awaited);
+}
+
 #[test]
 fn the_cluster_has_three_voters_among_six_nodes_and_two_gateways() {
     let (mut nodes, mut voters, mut founders, mut gateways) = (0, 0, 0, 0);
-    for (name, command) in services() {
+    for (name, command) in services(SEPARATE) {
         match command {
             Command::StorageNode(node) => {
                 nodes += 1;
@@ -76,7 +107,7 @@ fn everybody_waits_for_a_token_that_the_founder_writes_for_its_roles() {
         }
         other => panic!("{name}: {other:?}"),
     };
-    for (name, command) in services() {
+    for (name, command) in services(SEPARATE) {
         match command {
             Command::StorageNode(node) if node.init => {
                 let roles = |issue: TokenRequest| (issue.file, issue.roles.bits());
@@ -98,7 +129,7 @@ fn everybody_waits_for_a_token_that_the_founder_writes_for_its_roles() {
 #[test]
 fn the_health_checks_are_commands_of_ours() {
     let mut checks = Vec::new();
-    let tests = after(COMPOSE, "\n    test: ");
+    let tests = after(SEPARATE, "\n    test: ");
     let image = after(DOCKERFILE, "HEALTHCHECK ");
     let image = image
         .iter()
@@ -192,9 +223,9 @@ fn pods_wait_for_the_tokens_with_their_names() {
     }
 }
 
-#[test]
-fn the_script_of_the_metadata_pods_founds_the_cluster_or_joins_it() {
-    let (_, start) = NODES.split_once("exec cairn ").unwrap();
+/// The commands that the script in a manifest can run.
+fn scripted(manifest: &str) -> Vec<Command> {
+    let (_, start) = manifest.split_once("exec cairn ").unwrap();
     let (start, _) = start.split_once(" \"$@\"").unwrap();
     let run = |options: &str| {
         let line = format!("{start} {}", options.lines().next().unwrap());
@@ -202,7 +233,22 @@ fn the_script_of_the_metadata_pods_founds_the_cluster_or_joins_it() {
         let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         parsed(&words)
     };
-    let commands: Vec<Command> = after(NODES, "set -- ").into_iter().map(run).collect();
+    after(manifest, "set -- ").into_iter().map(run).collect()
+}
+
+#[test]
+fn the_script_of_the_servers_founds_the_cluster_or_joins_it() {
+    let servers: Vec<_> = scripted(SERVERS).into_iter().map(server).collect();
+    let [first, other] = servers.as_slice() else {
+        panic!("{servers:?}");
+    };
+    assert_eq!(first.domain, Some(DomainLevel::Node));
+    assert!(first.machine.token.is_none() && other.machine.token.is_some());
+}
+
+#[test]
+fn the_script_of_the_metadata_pods_founds_the_cluster_or_joins_it() {
+    let commands = scripted(NODES);
     let [Command::StorageNode(first), Command::StorageNode(other)] = commands.as_slice() else {
         panic!("{commands:?}");
     };
@@ -212,7 +258,7 @@ fn the_script_of_the_metadata_pods_founds_the_cluster_or_joins_it() {
 
 #[test]
 fn namespaces_with_a_quota_accept_the_pods() {
-    for manifest in [NODES, GATEWAYS] {
+    for manifest in [SERVERS, NODES, GATEWAYS] {
         let containers = after(manifest, "\n          image: ").len();
         let requests = after(manifest, "\n            requests: {cpu: ").len();
         assert!(containers > 0, "{manifest}");
