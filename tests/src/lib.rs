@@ -9,6 +9,7 @@
 //! sim_cluster/*  a simulated cluster with faults and clients
 //!    │
 //!    ├── server      starts, kills and restarts a server with its own directories
+//!    ├── machines    makes such servers the machines of a cluster
 //!    ├── workload    random operations of several workers, each with its own keys
 //!    │      └── oracle   the expected and the possible state of each key          (pure)
 //!    ├── content     object contents that can be recreated from a seed
@@ -50,6 +51,7 @@ pub mod flushes;
 pub mod history;
 pub mod jobs;
 pub mod linear;
+pub mod machines;
 pub mod network;
 pub mod objects;
 pub mod oracle;

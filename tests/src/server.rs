@@ -35,6 +35,8 @@ pub struct Site {
     pub wrapper: Vec<String>,
     /// The binary of the server, if it is not the one under test.
     pub program: Option<PathBuf>,
+    /// The address of the S3 port. By default each start takes a free port on loopback.
+    pub listen: Option<String>,
     /// File for the output of the server.
     log: PathBuf,
     /// The temporary folder. It is deleted with the site.
@@ -82,6 +84,7 @@ impl Site {
             credentials_given: true,
             wrapper: Vec::new(),
             program: None,
+            listen: None,
             log,
             _home: home,
         }
@@ -140,7 +143,10 @@ impl Site {
     /// The process cannot be started.
     #[must_use]
     pub fn launch(&self) -> Server<'_> {
-        let listen = format!("127.0.0.1:{}", free_port());
+        let listen = self
+            .listen
+            .clone()
+            .unwrap_or_else(|| format!("127.0.0.1:{}", free_port()));
         let log = File::options()
             .create(true)
             .append(true)

@@ -1,0 +1,269 @@
+//! Servers as the machines of a cluster.
+
+use std::process::Command;
+
+use cairn_compat_suite::Call;
+use cairn_tests::binary;
+use cairn_tests::machines::PATIENCE;
+use cairn_tests::network::Network;
+use cairn_tests::objects::Objects;
+use cairn_tests::patience::eventually;
+use cairn_tests::server::{Server, Site};
+use cairn_tests::tools::{must_fail, must_run};
+
+const LENGTHS: [usize; 3] = [100, 5_000, 300_001];
+
+/// A command that ends with the first directory of a machine.
+fn offline(site: &Site, words: &[&str]) -> Command {
+    let mut command = Command::new(binary::cairn());
+    command.args(words).args(site.directories.first());
+    command
+}
+
+fn copies(site: &Site, file: &str) -> usize {
+    site.directories
+        .iter()
+        .filter(|dir| dir.join(file).exists())
+        .count()
+}
+
+fn joining(member: &Site, directories: usize, words: &[&str]) -> Site {
+    let mut site = Site::new(directories);
+    site.join(member);
+    site.add_arguments(words);
+    site
+}
+
+fn filled(server: &Server<'_>) -> Objects {
+    server.wait_for_writes();
+    let mut objects = Objects::new(&server.client, "kept");
+    objects.write(&server.client, &LENGTHS);
+    objects
+}
+
+fn wait_for_line(site: &Site, line: &str) {
+    eventually(line, PATIENCE, || {
+        let printed = site.printed();
+        if printed.contains(line) {
+            Ok(())
+        } else {
+            Err(printed)
+        }
+    });
+}
+
+#[test]
+fn a_server_becomes_the_first_node_and_keeps_its_vote_without_its_first_disk() {
+    let mut first = Site::new(4);
+    first.program = std::env::var_os("CAIRN_RELEASED")
+        .filter(|path| !path.is_empty())
+        .map(Into::into);
+    let server = first.start();
+    let objects = filled(&server);
+    must_run(&mut server.admin(&["user", "add", "alice"]));
+    server.kill_nine();
+
+    first.program = None;
+    first.advertise();
+    first.add_arguments(&["--zone", "east"]);
+    let server = first.start();
+    assert_eq!(server.wait_for_members(1, 4)["disks"][0]["zone"], "east");
+    assert_eq!(copies(&first, "cluster/authority.key"), 3);
+    let second = joining(&first, 1, &[]);
+    let other = second.start();
+    other.wait_for_members(2, 5);
+    assert!(must_run(&mut other.admin(&["user", "list"])).contains("alice"));
+
+    // Of two voters both are needed. The start also lacks the options, and one more copy of the key.
+    server.kill_nine();
+    first.lose_disk(0);
+    std::fs::write(first.directories[1].join("cluster/node.key"), "rotten").unwrap();
+    first.arguments.clear();
+    let server = first.start();
+    objects.must_be_there(&other.client, PATIENCE, "without the first disk");
+    for file in ["cluster/authority.key", "master-key"] {
+        assert_eq!(copies(&first, file), 3, "{file}");
+    }
+    server.stop();
+    for dir in &first.directories[1..] {
+        std::fs::remove_dir_all(dir.join("cluster")).unwrap();
+    }
+    first.refuses("the identity of the node is missing");
+}
+
+#[test]
+fn three_machines_outlive_the_first_and_admit_another() {
+    let mut first = Site::new(1);
+    let mut second = Site::new(1);
+    let token = second.home().join("token").display().to_string();
+    first.advertise();
+    first.add_arguments(&[
+        "--failure-domain",
+        "node",
+        "--issue",
+        &format!("server={token}"),
+    ]);
+    second.advertise();
+    second.add_arguments(&["--token-file", &token]);
+    let two = second.launch();
+    let one = first.launch();
+    let third = joining(&first, 1, &[]);
+    let three = third.start();
+    three.wait_for_members(3, 3);
+    let mut objects = filled(&three);
+
+    one.kill_nine();
+    first.lose_disk(0);
+    first.refuses("which exists already");
+    objects.must_be_there(&two.client, PATIENCE, "without the first machine");
+    two.wait_for_writes();
+    objects.write(&two.client, &LENGTHS);
+    let fourth = joining(&third, 1, &[]);
+    objects.must_be_there(&fourth.start().client, PATIENCE, "on the new machine");
+}
+
+#[test]
+fn a_member_neither_replaces_the_keys_of_root_nor_applies_a_bootstrap_file() {
+    let mut first = Site::new(1);
+    first.advertise();
+    let one = first.start();
+    let file = first.home().join("bootstrap.toml");
+    std::fs::write(&file, "[[bucket]]\nname = \"unwanted\"\n").unwrap();
+    let mut second = joining(
+        &first,
+        1,
+        &["--bootstrap", file.to_str().unwrap(), "--coding", "4+2"],
+    );
+    second.set_variables(&[
+        "CAIRN_ROOT_ACCESS_KEY=another",
+        "CAIRN_ROOT_SECRET_KEY=another-secret",
+    ]);
+    let two = second.start();
+    two.wait_for_members(2, 2);
+    for line in [
+        "ignoring the keys of root",
+        "ignoring --bootstrap",
+        "cairn admin coding set 4+2",
+    ] {
+        wait_for_line(&second, line);
+    }
+    assert_eq!(
+        two.client
+            .send(&Call::new("HEAD", "unwanted"))
+            .unwrap()
+            .status,
+        404
+    );
+
+    must_run(&mut offline(&second, &["root-keys"]));
+    one.stop();
+    let one = first.start();
+    wait_for_line(&first, "ignoring the keys of root");
+    must_fail(&mut one.admin(&["user", "list"]));
+    must_run(offline(&first, &["admin", "--dir"]).args(["user", "list"]));
+}
+
+#[test]
+fn other_options_leave_a_server_alone() {
+    let mut site = Site::new(1);
+    site.add_arguments(&["--token-file", "token"]);
+    site.refuses("--advertise");
+    assert_eq!(copies(&site, "metadata"), 0);
+    site.arguments.clear();
+    site.start().stop();
+    site.add_arguments(&[
+        "--node-listen",
+        "127.0.0.1:0",
+        "--coding",
+        "4+2",
+        "--failure-domain",
+        "node",
+    ]);
+    site.start().stop();
+    assert!(
+        site.printed()
+            .contains("`cairn admin coding set 4+2 --failure-domain node`")
+    );
+    site.advertise();
+    site.set_variables(&["CAIRN_JOIN_TOKEN="]);
+    site.refuses("the variable is set and empty");
+    site.set_variables(&["CAIRN_JOIN_TOKEN_FILE=token"]);
+    site.refuses("it has a store of its own");
+    assert_eq!(copies(&site, "cluster"), 0);
+}
+
+#[test]
+fn a_backup_from_before_the_cluster_is_restored_and_later_machines_join_again() {
+    let mut first = Site::new(2);
+    let one = first.start();
+    let objects = filled(&one);
+    let backup = first.home().join("backup").display().to_string();
+    must_run(&mut one.admin(&["backup", &backup]));
+    one.stop();
+    first.advertise();
+    let one = first.start();
+    let second = joining(&first, 2, &[]);
+    let two = second.start();
+    two.wait_for_members(2, 4);
+    drop([one, two]);
+
+    must_run(&mut offline(&first, &["restore", "--backup", &backup]));
+    let _one = first.start();
+    must_run(&mut offline(&second, &["restore", "--disks-only"]));
+    must_run(&mut offline(&second, &["restore", "--join-again"]));
+    first.write_token(&second.home().join("token"));
+    let two = second.start();
+    two.wait_for_members(1, 4);
+    assert_eq!(
+        copies(&second, "metadata") + copies(&second, "master-key"),
+        0
+    );
+    objects.must_be_there(&two.client, PATIENCE, "after the restore");
+}
+
+#[test]
+fn the_majority_survives_the_zone_with_the_most_machines() {
+    let mut first = Site::new(1);
+    first.advertise();
+    first.add_arguments(&["--failure-domain", "zone", "--zone", "a"]);
+    let one = first.launch();
+    let [second, third, fourth] = ["a", "b", "c"].map(|zone| joining(&first, 1, &["--zone", zone]));
+    let two = second.launch();
+    let three = third.launch();
+    one.wait_for_members(3, 3);
+    let _four = fourth.start();
+    eventually("each zone has one vote", PATIENCE, || {
+        let cluster = three.wait_for_members(3, 4);
+        let mut nodes = cluster["nodes"].as_array().unwrap().iter();
+        let has_moved = nodes.any(|node| node["zone"] == "c" && node["votes"] == true);
+        has_moved.then_some(()).ok_or(cluster.to_string())
+    });
+    assert!(must_run(&mut three.admin(&["cluster"])).contains("of 3 voters"));
+    let objects = filled(&three);
+    drop([one, two]);
+    objects.must_be_there(&three.client, PATIENCE, "without the first zone");
+}
+
+#[test]
+fn a_machine_that_is_cut_off_from_the_leader_serves_through_another() {
+    let network = match Network::new(3) {
+        Ok(network) => network,
+        Err(why) => return cairn_tests::skip::machine(&why),
+    };
+    let [mut first, mut second, mut third] = [0, 1, 2].map(|host| {
+        let mut site = Site::new(1);
+        site.place_on(&network, host);
+        site
+    });
+    first.advertise();
+    first.add_arguments(&["--failure-domain", "node"]);
+    let _one = first.launch();
+    second.join(&first);
+    third.join(&first);
+    let _two = second.launch();
+    let three = third.start();
+    three.wait_for_members(3, 3);
+    let objects = filled(&three);
+    network.cut(&[0], &[2]);
+    objects.must_be_there(&three.client, PATIENCE, "without a way to the leader");
+}
