@@ -105,6 +105,11 @@ impl Compact {
             // Only a completed compaction frees space; until then its copies take some. So a
             // segment is chosen only if all of its live records fit.
             let room = self.volume.units_for_compaction();
+            // On a full disk no new segment takes the place of one that is being filled, so it would never be sealed.
+            let is_drained = is_full && self.volume.ledger().drain_wasted(short.into(), room);
+            if is_drained {
+                self.volume.step();
+            }
             let ledger = self.volume.ledger();
             let number = ledger.most_wasted(share, room).or_else(|| {
                 // Merging short segments frees no space and needs some.

@@ -255,6 +255,24 @@ impl Ledger {
         }
     }
 
+    /// Stops filling a segment that has at least `least` units of garbage, and more than it has left for new records.
+    /// Copying the rest must take at most `room` units. Returns whether there was one.
+    pub(crate) fn drain_wasted(&mut self, least: u64, room: u64) -> bool {
+        let is_wasted = |segment: &Segment| {
+            let garbage = segment.garbage().saturating_sub(segment.to_punch);
+            let left = segment.units.saturating_sub(segment.next);
+            garbage >= least.max(left.into()) && segment.needed() <= room
+        };
+        let mut active = self.active.values().copied();
+        let Some(number) = active.find(|number| self.segments.get(number).is_some_and(is_wasted))
+        else {
+            return false;
+        };
+        self.active.retain(|_, other| *other != number);
+        self.drain(number);
+        true
+    }
+
     /// Stops filling all segments, so that they can be sealed.
     pub(crate) fn drain_all(&mut self) {
         for number in std::mem::take(&mut self.active).into_values() {

@@ -86,6 +86,23 @@ fn a_full_disk_gives_back_what_little_is_dead() {
     assert!(kept.iter().all(|name| rig.get(*name) == Found::Exact));
 }
 
+#[test]
+fn a_full_disk_gives_back_what_is_dead_in_the_segment_that_it_fills() {
+    let rig = Rig::new(1);
+    let space = Disk::space(&rig.sim).unwrap();
+    rig.sim.set_capacity(space.total - space.free + 3 * SEGMENT);
+    let stored: Vec<Name> = (0..)
+        .map(|counter| Name::new(counter, 4 * SMALL))
+        .take_while(|name| rig.put(*name).is_ok())
+        .collect();
+    let (kept, gone) = stored.split_at(2);
+    gone.iter().for_each(|name| rig.delete(*name).unwrap());
+    rig.maintenance();
+    assert!(free(&rig, rig.disk) >= SEGMENT / 4);
+    rig.put(Name::new(50_000, 4 * SMALL)).unwrap();
+    assert!(kept.iter().all(|name| rig.get(*name) == Found::Exact));
+}
+
 /// Records of 100 KB do not fit into the shortest segments, and there is no space for a full one.
 #[test]
 fn a_nearly_full_disk_gives_back_what_is_dead_among_longer_records() {
