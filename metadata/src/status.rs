@@ -101,6 +101,11 @@ impl Reports {
         self.by_disk(|status| Some(status.fenced))
     }
 
+    /// The bytes that clients can write now. Garbage that waits for its compaction is not among them.
+    pub(crate) fn writable(&self) -> BTreeMap<DiskId, u64> {
+        self.by_disk(|status| Some(status.free))
+    }
+
     /// The kinds that the nodes have detected for their open disks.
     pub(crate) fn kinds(&self) -> BTreeMap<DiskId, DiskKind> {
         self.by_disk(|status| status.ready.then(|| status.kind()))

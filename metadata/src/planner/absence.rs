@@ -13,8 +13,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::{DiskId, limits};
-use cairn_placement::DomainLevel;
-use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Disk, Pool, Remedy};
+use cairn_placement::{DomainLevel, PartitionTable};
+use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Disk, Remedy};
 
 use super::moves::{self, StoreFill};
 use super::orders::Seats;
@@ -127,21 +127,28 @@ impl<'a> AbsenceFacts<'a> {
         away.set_remedy(remedy);
     }
 
-    /// Whether the disks that take data and pass `counts` have a place for each slot of a partition, in all pools that
-    /// use disks like `away`. A pool that is given up needs none, because its chunks are recoded.
+    /// Whether the disks that take data and pass `counts` have a place for each slot of a partition, in any pool that has
+    /// slots on `away`. A pool that is too wide for them must not keep the others from their repair.
     fn has_enough_domains(&self, away: DiskId, counts: impl Fn(DiskId) -> bool) -> bool {
-        let fits = |pool: &Pool| {
-            let rule = pool
-                .rule
-                .as_ref()
-                .filter(|rule| self.cluster.admits(rule, &away.0))?;
+        let fits = |(pool, table): (u8, &PartitionTable)| {
+            let rule = self.seats.pools.rule(pool)?;
             let mut view = placement::candidates_for(self.cluster, rule);
             view.retain(|one| counts(one.disk));
-            let slots = self.seats.table.pool(pool.id())?.slots();
-            Some(placement::spread(rule)?.check(&view, slots).is_ok())
+            Some(placement::spread(rule)?.check(&view, table.slots()).is_ok())
         };
-        let mut pools = self.seats.pools.all().iter();
-        pools.all(|pool| pool.is_given_up() || fits(pool).unwrap_or(true))
+        let has_slots = |table: &PartitionTable| {
+            table
+                .rows()
+                .iter()
+                .flat_map(|row| row.disks())
+                .any(|disk| disk == away)
+        };
+        let concerned = self
+            .seats
+            .table
+            .pools()
+            .filter(|(_, table)| has_slots(table));
+        concerned.filter_map(fits).max().unwrap_or(true)
     }
 
     /// The number of failure domains that have one of the chosen disks.

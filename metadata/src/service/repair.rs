@@ -11,6 +11,7 @@ use cairn_state::apply::ApplyError;
 use cairn_state::keyspace::chunk_index::ChunkTotal;
 use cairn_state::query;
 use cairn_store::View;
+use cairn_wire::jobs::CODING_CHANGE;
 use cairn_wire::metadata::{ClusterAnswer, CodingPlan, Disk, DiskKind, PlanCoding, RepairAnswer};
 use cairn_world::lock;
 
@@ -31,6 +32,7 @@ struct RepairRows {
     cluster: ClusterAnswer,
     totals: Vec<ChunkTotal>,
     least_spare_listed: Option<u8>,
+    is_recoding_paused: bool,
 }
 
 impl Metadata {
@@ -42,6 +44,7 @@ impl Metadata {
             Ok(RepairRows {
                 cluster: query::cluster(view.as_ref())?,
                 totals: query::chunk_totals(view.as_ref())?,
+                is_recoding_paused: query::is_job_paused(view.as_ref(), CODING_CHANGE)?,
                 least_spare_listed: query::least_spare_listed(view.as_ref())?,
             })
         };
@@ -66,6 +69,17 @@ impl Metadata {
             .count();
         if unchecked > 0 {
             answer.obstacles.push(format!("Disks that may have lost shards are still being checked, so the data may survive less than is shown: {unchecked}."));
+        }
+        if rows.is_recoding_paused
+            && answer
+                .recoding
+                .as_ref()
+                .is_some_and(|state| state.bytes > 0)
+        {
+            answer.obstacles.push(format!(
+                "Nothing is recoded while the job {CODING_CHANGE} is paused."
+            ));
+            answer.all_ends_in_ms = None;
         }
         let room = self.host.room();
         Ok(RepairAnswer {
@@ -109,7 +123,7 @@ impl Metadata {
     }
 
     /// The state of the disks, in which those that have not reported yet are away. The planner gives them more time, but an
-    /// operator must not be told that they protect anything.
+    /// operator must not be told that they protect anything. Likewise, room counts only once it can be written.
     async fn proven_health(&self, disks: &[Disk]) -> HealthMap {
         let is_awaited = |disk: &DiskHealth| matches!(disk, DiskHealth::Unheard(waited) if *waited < FIRST_REPORTS_WITHIN);
         let mut health = self.health(disks);
@@ -117,9 +131,12 @@ impl Metadata {
             self.clock.sleep(FIRST_REPORTS_POLL).await;
             health = self.health(disks);
         }
-        for disk in health.values_mut() {
-            if let DiskHealth::Unheard(waited) = *disk {
-                *disk = DiskHealth::Silent(waited);
+        let writable = self.reports.writable();
+        for (disk, state) in &mut health {
+            match state {
+                DiskHealth::Unheard(waited) => *state = DiskHealth::Silent(*waited),
+                DiskHealth::Ready { free } => *free = writable.get(disk).copied().min(*free),
+                DiskHealth::Silent(_) | DiskHealth::Failed(_) => {}
             }
         }
         health

@@ -149,6 +149,14 @@ pub fn cluster(view: &dyn View) -> Result<ClusterAnswer, ApplyError> {
     cluster::get(&Rows(view))
 }
 
+/// Whether an operator has paused a job.
+///
+/// # Errors
+/// The store fails, or its rows cannot be read.
+pub fn is_job_paused(view: &dyn View, name: &str) -> Result<bool, ApplyError> {
+    jobs::is_paused(&Rows(view), name)
+}
+
 /// The totals of all partitions. There are a few for each partition, however many chunks it has. They are complete only
 /// if [`ClusterRow::is_indexed`].
 ///

@@ -56,6 +56,26 @@ fn each_guard_names_itself() {
 }
 
 #[test]
+fn a_pool_without_a_spare_disk_does_not_keep_another_from_its_repair() {
+    let mut cluster = store(4);
+    cluster.pools = cluster.pool_set().all().to_vec();
+    cluster.pools.push(cluster.pools[0].clone());
+    cluster.pools[0].uses[0].is_given_up = true;
+    cluster.pools[1].number = 1;
+    let mut wide = cluster.partitions.clone();
+    for row in &mut wide {
+        row.pool = 1;
+        row.current = (1..=4).map(bytes).collect();
+    }
+    cluster.partitions.extend(wide);
+    assert_eq!(remedy(&cluster), Remedy::Waiting);
+    assert_eq!(
+        first(&cluster, &[(4, SILENT)], 0).remedy(),
+        Remedy::TooFewDomains
+    );
+}
+
+#[test]
 fn maintenance_holds_a_repair_back_until_it_ends() {
     let mut cluster = store(4);
     let node = 1;

@@ -41,7 +41,7 @@ fn chunk(missing: Vec<MissingShard>) -> Chunk {
     Chunk {
         domain: 1,
         sha256: vec![8; 32].into(),
-        incarnation: vec![1; 16].into(),
+        incarnation: vec![0; 16].into(),
         coding: Some(WireCoding {
             data: 2,
             parity: 2,

@@ -9,7 +9,7 @@ fn judge(cluster: &ClusterAnswer, missing: Vec<MissingShard>) -> StrayVerdict {
     let row = Chunk {
         domain: 1,
         sha256: vec![8; 32].into(),
-        incarnation: bytes(1),
+        incarnation: bytes(0),
         coding: cluster.classes[0].coding,
         live: true,
         missing,
