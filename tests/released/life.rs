@@ -155,7 +155,11 @@ impl Life {
 fn wait_for_room(server: &Server<'_>) {
     let listed = ["kept", "load"]
         .map(|bucket| s3::list_all(&server.client, bucket, 1_000).expect("the bucket is listed"));
-    let needed: u64 = listed.iter().flatten().map(|object| 2 * object.size).sum();
+    let needed: u64 = listed
+        .iter()
+        .flatten()
+        .map(|object| 2 * object.size as u64)
+        .sum();
     let used = |seen: &Value| {
         disks(seen)
             .filter_map(|disk| disk.get("used")?.as_u64())

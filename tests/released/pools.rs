@@ -55,6 +55,9 @@ fn a_new_store_is_stopped_in_the_middle_of_a_recoding() {
         "{refusal}"
     );
     run(&server, "coding set 1+1 --class GLACIER --disk-kind hdd");
+    let refusal =
+        must_fail(&mut server.admin(&["disk", "kind", text(&cluster, "/disks/3/id"), "ssd"]));
+    assert!(refusal.contains("GLACIER would have too few"), "{refusal}");
     for (path, byte) in COLD {
         let put = s3::put(path, vec![byte; LENGTH]).header("x-amz-storage-class", "GLACIER");
         send(&server.client, &put, 200);

@@ -1,6 +1,5 @@
 //! Makes servers the machines of a cluster. Each machine is a [`Site`].
 
-use std::net::UdpSocket;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -35,10 +34,7 @@ impl Site {
             .as_deref()
             .and_then(|listen| listen.rsplit_once(':'));
         let host = listen.map_or("127.0.0.1", |(host, _)| host);
-        let mut port = free_port();
-        while UdpSocket::bind(("127.0.0.1", port)).is_err() {
-            port = free_port();
-        }
+        let port = free_port();
         self.add_arguments(&["--advertise", &format!("{host}:{port}")]);
     }
 

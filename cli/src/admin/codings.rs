@@ -87,6 +87,8 @@ impl Plan {
     fn lines(&self) -> Vec<String> {
         let writes = if self.writes_during_loss {
             "go on"
+        } else if self.coding.shards_per_domain > 1 {
+            "can STOP for a single missing disk, and STOP"
         } else {
             "STOP"
         };

@@ -211,9 +211,12 @@ impl Pass<'_> {
                 }
                 Err(RecodeError::Read(ReadError::Lost)) => self.tally.failures.push(Failure {
                     bucket: String::new(),
-                    key: format!("chunk {}", hex::encode(&due.row.sha256)),
+                    key: format!("chunk-{}", hex::encode(&due.row.sha256)),
                     version_id: None,
-                    error: error::of_read(ReadError::Lost),
+                    error: S3Error::because(
+                        Code::ServiceUnavailable,
+                        "too few shards of the chunk can be read",
+                    ),
                 }),
                 Err(other) => trouble = Some(other.to_string()),
             }

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_POOLS;
-use cairn_model::{Coding, DiskId};
+use cairn_model::{Coding, DiskId, NodeId};
 use cairn_objects::S3Error;
 use cairn_objects::storage_class::{self, STANDARD};
 use cairn_placement::survival::{CodingFacts, OldCoding, Part};
-use cairn_placement::{DomainLevel, ShardSpread, Survival, advice};
+use cairn_placement::{Candidate, DomainLevel, ShardSpread, Survival, advice};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::DiskKind;
 use cairn_wire::metadata::entry::Command;
@@ -150,6 +150,7 @@ impl Service {
         views
             .require_level(LEVEL_OF_POOLS, "Kinds of disks", "setting one")
             .await?;
+        check_kind(&self.read_cluster().await?, disk, kind)?;
         let chosen = wire::KindOfDisk {
             disk: Bytes::copy_from_slice(&disk.0),
             kind: kind.into(),
@@ -163,6 +164,55 @@ impl Service {
     }
 }
 
+/// Refuses another kind for a disk that a class cannot do without.
+fn check_kind(cluster: &wire::ClusterAnswer, disk: DiskId, kind: DiskKind) -> Result<(), S3Error> {
+    let before = cluster.kind_of(&disk.0);
+    let candidate = |member: &wire::Disk| {
+        let stays = cluster
+            .leaving
+            .iter()
+            .all(|leaving| leaving.disk != member.disk);
+        Some(Candidate {
+            disk: DiskId(member.disk.as_ref().try_into().ok()?),
+            node: NodeId(member.node),
+            zone: member.zone.clone(),
+            weight: (stays && cluster.kind_of(&member.disk) == before).into(),
+        })
+    };
+    let others: Vec<Candidate> = cluster
+        .disks
+        .iter()
+        .filter_map(candidate)
+        .filter(|other| other.disk != disk)
+        .collect();
+    let objection = |pool: &wire::Pool| {
+        let rule = pool
+            .rule
+            .as_ref()
+            .filter(|rule| rule.kind() == before && before != kind)?;
+        let user = pool.uses.iter().find(|one| !one.is_given_up)?;
+        let coding = user.coding?.read()?;
+        spread_of(rule)?.check(&others, coding.shards()).err()?;
+        Some(format!(
+            "{} would have too few disks of the kind {} for {coding}. Add one, or change that coding first",
+            user.storage_class,
+            before.name()
+        ))
+    };
+    cluster
+        .pools
+        .iter()
+        .find_map(objection)
+        .map_or(Ok(()), |why| Err(invalid(why)))
+}
+
+fn spread_of(rule: &wire::PoolRule) -> Option<ShardSpread> {
+    Some(ShardSpread {
+        level: DomainLevel::from_name(&rule.domain)?,
+        per_domain: rule.most_shards(),
+    })
+}
+
 /// Describes the coding of `STANDARD`, and the data that has an old one.
 pub(super) fn facts(
     cluster: &wire::ClusterAnswer,
@@ -172,10 +222,7 @@ pub(super) fn facts(
     let pools = cluster.pool_set();
     let standard = pools.of_class(STANDARD)?;
     let rule = pools.rule(standard.pool)?;
-    let spread = ShardSpread {
-        level: DomainLevel::from_name(&rule.domain)?,
-        per_domain: rule.most_shards(),
-    };
+    let spread = spread_of(rule)?;
     let mut machines: BTreeMap<u64, usize> = BTreeMap::new();
     let works = |disk: &&DiskInfo| {
         disk.leaving.is_none() && disk.is_ready == Some(true) && cluster.admits(rule, &disk.id)
