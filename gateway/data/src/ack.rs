@@ -23,6 +23,8 @@ pub(crate) struct Met {
 pub struct AckRule {
     pub(crate) view: Arc<View>,
     pub(crate) placement: ClassPlacement,
+    /// Whether the chunk is stored already. It can wait for a failure domain that is away, and keep its protection.
+    pub(crate) is_recoding: bool,
 }
 
 impl AckRule {
@@ -30,7 +32,11 @@ impl AckRule {
     #[must_use]
     pub fn new(view: Arc<View>, class: &str, length: u64) -> Self {
         let placement = view.placement(class).for_length(length);
-        Self { view, placement }
+        Self {
+            view,
+            placement,
+            is_recoding: false,
+        }
     }
 
     /// Applies the rule. Returns `None` if it is not met. `disks` has the disk of each shard and whether it has confirmed
@@ -76,7 +82,7 @@ impl AckRule {
         };
         held.len() > coding.data()
             && (held.len() - counts.max().unwrap_or(0) >= coding.data()
-                || disks.iter().any(is_away))
+                || (!self.is_recoding && disks.iter().any(is_away)))
     }
 
     /// Returns what a partition can promise while the disks `up` take shards.
@@ -180,6 +186,17 @@ mod tests {
         let coding = Coding::new(5, 4).unwrap();
         assert!(three_machines_ack(coding, "ddd sss ddd"));
         assert!(!three_machines_ack(coding, "dd- sss ddd"));
+    }
+
+    #[test]
+    fn a_recoding_waits_for_a_machine_that_is_away() {
+        let mut rule = rule(Coding::new(5, 4).unwrap(), "node", |at| at as u64 / 3);
+        rule.placement.spread.per_domain = 3;
+        rule.is_recoding = true;
+        for (durable, is_met) in [(6, false), (8, true)] {
+            let disks = disks(&std::array::from_fn::<_, 9, _>(|at| at < durable));
+            assert_eq!(rule.evaluate(&disks, |_| true).is_some(), is_met);
+        }
     }
 
     fn disks(durable: &[bool]) -> Vec<(DiskId, bool)> {

@@ -195,6 +195,10 @@ impl ChunkWriter {
         });
         let accepted = join_all(writes).await;
         self.leave_late(begun, &accepted);
+        self.check_lanes()
+    }
+
+    fn check_lanes(&self) -> Result<(), WriteError> {
         if could_be_met(&self.path, &self.rule, &self.lanes) {
             Ok(())
         } else {
@@ -236,15 +240,14 @@ impl ChunkWriter {
         }
     }
 
-    /// Gives up all shards that the ack rule can do without, for a planted bug.
-    pub(crate) fn drop_spare_shards(&mut self) {
-        for at in 0..self.lanes.len() {
-            let upload = self.lanes.get_mut(at).and_then(|lane| lane.upload.take());
-            let is_needed = !could_be_met(&self.path, &self.rule, &self.lanes);
-            if let Some(lane) = self.lanes.get_mut(at).filter(|_| is_needed) {
-                lane.upload = upload;
-            }
-        }
+    /// Applies the ack rule for a chunk that replaces a stored incarnation.
+    ///
+    /// # Errors
+    /// `NotEnoughDisks` or `Full` if it cannot be met.
+    pub(crate) fn for_recoding(mut self) -> Result<Self, WriteError> {
+        self.rule.is_recoding = true;
+        self.check_lanes()?;
+        Ok(self)
     }
 
     /// Seals the chunk and waits for receipts: for all of them, or for a short time after the ack rule is met. Returns

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_model::planted::{Bug, planted};
 use cairn_model::{DomainId, segments};
 use cairn_wire::metadata as wire;
 
@@ -138,22 +137,17 @@ pub async fn write(
         crc64nvme,
         ..
     } = row;
-    let mut writer = ChunkWriter::open(path, session, chunk.domain, class, length).await?;
+    let writer = ChunkWriter::open(path, session, chunk.domain, class, length).await?;
+    let mut writer = writer.for_recoding()?;
     let mut reader = Reader::of_chunk(path, session.clone(), row, 0..length);
     while let Some(pieces) = reader.next().await? {
         writer.push(pieces.concat().into()).await?;
-    }
-    if planted(Bug::RecodedBeforeDurable) {
-        writer.drop_spare_shards();
     }
     let digests = ChunkDigests {
         sha256: ChunkSha256::Known(chunk.sha256),
         crc64nvme,
     };
-    let mut extent = writer.seal(digests).await?;
-    if planted(Bug::RecodedBeforeDurable) {
-        extent.missing.clear();
-    }
+    let extent = writer.seal(digests).await?;
     let incarnation = Bytes::copy_from_slice(&incarnation.to_bytes());
     Ok((extent, incarnation))
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cairn_model::planted::{Bug, planted};
 use cairn_model::{DiskId, Incarnation};
 use cairn_rpc::{ShardError, ShardReceipt, ShardTrailer};
 use cairn_world::buggify;
@@ -57,6 +58,11 @@ impl Sealing<'_> {
                     }
                 }
                 () = &mut deadline => break,
+            }
+            if self.rule.is_recoding && planted(Bug::RecodedBeforeDurable) {
+                return Some(ack::Met {
+                    missing: Vec::new(),
+                });
             }
             let now_met = self.rule.evaluate(&durable, is_silent);
             if met_at.is_none() && now_met.is_some() {
