@@ -53,6 +53,7 @@ pub(super) fn register(
     };
     let stored = txn.get(&key)?;
     let shared = chunk_classes::of_upload(context.cluster()?, stored.as_ref(), written);
+    let is_exposed = is_more_exposed(context.cluster()?, stored.as_ref(), &fresh);
     let mut row = match stored {
         None => fresh,
         Some(old) if old.incarnation == extent.incarnation => match old.state() {
@@ -67,7 +68,7 @@ pub(super) fn register(
         Some(old) if old.length != extent.chunk_length => {
             return malformed("the chunk has another length");
         }
-        Some(old) if shared.prefers_stored && fit(txn, context, &old)? => {
+        Some(old) if shared.prefers_stored && !is_exposed && fit(txn, context, &old)? => {
             condemn_row(txn, id, &fresh)?;
             extent.incarnation = old.incarnation.clone();
             extent.coding = old.coding;
@@ -251,6 +252,19 @@ fn fit(txn: &Transaction<'_>, context: &Context, old: &ChunkRow) -> Result<bool,
                 pool: stamp.pool(),
                 coding,
             }))
+}
+
+/// Whether the loss of one failure domain may destroy the stored incarnation, and an upload into the same pool has more
+/// shards. With several shards in a domain, a chunk that was written while one was away is [`fit`] and yet in this danger.
+fn is_more_exposed(cluster: &ClusterRow, old: Option<&ChunkRow>, fresh: &ChunkRow) -> bool {
+    let compare = |old: &ChunkRow| {
+        let stored = PoolCoding::of(&old.incarnation, old.coding)?;
+        let most = cluster.pool_set()?.rule(stored.pool)?.most_shards();
+        let is_alike = PoolCoding::of(&fresh.incarnation, fresh.coding)? == stored;
+        let lacking = old.missing.len();
+        Some(is_alike && lacking + most > stored.coding.parity() && fresh.missing.len() < lacking)
+    };
+    old.and_then(compare).unwrap_or(false)
 }
 
 /// Whether garbage collection leaves a chunk's shards alone.
