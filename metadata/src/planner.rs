@@ -218,4 +218,6 @@ async fn run<T: LeaderTask>(metadata: &Arc<Metadata>, stop: &watch::Receiver<boo
 }
 
 #[cfg(test)]
+mod pool_tests;
+#[cfg(test)]
 mod tests;

@@ -1,5 +1,7 @@
 //! Chunks that are written again.
 
+mod pools;
+
 use cairn_fakes::pattern;
 
 use super::*;

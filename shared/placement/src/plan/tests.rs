@@ -1,3 +1,5 @@
+mod spread;
+
 use std::collections::BTreeMap;
 
 use cairn_model::NodeId;
