@@ -144,7 +144,7 @@ impl RecodingFacts<'_> {
                 let room = free.saturating_sub(reserve(self.cluster, disk)) / STEP_PARTS;
                 least = least.min(room.saturating_mul(all) / held);
             }
-            if least == 0 {
+            if least < limits::MIB {
                 return Err(format!(
                     "The recoding waits for room on disk {disk}. Old shards are deleted after about two minutes; if it waits longer, add disks or delete objects."
                 ));
