@@ -27,6 +27,7 @@ mod nodes;
 mod object_access;
 mod objects;
 mod pins;
+mod pools;
 mod recodings;
 mod repairs;
 mod replication;
