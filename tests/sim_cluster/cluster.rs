@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_metadata::Metadata;
 use cairn_metadata::raft::Member;
-use cairn_model::DiskId;
 use cairn_model::format_version::FEATURE_LEVEL;
+use cairn_model::{Coding, DiskId};
 use cairn_node::member::Peers;
 use cairn_receipts::WitnessNetwork;
 use cairn_rpc::{MetadataGroup, MetadataService};
@@ -16,7 +16,7 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    ChangeLogLimits, ClusterAnswer, Coding, GetCluster, Header, InitCluster, LeavingDisk, MarkDisk,
+    ChangeLogLimits, ClusterAnswer, GetCluster, Header, InitCluster, LeavingDisk, MarkDisk,
     MembersAnswer, Node as NodeRow, PutJoinToken, PutRepairSettings, PutSettings, PutUser, Query,
     Refusal, RegisterNode, RemoveDisk, RemoveNode, Reply, Role, StorageClass, User,
 };
@@ -40,7 +40,7 @@ pub(crate) const SECRET_KEY: &str = "a secret of some length";
 pub(crate) const FIRST_GATEWAY: u64 = 1_000;
 /// Id of the operator in the network.
 const OPERATOR: u64 = 9_999;
-/// Number of nodes at the start. The erasure code is 4+2.
+/// Number of nodes at the start of most runs. The erasure code is 4+2.
 pub(crate) const NODES: u64 = 6;
 /// Number of nodes that vote.
 pub(crate) const VOTERS: u64 = 3;
@@ -50,6 +50,16 @@ pub(crate) const LIFECYCLE_DAY: Duration = Duration::from_secs(60);
 
 /// The gateways that clients can reach. `None` for one that is down.
 pub(crate) type Gateways = Arc<Mutex<Vec<Option<GatewayProcess>>>>;
+
+/// The machines and the coding of a new cluster.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ClusterShape {
+    pub(crate) machines: u64,
+    /// The data disks of each machine, also of those that join later.
+    pub(crate) disks: usize,
+    pub(crate) coding: &'static str,
+    pub(crate) domain: &'static str,
+}
 
 /// The simulated cluster, as its operator controls it.
 pub(crate) struct Cluster {
@@ -62,6 +72,7 @@ pub(crate) struct Cluster {
     pub(crate) gateway_times: Vec<MachineTime>,
     pub(crate) random: SeededRng,
     pub(crate) tuning: VoterTuning,
+    pub(crate) shape: ClusterShape,
     /// Where the gateways reach other sites, if there are any.
     pub(crate) place: Option<Place>,
     /// How the gateways reach witnesses, if there are any.
@@ -104,6 +115,12 @@ impl Cluster {
             gateway_times: Vec::new(),
             random,
             tuning,
+            shape: ClusterShape {
+                machines: NODES,
+                disks: 1,
+                coding: "4+2",
+                domain: "node",
+            },
             place: None,
             witnesses: None,
             operator,
@@ -116,7 +133,7 @@ impl Cluster {
 
     /// Initializes the cluster on machine 1 and adds the others, as operators do.
     pub(crate) async fn create(&mut self) -> Result<(), String> {
-        for id in 1..=NODES {
+        for id in 1..=self.shape.machines {
             self.add_machine(id <= VOTERS);
         }
         self.start(1).await?;
@@ -132,7 +149,7 @@ impl Cluster {
             return Err("the first node does not become the leader".to_owned());
         }
         self.introduce(&founder).await?;
-        for id in 2..=NODES {
+        for id in 2..=self.shape.machines {
             self.start(id).await?;
         }
         for index in 0..GATEWAYS {
@@ -154,7 +171,10 @@ impl Cluster {
         self.next_node += 1;
         let off = i64::try_from(self.random.below(2_001)).unwrap() - 1_000;
         let time = MachineTime::new(self.time, self.drift(), off);
-        let machine = Machine::new(id, is_voter, time, self.random.next_u64());
+        let mut machine = Machine::new(id, is_voter, time, self.random.next_u64());
+        for _ in 1..self.shape.disks {
+            machine.add_disk();
+        }
         *machine.members.lock().unwrap() = self.known.lock().unwrap().clone();
         self.machines.insert(id, machine);
         id
@@ -164,13 +184,8 @@ impl Cluster {
     async fn introduce(&mut self, founder: &Metadata) -> Result<(), String> {
         let class = StorageClass {
             name: "STANDARD".into(),
-            coding: Some(Coding {
-                data: 4,
-                parity: 2,
-                cell: 65_536,
-                layout: 1,
-            }),
-            domain: "node".into(),
+            coding: Some(Coding::parse(self.shape.coding).unwrap().into()),
+            domain: self.shape.domain.into(),
         };
         let user = User {
             id: "root".into(),
@@ -206,7 +221,7 @@ impl Cluster {
             ..PutSettings::default()
         };
         done(founder, Command::PutSettings(settings)).await?;
-        let ids = (1..=NODES).chain(FIRST_GATEWAY..FIRST_GATEWAY + GATEWAYS);
+        let ids = (1..=self.shape.machines).chain(FIRST_GATEWAY..FIRST_GATEWAY + GATEWAYS);
         for id in ids {
             for command in registration(id, id <= VOTERS) {
                 done(founder, command).await?;
@@ -420,10 +435,15 @@ impl Cluster {
         let _ = self.operator.propose(0, 0, mark_lost(disk)).await;
     }
 
+    /// Declares a disk as lost.
+    pub(crate) async fn give_up(&self, disk: DiskId) -> Result<(), String> {
+        self.command(mark_lost(disk)).await.map(drop)
+    }
+
     /// Removes a node from the members after its disk was removed.
     pub(crate) async fn forget(&mut self, id: u64, disk: DiskId) -> Result<(), String> {
         if self.has_disk(disk).await? {
-            self.command(mark_lost(disk)).await?;
+            self.give_up(disk).await?;
         }
         // A move ends only after all older sessions. An upload can keep one open for more than an hour.
         let mut patience = 3 * 3_600;

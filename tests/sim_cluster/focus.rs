@@ -40,6 +40,8 @@ pub(crate) struct Focus {
     pub(crate) replication: bool,
     /// Slots that leave their disks and return, tested at the start, and an early automatic repair in the storms.
     pub(crate) moves: bool,
+    /// Three machines with several disks, whose coding changes at the start and in the storms.
+    pub(crate) codings: bool,
 }
 
 impl Focus {
@@ -60,6 +62,7 @@ impl Focus {
         jobs: false,
         replication: false,
         moves: false,
+        codings: false,
     };
 
     /// Moves, releases and automatic repair, under changing leaders.
@@ -75,6 +78,12 @@ impl Focus {
             ],
             &["repair-page-of-one"],
         )
+    };
+
+    /// Changes of codings, and several shards on a machine.
+    pub(crate) const CODINGS: Self = Self {
+        codings: true,
+        ..Self::NONE
     };
 
     const fn on(kinds: &'static [Kind], points: &'static [&'static str]) -> Self {
@@ -277,6 +286,9 @@ impl Focus {
             ),
             Bug::ReleaseIgnoresEpoch | Bug::ReleaseBeforeCutOver | Bug::ProtectionClaimedEarly => {
                 Self::MOVES
+            }
+            Bug::PoolDroppedEarly | Bug::TooManyShardsInDomain | Bug::RecodedBeforeDurable => {
+                Self::CODINGS
             }
             Bug::CellsUnchecked | Bug::RebuildUnverified => {
                 Self::on(&[Kind::Rot, Kind::Misdirected], &[])

@@ -90,11 +90,13 @@ pub(crate) async fn quiet(cluster: &Cluster) -> Result<Vec<String>, String> {
         let rows = rows(cluster).await?;
         let mut left = shards::garbage(&rows, &deletable_shards(cluster)?);
         let work = observe::garbage(cluster).await?;
+        let view = cluster.cluster().await?;
         let waiting = [
+            ("old pools", view.pools.len().saturating_sub(1)),
             ("deletable", work.deletable.len()),
             ("deleting", work.deleting.len()),
             ("releases", work.releases.len()),
-            ("releases of slots", cluster.cluster().await?.releases.len()),
+            ("releases of slots", view.releases.len()),
             ("aborts", work.aborts.len()),
             ("condemned", usize::try_from(work.condemned).unwrap()),
         ];

@@ -112,7 +112,13 @@ pub(crate) struct MachineImage {
     voter: Option<VoterDisk>,
 }
 
-/// A machine with one data disk.
+/// A data disk besides the first one of its machine.
+pub(crate) struct FurtherDisk {
+    pub(crate) shards: SimDisk,
+    pub(crate) index: MemoryStore,
+}
+
+/// A machine. The random faults of data disks hit its first one.
 pub(crate) struct Machine {
     pub(crate) id: u64,
     /// The disk with the shard segments.
@@ -121,6 +127,7 @@ pub(crate) struct Machine {
     pub(crate) capacity: u64,
     /// The index of the segments, which is a cache.
     pub(crate) index: MemoryStore,
+    pub(crate) further: Vec<FurtherDisk>,
     /// The metadata, if the machine votes.
     pub(crate) voter: Option<VoterDisk>,
     pub(crate) time: MachineTime,
@@ -149,6 +156,7 @@ impl Machine {
             shards,
             capacity,
             index: MemoryStore::new(),
+            further: Vec::new(),
             voter,
             time,
             members: Arc::default(),
@@ -157,6 +165,14 @@ impl Machine {
             losing: None,
             random,
         }
+    }
+
+    /// Adds an empty data disk for the next start.
+    pub(crate) fn add_disk(&mut self) {
+        let shards = SimDisk::new(self.random.next_u64());
+        shards.set_capacity(*self.random.pick(&CAPACITIES).unwrap());
+        let index = MemoryStore::new();
+        self.further.push(FurtherDisk { shards, index });
     }
 
     /// Returns a new random seed for a start.
@@ -185,6 +201,10 @@ impl Machine {
         };
         self.shards = after(&self.shards);
         self.index = self.index.crash_keeping(index_kept);
+        for disk in &mut self.further {
+            disk.shards = after(&disk.shards);
+            disk.index = disk.index.crash_keeping(kept(&mut self.random));
+        }
         if let Some(voter) = &mut self.voter {
             let batches = kept(&mut self.random);
             voter.disk = after(&voter.disk);
@@ -194,6 +214,7 @@ impl Machine {
 
     /// Copies the disks. No process may run.
     pub(crate) fn image(&self) -> MachineImage {
+        assert!(self.further.is_empty(), "an image has one data disk");
         MachineImage {
             shards: self.shards.after_kill(),
             index: self.index.crash_keeping(u64::MAX),

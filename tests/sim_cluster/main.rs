@@ -11,6 +11,7 @@
 //!        │           └─ network   delays, loses, repeats and blocks calls
 //!        ├─ faults    selects and injects faults
 //!        ├─ round_trip  slots that leave their disks and return, at the start of some runs
+//!        ├─ codings   changes of the coding in storms, and the life of three machines with several disks
 //!        ├─ truth     what the disks really hold, against which releases and the state of protection are checked
 //!        ├─ clients   HTTP without sockets
 //!        ├─ beside    what runs beside the S3 clients
@@ -34,6 +35,7 @@ mod beside;
 mod clients;
 mod clock;
 mod cluster;
+mod codings;
 mod console;
 mod faults;
 mod focus;
@@ -57,6 +59,7 @@ mod round_trip;
 mod ruin;
 mod run;
 mod seeded;
+mod sent_objects;
 mod sites;
 mod trace;
 mod truth;

@@ -75,7 +75,9 @@ pub(crate) struct Node {
     pub(crate) process: Process,
     pub(crate) storage: Arc<StorageNode>,
     pub(crate) metadata: Option<Arc<Metadata>>,
+    /// The first of `disks`.
     pub(crate) disk: DiskId,
+    pub(crate) disks: Vec<DiskId>,
     stop: watch::Sender<bool>,
 }
 
@@ -91,8 +93,9 @@ impl Node {
         let process = Process::new(machine.id);
         let clock = machine.time.clock(&process);
         let storage = open_storage(machine, &entropy)?;
-        let disk = storage.disks().first().and_then(|status| status.disk);
-        let disk = disk.ok_or("no disk")?;
+        let disks: Option<Vec<DiskId>> = storage.disks().iter().map(|one| one.disk).collect();
+        let disks = disks.ok_or("a disk does not open")?;
+        let disk = *disks.first().ok_or("no disk")?;
         let settings = voter_settings(machine, tuning, is_founder);
         let metadata = match &machine.voter {
             None => None,
@@ -125,6 +128,7 @@ impl Node {
             storage,
             metadata,
             disk,
+            disks,
             stop,
         };
         network.truth().note_start(machine.id);
@@ -166,7 +170,7 @@ impl Node {
             };
             let routes = LeaderRoutes {
                 routes: disks,
-                own_disk: self.disk,
+                own_disks: self.disks.clone(),
                 own_line: Arc::new(own_line),
             };
             let planner = Planner::new(Arc::clone(metadata), Arc::new(routes));
@@ -174,9 +178,12 @@ impl Node {
             self.process
                 .spawn(voters::keep(Arc::clone(metadata), stopping));
         }
-        let (storage, disk, clock) = (Arc::clone(&self.storage), self.disk, Arc::clone(clock));
-        self.process
-            .spawn(async move { care(&storage, disk, clock.as_ref()).await });
+        for disk in self.disks.iter().copied() {
+            let storage = Arc::clone(&self.storage);
+            let clock = Arc::clone(clock);
+            self.process
+                .spawn(async move { care(&storage, disk, clock.as_ref()).await });
+        }
     }
 
     /// Starts the tasks that send heartbeats to the other members, report the status of this node, and keep the
@@ -189,11 +196,12 @@ impl Node {
         self.process
             .spawn(async move { reporting.report(&storage, own.as_deref()).await });
         let (group, clock, own) = (Arc::clone(group), Arc::clone(clock), self.metadata.clone());
-        let (me, disk) = (NodeId(self.process.id), self.disk);
+        let me = NodeId(self.process.id);
+        let disks = self.disks.clone();
         self.process.spawn(async move {
             loop {
                 if let Some(members) = peers.refresh(group.as_ref(), own.as_deref()).await {
-                    register(group.as_ref(), &members, me, &address(me.0), &[disk]).await;
+                    register(group.as_ref(), &members, me, &address(me.0), &disks).await;
                 }
                 clock.sleep(REFRESH_EVERY).await;
             }
@@ -224,9 +232,7 @@ impl Node {
             let _ = metadata.host().shutdown().await;
         }
         // Calls that had arrived before may have stored shards in the meantime.
-        network
-            .truth()
-            .note_end(self.process.id, &self.storage, None);
+        network.truth().note_end(&self.storage, None);
         let _ = self.storage.close();
         self.process.kill();
         machine.end(End::Kill);
@@ -234,9 +240,7 @@ impl Node {
 
     fn note_end(&self, network: &Network) {
         let metadata = self.metadata.as_deref();
-        network
-            .truth()
-            .note_end(self.process.id, &self.storage, metadata);
+        network.truth().note_end(&self.storage, metadata);
     }
 
     fn is_initialized(&self) -> bool {
@@ -250,9 +254,14 @@ fn open_storage(machine: &Machine, entropy: &Arc<dyn Entropy>) -> Result<Arc<Sto
         disk: Arc::new(machine.shards.clone()),
         index: Box::new(machine.index.clone()),
     };
+    let further = machine.further.iter().map(|one| DiskSource {
+        disk: Arc::new(one.shards.clone()),
+        index: Box::new(one.index.clone()),
+    });
+    let sources = std::iter::once(source).chain(further).collect();
     let settings = StorageSettings::inline(SEGMENT);
     let node = NodeId(machine.id);
-    StorageNode::open(CLUSTER, node, vec![source], &settings, entropy)
+    StorageNode::open(CLUSTER, node, sources, &settings, entropy)
         .map(Arc::new)
         .map_err(|error| error.to_string())
 }

@@ -18,9 +18,11 @@ use cairn_wire::metadata::{
     GetGarbage, GetJob, GetMissingShards, GetSessions, Job, ListVersions, ListedVersion,
     SessionsAnswer,
 };
+use cairn_wire::pools::STANDARD;
 use sha2::{Digest as _, Sha256};
 
 use crate::cluster::Cluster;
+use crate::node::Node;
 
 /// Time limit for the repair of a cluster without faults.
 const MENDING: Duration = Duration::from_secs(45 * 60);
@@ -76,6 +78,9 @@ async fn unmended(cluster: &Cluster) -> Result<Option<String>, String> {
             "at feature level {level}, the chunks are not indexed or the disks are not weighed"
         )));
     }
+    if view.coding_changes > 0 && outdated_chunks(cluster).await? > 0 {
+        return Ok(Some("chunks still have an old coding".to_owned()));
+    }
     let needing_repair = needing_repair(cluster).await?;
     if let Some(chunk) = needing_repair.first() {
         return Ok(Some(format!(
@@ -116,21 +121,44 @@ async fn needing_repair(cluster: &Cluster) -> Result<Vec<Chunk>, String> {
     }
 }
 
+/// The disks of all running nodes.
+fn disks(cluster: &Cluster) -> impl Iterator<Item = (&Node, DiskId)> {
+    let nodes = cluster.nodes.values();
+    nodes.flat_map(|node| node.disks.iter().map(move |disk| (node, *disk)))
+}
+
+/// The number of live chunks outside the pool of `STANDARD`, which is the only class. A chunk without a table is an error.
+pub(crate) async fn outdated_chunks(cluster: &Cluster) -> Result<usize, String> {
+    let view = cluster.cluster().await?;
+    let pools = view.pool_set();
+    let wanted = pools.of_class(STANDARD).ok_or("there is no class")?.pool;
+    let mut outdated = 0;
+    for chunk in chunk_rows(cluster).await?.iter().filter(|chunk| chunk.live) {
+        let pool = Incarnation::from_bytes(&chunk.incarnation).unwrap().pool();
+        // The pool may be newer than the view.
+        if view.table(pool).is_empty() && cluster.cluster().await?.table(pool).is_empty() {
+            return Err(format!("pool {pool} is dropped, and has a live chunk"));
+        }
+        outdated += usize::from(pool != wanted);
+    }
+    Ok(outdated)
+}
+
 /// Verifies every record on every disk. The nodes report the damaged ones.
 fn verify(cluster: &Cluster) {
-    for node in cluster.nodes.values() {
+    for (node, disk) in disks(cluster) {
         // If the disk fails now, its next reader notices it.
-        let _ = node.storage.verify_all(node.disk);
+        let _ = node.storage.verify_all(disk);
     }
 }
 
 /// Verifies every record on every disk and returns the damaged shards.
 pub(crate) fn damaged(cluster: &Cluster) -> Vec<(DiskId, ChunkId, Incarnation, u8)> {
     let mut all = Vec::new();
-    for node in cluster.nodes.values() {
-        let _ = node.storage.verify_all(node.disk);
-        let found = node.storage.take_damage(node.disk).unwrap_or_default();
-        let of = |damage: Damage| (node.disk, damage.chunk, damage.incarnation, damage.shard);
+    for (node, disk) in disks(cluster) {
+        let _ = node.storage.verify_all(disk);
+        let found = node.storage.take_damage(disk).unwrap_or_default();
+        let of = |damage: Damage| (disk, damage.chunk, damage.incarnation, damage.shard);
         all.extend(found.into_iter().map(of));
     }
     all
@@ -160,9 +188,9 @@ pub(crate) async fn chunk_rows(cluster: &Cluster) -> Result<Vec<Chunk>, String> 
 /// Returns the shards on each disk.
 pub(crate) fn inventory(cluster: &Cluster) -> Result<BTreeMap<DiskId, Vec<ShardFound>>, String> {
     let mut all = BTreeMap::new();
-    for node in cluster.nodes.values() {
-        let found = node.storage.inventory(node.disk, None, usize::MAX);
-        all.insert(node.disk, found.map_err(|error| error.to_string())?);
+    for (node, disk) in disks(cluster) {
+        let found = node.storage.inventory(disk, None, usize::MAX);
+        all.insert(disk, found.map_err(|error| error.to_string())?);
     }
     Ok(all)
 }
@@ -295,9 +323,8 @@ pub(crate) fn voters(cluster: &Cluster) -> Result<Vec<(u64, u64, [u8; 32])>, Str
 
 /// Returns the disks for the shards of an incarnation, in the order of the shards.
 pub(crate) fn places(cluster: &ClusterAnswer, incarnation: &[u8]) -> Vec<DiskId> {
-    let partition = Incarnation::from_bytes(incarnation)
-        .map(|stamp| stamp.partition(cluster.partition_bits) as usize);
-    let row = partition.and_then(|partition| cluster.partitions.get(partition));
+    let row = Incarnation::from_bytes(incarnation)
+        .and_then(|stamp| cluster.partition(stamp.partition_number(cluster.partition_bits)));
     let disks = row.map(|row| row.current.as_slice()).unwrap_or_default();
     let id = |disk: &bytes::Bytes| disk.as_ref().try_into().ok().map(DiskId);
     disks.iter().filter_map(id).collect()

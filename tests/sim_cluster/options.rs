@@ -9,7 +9,7 @@ use crate::focus::Focus;
 
 pub(crate) const USAGE: &str =
     "usage: sim_cluster --seed N [--rounds N] [--minutes N] [--plant BUG] \
-[--sites N] [--receipts] [--moves] [--calm] [--restore] [--trace FILE] [--log FILTER]
+[--sites N] [--receipts] [--moves] [--codings] [--calm] [--restore] [--trace FILE] [--log FILTER]
        sim_cluster --list-bugs";
 
 /// Options of a run.
@@ -17,7 +17,7 @@ pub(crate) const USAGE: &str =
 pub(crate) struct Options {
     pub(crate) seed: u64,
     /// Number of storms. The cluster recovers and is checked after each. Without any, only replication is tested,
-    /// only the round trip of slots, or only the directed events of sites.
+    /// only the round trip of slots, only the life of three machines, or only the directed events of sites.
     pub(crate) rounds: u64,
     /// Duration of a storm.
     pub(crate) storm: Duration,
@@ -28,6 +28,8 @@ pub(crate) struct Options {
     pub(crate) receipts: bool,
     /// Concentrates on moves, releases and automatic repair, as a run with one of their bugs does.
     pub(crate) moves: bool,
+    /// Runs three machines with several disks and changes their coding, as a run with a bug of pools does.
+    pub(crate) codings: bool,
     /// Runs without faults. Errors are then in the simulation itself or in the normal operation of the
     /// product.
     pub(crate) calm: bool,
@@ -55,6 +57,7 @@ impl Options {
             sites: 0,
             receipts: false,
             moves: false,
+            codings: false,
             calm: false,
             restore: false,
             trace: None,
@@ -65,12 +68,15 @@ impl Options {
         while let Some(word) = words.next() {
             match word.as_str() {
                 "--moves" => options.moves = true,
+                "--codings" => options.codings = true,
                 "--calm" => options.calm = true,
                 "--restore" => options.restore = true,
                 "--receipts" => options.receipts = true,
                 _ => {}
             }
-            if ["--moves", "--calm", "--restore", "--receipts"].contains(&word.as_str()) {
+            if ["--moves", "--codings", "--calm", "--restore", "--receipts"]
+                .contains(&word.as_str())
+            {
                 continue;
             }
             let value = words
@@ -106,6 +112,12 @@ impl Options {
         if options.moves && (options.receipts || options.sites != 0 || options.plant.is_some()) {
             return Err("--moves excludes --sites, --receipts and --plant".to_owned());
         }
+        let has_subject = options.receipts || options.sites != 0 || options.plant.is_some();
+        if options.codings && (has_subject || options.moves || options.restore) {
+            return Err(
+                "--codings excludes --sites, --receipts, --plant, --moves and --restore".to_owned(),
+            );
+        }
         Ok(options)
     }
 
@@ -114,6 +126,7 @@ impl Options {
         self.plant
             .map(Focus::of)
             .or(self.moves.then_some(Focus::MOVES))
+            .or(self.codings.then_some(Focus::CODINGS))
     }
 
     /// The command that repeats this run.
@@ -134,6 +147,9 @@ impl Options {
         }
         if self.moves {
             command += " --moves";
+        }
+        if self.codings {
+            command += " --codings";
         }
         if self.calm {
             command += " --calm";

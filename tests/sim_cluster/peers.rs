@@ -153,7 +153,7 @@ impl PeerNetwork for SimulatedNetwork {
         let truth = self.network.truth();
         let note = async move |there: Services| {
             if let Some(metadata) = there.metadata {
-                truth.note_report(voter.0, me.0, &disks);
+                truth.note_report(voter.0, &disks);
                 metadata.note_status(me, disks);
             }
         };

@@ -10,18 +10,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairn_compat_suite::Call;
 use cairn_model::DiskId;
 use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_GROWTH};
 use cairn_model::limits::{REPAIR_BEGIN_AFTER_MS_MIN, REPAIR_RATE_MIN};
-use cairn_tests::simulated::transport::{Received, Transport};
+use cairn_tests::simulated::transport::Transport;
 use cairn_wire::metadata::ClusterAnswer;
 use cairn_world::sim::SeededRng;
-use tokio::task::JoinHandle;
 
-use crate::clients::{must, new_bytes};
 use crate::cluster::{Cluster, NODES, VOTERS};
 use crate::machine::End;
+use crate::sent_objects::SentObjects;
 use crate::{look, observe};
 
 const BUCKET: &str = "simulated-round-trip";
@@ -48,19 +46,10 @@ pub(crate) fn first_level(seed: u64) -> u32 {
     }
 }
 
-/// An object that the client has sent.
-struct SentObject {
-    path: String,
-    body: Vec<u8>,
-    /// Whether it was acknowledged.
-    outcome: JoinHandle<bool>,
-}
-
 struct RoundTrip<'a> {
     cluster: &'a mut Cluster,
-    transport: &'a Arc<dyn Transport>,
     random: SeededRng,
-    objects: Vec<SentObject>,
+    objects: SentObjects,
 }
 
 /// Runs the test on a new cluster, which has one more machine afterwards. Returns the errors that it finds.
@@ -69,15 +58,13 @@ pub(crate) async fn phase(
     transport: &Arc<dyn Transport>,
     seed: u64,
 ) -> Result<Vec<String>, String> {
-    must(transport.as_ref(), Call::new("PUT", BUCKET)).await?;
     let mut trip = RoundTrip {
         cluster,
-        transport,
         random: SeededRng::new(seed ^ 0x70),
-        objects: Vec::new(),
+        objects: SentObjects::begin(transport, BUCKET).await?,
     };
     for _ in 0..OBJECTS {
-        trip.put();
+        trip.objects.put(&mut trip.random);
         tokio::time::sleep(TICK / 10).await;
     }
     let disk = trip.grow().await?;
@@ -90,7 +77,7 @@ pub(crate) async fn phase(
     observe::until_mended(trip.cluster).await?;
     let mut wrong = look::healed(trip.cluster).await?;
     wrong.extend(look::released(trip.cluster).await?);
-    wrong.extend(trip.read_and_delete().await?);
+    wrong.extend(trip.objects.read_and_delete().await?);
     Ok(wrong)
 }
 
@@ -184,7 +171,7 @@ impl RoundTrip<'_> {
 
     async fn tick(&mut self) -> Result<(), String> {
         if self.random.chance(1, 4) {
-            self.put();
+            self.objects.put(&mut self.random);
         }
         if self.random.chance(1, 8) {
             self.cluster.network.repeat_releases().await;
@@ -198,40 +185,5 @@ impl RoundTrip<'_> {
             self.cluster.start(leader).await?;
         }
         self.cluster.network.truth().verdict()
-    }
-
-    fn put(&mut self) {
-        let number = self.objects.len();
-        let path = format!("{BUCKET}/{number}");
-        let length = 8_192 << self.random.below(6);
-        let body = new_bytes(&mut self.random, length);
-        let call = Call::new("PUT", &path).body(body.clone());
-        let transport = Arc::clone(self.transport);
-        let outcome = tokio::spawn(async move {
-            let received = transport.send(number % 2, call).await;
-            matches!(received, Received::Answer(answer) if answer.status == 200)
-        });
-        self.objects.push(SentObject {
-            path,
-            body,
-            outcome,
-        });
-    }
-
-    /// Reads every object that was acknowledged, and deletes the bucket.
-    async fn read_and_delete(self) -> Result<Vec<String>, String> {
-        let transport = self.transport.as_ref();
-        let mut wrong = Vec::new();
-        for object in self.objects {
-            if object.outcome.await.map_err(|error| error.to_string())? {
-                let received = transport.send(0, Call::new("GET", &object.path)).await;
-                if !matches!(received, Received::Answer(answer) if answer.body == object.body) {
-                    wrong.push(format!("{} cannot be read after its moves", object.path));
-                }
-            }
-            must(transport, Call::new("DELETE", &object.path)).await?;
-        }
-        must(transport, Call::new("DELETE", BUCKET)).await?;
-        Ok(wrong)
     }
 }

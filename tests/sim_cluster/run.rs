@@ -24,8 +24,8 @@ use crate::jobs::Rare;
 use crate::options::Options;
 use crate::trace::Trace;
 use crate::{
-    late, look, observe, outlived, receipts, replication, restore, round_trip, ruin, seeded, sites,
-    truth,
+    codings, late, look, observe, outlived, receipts, replication, restore, round_trip, ruin,
+    seeded, sites, truth,
 };
 
 /// Duration of a period without faults. Two slow reads fit into it.
@@ -91,6 +91,12 @@ pub(crate) async fn run(options: &Options) -> Report {
     let mut cluster = Cluster::new(options.seed, time, trace.clone());
     let focus = options.focus().unwrap_or_default();
     let mut faults = Faults::draw(options.seed ^ 0xFA, &focus);
+    if focus.codings {
+        cluster.shape = codings::THREE_MACHINES;
+        faults = codings::UNFIT_FAULTS
+            .into_iter()
+            .fold(faults, Faults::without);
+    }
     let stage = Stage {
         options,
         focus,
@@ -182,6 +188,12 @@ async fn drive(
             return Ok(());
         }
     }
+    if stage.focus.codings {
+        stage.note(codings::life::phase(cluster, &transport, options.seed).await?);
+        if options.rounds == 0 || stage.has_violations() {
+            return Ok(());
+        }
+    }
     let only_replicates = stage.focus.replication || options.rounds == 0;
     if !only_replicates {
         serve(cluster, faults, stage, &transport).await?;
@@ -223,7 +235,7 @@ async fn serve(
     let asked = WorkloadOptions {
         // These options need more than an hour of simulated time, so that only some runs use them.
         slow: rng.chance(1, 6) || stage.focus.slow,
-        large: rng.chance(1, 12),
+        large: rng.chance(1, 12) && !stage.changes_codings(),
         parts: rng.chance(1, 5) || stage.focus.parts,
         often: stage.focus.calls,
         small: stage.focus.small,
@@ -245,7 +257,8 @@ async fn serve(
         if stage.has_violations() {
             return Ok(());
         }
-        if stage.focus.restore || options.restore || restoring.chance(1, 5) {
+        let may_restore = !stage.changes_codings();
+        if may_restore && (stage.focus.restore || options.restore || restoring.chance(1, 5)) {
             // The bugs of a restore need garbage, which is deleted while slots move.
             let has_moves = !stage.focus.restore && restoring.chance(2, 3);
             stage.note(restore::phase(cluster, &work, &mut restoring, has_moves).await?);
@@ -261,7 +274,7 @@ async fn serve(
             return Ok(());
         }
         if rng.chance(1, 3) || stage.focus.calm {
-            calm(stage, &work, &mut rng).await?;
+            calm(cluster, stage, &work, &mut rng).await?;
             if stage.is_over() {
                 return Ok(());
             }
@@ -340,6 +353,9 @@ async fn storm(
         stage.focus.pressed,
     );
     let clients = Working::begin(work, rng);
+    let changes = stage
+        .changes_codings()
+        .then(|| codings::keep_changing(cluster, rng, options.storm));
     if options.calm {
         tokio::time::sleep(options.storm).await;
     } else {
@@ -349,6 +365,7 @@ async fn storm(
     others.request_end();
     buggify::end();
     let has_leapt = faults.heal(cluster).await?;
+    *faults.counts.entry("coding changed").or_default() += codings::count(changes).await;
     if has_leapt {
         let now_secs = cluster.time.unix_millis() / 1_000;
         stage.history.clock_leapt(now_secs);
@@ -366,7 +383,8 @@ async fn at_rest(
     rng: &mut SeededRng,
     transport: &dyn Transport,
 ) -> Result<bool, String> {
-    if rng.chance(1, 4) || stage.focus.ruin {
+    // The ruin is made for the coding 4+2.
+    if rng.chance(1, 4) && !stage.changes_codings() || stage.focus.ruin {
         *faults.counts.entry("ruin").or_default() += 1;
         stage.note(ruin::phase(cluster, transport, rng).await?);
         if stage.is_over() {
@@ -389,11 +407,20 @@ async fn at_rest(
 }
 
 /// Runs the clients without faults. Slow branches stay active, and every request must succeed.
-async fn calm(stage: &Stage<'_>, work: &Run, rng: &mut SeededRng) -> Result<(), String> {
+async fn calm(
+    cluster: &Cluster,
+    stage: &Stage<'_>,
+    work: &Run,
+    rng: &mut SeededRng,
+) -> Result<(), String> {
     buggify::begin_only(rng.next_u64(), CALM_POINTS);
     stage.history.set_calm(true);
     let clients = Working::begin(work, rng);
+    let changes = stage
+        .changes_codings()
+        .then(|| codings::keep_changing(cluster, rng, CALM));
     tokio::time::sleep(CALM).await;
+    codings::count(changes).await;
     clients.request_end();
     clients.ended().await?;
     stage.history.set_calm(false);
@@ -438,6 +465,13 @@ struct Stage<'o> {
 }
 
 impl Stage<'_> {
+    /// Whether an operator changes the coding while the clients work.
+    fn changes_codings(&self) -> bool {
+        let options = self.options;
+        let is_general = options.focus().is_none() && !options.restore;
+        self.focus.codings || (is_general && codings::is_drawn(options.seed))
+    }
+
     fn note(&self, found: Vec<String>) {
         self.violations.lock().unwrap().extend(found);
     }

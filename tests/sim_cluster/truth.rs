@@ -1,11 +1,12 @@
 //! What the disks really hold, for the checks that run during faults and cannot ask the cluster.
 //!
 //! ```text
-//!   a node runs      the index of its disk
-//!   it has ended     what this index had at the end
+//!   a node runs      the indexes of its disks
+//!   it has ended     what these had at the end
 //!   it is damaged    unknown, because the cluster may not have noticed a loss yet
 //! ```
 
+mod pools;
 pub(crate) mod protection;
 pub(crate) mod releases;
 
@@ -18,7 +19,7 @@ use cairn_metadata::Metadata;
 use cairn_model::{DiskId, Incarnation};
 use cairn_state::query;
 use cairn_storage_node::StorageNode;
-use cairn_wire::metadata::{ClusterAnswer, DiskStatus, PartitionRow};
+use cairn_wire::metadata::{ClusterAnswer, Disk, DiskStatus, PartitionRow};
 
 use crate::clock::TrueTime;
 use crate::network::Services;
@@ -26,7 +27,7 @@ use crate::network::Services;
 /// Number of violations that are kept. One fault usually concerns many shards.
 const VIOLATIONS_MAX: usize = 8;
 
-/// The shards on the disk of a node.
+/// The shards on a disk.
 #[derive(Clone, Debug)]
 enum Holding {
     Known(Arc<BTreeSet<(Incarnation, u8)>>),
@@ -34,9 +35,14 @@ enum Holding {
 }
 
 impl Holding {
-    fn of(storage: &StorageNode) -> Self {
-        let disk = storage.disks().first().and_then(|status| status.disk);
-        let found = disk.and_then(|disk| storage.inventory(disk, None, usize::MAX).ok());
+    /// Those of each disk of a node.
+    fn all(storage: &StorageNode) -> impl Iterator<Item = (Bytes, Self)> {
+        let disks = storage.disks().into_iter().filter_map(|status| status.disk);
+        disks.map(|disk| (Bytes::copy_from_slice(&disk.0), Self::of(storage, disk)))
+    }
+
+    fn of(storage: &StorageNode, disk: DiskId) -> Self {
+        let found = storage.inventory(disk, None, usize::MAX).ok();
         found.map_or(Self::Unknown, |found| {
             let shards = found.iter().map(|one| (one.incarnation, one.shard));
             Self::Known(Arc::new(shards.collect()))
@@ -72,16 +78,16 @@ impl ReplicaProgress {
     }
 }
 
-/// When a voter has last heard that the disk of each node works.
+/// When a voter has last heard that each disk works.
 #[derive(Debug, Default)]
 struct Hearing {
     started: Duration,
-    ready_at: BTreeMap<u64, Duration>,
+    ready_at: BTreeMap<Bytes, Duration>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    ended: BTreeMap<u64, Holding>,
+    ended: BTreeMap<Bytes, Holding>,
     /// The farthest that a replica had come when it ended.
     ended_replicas: ReplicaProgress,
     damaged: BTreeSet<u64>,
@@ -121,10 +127,10 @@ impl DiskTruth {
     }
 
     /// Notes what a node has when it ends.
-    pub(crate) fn note_end(&self, node: u64, storage: &StorageNode, metadata: Option<&Metadata>) {
+    pub(crate) fn note_end(&self, storage: &StorageNode, metadata: Option<&Metadata>) {
         let progress = metadata.map(ReplicaProgress::of).unwrap_or_default();
         let mut state = self.state();
-        state.ended.insert(node, Holding::of(storage));
+        state.ended.extend(Holding::all(storage));
         state.ended_replicas = state.ended_replicas.max(progress);
     }
 
@@ -134,34 +140,43 @@ impl DiskTruth {
     }
 
     /// Notes that the report of a node has reached a voter.
-    pub(crate) fn note_report(&self, voter: u64, node: u64, disks: &[DiskStatus]) {
-        if disks.iter().any(|disk| disk.ready) {
+    pub(crate) fn note_report(&self, voter: u64, disks: &[DiskStatus]) {
+        for disk in disks.iter().filter(|disk| disk.ready) {
             let mut state = self.state();
             let hearing = state.hearings.entry(voter).or_default();
-            hearing.ready_at.insert(node, self.time.elapsed());
+            hearing
+                .ready_at
+                .insert(disk.disk.clone(), self.time.elapsed());
         }
     }
 
     /// How long a voter has not heard that the disk of another node works.
-    fn silence(&self, voter: u64, node: u64) -> Duration {
+    fn silence(&self, voter: u64, member: &Disk) -> Duration {
         let state = self.state();
-        let hearing = state.hearings.get(&voter).filter(|_| voter != node);
+        let hearing = state.hearings.get(&voter).filter(|_| voter != member.node);
         hearing.map_or(Duration::ZERO, |hearing| {
-            let heard = hearing.ready_at.get(&node).unwrap_or(&hearing.started);
+            let heard = hearing
+                .ready_at
+                .get(&member.disk)
+                .unwrap_or(&hearing.started);
             self.time.elapsed() - *heard
         })
     }
 
-    /// The shards of every node that has ever run.
-    fn holdings(&self, running: &[Services]) -> BTreeMap<u64, Holding> {
+    /// The shards of every disk that has ever been open.
+    fn holdings(&self, running: &[Services], cluster: &ClusterAnswer) -> BTreeMap<Bytes, Holding> {
         let state = self.state();
         let mut holdings = state.ended.clone();
         for services in running {
             if let Some(storage) = &services.storage {
-                holdings.insert(services.process.id, Holding::of(storage));
+                holdings.extend(Holding::all(storage));
             }
         }
-        holdings.extend(state.damaged.iter().map(|node| (*node, Holding::Unknown)));
+        let damaged = cluster
+            .disks
+            .iter()
+            .filter(|one| state.damaged.contains(&one.node));
+        holdings.extend(damaged.map(|one| (one.disk.clone(), Holding::Unknown)));
         holdings
     }
 
@@ -194,8 +209,7 @@ impl DiskTruth {
 
 /// The row of the partition that an incarnation belongs to.
 fn row_of(cluster: &ClusterAnswer, incarnation: Incarnation) -> Option<&PartitionRow> {
-    let partition = incarnation.partition(cluster.partition_bits);
-    cluster.partitions.get(partition as usize)
+    cluster.partition(incarnation.partition_number(cluster.partition_bits))
 }
 
 /// The disk of a slot, followed by its next one if it moves.

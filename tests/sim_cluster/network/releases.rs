@@ -99,11 +99,11 @@ impl Network {
     }
 }
 
-/// The routes of a leader, which sends releases over the network also to its own disk, so that all of them are checked.
+/// The routes of a leader, which sends releases over the network also to its own disks, so that all of them are checked.
 #[derive(Debug)]
 pub(crate) struct LeaderRoutes {
     pub(crate) routes: Arc<dyn ShardRoutes>,
-    pub(crate) own_disk: DiskId,
+    pub(crate) own_disks: Vec<DiskId>,
     pub(crate) own_line: Arc<RemoteShards>,
 }
 
@@ -114,7 +114,7 @@ impl ShardRoutes for LeaderRoutes {
 
     fn route(&self, disk: DiskId) -> Option<DiskRoute> {
         let mut route = self.routes.route(disk)?;
-        if disk == self.own_disk {
+        if self.own_disks.contains(&disk) {
             route.release = Some(Arc::clone(&self.own_line) as _);
         }
         Some(route)

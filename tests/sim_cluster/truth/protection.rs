@@ -1,7 +1,7 @@
 //! Checks that the answer to `GetRepair` claims no more protection than the disks give.
 //!
 //! ```text
-//!   a disk is away or a slot moves ──> the leader's answer ──> at the same instant: its rows, the shards on the disks
+//!   a disk is away, or data moves ──> the leader's answer ──> at the same instant: its rows, the shards on the disks
 //! ```
 //!
 //! A shard counts if it is where readers look for it, on a disk that the leader cannot know to be away.
@@ -20,7 +20,7 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{Chunk, ClusterAnswer, GetChunkRows, GetRepair, Query, RepairAnswer};
 
-use super::{DiskTruth, Holding, is_lost, row_of, slot_disks};
+use super::{DiskTruth, Holding, is_lost, pools, row_of, slot_disks};
 use crate::network::Network;
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -45,7 +45,8 @@ pub(crate) async fn watch(network: Network) {
             let id = services.process.id;
             let now = truth.time.elapsed();
             let is_whole = truth.present_disks(id, &cluster).len() == cluster.disks.len();
-            if is_whole && (cluster.moves.is_empty() || now < moves_due) {
+            let is_resting = cluster.moves.is_empty() && !cluster.pool_set().has_old_codings();
+            if is_whole && (is_resting || now < moves_due) {
                 continue;
             }
             moves_due = now + LOOK_AT_MOVES_EVERY;
@@ -73,30 +74,33 @@ async fn look(network: Network, id: u64, leader: Arc<Metadata>) {
         return;
     }
     let truth = network.truth();
-    let holdings = truth.holdings(&network.running());
+    let holdings = truth.holdings(&network.running(), &cluster);
     let present = truth.present_disks(id, &cluster).into_iter();
-    let holding = |node| holdings.get(&node).cloned().unwrap_or(Holding::Unknown);
-    let disks = present.map(|(disk, node)| (disk, holding(node))).collect();
+    let holding = |disk: &Bytes| holdings.get(disk).cloned().unwrap_or(Holding::Unknown);
+    let disks = present.map(|disk| (disk.clone(), holding(&disk))).collect();
     let degraded = degraded(&cluster, &chunks, &disks);
     truth.count("protection checked", 1);
     truth.count(
         "protection checked with lacking shards",
         usize::from(!degraded.is_empty()),
     );
-    if let Some(violation) = overstatement(&answer, &degraded) {
+    let violation = pools::crowded_row(&cluster)
+        .or_else(|| overstatement(&answer, &degraded))
+        .or_else(|| pools::overstated_nodes(&answer, &cluster, &chunks, &disks));
+    if let Some(violation) = violation {
         tracing::error!(?answer, ?degraded, ?cluster.moves, "the protection is overstated");
         truth.note_violation(violation);
     }
 }
 
 impl DiskTruth {
-    /// The disks that a leader may believe to work, with their nodes.
-    fn present_disks(&self, leader: u64, cluster: &ClusterAnswer) -> BTreeMap<Bytes, u64> {
+    /// The disks that a leader may believe to work.
+    fn present_disks(&self, leader: u64, cluster: &ClusterAnswer) -> BTreeSet<Bytes> {
         let members = cluster.disks.iter();
         members
             .filter(|member| !is_lost(cluster, &member.disk))
-            .filter(|member| self.silence(leader, member.node) < DETECTION)
-            .map(|member| (member.disk.clone(), member.node))
+            .filter(|member| self.silence(leader, member) < DETECTION)
+            .map(|member| member.disk.clone())
             .collect()
     }
 }
@@ -130,6 +134,26 @@ struct DegradedChunk {
     is_moving: bool,
 }
 
+/// Those of `disks` on which readers may find a shard.
+pub(super) fn holders<'a>(
+    cluster: &'a ClusterAnswer,
+    chunk: &'a Chunk,
+    shard: u8,
+    disks: &BTreeMap<Bytes, Holding>,
+) -> Vec<&'a Bytes> {
+    let incarnation = Incarnation::from_bytes(&chunk.incarnation).unwrap();
+    let row = row_of(cluster, incarnation);
+    let mut places = row.map(|row| slot_disks(row, shard)).unwrap_or_default();
+    let listed = (chunk.missing.iter()).filter(|one| one.shard == u32::from(shard));
+    places.extend(listed.map(|one| &one.found));
+    places.retain(|disk| {
+        disks
+            .get(*disk)
+            .is_some_and(|held| held.may_have(incarnation, shard))
+    });
+    places
+}
+
 fn degraded(
     cluster: &ClusterAnswer,
     chunks: &[Chunk],
@@ -139,18 +163,12 @@ fn degraded(
         let incarnation = Incarnation::from_bytes(&chunk.incarnation)?;
         let row = row_of(cluster, incarnation)?;
         let coding = chunk.coding?;
-        let is_lacking = |shard: &u8| {
-            let listed = (chunk.missing.iter()).filter(|one| one.shard == u32::from(*shard));
-            let mut places = slot_disks(row, *shard);
-            places.extend(listed.map(|one| &one.found));
-            let mut holdings = places.into_iter().filter_map(|disk| disks.get(disk));
-            !holdings.any(|holding| holding.may_have(incarnation, *shard))
-        };
+        let is_lacking = |shard: &u8| holders(cluster, chunk, *shard, disks).is_empty();
         let shards = 0..u8::try_from(coding.data + coding.parity).unwrap();
         let lacking = i32::try_from(shards.filter(is_lacking).count()).unwrap();
         (lacking > 0).then(|| DegradedChunk {
             spare: coding.parity.cast_signed() - lacking,
-            partition: incarnation.partition(cluster.partition_bits),
+            partition: incarnation.partition_number(cluster.partition_bits),
             is_moving: row.next.iter().any(|disk| !disk.is_empty()),
         })
     };
@@ -161,8 +179,10 @@ fn degraded(
 fn overstatement(answer: &RepairAnswer, degraded: &[DegradedChunk]) -> Option<String> {
     let spares: BTreeSet<i32> = degraded.iter().map(|chunk| chunk.spare).collect();
     let least = *spares.first()?;
-    if answer.least_spare.is_none_or(|claimed| claimed > least) {
-        let claimed = answer.least_spare;
+    let claimed = answer
+        .least_spare
+        .map(|spare| answer.least_spare_disks.unwrap_or(spare).max(spare));
+    if claimed.is_none_or(|claimed| claimed > least) {
         return Some(format!(
             "the protection is overstated: a chunk can lose {least} more disks, and the least spare is {claimed:?}"
         ));
@@ -176,7 +196,7 @@ fn overstatement(answer: &RepairAnswer, degraded: &[DegradedChunk]) -> Option<St
         let moving = endangered.clone().filter(|chunk| chunk.is_moving);
         let moving: BTreeSet<u32> = moving.map(|chunk| chunk.partition).collect();
         let certain = endangered.filter(|chunk| !chunk.is_moving).count() + moving.len();
-        let classes = answer.protection.iter().filter(|one| one.spare <= spare);
+        let classes = answer.protection.iter().filter(|one| one.spare + one.more_disks.cast_signed() <= spare);
         let claimed: u64 = classes.map(|class| class.chunks).sum();
         (claimed < certain as u64).then(|| {
             format!(

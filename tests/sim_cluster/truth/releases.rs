@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use cairn_metadata::Metadata;
 use cairn_model::{DiskId, Incarnation};
 use cairn_rpc::ShardFound;
@@ -27,7 +28,7 @@ impl DiskTruth {
             return;
         };
         self.count("released shard checked", deleted.len());
-        let holdings = self.holdings(running);
+        let holdings = self.holdings(running, &cluster);
         for shard in deleted
             .iter()
             .filter(|shard| live_row(view.as_ref(), shard).is_some())
@@ -126,7 +127,7 @@ fn rests_on(cluster: &ClusterAnswer, disk: DiskId, shard: &ShardFound) -> bool {
 /// machine that was destroyed counts, because the release may have been sent before.
 fn why_needed(
     cluster: &ClusterAnswer,
-    holdings: &BTreeMap<u64, Holding>,
+    holdings: &BTreeMap<Bytes, Holding>,
     disk: DiskId,
     shard: &ShardFound,
 ) -> Option<&'static str> {
@@ -134,8 +135,7 @@ fn why_needed(
     if rests_on(cluster, disk, shard) {
         return Some("a shard from the present disk of its slot");
     }
-    let nodes = homes.iter().filter_map(|home| node_of(cluster, home));
-    let mut at_homes = nodes.filter_map(|node| holdings.get(&node));
+    let mut at_homes = homes.iter().filter_map(|home| holdings.get(*home));
     let has_copy = at_homes.any(|holding| holding.may_have(shard.incarnation, shard.shard))
         || (holdings.values()).any(|holding| holding.has(shard.incarnation, shard.shard));
     (!has_copy).then_some("the only copy of a shard")

@@ -4,8 +4,8 @@ use crate::test::Length;
 
 /// Help text of the command.
 pub(crate) const USAGE: &str = "usage: cargo xtask sim [--seeds N] [--hours H] [--first S] [--rounds N] [--minutes N] \
-[--plant BUG] [--sites N] [--receipts] [--moves] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
-cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG] [--sites N] [--receipts] [--moves] [--calm] [--restore] [--trace FILE] [--log FILTER]";
+[--plant BUG] [--sites N] [--receipts] [--moves] [--codings] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
+cargo xtask sim --seed S [--rounds N] [--minutes N] [--plant BUG] [--sites N] [--receipts] [--moves] [--codings] [--calm] [--restore] [--trace FILE] [--log FILTER]";
 
 /// Options of a sweep, of a hunt or of one run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,6 +34,8 @@ pub(crate) struct Options {
     pub(crate) receipts: bool,
     /// Concentrates on moves, releases and automatic repair.
     pub(crate) moves: bool,
+    /// Runs three machines with several disks, and changes their coding.
+    pub(crate) codings: bool,
     /// Runs without faults.
     pub(crate) calm: bool,
     /// Restores the cluster from a backup after every storm.
@@ -57,6 +59,7 @@ impl Options {
             sites: None,
             receipts: false,
             moves: false,
+            codings: false,
             calm: false,
             restore: false,
             shown: Vec::new(),
@@ -80,6 +83,10 @@ impl Options {
                 receipts: true,
                 ..run(1, 1)
             },
+            Self {
+                codings: true,
+                ..run(1, 1)
+            },
         ];
         match length {
             Length::Short => vec![run(1, 2)],
@@ -99,6 +106,7 @@ impl Options {
                 "--hunt" => options.hunt = true,
                 "--receipts" => options.receipts = true,
                 "--moves" => options.moves = true,
+                "--codings" => options.codings = true,
                 "--calm" => options.calm = true,
                 "--restore" => options.restore = true,
                 _ => {
@@ -157,6 +165,7 @@ impl Options {
         );
         words.extend(self.receipts.then(|| "--receipts".to_owned()));
         words.extend(self.moves.then(|| "--moves".to_owned()));
+        words.extend(self.codings.then(|| "--codings".to_owned()));
         words.extend(self.calm.then(|| "--calm".to_owned()));
         words.extend(self.restore.then(|| "--restore".to_owned()));
         words
