@@ -17,6 +17,7 @@
 //! the chunk's length.
 
 mod attempt;
+mod inspection;
 mod read_times;
 mod sources;
 
@@ -25,7 +26,10 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use cairn_model::limits;
-use cairn_rpc::{Rebuild, Rebuilt, ShardError, ShardRebuild, ShardRoutes, ShardUpload};
+use cairn_rpc::{
+    ChunkInspection, Rebuild, Rebuilt, ShardError, ShardRebuild, ShardRoutes, ShardUpload,
+    StoredForm,
+};
 use cairn_world::Clock;
 
 use crate::node::{Existing, Repair, StorageNode};
@@ -168,6 +172,15 @@ impl ShardRebuild for Rebuilder {
             tracing::warn!(%disk, %incarnation, shard, %error, "a shard could not be rebuilt");
         }
         outcome
+    }
+
+    async fn inspect(&self, orders: Vec<ChunkInspection>) -> Vec<Result<StoredForm, ShardError>> {
+        // One after the other, so that a call takes the memory of one window.
+        let mut forms = Vec::new();
+        for order in orders {
+            forms.push(self.inspect_one(order).await);
+        }
+        forms
     }
 }
 

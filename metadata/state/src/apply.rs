@@ -74,6 +74,7 @@ mod shard_locations;
 pub(crate) mod sites;
 mod slot_releases;
 mod stamps;
+mod successors;
 mod targets;
 mod transaction;
 mod uploads;
@@ -387,6 +388,8 @@ fn carry_out(
         Command::RecodeChunks(command) => recodings::recode_chunks(txn, context, &command),
         Command::ClosePool(command) => pools::close(txn, context, command.pool),
         Command::DropPool(command) => pools::remove(txn, context, command.pool),
+        Command::RecoverPool(command) => pools::recover(txn, context, &command),
+        Command::AdoptSuccessors(command) => successors::adopt(txn, context, &command),
         Command::PutDiskKinds(command) => disk_states::put_kinds(txn, context, command),
         Command::AnnounceMaintenance(command) => disk_states::announce(txn, context, &command),
     }

@@ -554,6 +554,8 @@ pub const POOLS_MAX: usize = 32;
 pub const POOL_SLOTS_MAX: usize = 256 << PARTITION_BITS_DEFAULT;
 /// Chunks that one entry gives another coding.
 pub const RECODED_CHUNKS_PER_ENTRY: usize = 64;
+/// The most incarnations that one entry adopts after a restore, and that one call inspects.
+pub const SUCCESSORS_PER_ENTRY: usize = 64;
 
 /// Minimum and maximum length of an access key.
 pub const ACCESS_KEY_LEN: (usize, usize) = (3, 128);

@@ -271,6 +271,28 @@ pub enum Rebuilt {
     Written,
 }
 
+/// A question about an incarnation that no chunk row names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChunkInspection {
+    /// A disk of the called node.
+    pub disk: DiskId,
+    /// A shard of the incarnation on that disk.
+    pub shard: ShardFound,
+    /// The epoch of the partition row, or the highest epoch if its pool is unknown.
+    pub epoch: u64,
+    /// As in [`Rebuild`]. If there are any, the whole chunk is read and compared with its SHA-256.
+    pub sources: Vec<(u8, DiskId)>,
+}
+
+/// What a chunk row has to know about an incarnation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StoredForm {
+    /// The coding.
+    pub coding: Coding,
+    /// The digest of the cell table, if the bytes were verified.
+    pub table_digest: Option<[u8; 16]>,
+}
+
 /// Rebuilds shards on the disks of one node, with data from other nodes.
 #[async_trait]
 pub trait ShardRebuild: Send + Sync + std::fmt::Debug {
@@ -289,5 +311,12 @@ pub trait ShardRebuild: Send + Sync + std::fmt::Debug {
     /// The node decides how many of them run at once.
     async fn rebuild_batch(&self, orders: Vec<Rebuild>) -> Vec<Result<Rebuilt, ShardError>> {
         join_all(orders.into_iter().map(|order| self.rebuild(order))).await
+    }
+
+    /// Answers up to `limits::SUCCESSORS_PER_ENTRY` questions, in the same order. `Missing` means that too few shards are
+    /// intact, and `Corrupt` that the named shard is damaged or the bytes are not those of the chunk. Other errors say
+    /// nothing about the incarnation.
+    async fn inspect(&self, orders: Vec<ChunkInspection>) -> Vec<Result<StoredForm, ShardError>> {
+        vec![Err(ShardError::Refused("the node does not inspect chunks")); orders.len()]
     }
 }

@@ -163,6 +163,8 @@ commands! {
     RecodeChunks         14 Deletes  Gateway  Bucket
     ClosePool            14 Deletes  Leader   Cluster
     DropPool             14 Deletes  Leader   Cluster
+    RecoverPool          14 Deletes  Leader   Cluster
+    AdoptSuccessors      14 Deletes  Leader   Bucket
     PutDiskKinds         14 Deletes  Gateway  Cluster
 }
 

@@ -15,6 +15,7 @@ pub mod frame;
 pub mod jobs;
 pub mod listing;
 pub mod pools;
+pub mod successors;
 
 #[allow(
     missing_docs,

@@ -15,9 +15,9 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use cairn_erasure::CellTable;
-use cairn_model::ChunkId;
 use cairn_model::planted::{Bug, planted};
-use cairn_rpc::{Rebuild, ShardCells, ShardError, ShardRead, ShardTrailer};
+use cairn_model::{ChunkId, DiskId};
+use cairn_rpc::{Rebuild, ShardCells, ShardError, ShardFound, ShardRead, ShardTrailer};
 use cairn_world::buggify;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -88,6 +88,19 @@ pub(crate) struct Repair {
 }
 
 impl StorageNode {
+    /// The coding and the length with which a shard was written.
+    pub(crate) async fn stored_shape(
+        &self,
+        disk: DiskId,
+        shard: ShardFound,
+    ) -> Result<Shape, ShardError> {
+        let located = self
+            .disk(disk)?
+            .on_reader(move |volume| volume.locate(shard.incarnation, shard.shard));
+        let entry = located.await?.filter(|entry| entry.chunk == shard.chunk);
+        entry.map(|entry| entry.shape).ok_or(ShardError::Missing)
+    }
+
     /// Accepts a rebuild order and waits for its turn. The generation fence does not apply: the
     /// order is derived from the chunk's current row, and shards that were stored before a restore
     /// must be repaired too.

@@ -9,6 +9,7 @@ use cairn_wire::metadata::{BeginDelete, Condemned, FinishDelete, JudgeOrphans, R
 use super::chunks::{chunk_id, condemn};
 use super::{
     ApplyError, Context, Stop, Transaction, generation, malformed, pins, refuse, repairs, sessions,
+    successors,
 };
 use crate::keyspace::chunk::{ChunkKey, ChunkState};
 use crate::keyspace::condemned::{CondemnedKey, CondemnedRow};
@@ -125,7 +126,8 @@ pub(super) fn judge_orphans(
         let begun = generation == cluster.generation && incarnation.session.0 <= last_session;
         let is_ours = u32::from(incarnation.group) == cluster.group && (older || begun);
         let is_open = !older && may_be_committed(txn, incarnation)?;
-        if is_ours && !is_open && !is_current(txn, chunk, incarnation)? {
+        let is_spared = older && successors::may_be_needed(txn, cluster, chunk)?;
+        if is_ours && !is_open && !is_spared && !is_current(txn, chunk, incarnation)? {
             condemn(txn, chunk, &orphan.incarnation, orphan.disks.clone())?;
             judged += 1;
         }

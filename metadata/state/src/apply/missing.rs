@@ -78,7 +78,8 @@ fn record_one(
     Ok(true)
 }
 
-fn add_missing(
+/// Lists shards as missing in a row, which becomes suspect if too few are in place.
+pub(super) fn add_missing(
     cluster: &ClusterRow,
     row: &mut ChunkRow,
     partition: &PartitionRow,

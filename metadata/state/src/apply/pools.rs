@@ -10,13 +10,14 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use cairn_model::incarnation::partition_number;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{Coding, limits};
 use cairn_wire::jobs::CODING_CHANGE;
 use cairn_wire::metadata::{
-    ChangeEvent, ChangeRecord, Disk, Pool, PoolRule, PoolUse, Refusal, Reply, SetCoding,
-    StorageClass,
+    ChangeEvent, ChangeRecord, Disk, Pool, PoolRule, PoolUse, RecoverPool, Refusal, Reply,
+    SetCoding, StorageClass,
 };
 use cairn_wire::pools::{PoolSet, STANDARD};
 
@@ -147,6 +148,104 @@ fn add(txn: &mut Transaction<'_>, row: &mut ClusterRow, command: &SetCoding) -> 
         }],
         ..Pool::default()
     });
+    Ok(())
+}
+
+/// Prepares a pool for the [successors](super::successors) that were found after a restore.
+pub(super) fn recover(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: &RecoverPool,
+) -> Result<Reply, Stop> {
+    let mut row = context.cluster()?.clone();
+    let found = command.found.clone().unwrap_or_default();
+    let name = &found.storage_class;
+    let is_sound =
+        found.rule.is_some() && (1..=limits::STORAGE_CLASS_LEN_MAX).contains(&name.len());
+    let coding = found
+        .coding
+        .and_then(|coding| coding.read())
+        .filter(|_| is_sound);
+    let Some((coding, number)) = coding.zip(u8::try_from(command.pool).ok()) else {
+        return malformed("the number, class, coding or rule of a pool");
+    };
+    let is_same = found
+        .disks
+        .iter()
+        .eq(row.disks.iter().map(|member| &member.disk));
+    if command.generation != row.generation || !row.is_indexed() || !is_same {
+        return refuse(Refusal::RowChanged);
+    }
+    row.pools = PoolSet::new(&row.classes, &row.pools).all().to_vec();
+    if row.pools.iter().all(|pool| pool.id() != number) {
+        row.pools.push(Pool {
+            number: command.pool,
+            rule: found.rule.clone(),
+            ..Pool::default()
+        });
+    }
+    let mut width = 0;
+    for pool in &mut row.pools {
+        let is_found = pool.id() == number;
+        let fits =
+            |one: &PoolUse| is_found && one.storage_class == *name && one.coding == found.coding;
+        if is_found && !pool.uses.iter().any(fits) {
+            pool.uses.push(PoolUse {
+                storage_class: name.clone(),
+                coding: found.coding,
+                is_given_up: true,
+            });
+        }
+        pool.is_closed &= !is_found;
+        for one in pool
+            .uses
+            .iter_mut()
+            .filter(|one| command.is_current && one.storage_class == *name)
+        {
+            one.is_given_up = !fits(one);
+            pool.session = txn.counters().session;
+        }
+        let widths = pool.uses.iter().filter_map(|one| one.coding?.read());
+        width += widths.map(Coding::shards).max().unwrap_or(0);
+    }
+    if row.pools.len() > limits::POOLS_MAX || width << row.partition_bits > limits::POOL_SLOTS_MAX {
+        return refuse(Refusal::TooMany);
+    }
+    if command.is_current {
+        name_class(&mut row, &found)?;
+    }
+    widen(
+        txn,
+        number,
+        cluster::table(&found.slots, &found.disks, coding, row.partition_bits)?,
+    )?;
+    row.coding_changes += 1;
+    txn.put(&ClusterKey, &row);
+    jobs::wake(txn, context, CODING_CHANGE)?;
+    Ok(Reply::default())
+}
+
+/// Gives the partitions of a pool the slots of `table` that they lack. The table follows the shards, so it may break the
+/// rule of the pool until slots have moved.
+fn widen(txn: &mut Transaction<'_>, pool: u8, table: Vec<PartitionRow>) -> Result<(), Stop> {
+    let epoch = next_epoch(txn);
+    for (partition, wide) in (partition_number(pool, 0)..).zip(table) {
+        let key = PartitionKey(partition);
+        let mut row = txn.get(&key)?.unwrap_or(PartitionRow {
+            told_from: epoch,
+            ..PartitionRow::default()
+        });
+        for disk in wide.current.into_iter().skip(row.current.len()) {
+            if row.current.contains(&disk) || row.next.contains(&disk) {
+                return refuse(Refusal::RowChanged);
+            }
+            row.releases.retain(|release| release.disk != disk);
+            row.current.push(disk);
+            row.next.push(Bytes::new());
+        }
+        row.epoch = epoch;
+        txn.put(&key, &row);
+    }
     Ok(())
 }
 

@@ -37,6 +37,7 @@ mod settings;
 mod sites;
 mod slot_releases;
 mod stamps;
+mod successors;
 mod uploads;
 mod usage;
 mod versions;

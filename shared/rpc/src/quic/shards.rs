@@ -16,6 +16,7 @@ mod cells;
 mod client;
 mod convert;
 mod failure;
+mod inspect;
 mod rebuild;
 mod release;
 mod server;

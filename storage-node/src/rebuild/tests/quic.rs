@@ -13,9 +13,14 @@ use cairn_rpc::quic::{
     ClusterCa, ClusterId, Dispatcher, Endpoint, Identity, LocalNode, NodeKey, PinnedMembers,
     RemotePeer, Role, Roles, ShardClient, ShardHandler, Versions,
 };
-use cairn_rpc::{DiskRoute, Rebuild, Rebuilt, ShardError, ShardRebuild, ShardRoutes, ShardService};
+use cairn_rpc::{
+    ChunkInspection, DiskRoute, Rebuild, Rebuilt, ShardError, ShardFound, ShardRebuild,
+    ShardRoutes, ShardService,
+};
 use cairn_wire::frame::FrameType;
+use cairn_world::Entropy as _;
 use cairn_world::real::{OsEntropy, RealClock};
+use cairn_world::sim::SimEntropy;
 
 const WITHIN: Duration = Duration::from_secs(20);
 
@@ -102,6 +107,18 @@ impl Served {
         }
     }
 
+    fn meet(&self, nodes: &[Self]) {
+        for (number, other) in (10..).zip(nodes) {
+            let peer = other.peer(&self.endpoint, number);
+            let client = Arc::new(ShardClient::new(peer, WITHIN));
+            self.met
+                .0
+                .lock()
+                .unwrap()
+                .insert(other.machine.disk, client);
+        }
+    }
+
     fn peer(&self, caller: &Endpoint, number: u64) -> Arc<RemotePeer> {
         let address = self.endpoint.local_addr().unwrap();
         caller.peer(NodeId(number), &[address])
@@ -117,15 +134,7 @@ async fn a_voter_orders_the_rebuild_of_a_lost_shard() {
         if shard != 1 {
             node.machine.put(&chunk, shard);
         }
-        for (number, other) in (10..).zip(&nodes) {
-            let peer = other.peer(&node.endpoint, number);
-            let client = Arc::new(ShardClient::new(peer, WITHIN));
-            node.met
-                .0
-                .lock()
-                .unwrap()
-                .insert(other.machine.disk, client);
-        }
+        node.meet(&nodes);
     }
     let voter = cluster.join(1, Role::MetadataVoter, None);
     let order = |shard: u8| Rebuild {
@@ -162,4 +171,59 @@ async fn a_voter_orders_the_rebuild_of_a_lost_shard() {
         matches!(outcome, Err(ShardError::Unavailable(_))),
         "{outcome:?}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_inspection_verifies_only_enough_shards_with_the_bytes_of_their_chunk() {
+    let cluster = Cluster::new();
+    let [mut right, wrong] = [21, 22].map(|seed| Chunk::new(coding(2, 2), 100_001, seed));
+    let mut plain = vec![0; 100_001];
+    SimEntropy::new(21).fill(&mut plain);
+    let mut sum = cairn_digest::Sha256::new();
+    sum.update(plain);
+    right.id.sha256.0 = sum.finish();
+    let nodes: Vec<Served> = (0..4).map(|n| Served::new(&cluster, 10 + n)).collect();
+    for (shard, node) in (0..).zip(&nodes) {
+        node.machine.put(&right, shard);
+        node.machine.put(&wrong, shard);
+        node.meet(&nodes);
+    }
+    nodes[1].machine.spoil(&right, 1, 3);
+    let order = |chunk: &Chunk, shards: &[u8]| ChunkInspection {
+        disk: nodes[0].machine.disk,
+        shard: ShardFound {
+            chunk: chunk.id,
+            incarnation: chunk.incarnation,
+            shard: 0,
+        },
+        epoch: 1,
+        sources: shards
+            .iter()
+            .map(|shard| (*shard, nodes[usize::from(*shard)].machine.disk))
+            .collect(),
+    };
+    let orders = vec![
+        order(&right, &[]),
+        order(&right, &[0, 1, 3]),
+        order(&right, &[0]),
+        order(&right, &[0, 1]),
+        order(&wrong, &[0, 1, 2, 3]),
+    ];
+    let voter = cluster.join(1, Role::MetadataVoter, None);
+    let forms = ShardClient::new(nodes[0].peer(&voter, 10), WITHIN)
+        .inspect(orders)
+        .await;
+    let [
+        Ok(described),
+        Ok(verified),
+        Err(ShardError::Missing),
+        Err(ShardError::Missing),
+        Err(ShardError::Corrupt(_)),
+    ] = forms[..]
+    else {
+        panic!("{forms:?}");
+    };
+    assert_eq!(described.coding, right.coding);
+    assert_eq!(described.table_digest, None);
+    assert_eq!(verified.table_digest, Some(right.table.digest()));
 }

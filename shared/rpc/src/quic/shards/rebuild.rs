@@ -12,12 +12,12 @@ use cairn_world::Clock;
 use futures_util::future::join_all;
 
 use super::client::{ShardClient, outcome, result_of};
-use super::convert;
 use super::failure::unexpected;
 use super::server::{answer, reply_to};
+use super::{convert, inspect};
 use crate::quic::dispatch::{Abort, ServerCall};
 use crate::quic::tuning;
-use crate::{Rebuild, Rebuilt, ShardError, ShardRebuild};
+use crate::{ChunkInspection, Rebuild, Rebuilt, ShardError, ShardRebuild, StoredForm};
 
 fn order_to(order: &Rebuild) -> wire::Rebuild {
     let source = |(shard, disk): &(u8, DiskId)| wire::Source {
@@ -140,6 +140,22 @@ impl Rebuilds {
         .await
     }
 
+    /// Inspects incarnations and periodically sends signs of life.
+    pub(super) async fn inspect(
+        &self,
+        orders: Vec<ChunkInspection>,
+        call: &mut ServerCall,
+    ) -> Result<(), Abort> {
+        let forms = self.at_work(self.rebuild.inspect(orders), call).await?;
+        let replies = forms
+            .into_iter()
+            .map(|form| reply_to(form.map(inspect::form_to)));
+        let batch = wire::BatchRebuilt {
+            replies: replies.collect(),
+        };
+        answer(call, Ok(Outcome::BatchRebuilt(batch))).await
+    }
+
     async fn at_work<T>(
         &self,
         mut work: impl Future<Output = T> + Unpin,
@@ -195,6 +211,22 @@ impl ShardRebuild for ShardClient {
             Err(ShardError::Refused(_)) => {
                 join_all(orders.into_iter().map(|order| self.rebuild(order))).await
             }
+            Err(error) => vec![Err(error); orders.len()],
+        }
+    }
+
+    async fn inspect(&self, orders: Vec<ChunkInspection>) -> Vec<Result<StoredForm, ShardError>> {
+        let requested = RequestCall::Inspect(wire::Inspect {
+            orders: orders.iter().map(inspect::order_to).collect(),
+        });
+        match self.await_work(requested).await {
+            Ok(Outcome::BatchRebuilt(batch)) if batch.replies.len() == orders.len() => {
+                let replies = batch.replies.into_iter();
+                replies
+                    .map(|reply| inspect::form_of(result_of(reply)?))
+                    .collect()
+            }
+            Ok(_) => vec![Err(unexpected()); orders.len()],
             Err(error) => vec![Err(error); orders.len()],
         }
     }

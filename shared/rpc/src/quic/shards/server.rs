@@ -13,7 +13,7 @@ use prost::Message as _;
 
 use super::cells::raw_frames;
 use super::rebuild::{self, Rebuilds};
-use super::{convert, failure, release};
+use super::{convert, failure, inspect, release};
 use crate::quic::dispatch::{Abort, Handler, ServerCall};
 use crate::quic::error::Refusal;
 use crate::quic::identity::Peer;
@@ -114,6 +114,10 @@ impl ShardHandler {
                 let rebuilds = self.rebuilds()?;
                 let orders = rebuild::orders_of(&requested).ok_or_else(malformed)?;
                 rebuilds.carry_out_batch(orders, call).await
+            }
+            RequestCall::Inspect(requested) => {
+                let orders = inspect::orders_of(&requested).ok_or_else(malformed)?;
+                self.rebuilds()?.inspect(orders, call).await
             }
             RequestCall::ListStrays(requested) => {
                 let served = release::list_strays(self.release()?, requested).await;
@@ -244,7 +248,9 @@ fn call_of(requested: &RequestCall) -> Call {
         RequestCall::Inventory(_) | RequestCall::ListStrays(_) | RequestCall::Find(_) => {
             Call::Inventory
         }
-        RequestCall::Rebuild(_) | RequestCall::RebuildBatch(_) => Call::Rebuild,
+        RequestCall::Rebuild(_) | RequestCall::RebuildBatch(_) | RequestCall::Inspect(_) => {
+            Call::Rebuild
+        }
     }
 }
 
@@ -258,6 +264,7 @@ fn name_of(requested: &RequestCall) -> &'static str {
         RequestCall::Inventory(_) => "list shards",
         RequestCall::Rebuild(_) => "rebuild shard",
         RequestCall::RebuildBatch(_) => "rebuild shards",
+        RequestCall::Inspect(_) => "inspect chunks",
         RequestCall::ListStrays(_) => "list stray shards",
         RequestCall::Find(_) => "find shards",
         RequestCall::Release(_) => "release shards",
