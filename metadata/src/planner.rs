@@ -22,6 +22,7 @@
 //! | [`delete_keys`] | deletes encryption keys at their scheduled time |
 //! | [`metadata_audit`] | counts all rows once a day and reports discrepancies |
 //! | [`unfreeze_deletion`] | after a restore: checks all rows and disks, then allows deletion again |
+//! | [`successors`] | after a restore: adopts chunks that were recoded after the backup |
 //!
 //! [`clear_text`] runs on every voter: it replaces the files that contain secret keys in clear text.
 
@@ -46,6 +47,7 @@ use release_slots::ReleaseSlots;
 use repair::{Repair, RepairReplica};
 use secret_keys::SecretKeys;
 use site_upkeep::SiteUpkeep;
+use successors::LateSuccessors;
 use trim_changes::TrimChanges;
 use unfreeze_deletion::UnfreezeDeletion;
 use weigh_disks::WeighDisks;
@@ -86,6 +88,7 @@ mod secret_keys;
 mod site_upkeep;
 mod slot_sizes;
 mod strays;
+mod successors;
 mod trim_changes;
 mod unfreeze_deletion;
 mod verified;
@@ -138,6 +141,7 @@ impl Planner {
         let repair = Repair::new(service, Arc::clone(&disks), clock);
         let audit = MetadataAudit::new(Arc::clone(&metadata));
         let unfreeze = UnfreezeDeletion::new(Arc::clone(&metadata), Arc::clone(&disks));
+        let successors = LateSuccessors::new(Arc::clone(&metadata), Arc::clone(&disks));
         let recheck = RecheckDisks::new(Arc::clone(&metadata), disks);
         let secret_keys = SecretKeys::new(Arc::clone(&metadata));
         let count = CountObjects::new(Arc::clone(&metadata));
@@ -150,6 +154,7 @@ impl Planner {
                 run(&metadata, &stop, recheck),
                 run(&metadata, &stop, audit),
                 run(&metadata, &stop, unfreeze),
+                run(&metadata, &stop, successors),
                 run(&metadata, &stop, orphans),
                 run(&metadata, &stop, repair),
                 run(&metadata, &stop, release),

@@ -65,6 +65,11 @@ impl Window {
         self.found.is_empty()
     }
 
+    /// Whether a further row could only displace another one.
+    pub(super) fn is_full(&self) -> bool {
+        self.found.len() >= self.most
+    }
+
     /// The last incarnation of the window.
     #[must_use]
     pub fn last(&self) -> Option<ChunkIncarnation> {

@@ -12,6 +12,8 @@
 //! the incarnation. The state machine checks both again before it condemns the shard. The entry names the
 //! disks that hold the shard but do not belong to its partition, because the deletion would not reach them
 //! otherwise.
+//!
+//! An incarnation from before a restore is spared while its chunk lacks shards, because it may be the only one left.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +22,9 @@ use cairn_model::planted::{Bug, planted};
 use cairn_model::{ChunkId, DiskId, Incarnation, limits};
 use cairn_rpc::ShardFound;
 use cairn_wire::metadata::{Chunk, JudgeOrphans, Orphan, SessionsAnswer};
+use cairn_wire::successors::lacks_shards;
+
+use super::inventory;
 
 /// An incarnation of a chunk.
 pub type Suspect = (ChunkId, Incarnation);
@@ -38,8 +43,18 @@ pub fn suspects(
         .iter()
         .map(|row| (row.domain, row.sha256.as_ref(), row.incarnation.as_ref()))
         .collect();
+    let needy: BTreeSet<ChunkId> = rows
+        .iter()
+        .filter(|row| row.live && (row.suspect || lacks_shards(&row.missing)))
+        .filter_map(|row| inventory::incarnation_of(row).map(|(_, chunk)| chunk))
+        .collect();
+    let is_spared = |shard: &ShardFound| {
+        u32::from(shard.incarnation.generation) < sessions.generation
+            && needy.contains(&shard.chunk)
+    };
     found
         .iter()
+        .filter(|shard| !is_spared(shard))
         .filter(|shard| has_ended(shard.incarnation, sessions))
         .filter(|shard| {
             let (chunk, incarnation) = (shard.chunk, shard.incarnation.to_bytes());
@@ -145,6 +160,23 @@ mod tests {
             .map(|shard| (shard.chunk, shard.incarnation))
             .collect();
         assert_eq!(suspects(&all, &sessions, &[row(known)]), expected);
+    }
+
+    #[test]
+    fn an_incarnation_from_before_a_restore_is_spared_while_its_chunk_lacks_shards() {
+        let sessions = SessionsAnswer {
+            generation: 2,
+            ..SessionsAnswer::default()
+        };
+        let count =
+            |row: &Chunk| suspects(&[found(1, 9, 1)], &sessions, std::slice::from_ref(row)).len();
+        let mut row = row(found(1, 3, 1));
+        row.live = true;
+        assert_eq!(count(&row), 1);
+        row.missing.push(Default::default());
+        assert_eq!(count(&row), 0);
+        row.live = false;
+        assert_eq!(count(&row), 1);
     }
 
     #[test]

@@ -11,6 +11,7 @@
 //! ```text
 //!  frozen ──> every disk has fenced the older generations ──> a metadata audit without discrepancy
 //!         ──> an inventory of every disk, one window of chunks at a time ──> RecordMissing
+//!         ──> chunks that cannot be read get their successors
 //!         ──> no disk holds a shard that this cluster cannot have written ──> LiftFreeze
 //! ```
 
@@ -19,11 +20,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::{DiskId, limits};
+use cairn_model::{DiskId, Incarnation, limits};
 use cairn_rpc::{MetadataService as _, ShardRoutes};
+use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    Chunk, ClusterAnswer, LiftFreeze, MissingShards, RecordMissing, Refusal,
+    Chunk, ClusterAnswer, GetChunkRows, LiftFreeze, MissingShards, RecordMissing, Refusal,
 };
 use cairn_world::buggify;
 
@@ -33,6 +36,7 @@ use super::leader_task::{LeaderTask, StepError};
 use super::metadata_audit::RunningAudit;
 use super::orders::{Seats, Subject};
 use super::placement;
+use super::successors::{self, SuccessorSearch};
 use crate::service::{Metadata, UNEXPECTED_ANSWER};
 
 /// Pause between two steps.
@@ -50,12 +54,14 @@ enum Stage {
     AwaitFences,
     /// Audit the metadata.
     Audit(Box<RunningAudit>),
-    /// Fill the window from the chunk rows after this key.
-    ReadRows(Window, Bytes),
+    /// Fill the window from the chunk rows, beginning with this page.
+    ReadRows(Window, GetChunkRows),
     /// Search these disks for the window.
     SearchDisks(Window, Vec<DiskId>),
     /// Record which shards of the window are missing.
     RecordMissing(Window),
+    /// Adopt what was written in place of the chunks that are gone.
+    Adopt,
     /// Lift the freeze.
     Unfreeze,
 }
@@ -73,6 +79,8 @@ pub(super) struct UnfreezeDeletion {
     reached: Option<ChunkIncarnation>,
     /// The disks that the search has covered from its first window on.
     covered: BTreeSet<DiskId>,
+    /// The search for successors. It outlives a step that fails.
+    successors: Option<SuccessorSearch>,
 }
 
 impl LeaderTask for UnfreezeDeletion {
@@ -85,6 +93,7 @@ impl LeaderTask for UnfreezeDeletion {
         self.stage = None;
         self.audited = false;
         self.reached = None;
+        self.successors = None;
     }
 
     async fn step(&mut self) -> Result<Duration, StepError> {
@@ -107,10 +116,11 @@ impl LeaderTask for UnfreezeDeletion {
         let stage = self.stage.take().unwrap_or(Stage::AwaitFences);
         self.stage = match stage {
             Stage::AwaitFences => self.check_fences(&cluster).await?,
-            Stage::Audit(running) => Some(self.audit(*running).await?),
-            Stage::ReadRows(window, after) => Some(self.read_rows(&cluster, window, after).await?),
+            Stage::Audit(running) => Some(self.audit(&cluster, *running).await?),
+            Stage::ReadRows(window, asked) => Some(self.read_rows(&cluster, window, asked).await?),
             Stage::SearchDisks(window, left) => Some(self.search_next(window, left).await?),
             Stage::RecordMissing(window) => Some(self.record_missing(&cluster, window).await?),
+            Stage::Adopt => Some(self.adopt(&cluster).await?),
             Stage::Unfreeze => self.unfreeze(&cluster).await?,
         };
         Ok(match self.stage {
@@ -140,6 +150,7 @@ impl UnfreezeDeletion {
             audited: false,
             reached: None,
             covered: BTreeSet::new(),
+            successors: None,
         }
     }
 
@@ -149,23 +160,36 @@ impl UnfreezeDeletion {
         Ok(cluster.is_some_and(|cluster| cluster.is_frozen()))
     }
 
-    /// Begins the search again if a disk has joined. It may hold shards that were recorded as missing.
+    /// Begins the search again if the disks have changed. One that has joined may hold shards that were recorded as missing.
     fn cover_new_disks(&mut self, cluster: &ClusterAnswer) {
         let disks: BTreeSet<DiskId> = placement::staying(cluster).into_iter().collect();
-        if !disks.is_subset(&self.covered) {
+        // A disk that is lost may have had the shards that made a successor needless.
+        if disks != self.covered {
             self.covered = disks;
             self.stage = None;
             self.reached = None;
+            self.successors = None;
         }
     }
 
-    fn next_window(&self) -> Stage {
+    fn next_window(&self, cluster: &ClusterAnswer) -> Stage {
         let most = if buggify("inventory-window-small") {
             SMALL_WINDOW
         } else {
             limits::INVENTORY_WINDOW
         };
-        Stage::ReadRows(Window::behind(self.reached, most), Bytes::new())
+        let mut asked = GetChunkRows {
+            limit: limits::CHUNK_PAGE_MAX,
+            ..GetChunkRows::default()
+        };
+        // Without the index, all rows have to be read for each window.
+        if cluster.is_indexed {
+            let from = self
+                .reached
+                .map_or([0; Incarnation::LEN], |(last, _)| last.to_bytes());
+            asked.from_incarnation = Bytes::copy_from_slice(&from);
+        }
+        Stage::ReadRows(Window::behind(self.reached, most), asked)
     }
 
     /// Continues once every disk knows of the generation. Until then a disk may still accept writes, deletions and
@@ -183,14 +207,18 @@ impl UnfreezeDeletion {
             return Ok(None);
         }
         if self.audited {
-            return Ok(Some(self.next_window()));
+            return Ok(Some(self.next_window(cluster)));
         }
         let now = self.metadata.clock().monotonic();
         let running = RunningAudit::begin(self.metadata.host(), now).await?;
         Ok(Some(Stage::Audit(Box::new(running))))
     }
 
-    async fn audit(&mut self, running: RunningAudit) -> Result<Stage, StepError> {
+    async fn audit(
+        &mut self,
+        cluster: &ClusterAnswer,
+        running: RunningAudit,
+    ) -> Result<Stage, StepError> {
         let (running, done) = running.advance(self.metadata.host()).await?;
         if !done {
             return Ok(Stage::Audit(Box::new(running)));
@@ -201,7 +229,7 @@ impl UnfreezeDeletion {
             ));
         }
         self.audited = true;
-        Ok(self.next_window())
+        Ok(self.next_window(cluster))
     }
 
     /// Offers one page of rows to the window.
@@ -209,15 +237,26 @@ impl UnfreezeDeletion {
         &mut self,
         cluster: &ClusterAnswer,
         mut window: Window,
-        after: Bytes,
+        asked: GetChunkRows,
     ) -> Result<Stage, StepError> {
-        let page = self.metadata.chunk_page(after).await?;
+        let Kind::ChunkPage(page) = self
+            .metadata
+            .ask(Asked::GetChunkRows(asked.clone()))
+            .await?
+        else {
+            return Err(UNEXPECTED_ANSWER.into());
+        };
         window.offer(&page.chunks, cluster.generation);
-        if !page.next.is_empty() {
-            return Ok(Stage::ReadRows(window, page.next));
+        // Only a page of the index says how far it has reached.
+        let is_complete = Incarnation::from_bytes(&page.reached).is_some_and(|reached| {
+            window.is_full() || u32::from(reached.generation) >= cluster.generation
+        });
+        if !page.next.is_empty() && !is_complete {
+            let after = page.next;
+            return Ok(Stage::ReadRows(window, GetChunkRows { after, ..asked }));
         }
         Ok(if window.is_empty() {
-            Stage::Unfreeze
+            Stage::Adopt
         } else {
             Stage::SearchDisks(window, placement::staying(cluster))
         })
@@ -248,7 +287,7 @@ impl UnfreezeDeletion {
             self.record_batch(cluster.generation, batch).await?;
         }
         self.reached = window.last();
-        Ok(self.next_window())
+        Ok(self.next_window(cluster))
     }
 
     async fn record_batch(
@@ -302,6 +341,23 @@ impl UnfreezeDeletion {
             Subject::read(row, &seats)?.missing(places)
         };
         Ok(rows.iter().filter_map(missing).collect())
+    }
+
+    async fn adopt(&mut self, cluster: &ClusterAnswer) -> Result<Stage, StepError> {
+        if let Some(search) = &mut self.successors {
+            if search.advance(cluster).await? {
+                return Ok(Stage::Unfreeze);
+            }
+        } else if successors::are_wanted(&self.metadata, cluster).await? {
+            self.successors = Some(SuccessorSearch::new(
+                &self.metadata,
+                &self.disks,
+                &self.covered,
+            ));
+        } else {
+            return Ok(Stage::Unfreeze);
+        }
+        Ok(Stage::Adopt)
     }
 
     async fn unfreeze(&self, cluster: &ClusterAnswer) -> Result<Option<Stage>, StepError> {

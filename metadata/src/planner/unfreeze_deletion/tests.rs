@@ -4,13 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use async_trait::async_trait;
+use cairn_model::format_version::LEVEL_OF_POOLS;
 use cairn_model::{ChunkId, DomainId, Incarnation, SessionId, Sha256};
 use cairn_rpc::{
     DiskRoute, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader, ShardInventory,
     ShardRead, ShardService, ShardUpload,
 };
 use cairn_state::testing::{State, begin};
-use cairn_wire::metadata::{AddDisks, BumpGeneration, ChunkKey, Disk, DiskStatus, Reply};
+use cairn_wire::metadata::{
+    AddDisks, BumpGeneration, ChunkKey, Disk, DiskStatus, RaiseLevel, Reply,
+};
 use cairn_world::Clock as _;
 use tokio::sync::watch;
 
@@ -355,4 +358,29 @@ async fn a_generation_that_was_used_before_keeps_deletion_frozen() {
         !rig.is_frozen_still().await,
         "orphans of this cluster do no harm"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletion_stays_frozen_while_a_candidate_can_be_neither_adopted_nor_ruled_out() {
+    let rig = Rig::new(&[], &[stamp(1, 90).in_pool(1)]).await;
+    rig.fence(2, &[]);
+    assert!(rig.is_frozen_still().await, "the feature level is too low");
+    let metadata = &rig.world.metadata;
+    let raise = RaiseLevel {
+        level: LEVEL_OF_POOLS,
+        last_session: metadata.sessions().await.unwrap().last,
+        site: 1,
+    };
+    for command in [
+        Command::RaiseLevel(raise),
+        Command::IndexChunks(Default::default()),
+    ] {
+        metadata.propose(0, 0, command).await.unwrap();
+    }
+    assert!(metadata.cluster().await.unwrap().is_indexed);
+    assert!(rig.is_frozen_still().await, "the node does not inspect it");
+
+    let rig = Rig::new(&[], &[]).await;
+    rig.fence(2, &[]);
+    assert!(!rig.is_frozen_still().await, "there is no candidate");
 }

@@ -1,0 +1,369 @@
+//! Finds and adopts successors: the incarnations that were written after a backup in place of those that it names.
+//!
+//! ```text
+//!  walk 1: which codings are in which pools, and on which disks ──> RecoverPool
+//!  walk 2: storage nodes compare each candidate with its SHA-256 ──> AdoptSuccessors
+//! ```
+//!
+//! The search is part of the [check after a restore](super::unfreeze_deletion). [`LateSuccessors`] repeats it for disks
+//! that are admitted later. It has no stored position, because a chunk that was adopted has no candidates any more.
+
+mod inspection;
+mod recovery;
+mod table;
+mod walk;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_POOLS;
+use cairn_model::{DiskId, limits};
+use cairn_rpc::{MetadataService as _, ShardRoutes, StoredForm};
+use cairn_state::keyspace::chunk_index::ChunkTotal;
+use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::{AdoptSuccessors, ClusterAnswer, Refusal, ShardPlace, Successor};
+use cairn_wire::pools::PoolCoding;
+
+use super::leader_task::{LeaderTask, StepError};
+use super::placement;
+use super::repair::RepairReplica as _;
+use super::repair_rate::RatePacer;
+use crate::service::Metadata;
+use inspection::ChunkInspector;
+use recovery::PoolSurvey;
+use walk::{CandidateWalk, FoundCandidate};
+
+/// Pause between two steps, for foreground work.
+const PAUSE: Duration = Duration::from_millis(20);
+/// The time after which a search is repeated that had to leave successors behind.
+const AGAIN: Duration = Duration::from_secs(600);
+
+/// Whether the disks have too few shards of these chunks.
+fn is_unreadable(total: &ChunkTotal) -> bool {
+    total.key.missing.count_ones() > u32::from(total.key.elsewhere) + u32::from(total.key.parity)
+}
+
+/// Whether a search can find anything.
+pub(super) async fn are_wanted(
+    metadata: &Metadata,
+    cluster: &ClusterAnswer,
+) -> Result<bool, StepError> {
+    Ok(!cluster.is_indexed || metadata.totals().await?.iter().any(is_unreadable))
+}
+
+/// One search of some disks. A step that fails can be repeated.
+pub(super) struct SuccessorSearch {
+    metadata: Arc<Metadata>,
+    routes: Arc<dyn ShardRoutes>,
+    walk: CandidateWalk,
+    waiting: VecDeque<FoundCandidate>,
+    survey: PoolSurvey,
+    is_surveyed: bool,
+    pacer: RatePacer,
+    adopted: u64,
+    /// Whether another search may adopt more.
+    is_partial: bool,
+}
+
+impl SuccessorSearch {
+    pub(super) fn new(
+        metadata: &Arc<Metadata>,
+        routes: &Arc<dyn ShardRoutes>,
+        disks: &BTreeSet<DiskId>,
+    ) -> Self {
+        Self {
+            metadata: Arc::clone(metadata),
+            routes: Arc::clone(routes),
+            walk: CandidateWalk::new(disks),
+            waiting: VecDeque::new(),
+            survey: PoolSurvey::default(),
+            is_surveyed: false,
+            pacer: RatePacer::default(),
+            adopted: 0,
+            is_partial: false,
+        }
+    }
+
+    /// Does one step. Returns whether the search has ended.
+    pub(super) async fn advance(&mut self, cluster: &ClusterAnswer) -> Result<bool, StepError> {
+        if self.waiting.is_empty() {
+            let next = self
+                .walk
+                .next(&self.metadata, self.routes.as_ref(), cluster);
+            let Some(candidates) = next.await? else {
+                return self.end_walk().await;
+            };
+            self.waiting = candidates.into();
+            return Ok(false);
+        }
+        if cluster.feature_level < LEVEL_OF_POOLS || !cluster.is_indexed {
+            return Err(StepError::Failed(format!(
+                "chunks were written again after the backup. Adopting them waits for feature level {LEVEL_OF_POOLS}, and until all chunks are counted"
+            )));
+        }
+        let batch = self.next_batch(cluster);
+        let inspector = ChunkInspector::new(&self.routes, cluster);
+        if self.is_surveyed {
+            self.adopt(cluster, &inspector, &batch).await?;
+        } else {
+            self.note(cluster, &inspector, &batch).await?;
+        }
+        self.waiting.drain(..batch.len());
+        Ok(false)
+    }
+
+    /// As many candidates as the rate of repair allows to read now.
+    fn next_batch(&mut self, cluster: &ClusterAnswer) -> Vec<FoundCandidate> {
+        let settings = cluster.repair.filter(|_| self.is_surveyed);
+        self.pacer.update(
+            settings.unwrap_or_default().rate,
+            self.metadata.clock().monotonic(),
+        );
+        let mut batch = Vec::new();
+        for one in self.waiting.iter().take(limits::SUCCESSORS_PER_ENTRY) {
+            if self.pacer.budget().is_none() {
+                break;
+            }
+            self.pacer.spend(one.row.length.into());
+            batch.push(one.clone());
+        }
+        batch
+    }
+
+    /// Adds candidates to the survey. A coding counts only when one of its candidates is verified.
+    async fn note(
+        &mut self,
+        cluster: &ClusterAnswer,
+        inspector: &ChunkInspector,
+        batch: &[FoundCandidate],
+    ) -> Result<(), StepError> {
+        let forms = inspector.describe(batch).await?;
+        let described = || {
+            batch
+                .iter()
+                .zip(&forms)
+                .filter_map(|(one, form)| Some((one, one.stored_as((*form)?))))
+        };
+        for (one, stored) in described() {
+            if !self.survey.proven.contains(&stored) && one.places.len() >= stored.coding.data() {
+                let verified = inspector.verify(std::slice::from_ref(one)).await?;
+                self.survey.proven.extend(
+                    verified
+                        .into_iter()
+                        .flatten()
+                        .map(|form| one.stored_as(form)),
+                );
+            }
+        }
+        for (one, stored) in described() {
+            self.survey.note(cluster, one, stored);
+        }
+        Ok(())
+    }
+
+    async fn end_walk(&mut self) -> Result<bool, StepError> {
+        if self.is_surveyed {
+            tracing::info!(
+                chunks = self.adopted,
+                "adopted chunks that were written again after the backup"
+            );
+            return Ok(true);
+        }
+        for stored in self.survey.finish() {
+            self.recover(stored).await?;
+        }
+        self.is_surveyed = true;
+        self.walk.rewind();
+        Ok(self.survey.proven.is_empty())
+    }
+
+    /// Prepares the pool for a coding, or leaves its candidates to a later search.
+    async fn recover(&mut self, stored: PoolCoding) -> Result<(), StepError> {
+        let cluster = self.metadata.cluster().await?;
+        let totals = self.metadata.totals().await?;
+        let coding = stored.coding;
+        let command = match self.survey.plan(&cluster, &totals, stored) {
+            Ok(Some(command)) => command,
+            Ok(None) => return Ok(()),
+            Err(obstacle) => {
+                self.postpone(stored, &obstacle);
+                return Ok(());
+            }
+        };
+        let class = command
+            .found
+            .as_ref()
+            .map(|found| found.storage_class.clone());
+        let is_current = command.is_current;
+        let reply = self
+            .metadata
+            .propose(0, 0, Command::RecoverPool(command))
+            .await?;
+        match reply.refusal() {
+            Refusal::None if is_current => {
+                tracing::warn!(class, %coding, "data was recoded after the backup, and this storage class has its coding now");
+            }
+            Refusal::None => tracing::warn!(
+                class, %coding,
+                "data was recoded after the backup, and gets the coding of its class again unless `cairn admin coding set` changes that"
+            ),
+            Refusal::TooMany => self.postpone(stored, "the store has too many codings"),
+            refusal => {
+                return Err(StepError::Failed(format!(
+                    "the pool of {coding} was not recovered: {refusal:?}"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn postpone(&mut self, stored: PoolCoding, obstacle: &str) {
+        tracing::error!(coding = %stored.coding, obstacle, "data that was recoded after the backup is kept, but cannot be read yet");
+        self.survey.proven.remove(&stored);
+        self.is_partial = true;
+    }
+
+    async fn adopt(
+        &mut self,
+        cluster: &ClusterAnswer,
+        inspector: &ChunkInspector,
+        batch: &[FoundCandidate],
+    ) -> Result<(), StepError> {
+        let mut batch = batch.to_vec();
+        batch.retain(|one| {
+            self.survey
+                .proven
+                .iter()
+                .any(|stored| stored.pool == one.incarnation.pool())
+        });
+        let forms = inspector.verify(&batch).await?;
+        let verified = batch
+            .iter()
+            .zip(forms)
+            .filter_map(|(one, form)| successor(one, form?));
+        let successors: Vec<Successor> = verified.collect();
+        if successors.is_empty() {
+            return Ok(());
+        }
+        // After the freeze, a pool that is given up is closed whenever it is empty.
+        for stored in self.survey.proven.clone() {
+            let is_used = batch
+                .iter()
+                .any(|one| one.incarnation.pool() == stored.pool);
+            if is_used && recovery::known_use(&cluster.pool_set(), stored).is_none() {
+                self.recover(stored).await?;
+            }
+        }
+        let sent = successors.len() as u64;
+        let command = Command::AdoptSuccessors(AdoptSuccessors {
+            generation: cluster.generation,
+            successors,
+        });
+        let reply = self.metadata.propose(0, 0, command).await?;
+        if reply.refusal() != Refusal::None {
+            return Err(StepError::Failed(format!(
+                "verified chunks were not adopted: {:?}",
+                reply.refusal()
+            )));
+        }
+        self.adopted += reply.number;
+        self.is_partial |= reply.number < sent;
+        Ok(())
+    }
+}
+
+fn successor(candidate: &FoundCandidate, form: StoredForm) -> Option<Successor> {
+    let place = |(shard, disk): &(u8, DiskId)| ShardPlace {
+        shard: u32::from(*shard),
+        disk: Bytes::copy_from_slice(&disk.0),
+    };
+    Some(Successor {
+        domain: candidate.row.domain,
+        sha256: candidate.row.sha256.clone(),
+        incarnation: Bytes::copy_from_slice(&candidate.incarnation.to_bytes()),
+        coding: Some(form.coding.into()),
+        table_digest: Bytes::copy_from_slice(&form.table_digest?),
+        places: candidate.places.iter().map(place).collect(),
+    })
+}
+
+/// The task that searches a restored cluster with unreadable chunks: in each term, and whenever its disks change.
+pub(super) struct LateSuccessors {
+    metadata: Arc<Metadata>,
+    routes: Arc<dyn ShardRoutes>,
+    disks: BTreeSet<DiskId>,
+    search: Option<SuccessorSearch>,
+    /// When the next step is due. `None` if these disks have nothing more.
+    due: Option<Duration>,
+}
+
+impl LateSuccessors {
+    pub(super) fn new(metadata: Arc<Metadata>, routes: Arc<dyn ShardRoutes>) -> Self {
+        Self {
+            metadata,
+            routes,
+            disks: BTreeSet::new(),
+            search: None,
+            due: None,
+        }
+    }
+}
+
+impl LeaderTask for LateSuccessors {
+    const NAME: &'static str = "the search for chunks that were recoded after the backup";
+    const POLL: Duration = Duration::from_secs(1);
+    const RETRY: Duration = Duration::from_secs(5);
+
+    fn start_over(&mut self) {
+        self.disks.clear();
+    }
+
+    async fn step(&mut self) -> Result<Duration, StepError> {
+        let row = self.metadata.cluster_applied()?;
+        let Some(row) =
+            row.filter(|row| row.generation > 1 && row.is_indexed() && !row.is_frozen())
+        else {
+            self.start_over();
+            return Ok(Self::POLL);
+        };
+        let members = row.disks.iter().map(|member| &member.disk);
+        let present = members.filter(|disk| !row.is_lost(disk) && !row.absent.contains(disk));
+        let disks: BTreeSet<DiskId> = present.filter_map(placement::disk_id).collect();
+        let now = self.metadata.clock().monotonic();
+        if disks != self.disks {
+            self.disks = disks;
+            self.search = None;
+            self.due = Some(now);
+        }
+        // Until a disk knows the generation, the old history may delete what is found there.
+        let fences = self.metadata.fences();
+        let is_fenced = self
+            .disks
+            .iter()
+            .all(|disk| fences.get(disk) == Some(&row.generation));
+        if !is_fenced || self.due.is_none_or(|due| now < due) {
+            return Ok(Self::POLL);
+        }
+        let cluster = self.metadata.cluster().await?;
+        if let Some(search) = &mut self.search {
+            if search.advance(&cluster).await? {
+                self.due = search.is_partial.then_some(now + AGAIN);
+                self.search = None;
+            }
+        } else if are_wanted(&self.metadata, &cluster).await? {
+            self.search = Some(SuccessorSearch::new(
+                &self.metadata,
+                &self.routes,
+                &self.disks,
+            ));
+        } else {
+            self.due = None;
+        }
+        Ok(PAUSE)
+    }
+}
+
+#[cfg(test)]
+mod tests;
