@@ -2,6 +2,7 @@
 //! restores every object.
 
 mod cluster;
+mod recoded;
 mod server;
 
 use std::path::Path;

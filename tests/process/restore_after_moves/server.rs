@@ -15,7 +15,7 @@ use super::{PATIENCE, admin, await_rest, await_thaw, disk_ids, fill, restore};
 const OLD: usize = 3;
 const ALL: usize = 7;
 
-fn backup_of(site: &Site) -> String {
+pub(super) fn backup_of(site: &Site) -> String {
     site.home().join("backup").display().to_string()
 }
 
@@ -32,7 +32,7 @@ fn grow(site: &mut Site, write: impl FnOnce(&Client) -> Objects) -> (Objects, Se
     (objects, server)
 }
 
-fn restore_backup(site: &Site) {
+pub(super) fn restore_backup(site: &Site) {
     let first = site.directories.first().expect("there are directories");
     restore(&["--backup", &backup_of(site)], first);
 }
