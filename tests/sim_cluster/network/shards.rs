@@ -9,9 +9,9 @@ use bytes::Bytes;
 use cairn_model::{DiskId, Incarnation};
 use cairn_node::member::timeouts;
 use cairn_rpc::{
-    DiskSlots, Rebuild, Rebuilt, ReleasedShard, ShardCells, ShardDelete, ShardError, ShardFound,
-    ShardHeader, ShardInventory, ShardRead, ShardRebuild, ShardReceipt, ShardRelease, ShardService,
-    ShardTrailer, ShardUpload, StrayPage,
+    ChunkInspection, DiskSlots, Rebuild, Rebuilt, ReleasedShard, ShardCells, ShardDelete,
+    ShardError, ShardFound, ShardHeader, ShardInventory, ShardRead, ShardRebuild, ShardReceipt,
+    ShardRelease, ShardService, ShardTrailer, ShardUpload, StoredForm, StrayPage,
 };
 use cairn_storage_node::StorageNode;
 use tokio::sync::Mutex;
@@ -183,6 +183,13 @@ impl ShardRebuild for RemoteShards {
         let sent = (self.network).call(&self.process, self.to, REBUILD_PATIENCE, serve);
         sent.await
             .unwrap_or_else(|_| Err(unavailable("there was no response")))
+    }
+
+    async fn inspect(&self, orders: Vec<ChunkInspection>) -> Vec<Result<StoredForm, ShardError>> {
+        let unanswered = vec![Err(unavailable("there was no response")); orders.len()];
+        let serve = async move |services: Services| Some(services.rebuild?.inspect(orders).await);
+        let sent = (self.network).call(&self.process, self.to, REBUILD_PATIENCE, serve);
+        sent.await.ok().flatten().unwrap_or(unanswered)
     }
 }
 
