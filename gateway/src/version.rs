@@ -4,8 +4,11 @@ use cairn_requests::HttpConditions;
 use cairn_s3::api::configuration;
 use cairn_s3::as_of::{self, AS_OF};
 use cairn_s3::sigv4::is_unsigned;
-use cairn_s3::{Code, S3Error, Timestamp};
+use cairn_s3::{Code, Op, S3Error, Timestamp};
 use cairn_service::objects::Version;
+
+/// The header with which a reader asks for the salt of the digest in the receipts of an encrypted object.
+pub(crate) const SALT_MODE: &str = "x-cairn-salt-mode";
 
 /// Returns the version that a request names with `versionId`, or the newest one of a time that it names
 /// with `x-cairn-as-of`, or the newest one.
@@ -29,7 +32,10 @@ pub(crate) fn time(head: &HttpConditions) -> Result<Option<Timestamp>, S3Error> 
     let Some(op) = head.op else {
         return Ok(None);
     };
-    let time = as_of::requested(head, op, head.now)?;
+    let has_salt =
+        matches!(op, Op::GetObject | Op::HeadObject) && head.headers().contains_key(SALT_MODE);
+    let time =
+        as_of::requested_beside(head, op, head.now, has_salt.then_some(SALT_MODE).as_slice())?;
     if time.is_some() && head.headers().contains_key(AS_OF) && is_unsigned(head) {
         let message = format!("Anonymous requests can name {AS_OF} only in the query.");
         return Err(S3Error::because(Code::InvalidRequest, message));

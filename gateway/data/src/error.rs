@@ -119,7 +119,10 @@ pub fn still_counting() -> S3Error {
 /// Tells a client whose quota does not allow a write: that of the `bucket` or the `account`.
 #[must_use]
 pub fn quota_exceeded(whose: &str) -> S3Error {
-    let message = format!("This write would exceed the quota of the {whose}.");
+    let mut message = format!("This write would exceed the quota of the {whose}.");
+    if whose == "account" {
+        message.push_str(" The chunks of unfinished uploads count too, for up to seven days.");
+    }
     S3Error::because(Code::QuotaExceeded, message)
 }
 

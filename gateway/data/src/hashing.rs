@@ -94,21 +94,26 @@ impl Hashing {
 
     /// Adds the next bytes of a body to its hashes. Waits while too many are in the queue.
     pub async fn push(&self, hashes: &mut BodyHashes, bytes: &Bytes) {
-        self.push_stored(Some(hashes), bytes, None).await;
+        self.push_stored(Some(hashes), None, bytes, None).await;
     }
 
     /// Adds the next bytes of a body to its hashes, and their stored form to the SHA-256 of the chunk. Waits while too
-    /// many are in the queue.
+    /// many are in the queue. `own_sha256` stands in for a SHA-256 that the hashes lack.
     pub(crate) async fn push_stored(
         &self,
         hashes: Option<&mut BodyHashes>,
+        own_sha256: Option<&mut BodyDigest<sha256::Rounds>>,
         bytes: &Bytes,
         chunk: Option<(&mut BodyDigest<sha256::Rounds>, &Bytes)>,
     ) {
         let hashes = hashes.map(|hashes| (hashes.md5.as_mut(), hashes.sha256.as_mut()));
         let (md5, sha256) = hashes.unwrap_or_default();
         let mut md5 = [md5.map(|digest| (digest, bytes))];
-        let mut sha256 = [sha256.map(|digest| (digest, bytes)), chunk];
+        let mut sha256 = [
+            sha256.map(|digest| (digest, bytes)),
+            own_sha256.map(|digest| (digest, bytes)),
+            chunk,
+        ];
         add_both(add_now(&mut md5), add_now(&mut sha256));
         let md5 = pieces(&mut md5).await;
         let sha256 = pieces(&mut sha256).await;
@@ -348,7 +353,9 @@ mod tests {
             let stored: Bytes = stored.collect();
             chunk_bytes.extend_from_slice(&stored);
             let (piece, chunk) = (body.slice_ref(piece), Some((&mut chunk, &stored)));
-            hashing.push_stored(Some(&mut hashes), &piece, chunk).await;
+            hashing
+                .push_stored(Some(&mut hashes), None, &piece, chunk)
+                .await;
         }
         // Some uploads end early.
         if number % 5 == 4 {
@@ -400,7 +407,7 @@ mod tests {
         let bytes = Bytes::from_static(bytes.as_bytes());
         let none = Bytes::new();
         hashing
-            .push_stored(None, &none, Some((chunk, &bytes)))
+            .push_stored(None, None, &none, Some((chunk, &bytes)))
             .await;
     }
 
@@ -434,7 +441,9 @@ mod tests {
             let mut chunk = hashing.digest(LONG);
             let (body, stored) = (Bytes::from_static(b"body"), Bytes::from_static(b"stored"));
             let pushed = Some((&mut chunk, &stored));
-            hashing.push_stored(Some(&mut hashes), &body, pushed).await;
+            hashing
+                .push_stored(Some(&mut hashes), None, &body, pushed)
+                .await;
             let (md5, mut sha256) = hashing.queue.take(both).unwrap();
             assert_eq!((md5.len(), sha256.len()), (1, usize::from(both)));
             if !both {

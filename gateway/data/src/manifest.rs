@@ -10,7 +10,7 @@ use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::entry::Command;
 use prost::Message;
 
-use crate::content_digest;
+use crate::content_digest::DigestFormat;
 use crate::layout::{ChunkRun, Layout, Run};
 use crate::metadata::{CommitError, QueryError};
 use crate::session::Entered;
@@ -105,6 +105,7 @@ pub async fn refer(
     stamp: Incarnation,
     bucket: u64,
     mut layout: Layout,
+    digests: DigestFormat,
 ) -> Result<Option<Referred>, ReferError> {
     let mut staged = Staged::new(stamp);
     let mut staging = Staging::new(session, bucket, &mut staged);
@@ -114,15 +115,14 @@ pub async fn refer(
             Run::Chunk(run) if staging.has_room() => {
                 whole = whole.filter(|_| run.length == run.chunk_length);
                 if let Some(whole) = &mut whole {
-                    whole.push(run.chunk.sha256.0);
+                    whole.push((run.chunk.sha256.0, run.length));
                 }
                 staging.push(claim(&run)?).await?;
             }
             Run::Chunk(_) | Run::Inline { .. } | Run::Encrypted(_) => return Ok(None),
         }
     }
-    let digest =
-        whole.map(|whole| content_digest::of_chunks(whole.iter().map(<[u8; 32]>::as_slice)));
+    let digest = whole.map(|whole| digests.of_chunks(whole.iter().copied()));
     Ok(Some(Referred {
         content: wire::Content {
             place: Some(staging.finish().await?),
@@ -137,7 +137,7 @@ pub async fn refer(
 pub struct Referred {
     /// The content.
     pub content: wire::Content,
-    /// Its [digest](content_digest), or nothing if it has only a part of a chunk.
+    /// Its [digest](crate::content_digest), or nothing if it has only a part of a chunk.
     pub digest: Bytes,
 }
 

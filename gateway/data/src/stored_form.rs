@@ -29,6 +29,9 @@ pub trait SegmentCipher: Debug + Send + Sync {
     /// Returns the id of the body, which readers need to decrypt it.
     fn body(&self) -> [u8; BODY_ID_LEN];
 
+    /// Returns the salt for the [digest](crate::content_digest) of the body.
+    fn digest_salt(&self) -> [u8; 32];
+
     /// Encrypts segment `number` of the body into `out`, which has the same length, and returns its authentication tag.
     /// The first segment has the number 0. Only the last one is shorter than [`SEGMENT_LEN`], and none is empty.
     ///
@@ -45,6 +48,10 @@ pub trait SegmentCipher: Debug + Send + Sync {
 impl SegmentCipher for BodyCipher {
     fn body(&self) -> [u8; BODY_ID_LEN] {
         self.id()
+    }
+
+    fn digest_salt(&self) -> [u8; 32] {
+        Self::digest_salt(self)
     }
 
     fn seal(
@@ -176,6 +183,10 @@ pub(crate) mod tests {
     impl SegmentCipher for Inverting {
         fn body(&self) -> [u8; BODY_ID_LEN] {
             [7; BODY_ID_LEN]
+        }
+
+        fn digest_salt(&self) -> [u8; 32] {
+            [8; 32]
         }
 
         fn seal(

@@ -37,7 +37,7 @@ use tokio::task::{JoinHandle, JoinSet};
 
 use self::intake::Intake;
 use crate::chunk_writer::{ChunkDigests, ChunkWriter};
-use crate::content_digest;
+use crate::content_digest::DigestFormat;
 use crate::hashing::BodyHashes;
 use crate::manifest::{self, Staged};
 use crate::memory::{UploadLoad, upload_memory};
@@ -134,8 +134,7 @@ pub struct Written {
     pub crc64nvme: u64,
     /// The id of an encrypted body, or empty.
     pub body: Bytes,
-    /// Identifies the bytes of the body, see [`content_digest`](crate::content_digest). Empty if they are encrypted and
-    /// the client has not sent their SHA-256.
+    /// Identifies the bytes of the body, see [`content_digest`](crate::content_digest). It can be empty.
     pub digest: Bytes,
 }
 
@@ -152,6 +151,7 @@ struct Destination {
     /// The coding for which the body is cut into steps.
     coding: Coding,
     form: StoredForm,
+    digests: DigestFormat,
 }
 
 /// Stores a body for an object of a storage class in `bucket`, in the given form. The caller must commit it in the returned session, which is a newer one
@@ -167,8 +167,9 @@ pub async fn write<S: Source>(
     form: StoredForm,
     source: S,
 ) -> Result<(Entered, Written, S::Proof), WriteError> {
+    let digests = DigestFormat::of(path.views.get().await?.as_ref());
     if form.stored_len(source.length()) <= limits::INLINE_LEN_MAX {
-        let (written, proof) = inline(path, form, source).await?;
+        let (written, proof) = inline(path, form, digests, source).await?;
         return Ok((session, written, proof));
     }
     let destination = Destination {
@@ -178,11 +179,12 @@ pub async fn write<S: Source>(
         class: class.to_owned(),
         coding: path.views.get().await?.coding_of(class),
         form: form.clone(),
+        digests,
     };
     // Boxed, so that the futures of small requests have no room for it. They are moved several times.
     let chunks = Box::pin(chunks(path, session, destination, source));
     let (sealed, crc64nvme, proof) = chunks.await?;
-    let (session, written) = sealed.gather(&form, crc64nvme);
+    let (session, written) = sealed.gather(&form, digests, crc64nvme);
     Ok((session, written, proof))
 }
 
@@ -203,6 +205,7 @@ pub async fn write_chunk<S: Source>(
         class: String::new(),
         coding: path.views.get().await?.coding_of(""),
         form: StoredForm::Plain,
+        digests: DigestFormat::Bare,
     };
     let (sealed, _, proof) = chunks(path, session.clone(), destination, source).await?;
     match <[wire::ExtentWrite; 1]>::try_from(sealed.extents) {
@@ -243,6 +246,7 @@ async fn chunks<S: Source>(
     let hash = !(destination.form.is_plain() && source.makes_sha256());
     let is_encrypted = !destination.form.is_plain();
     let mut intake = Intake::new(path, destination.form, length);
+    intake.begin_body(&source, destination.digests);
     intake.begin_chunk(hash);
     let step = intake.read(&mut source, length, stripe_len).await?;
     let stored = step.stored.clone();
@@ -267,7 +271,7 @@ async fn chunks<S: Source>(
         session,
         extents: vec![extent],
         staged: None,
-        sha256,
+        sha256: intake.end_body(sha256).await?,
     };
     Ok((sealed, intake.crc64nvme(), proof))
 }
@@ -275,6 +279,7 @@ async fn chunks<S: Source>(
 async fn inline<S: Source>(
     path: &Arc<DataPath>,
     form: StoredForm,
+    digests: DigestFormat,
     mut source: S,
 ) -> Result<(Written, S::Proof), WriteError> {
     let length = source.length();
@@ -282,7 +287,8 @@ async fn inline<S: Source>(
     let stored_len = form.stored_len(length);
     // The digest of the content is computed in one loop with the MD5, which takes hardly longer than that alone.
     let hash = form.is_plain() && !source.makes_sha256();
-    let mut intake = Intake::new(path, form, length);
+    let mut intake = Intake::new(path, form.clone(), length);
+    intake.begin_body(&source, digests);
     intake.begin_chunk(hash);
     let step = intake.read(&mut source, length, stored_len).await?;
     let stored = step.stored.clone();
@@ -291,7 +297,7 @@ async fn inline<S: Source>(
     if hash {
         sha256 = Some(intake.end_chunk(None)?.sha256.finish(stored_len).await?);
     }
-    let digest = sha256.map_or_else(Bytes::new, |sha256| Bytes::copy_from_slice(&sha256.0));
+    let digest = digests.of_body(&form, intake.end_body(sha256).await?);
     let written = Written {
         digest,
         body,
@@ -315,16 +321,19 @@ struct Sealed {
 }
 
 impl Sealed {
-    fn gather(mut self, form: &StoredForm, crc64nvme: u64) -> (Entered, Written) {
+    fn gather(
+        mut self,
+        form: &StoredForm,
+        digests: DigestFormat,
+        crc64nvme: u64,
+    ) -> (Entered, Written) {
         let lengths = self.extents.iter().map(|extent| u64::from(extent.length));
         let length = form.body_len(lengths.sum());
-        let digest = match (form.is_plain(), self.sha256) {
-            (true, _) => {
-                let chunks = self.extents.iter().map(|extent| extent.sha256.as_ref());
-                content_digest::of_chunks(chunks)
-            }
-            (false, Some(sha256)) => Bytes::copy_from_slice(&sha256.0),
-            (false, None) => Bytes::new(),
+        let digest = if form.is_plain() {
+            let chunks = self.extents.iter();
+            digests.of_chunks(chunks.map(|extent| (&extent.sha256, extent.length.into())))
+        } else {
+            digests.of_body(form, self.sha256)
         };
         let stored = match self.staged {
             None => Stored::Chunks(self.extents),
@@ -393,6 +402,7 @@ impl BodyTask {
         mut self,
         mut source: S,
     ) -> Result<(Sealed, u64, S::Proof), WriteError> {
+        self.intake.begin_body(&source, self.destination.digests);
         match self.feed(&mut source).await {
             Ok(()) => {}
             Err(FeedError::Write(error)) => return Err(error),
@@ -403,6 +413,7 @@ impl BodyTask {
         if self.work.send(Work::End(digests)).await.is_err() {
             return Err(self.failure().await);
         }
+        let sha256 = self.intake.end_body(sha256).await?;
         let Self {
             work,
             chunks,

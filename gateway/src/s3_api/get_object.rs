@@ -13,6 +13,7 @@ use http::{HeaderValue, Response};
 
 use super::passed_on;
 use crate::call::Call;
+use crate::version::SALT_MODE;
 
 /// The parts of a request that only affect the headers of the response.
 #[derive(Default)]
@@ -79,12 +80,25 @@ pub(crate) fn input(head: &Head) -> Result<(ReadObject, Shown), S3Error> {
         if_range: input.if_range,
         conditions: input.conditions,
         customer_key: encryption::customer_key(head)?,
+        wants_salt: wants_salt(head)?,
     };
     let shown = Shown {
         overrides: input.overrides,
         checksum: input.checksum_mode,
     };
     Ok((read, shown))
+}
+
+fn wants_salt(head: &Head) -> Result<bool, S3Error> {
+    match head.header(SALT_MODE)? {
+        None => Ok(false),
+        Some(mode) if mode.eq_ignore_ascii_case("ENABLED") => Ok(true),
+        Some(mode) => Err(S3Error::argument(
+            SALT_MODE,
+            mode.to_owned(),
+            "The only mode is ENABLED.",
+        )),
+    }
 }
 
 /// Renders the head of the response, with the status 200, 206 or 304.
@@ -104,6 +118,11 @@ pub(crate) fn output(info: ObjectInfo, shown: Shown) -> Response<()> {
         return output.into_not_modified();
     }
     let mut response = output.into_head();
+    if let Some(salt) = info.digest_salt
+        && let Ok(salt) = HeaderValue::try_from(hex::encode(*salt))
+    {
+        response.headers_mut().insert("x-cairn-digest-salt", salt);
+    }
     lifecycle::show_expiry(info.expiry.as_deref(), response.headers_mut());
     encryption::described(response, info.encryption.as_deref())
 }

@@ -22,7 +22,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_SAFE_MERGES, LEVEL_OF_STAMPS};
+use cairn_model::format_version::{
+    FEATURE_LEVEL, LEVEL_OF_DIGEST_KINDS, LEVEL_OF_SAFE_MERGES, LEVEL_OF_STAMPS,
+};
 use cairn_model::limits;
 use cairn_store::{Batch, StoreError, View};
 use cairn_wire::commands;
@@ -163,6 +165,12 @@ impl Context {
     pub(crate) fn has_stamps(&self) -> bool {
         let cluster = self.cluster.as_ref();
         cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_STAMPS))
+    }
+
+    /// Whether the cluster has reached [`LEVEL_OF_DIGEST_KINDS`].
+    pub(crate) fn has_digest_kinds(&self) -> bool {
+        let cluster = self.cluster.as_ref();
+        cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_DIGEST_KINDS))
     }
 
     /// Whether the cluster is one of several sites. Then deletions leave tombstones.

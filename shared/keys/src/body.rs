@@ -22,6 +22,7 @@ pub const TAG_LEN: usize = aes_gcm::TAG_LEN;
 pub struct BodyCipher {
     key: AesGcm,
     body: [u8; BODY_ID_LEN],
+    object: DataKey,
 }
 
 impl std::fmt::Debug for BodyCipher {
@@ -38,7 +39,14 @@ impl BodyCipher {
     pub fn new(object: &DataKey, body: [u8; BODY_ID_LEN]) -> Result<Self, CannotDecrypt> {
         let key = AesGcm::new(object.derive(b"cairn body 1", &body).as_slice());
         let key = key.map_err(|_| CannotDecrypt)?;
-        Ok(Self { key, body })
+        let object = object.clone();
+        Ok(Self { key, body, object })
+    }
+
+    /// Returns the [`digest_salt`] of the object.
+    #[must_use]
+    pub fn digest_salt(&self) -> [u8; 32] {
+        digest_salt(&self.object)
     }
 
     /// Returns the id of the body.
@@ -105,6 +113,12 @@ pub fn part_digest(object: &DataKey, md5: [u8; 16]) -> [u8; 16] {
         .zip(derived.iter())
         .for_each(|(byte, derived)| *byte = *derived);
     digest
+}
+
+/// Returns the salt of the digests of an object. Without it, nobody can test a guess of the content against a receipt.
+#[must_use]
+pub fn digest_salt(object: &DataKey) -> [u8; 32] {
+    *object.derive(b"cairn digest salt 1", &[])
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ mod session;
 mod signature;
 mod signing;
 
-pub use body::{BODY_ID_LEN, BodyCipher, TAG_LEN, mask_md5, part_digest};
+pub use body::{BODY_ID_LEN, BodyCipher, TAG_LEN, digest_salt, mask_md5, part_digest};
 pub use data_key::{
     CannotDecrypt, DATA_KEY_LEN, DataKey, open_encryption_key, seal_encryption_key,
 };

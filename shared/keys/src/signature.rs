@@ -4,9 +4,9 @@
 //! such as `none` or HMAC with the public key as the secret, is refused.
 
 use aws_lc_rs::signature::{
-    ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, ED25519, RSA_PKCS1_2048_8192_SHA256,
-    RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512, RsaParameters, RsaPublicKeyComponents,
-    UnparsedPublicKey, VerificationAlgorithm,
+    ECDSA_P256_SHA256_FIXED, ECDSA_P384_SHA384_FIXED, ED25519, ML_DSA_44,
+    RSA_PKCS1_2048_8192_SHA256, RSA_PKCS1_2048_8192_SHA384, RSA_PKCS1_2048_8192_SHA512,
+    RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
 };
 
 /// An elliptic curve for ECDSA.
@@ -18,7 +18,7 @@ pub enum Curve {
     P384,
 }
 
-/// The public key of an identity provider.
+/// The public key of an identity provider, a log or a witness.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublicKey(Kind);
 
@@ -29,6 +29,7 @@ enum Kind {
     /// The uncompressed point.
     Elliptic(Curve, Vec<u8>),
     Ed25519(Vec<u8>),
+    MlDsa44(Vec<u8>),
 }
 
 impl PublicKey {
@@ -62,6 +63,12 @@ impl PublicKey {
         Self(Kind::Ed25519(key.to_vec()))
     }
 
+    /// Creates an ML-DSA-44 key from its encoding in FIPS 204.
+    #[must_use]
+    pub fn ml_dsa_44(key: &[u8]) -> Self {
+        Self(Kind::MlDsa44(key.to_vec()))
+    }
+
     /// Returns whether this key can verify signatures with an algorithm, such as `RS256`.
     #[must_use]
     pub fn supports(&self, algorithm: &str) -> bool {
@@ -70,6 +77,7 @@ impl PublicKey {
             Kind::Elliptic(Curve::P256, _) => algorithm == "ES256",
             Kind::Elliptic(Curve::P384, _) => algorithm == "ES384",
             Kind::Ed25519(_) => algorithm == "EdDSA",
+            Kind::MlDsa44(_) => algorithm == "ML-DSA-44",
         }
     }
 
@@ -91,6 +99,7 @@ impl PublicKey {
             Kind::Elliptic(Curve::P256, point) => verifies(&ECDSA_P256_SHA256_FIXED, point),
             Kind::Elliptic(Curve::P384, point) => verifies(&ECDSA_P384_SHA384_FIXED, point),
             Kind::Ed25519(key) => verifies(&ED25519, key),
+            Kind::MlDsa44(key) => verifies(&ML_DSA_44, key),
         }
     }
 }

@@ -65,6 +65,8 @@ pub const LEVEL_OF_GROWTH: u32 = 12;
 /// From this level on, no merge between sites grants access: accounts, their records and access keys have histories, and
 /// conflicting settings of buckets are replaced by stricter ones.
 pub const LEVEL_OF_SAFE_MERGES: u32 = 13;
+/// From this level on, the digest of a content has its [kind](crate::digest_kind), and that of an encrypted one is salted.
+pub const LEVEL_OF_DIGEST_KINDS: u32 = 13;
 /// From this level on, chunks that only leases keep count towards the quota of their account, and a lease can belong to one
 /// user and one object.
 pub const LEVEL_OF_TARGET_LEASES: u32 = 13;

@@ -6,6 +6,7 @@
 
 pub mod chunk;
 pub mod coding;
+pub mod digest_kind;
 pub mod format_version;
 pub mod incarnation;
 pub mod kms_key;

@@ -296,6 +296,10 @@ pub const RECEIPT_EVERY_SECS_MAX: u64 = 3_600;
 pub const RECEIPT_KEEP_DAYS_MAX: u64 = 36_500;
 /// Bundles that a search for the first change of a version reads.
 pub const RECEIPT_SEARCH_BUNDLES: u64 = 64;
+/// Runs of equal chunks or parts that the kind of a digest names. It is part of the format.
+pub const DIGEST_RUNS_MAX: usize = 64;
+/// Chunks or parts in one such run.
+pub const DIGEST_PIECES_MAX: u64 = 10_000;
 /// Logs that a gateway knows as a witness.
 pub const WITNESSED_LOGS_MAX: usize = 10_000;
 /// Maximum length of a receipt, a checkpoint or a request to a witness.

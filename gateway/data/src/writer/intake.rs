@@ -14,6 +14,7 @@ use crc_fast::checksum_combine;
 use super::buffers::Buffers;
 use super::{Source, index};
 use crate::chunk_writer::{ChunkDigests, ChunkSha256};
+use crate::content_digest::DigestFormat;
 use crate::hashing::BodyDigest;
 use crate::stored_form::{Conversion, SEGMENT_LEN, StoredForm};
 use crate::{DataPath, WriteError};
@@ -42,6 +43,8 @@ pub(super) struct Intake {
     /// The CRC-64/NVME of the body so far.
     crc64nvme: u64,
     chunk: Chunk,
+    /// The SHA-256 of the body so far, if its digest needs one that the source does not compute. Few bodies need the room.
+    sha256: Option<Box<BodyDigest<sha256::Rounds>>>,
 }
 
 /// The current chunk.
@@ -64,7 +67,31 @@ impl Intake {
             conversion: Conversion::new(form),
             crc64nvme: 0,
             chunk: Chunk::default(),
+            sha256: None,
         }
+    }
+
+    /// Begins the SHA-256 of the body, if its digest needs one and the source computes none.
+    pub(super) fn begin_body<S: Source>(&mut self, source: &S, format: DigestFormat) {
+        if format.salts(self.conversion.form()) && !source.makes_sha256() {
+            self.sha256 = Some(Box::new(self.path.hashing.digest(self.length)));
+        }
+    }
+
+    /// Returns the SHA-256 of the body, if it was computed here or is `known` from the source.
+    ///
+    /// # Errors
+    /// `Internal` if the threads that compute it have ended.
+    pub(super) async fn end_body(
+        &mut self,
+        known: Option<Sha256>,
+    ) -> Result<Option<Sha256>, WriteError> {
+        let Some(pending) = self.sha256.take() else {
+            return Ok(known);
+        };
+        let missing = || WriteError::Internal("the SHA-256 of a body is missing".to_owned());
+        let hash = pending.finish().await.ok_or_else(missing)?;
+        Ok(Some(Sha256(hash.finish())))
     }
 
     /// Returns the CRC-64/NVME of the body so far.
@@ -179,7 +206,12 @@ impl Intake {
         let chunk = chunk.map(|sha256| (sha256, &step.stored));
         let hashing = &self.path.hashing;
         hashing
-            .push_stored(source.hashes(), &step.plain, chunk)
+            .push_stored(
+                source.hashes(),
+                self.sha256.as_deref_mut(),
+                &step.plain,
+                chunk,
+            )
             .await;
     }
 

@@ -53,7 +53,7 @@ async fn the_digest_of_a_small_body_is_its_sha256_whoever_computes_it() {
             ..Script::new(pattern(length))
         };
         let digest = rig.write(body).await.unwrap().digest;
-        assert_eq!(digest, cairn_digest::Sha256::of(pattern(length))[..]);
+        assert_eq!(digest[..32], cairn_digest::Sha256::of(pattern(length))[..]);
     }
 }
 

@@ -93,6 +93,7 @@ fn describe(headers: &HeaderMap) -> Result<ObjectInfo, S3Error> {
     let length = length.or_else(|| plan::length(headers));
     let stored = ObjectHeaders::from_head(&plan::request(headers, 0)?)?;
     Ok(ObjectInfo {
+        digest_salt: None,
         headers: Box::new(ObjectHeaders {
             lock: ObjectLock::default(),
             ..stored

@@ -1,5 +1,6 @@
 //! A change as a line of JSON, for the change feed and for the logs of receipts.
 
+use cairn_model::digest_kind::StoredDigest;
 use cairn_objects::settings::Kind;
 use cairn_objects::{Timestamp, VersionId};
 use cairn_wire::metadata::{BucketPart, ChangeRecord, ObjectLock, RetentionMode};
@@ -40,6 +41,8 @@ struct Line<'a> {
     lock: Option<Lock>,
     #[serde(skip_serializing_if = "Option::is_none")]
     digest: Option<Hex<'a>>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    digest_kind: &'a str,
     /// The totals of the bucket, this change included.
     #[serde(skip_serializing_if = "is_zero")]
     changes: u64,
@@ -138,6 +141,9 @@ pub fn write_entry(change: &ChangeRecord, out: &mut Vec<u8>) {
 
 fn write(change: &ChangeRecord, salt: &[u8], out: &mut Vec<u8>) {
     let is_object = !change.key.is_empty();
+    let digest = StoredDigest::split(&change.digest);
+    // With SSE-S3 the ETag is the MD5, which would tell readers of a log what the salted digest hides.
+    let hides_etag = !salt.is_empty() && digest.is_salted();
     let line = Line {
         position: Hex(&change.position),
         event: event_name(change.event()),
@@ -147,7 +153,7 @@ fn write(change: &ChangeRecord, salt: &[u8], out: &mut Vec<u8>) {
         version: is_object
             .then(|| VersionId::of_row(change.versioned, &change.version).to_string()),
         size: is_object.then_some(change.length),
-        etag: &change.etag,
+        etag: if hides_etag { "" } else { &change.etag },
         annotation: &change.annotation,
         node: (change.node != 0).then(|| format!("{:016x}", change.node)),
         disk: Hex::of(&change.disk),
@@ -155,7 +161,8 @@ fn write(change: &ChangeRecord, salt: &[u8], out: &mut Vec<u8>) {
         request: &change.request,
         setting: setting_name(change.setting),
         lock: change.lock.as_ref().map(Lock::of),
-        digest: Hex::of(&change.digest),
+        digest: Hex::of(digest.hash),
+        digest_kind: digest.kind,
         changes: change.changes,
         written: change.written,
         account: &change.account,

@@ -7,9 +7,10 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cairn_data::content_digest::DigestFormat;
 use cairn_data::metadata::CommitError;
 use cairn_data::writer::{Stored, Written};
-use cairn_data::{WriteError, content_digest, error};
+use cairn_data::{WriteError, error};
 use cairn_model::{DomainId, Sha256, limits};
 use cairn_objects::digest::{Algorithm, Checksum, ObjectChecksum};
 use cairn_objects::object_headers::ObjectHeaders;
@@ -79,7 +80,7 @@ impl Service {
         chunks: &[(Sha256, u32)],
     ) -> Result<(PutOutput, u64), ChunkError> {
         let rows = self.all_fit(access.domain(), chunks).await?;
-        let written = gather(chunks, &rows)?;
+        let written = gather(chunks, &rows, self.digest_format().await?)?;
         let size = written.length;
         let output = PutOutput {
             etag: etag(chunks),
@@ -138,7 +139,8 @@ impl Service {
         if size > limits::PUT_LEN_MAX {
             return Err(S3Error::new(Code::EntityTooLarge).into());
         }
-        let written = gather(chunks, &self.all_fit(access.domain(), chunks).await?)?;
+        let rows = self.all_fit(access.domain(), chunks).await?;
+        let written = gather(chunks, &rows, self.digest_format().await?)?;
         self.check_new_object(access, &upload.row.key, size, NewBytes::OfChunks)
             .await?;
         let (etag, session) = (
@@ -220,14 +222,22 @@ impl Service {
 }
 
 /// Creates the manifest, and combines the length and the checksum of the object from those of its chunks.
-fn gather(chunks: &[(Sha256, u32)], rows: &Rows) -> Result<Written, ChunkError> {
+fn gather(
+    chunks: &[(Sha256, u32)],
+    rows: &Rows,
+    digests: DigestFormat,
+) -> Result<Written, ChunkError> {
+    let named = chunks
+        .iter()
+        .map(|(hash, length)| (hash.0, u64::from(*length)));
+    let digest = digests.of_chunks(named);
     if chunks.is_empty() {
         return Ok(Written {
             stored: Stored::Inline(Bytes::new()),
             length: 0,
             crc64nvme: 0,
             body: Bytes::new(),
-            digest: content_digest::of_chunks([].into_iter()),
+            digest,
         });
     }
     let mut extents = Vec::with_capacity(chunks.len());
@@ -254,7 +264,7 @@ fn gather(chunks: &[(Sha256, u32)], rows: &Rows) -> Result<Written, ChunkError> 
         length: total,
         crc64nvme,
         body: Bytes::new(),
-        digest: content_digest::of_chunks(chunks.iter().map(|(hash, _)| hash.0.as_slice())),
+        digest,
     })
 }
 

@@ -119,6 +119,7 @@ impl Service {
                 name: annotation.name,
                 etag: crypto::etag(encryption, &written.body, verified.etag()),
                 checksums: attributes::of_one_piece(verified.checksum(), written.crc64nvme),
+                digest: written.digest.clone(),
                 content: Some(self.content(access, &session, written).await?),
                 ..Default::default()
             };

@@ -253,6 +253,7 @@ impl Service {
             bucket: access.bucket().id,
             key: to_bytes(make.copy.key),
             attributes: Some(copied.clone()),
+            digest: written.digest.clone(),
             content: Some(self.content(access, &session, written).await?),
             conditions: attributes::conditions(make.copy.conditions),
             owner: make.new.owner.clone(),

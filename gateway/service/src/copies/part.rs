@@ -7,7 +7,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use cairn_data::content_digest::UploadDigest;
+use cairn_data::content_digest::{DigestFormat, UploadDigest};
 use cairn_data::manifest::{self, ReferError, Referred};
 use cairn_data::session::Entered;
 use cairn_data::{error, writer};
@@ -174,7 +174,8 @@ impl Service {
         let view = self.path.views.get().await.map_err(error::of_query)?;
         let stamp = session.stamp(view.group);
         let layout = self.source_layout(source, range);
-        let referred = manifest::refer(session, stamp, access.bucket().id, layout).await;
+        let digests = DigestFormat::of(&view);
+        let referred = manifest::refer(session, stamp, access.bucket().id, layout, digests).await;
         referred.map_err(|error| match error {
             ReferError::Query(error) => Failure::Transfer(error::of_query(error)),
             ReferError::Commit(error) => error.into(),
@@ -208,7 +209,7 @@ impl Service {
         Ok(RangeDigests {
             etag: verified.etag(),
             checksum: verified.checksum().clone(),
-            content: content.finish(),
+            content: content.finish(self.digest_format().await?),
         })
     }
 

@@ -31,6 +31,8 @@ pub struct ReadObject {
     pub conditions: ReadConditions,
     /// The key of the client, for an object with SSE-C.
     pub customer_key: Option<CustomerKey>,
+    /// Whether the client asks for the salt of the digest, which needs the key of an encrypted object.
+    pub wants_salt: bool,
 }
 
 /// The description of an object.
@@ -56,6 +58,8 @@ pub struct ObjectInfo {
     pub expiry: Option<Box<Expiry>>,
     /// How the object is encrypted. This is boxed like the headers.
     pub encryption: Option<Box<ShownEncryption>>,
+    /// The salt of the digest of an encrypted object, if it was asked for.
+    pub digest_salt: Option<Box<[u8; 32]>>,
     /// Whether the conditions say that the client already has the object. The response then
     /// contains only the ETag and the time.
     pub not_modified: bool,
@@ -158,6 +162,7 @@ impl Service {
             version_id: shown_id(access.bucket(), object),
             expiry: None,
             encryption: encryption.map(Box::new),
+            digest_salt: None,
             not_modified: matches!(outcome, ReadOutcome::NotModified(_)),
             etag: row.etag.clone(),
         };
@@ -166,6 +171,11 @@ impl Service {
         }
         self.hide_additions(access, key, ObjectState::Found(object), &mut info.headers)
             .await?;
+        if read.wants_salt {
+            let opened = self.open_encryption(access, row.encryption.as_ref(), customer_key);
+            let data_key = Box::pin(opened).await?.map(|opened| opened.data_key());
+            info.digest_salt = data_key.map(|key| Box::new(cairn_keys::digest_salt(&key)));
+        }
         let is_same = |known: &IfRange| known.holds(&row.etag);
         if let Some(range) = read.range
             && read.if_range.as_ref().is_none_or(is_same)

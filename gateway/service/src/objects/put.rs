@@ -1,5 +1,6 @@
 //! Writes an object.
 
+use cairn_data::content_digest::DigestFormat;
 use cairn_data::session::Entered;
 use cairn_data::writer::{self, Source, Written};
 use cairn_data::{WriteError, error, manifest};
@@ -200,6 +201,12 @@ impl Service {
         let session = self.simulate_commit_in_another_session(session).await?;
         self.traffic.received.add(written.length);
         Ok((session, written, verified))
+    }
+
+    /// Returns the form in which the cluster stores the digests of new contents.
+    pub(crate) async fn digest_format(&self) -> Result<DigestFormat, S3Error> {
+        let view = self.path.views.get().await.map_err(error::of_query)?;
+        Ok(DigestFormat::of(&view))
     }
 
     /// Returns the content of a command that commits stored bytes. A long manifest is staged in the

@@ -2,6 +2,7 @@
 //! the row of a version also releases its content.
 
 use bytes::Bytes;
+use cairn_model::digest_kind::{DigestKind, StoredDigest};
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{RowVersion, limits};
 use cairn_wire::metadata::content::Place;
@@ -63,9 +64,11 @@ pub(super) fn put(
 
 /// The digest of a content as it is stored. Clusters below the level of stamps store none.
 pub(super) fn digest(context: &Context, digest: Bytes) -> Result<Bytes, Stop> {
+    let has_kind = || DigestKind::parse(StoredDigest::split(&digest).kind).is_some();
     match digest.len() {
         _ if !context.has_stamps() => Ok(Bytes::new()),
         0 | 32 => Ok(digest),
+        _ if context.has_digest_kinds() && has_kind() => Ok(digest),
         _ => malformed("the digest of a content is 32 bytes"),
     }
 }

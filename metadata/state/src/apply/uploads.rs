@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 use cairn_digest::Sha256;
+use cairn_model::digest_kind::{DigestKind, StoredDigest};
 use cairn_model::format_version::LEVEL_OF_PART_ETAGS;
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
@@ -216,13 +217,18 @@ pub(super) fn complete(
 
 /// The digest of an object, which is that of the digests of its parts. Nothing if a part has none.
 fn digest_of(parts: &[(u32, PartRow)]) -> Bytes {
-    if parts.iter().any(|(_, part)| part.digest.is_empty()) {
-        return Bytes::new();
-    }
+    let kind = DigestKind::of_parts(parts.iter().map(|(_, part)| (&*part.digest, part.length)));
     let mut hash = Sha256::new();
-    parts.iter().for_each(|(_, part)| hash.update(&part.digest));
+    for (_, part) in parts {
+        let digest = StoredDigest::split(&part.digest);
+        if kind.is_none() && digest.without_kind().is_empty() {
+            return Bytes::new();
+        }
+        hash.update(digest.hash);
+    }
     let digest: [u8; 32] = hash.finish();
-    Bytes::copy_from_slice(&digest)
+    kind.map_or_else(|| digest.to_vec(), |kind| kind.stored(&digest))
+        .into()
 }
 
 /// Whether to refuse the command, given whether the parts differ from those that the gateway has

@@ -1,6 +1,7 @@
 //! Versions as sites share them: their tombstones, and the merging of those of another site.
 
 use bytes::Bytes;
+use cairn_model::digest_kind::StoredDigest;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::Row as _;
 use cairn_wire::metadata::content::Place;
@@ -67,6 +68,7 @@ pub(crate) fn to_message(
         .as_ref()
         .is_some_and(|stamps| !stamps.annotated.is_empty());
     let creations = uniting::creations_of(txn, &key.bucket)?;
+    let digest = StoredDigest::split(&row.digest);
     Ok(SharedVersion {
         bucket_creation: Some(
             creations
@@ -89,7 +91,12 @@ pub(crate) fn to_message(
         modified_ms: row.modified_ms,
         attributes: row.attributes,
         owner: row.owner,
-        digest: row.digest,
+        digest: row.digest.slice_ref(digest.without_kind()),
+        digest_with_kind: if digest.kind.is_empty() {
+            Bytes::new()
+        } else {
+            row.digest
+        },
         stamps: row.stamps.and_then(without_annotations),
     })
 }
@@ -259,8 +266,11 @@ pub(super) fn merge(
     txn: &mut Transaction<'_>,
     context: &Context,
     source: Source,
-    message: SharedVersion,
+    mut message: SharedVersion,
 ) -> Result<SharedBucketKey, Stop> {
+    if context.has_digest_kinds() && !message.digest_with_kind.is_empty() {
+        message.digest = message.digest_with_kind.clone();
+    }
     let creation = message.bucket_creation.clone();
     let (key, received) = of_message(message)?;
     // This checks their limits. They are stored as the other site has them.

@@ -264,3 +264,35 @@ fn the_parts_of_an_object_keep_their_etags_from_their_level_on() {
         assert_eq!(page.parts[0].etag, etag);
     }
 }
+
+#[test]
+fn a_digest_has_a_kind_only_from_its_level_on_and_if_all_parts_have_one() {
+    let hash = cairn_digest::Sha256::of([7; 64]);
+    let of_kind = |kind: &str| [&hash[..], kind.as_bytes()].concat();
+    for (level, kinds, expected) in [
+        (12, ["", ""], Some(of_kind(""))),
+        (12, ["", "bytes"], None),
+        (13, ["", "other"], None),
+        (13, ["", "bytes"], Some(of_kind(""))),
+        (13, ["", "salted"], Some(Vec::new())),
+        (13, ["salted", "salted"], Some(of_kind("list:2x5242880s"))),
+    ] {
+        let mut state = State::with_bucket().raised_to(level);
+        let upload = begin(&mut state);
+        for (name, kind) in (1..).zip(kinds) {
+            let mut command = put_part(&mut state, &upload, u32::from(name), name, LONG);
+            if let Command::PutPart(part) = &mut command {
+                part.digest = [&[7; 32][..], kind.as_bytes()].concat().into();
+            }
+            state.run_in(upload.session, command);
+        }
+        let chosen = [(1, LONG.into(), "part 1"), (2, LONG.into(), "part 2")];
+        state.run_in(upload.session, complete(&upload, 2, &chosen));
+        let object = state.rows_of::<ObjectKey>().pop();
+        assert_eq!(
+            object.map(|(_, row)| row.digest.to_vec()),
+            expected,
+            "{level} {kinds:?}"
+        );
+    }
+}
