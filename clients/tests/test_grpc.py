@@ -99,7 +99,8 @@ def test_an_upload_that_is_wrong_stores_nothing(call, bucket):
         ([{"chunk": chunk}, {"data": content}], "A frame has at most 262144 bytes"),
     ]:
         refused = call("UploadChunk", *messages)
-        assert refused.code == "INVALID_ARGUMENT" and cause in refused.details, refused
+        code = "RESOURCE_EXHAUSTED" if "at most" in cause else "INVALID_ARGUMENT"
+        assert refused.code == code and cause in refused.details, refused
     assert call("PlanUpload", {"chunks": [chunk["sha256"]]}).one.missing == [chunk["sha256"]]
 
 
@@ -270,6 +271,8 @@ def test_grpcurl_needs_no_proto_files():
     for service in ["", *services]:
         asked = json.dumps({"service": service})
         assert json.loads(run(*program, "-d", asked, ADDRESS, "grpc.health.v1.Health/Check")) == {"status": "SERVING"}
+    statuses = json.loads(run(*program, ADDRESS, "grpc.health.v1.Health/List"))["statuses"]
+    assert statuses == {name: {"status": "SERVING"} for name in ["", *services]}
     program += ["-H", f"authorization: {token()}", "-d", json.dumps({"chunks": [ABSENT]})]
     assert json.loads(run(*program, ADDRESS, "cairn.v1.Chunks/PlanUpload")) == {"missing": [ABSENT]}
 

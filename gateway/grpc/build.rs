@@ -1,9 +1,10 @@
 //! Compiles the `.proto` files with protox, so that `protoc` need not be installed.
 
-const FILES: [&str; 3] = [
+const FILES: [&str; 4] = [
     "cairn/v1/changes.proto",
     "cairn/v1/chunks.proto",
     "cairn/v1/jobs.proto",
+    "grpc/health/v1/health.proto",
 ];
 
 /// The messages that are parsed from JSON answers.

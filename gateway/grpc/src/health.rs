@@ -7,13 +7,20 @@ use futures_util::stream;
 use http::{HeaderMap, Method};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
-use tonic_health::pb::health_check_response::ServingStatus;
-use tonic_health::pb::{HealthCheckRequest, HealthCheckResponse};
 
+use self::messages::health_check_response::ServingStatus;
+use self::messages::{
+    HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse,
+};
 use crate::call::{IncomingCall, SHORT_MESSAGE_LEN};
 use crate::counterpart::{CounterpartRequest, CounterpartSender};
 use crate::reply::{self, CallReply};
 use crate::{reflection, refusal};
+
+#[expect(unreachable_pub, reason = "the code is generated")]
+pub(crate) mod messages {
+    include!(concat!(env!("OUT_DIR"), "/grpc.health.v1.rs"));
+}
 
 pub(crate) const SERVICE: &str = "grpc.health.v1.Health";
 
@@ -25,13 +32,25 @@ pub(crate) async fn answer(
     method: &str,
     places: &Arc<Semaphore>,
 ) -> CallReply {
+    // A check needs no token, and a request with a signature would belong to a bucket named `health`.
+    call.sender.headers.clear();
+    if method == "List" {
+        let HealthListRequest {} = call.message(SHORT_MESSAGE_LEN).await?;
+        let status = check(&call.sender, "").await;
+        let names = reflection::SERVICES.into_iter().chain([""]);
+        let statuses = names
+            .map(|name| (name.to_owned(), message(status)))
+            .collect();
+        return Ok(reply::one(
+            &HeaderMap::new(),
+            HealthListResponse { statuses },
+        ));
+    }
     if !matches!(method, "Check" | "Watch") {
         return Err(refusal::unknown(method));
     }
     let HealthCheckRequest { service } = call.message(SHORT_MESSAGE_LEN).await?;
-    let mut sender = call.sender;
-    // A check needs no token, and a request with a signature would belong to a bucket named `health`.
-    sender.headers.clear();
+    let sender = call.sender;
     if method == "Watch" {
         let watch = HealthWatch {
             _place: refusal::anonymous_place(places)?,

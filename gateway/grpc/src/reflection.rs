@@ -30,9 +30,8 @@ pub(crate) const SERVICES: [&str; 6] = [
     OLD_SERVICE,
 ];
 
-const DESCRIPTORS: [&[u8]; 4] = [
+const DESCRIPTORS: [&[u8]; 3] = [
     include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin")),
-    tonic_health::pb::FILE_DESCRIPTOR_SET,
     tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET,
     tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET,
 ];

@@ -80,8 +80,14 @@ pub(crate) fn invalid(message: &str) -> Status {
     named(StatusCode::BAD_REQUEST, "InvalidArgument", message)
 }
 
+/// Returns the status that gRPC prescribes for a message above the limit.
 pub(crate) fn too_long(message: &str) -> Status {
-    named(StatusCode::PAYLOAD_TOO_LARGE, "EntityTooLarge", message)
+    let refused = named(StatusCode::PAYLOAD_TOO_LARGE, "EntityTooLarge", message);
+    Status::with_metadata(
+        Code::ResourceExhausted,
+        refused.message(),
+        refused.metadata().clone(),
+    )
 }
 
 /// Returns the status for a service or a method that does not exist.

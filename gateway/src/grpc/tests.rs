@@ -24,6 +24,7 @@ const OK: &str = "0";
 const INVALID_ARGUMENT: &str = "3";
 const DEADLINE_EXCEEDED: &str = "4";
 const PERMISSION_DENIED: &str = "7";
+const RESOURCE_EXHAUSTED: &str = "8";
 const UNIMPLEMENTED: &str = "12";
 const UNAVAILABLE: &str = "14";
 const UNAUTHENTICATED: &str = "16";
@@ -177,7 +178,7 @@ async fn a_call_is_refused_before_its_message_has_arrived() {
         );
         assert_eq!(
             status(&site, request(path, &token, huge())).await,
-            INVALID_ARGUMENT
+            RESOURCE_EXHAUSTED
         );
     }
     let two = [framed(&()), framed(&())].concat().into();

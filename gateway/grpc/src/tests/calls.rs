@@ -91,10 +91,13 @@ async fn a_unary_call_takes_exactly_one_message_of_limited_length() {
     let named = |length| JobRequest {
         name: "x".repeat(length),
     };
+    let long = server
+        .status("Jobs/GetJob", &[named(SHORT_MESSAGE_LEN as usize)])
+        .await;
+    assert_eq!(long.code(), Code::ResourceExhausted);
     for (messages, why) in [
         (vec![], "has no message"),
         (vec![named(1), named(1)], "only one message"),
-        (vec![named(SHORT_MESSAGE_LEN as usize)], "EntityTooLarge"),
     ] {
         let status = server.status("Jobs/GetJob", &messages).await;
         assert_eq!(status.code(), Code::InvalidArgument);
