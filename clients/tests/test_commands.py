@@ -422,3 +422,16 @@ def test_plain_http_goes_through_its_proxy_without_a_tunnel(command, proxy, buck
     command("cp", "-", f"{url}a", stdin=(content := noise(bucket, MIB)), no_proxy="other", **variables)
     assert stored("a") == content and seen == {"Basic " + base64.b64encode(b"a:b").decode()}
     assert all(" http://store.invalid/" in request for request in proxy.requests)
+
+
+def test_a_deletion_needs_a_real_source_and_a_real_answer(command, proxy, s3, bucket, url, keys, tmp_path):
+    partial = f".cairn-{'0' * 32}.partial"
+    write(tmp_path, {"d/a": b"a", f"d/{partial}": b""})
+    s3.put_object(Bucket=bucket, Key="p/", Body=b"")
+    assert "nothing is deleted" in command("sync", url + "p", "d", "--delete", code=1).stderr
+    s3.put_object(Bucket=bucket, Key=partial, Body=b"")
+    proxy.before = lambda sent: sent.command in ("POST", "DELETE") and sent.reply(200, b"<html></html>")
+    assert "status 200" in command("sync", "d", url, "--delete", code=1).stderr
+    proxy.before = lambda _: None
+    command("sync", "d", url, "--delete")
+    assert keys() == {"a", partial}

@@ -41,7 +41,7 @@ def test_a_folder_comes_back_equal_and_travels_once(client, proxy, bucket, store
     for name, content in files.items():
         (source / name).parent.mkdir(parents=True, exist_ok=True)
         (source / name).write_bytes(content)
-    (source / ".cairn-0.partial").touch()
+    (source / f".cairn-{'0' * 32}.partial").touch()
     (source / "loop").symlink_to(source)
     assert client("upload", path=source, url=url)["files"] == len(files)
     assert stored("f o/a b+c%41&d?#é<.txt") == b"odd"

@@ -69,7 +69,8 @@ fn has_value(old: &HeaderList, name: &str, wanted: &str) -> bool {
 
 impl WantedAttributes {
     /// Returns the headers that every request about the content of an object with SSE-C needs.
-    pub(crate) fn key_headers(&self) -> HeaderList {
+    #[must_use]
+    pub fn key_headers(&self) -> HeaderList {
         self.customer_key.map_or_else(HeaderList::new, |key| {
             HeaderList::from([
                 (CUSTOMER_ALGORITHM.to_owned(), "AES256".to_owned()),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{File, Permissions};
 use std::io::{self, Write};
-use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::Path;
 
 use base64::Engine as _;
@@ -13,7 +13,7 @@ use cairn_cutting::Chunks;
 use crate::comparison::ContentComparison;
 use crate::equal_files::EqualFile;
 use crate::files::{self, OpenFile, about, found, sha256};
-use crate::head::ObjectHead;
+use crate::head::{ObjectHead, PartChecks};
 use crate::listing::{ChunkList, IS_ENCRYPTED, ObjectPiece};
 use crate::plain::PART_LEN;
 use crate::upload::SMALL_LEN_MAX;
@@ -186,6 +186,7 @@ impl<'a> Download<'a> {
             self.in_chunks(&file, is_resumed, old, target)?;
         }
         permit(0).map_err(&failed)?;
+        self.take_over(&file, target, old);
         if self
             .head
             .file_time()
@@ -204,6 +205,26 @@ impl<'a> Download<'a> {
             &file.metadata().map_err(failed)?,
             &self.head.etag,
         ))
+    }
+
+    /// Gives a new file the owner of the old one, and names what it cannot take over.
+    fn take_over(&self, file: &File, target: &Path, old: Option<&OpenFile<'_>>) {
+        let note = |text: &str| {
+            self.run
+                .store
+                .output
+                .note(&format!("{}: {text}", target.display()))
+        };
+        if target.is_symlink() {
+            note("the link is replaced by a file");
+        } else if let Some(OpenFile { opened, .. }) = old
+            && file
+                .metadata()
+                .is_ok_and(|new| new.uid() != opened.uid() || new.gid() != opened.gid())
+            && fchown(file, Some(opened.uid()), Some(opened.gid())).is_err()
+        {
+            note("it gets another owner or group");
+        }
     }
 
     fn in_chunks(
@@ -299,16 +320,29 @@ impl<'a> Download<'a> {
             self.run.progress.add(length, length);
             Ok(bytes)
         };
-        let mut check = self.head.checksum();
+        let parts = self.run.checked_parts(self.object, &self.head)?;
+        let parts = if parts.is_empty() {
+            std::slice::from_ref(&self.head)
+        } else {
+            &parts[..]
+        };
+        if parts
+            .iter()
+            .any(|part| part.size > 0 && part.checksum().is_none())
+        {
+            self.run.progress.explain(
+                self.object,
+                "its bytes are not checked, because the store shows no checksum",
+            );
+        }
+        let mut checks = PartChecks::new(parts);
         for first in (0..size).step_by(WORKERS * PART_LEN as usize) {
             for bytes in workers::map((first..size).step_by(PART_LEN as usize).take(WORKERS), read)?
             {
-                if let Some(check) = &mut check {
-                    check.update(&bytes);
-                }
+                checks.update(&bytes)?;
                 output.write_all(&bytes).map_err(about(name))?;
             }
         }
-        check.map_or(Ok(()), |check| check.finish())
+        Ok(())
     }
 }

@@ -52,7 +52,12 @@ pub(crate) fn inside(folder: &Path, name: &str) -> Result<PathBuf> {
 }
 
 pub(crate) fn is_partial(name: &str) -> bool {
-    name.starts_with(PARTIAL_PREFIX) && name.ends_with(PARTIAL_SUFFIX)
+    let digits = name
+        .strip_prefix(PARTIAL_PREFIX)
+        .and_then(|rest| rest.strip_suffix(PARTIAL_SUFFIX));
+    digits.is_some_and(|digits| {
+        digits.len() == 32 && digits.bytes().all(|digit| digit.is_ascii_hexdigit())
+    })
 }
 
 /// Returns the bytes at an offset if they are those of the piece.

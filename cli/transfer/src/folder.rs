@@ -105,7 +105,8 @@ impl TransferRun<'_> {
         copy.list(usize::MAX)
             .map_err(|error| TransferError::new(from, error))?;
         let surplus = copy.surplus_files()?;
-        if copy.objects.is_empty() && !from.key.is_empty() {
+        // The empty name is that of the object that marks the folder.
+        if copy.objects.keys().all(String::is_empty) && !from.key.is_empty() {
             if !surplus.is_empty() {
                 return Err(TransferError::new(
                     &copy.prefix,

@@ -47,6 +47,19 @@ impl ObjectHead {
         })
     }
 
+    /// Returns the number of parts of whose checksums that of the object is composed, or 0.
+    pub(crate) fn parts_of_checksum(&self) -> u16 {
+        let count = |algorithm: Algorithm| {
+            self.headers
+                .get(algorithm.header())?
+                .split_once('-')?
+                .1
+                .parse()
+                .ok()
+        };
+        Algorithm::ALL.into_iter().find_map(count).unwrap_or(0)
+    }
+
     /// Returns the time of the uploaded file, or else that of the object.
     pub(crate) fn file_time(&self) -> Option<SystemTime> {
         let of_file = self
@@ -86,5 +99,45 @@ impl ChecksumCheck {
             "BadDigest",
             "the bytes do not have the checksum of the object",
         ))
+    }
+}
+
+/// Compares the bytes of a download with the checksums of its parts, one after the other.
+pub(crate) struct PartChecks<'a> {
+    later: std::slice::Iter<'a, ObjectHead>,
+    check: Option<ChecksumCheck>,
+    /// The bytes that the current part still lacks.
+    left: u64,
+}
+
+impl<'a> PartChecks<'a> {
+    pub(crate) fn new(parts: &'a [ObjectHead]) -> Self {
+        Self {
+            later: parts.iter(),
+            check: None,
+            left: 0,
+        }
+    }
+
+    /// Adds the next bytes, and checks each part that they complete.
+    pub(crate) fn update(&mut self, mut bytes: &[u8]) -> Result<()> {
+        while !bytes.is_empty() {
+            if self.left == 0 {
+                let surplus = || TransferError::new("the answer", "it is longer than the object");
+                let part = self.later.next().ok_or_else(surplus)?;
+                self.check = part.checksum();
+                self.left = part.size;
+            }
+            let (own, rest) = bytes.split_at(self.left.min(bytes.len() as u64) as usize);
+            bytes = rest;
+            self.left -= own.len() as u64;
+            if let Some(check) = &mut self.check {
+                check.update(own);
+            }
+            if self.left == 0 {
+                self.check.take().map_or(Ok(()), ChecksumCheck::finish)?;
+            }
+        }
+        Ok(())
     }
 }

@@ -7,7 +7,9 @@ use serde::Deserialize;
 
 use crate::head::ObjectHead;
 use crate::store::NO_HEADERS;
-use crate::{HeaderList, ObjectName, Result, StoreAnswer, TransferError, TransferRun, escaped};
+use crate::{
+    HeaderList, ObjectName, Result, StoreAnswer, TransferError, TransferRun, escaped, workers,
+};
 
 /// The length of the parts and ranges of objects that do not travel as chunks.
 pub(crate) const PART_LEN: u64 = 8 << 20;
@@ -71,7 +73,8 @@ impl TransferRun<'_> {
             return ObjectHead::of(&answer).map(OldObject::Found);
         }
         // A dry run sends no PUT, which would tell a missing bucket from a missing key.
-        if answer.status == 404 && !self.is_dry {
+        // The 404 of a proxy has no ID, and says nothing about the object.
+        if answer.status == 404 && !self.is_dry && answer.headers.contains_key("x-amz-request-id") {
             return Ok(OldObject::Absent);
         }
         let cause = self.cause(object, &answer);
@@ -80,6 +83,28 @@ impl TransferRun<'_> {
             403 if cause.is_denied() => Ok(OldObject::Hidden),
             _ => Err(cause),
         }
+    }
+
+    /// Returns the heads of the parts, if the checksum of the object is composed of theirs.
+    pub(crate) fn checked_parts(
+        &self,
+        object: &ObjectName,
+        head: &ObjectHead,
+    ) -> Result<Vec<ObjectHead>> {
+        let mut headers = self.wanted.key_headers();
+        headers.insert("x-amz-checksum-mode".into(), "ENABLED".into());
+        headers.insert("if-match".into(), format!("\"{}\"", head.etag));
+        let parts = workers::map(1..=head.parts_of_checksum(), |number| {
+            let path = format!("{}partNumber={number}", self.store.path_to_read(object));
+            ObjectHead::of(&self.store.send("HEAD", &path, &headers, &[])?.success()?)
+        })?;
+        if !parts.is_empty() && parts.iter().map(|part| part.size).sum::<u64>() != head.size {
+            return Err(TransferError::new(
+                "the answer",
+                "the parts do not cover the object",
+            ));
+        }
+        Ok(parts)
     }
 
     /// Reads a range of an object, if the object still has this head.

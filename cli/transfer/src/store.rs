@@ -47,7 +47,9 @@ pub struct ObjectName {
 }
 
 impl ObjectName {
-    pub(crate) fn path(&self) -> String {
+    /// Returns the encoded path of the object.
+    #[must_use]
+    pub fn path(&self) -> String {
         format!("/{}", self.encoded())
     }
 
@@ -169,7 +171,8 @@ impl StoreAnswer {
     }
 
     /// Returns the error in the body, which is JSON or XML.
-    pub(crate) fn refusal(&self) -> TransferError {
+    #[must_use]
+    pub fn refusal(&self) -> TransferError {
         #[derive(Deserialize)]
         struct Refusal {
             #[serde(alias = "Code")]

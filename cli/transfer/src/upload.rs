@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use cairn_cutting::{CHUNK_LEN_MIN, Chunks, PART_CHUNKS};
 use cairn_digest::Sha256;
@@ -230,6 +230,16 @@ impl<'a> ObjectUpload<'a> {
                 self.run.progress.take_back(*self.counted.get_mut());
                 self.chunks.obstacle = Some(IS_DENIED);
                 self.write(file, self.route())
+            }
+            // The chunks of an interrupted upload of another content may have filled the quota. They are given up now.
+            Err(error)
+                if has_chunks
+                    && error.what == "QuotaExceeded"
+                    && self.counted.load(Ordering::Relaxed) < self.size =>
+            {
+                self.run.progress.take_back(*self.counted.get_mut());
+                self.write(file, route)
+                    .inspect_err(|error| self.give_up(error))
             }
             outcome => outcome,
         }

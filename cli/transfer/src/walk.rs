@@ -37,7 +37,7 @@ impl FileIdentity {
 #[derive(Default)]
 pub(crate) struct LocalTree {
     pub(crate) sizes: BTreeMap<String, u64>,
-    /// Links that were not followed.
+    /// Links that were not followed, and the partial files of downloads.
     skipped: BTreeSet<String>,
 }
 
@@ -117,13 +117,14 @@ impl Walk<'_> {
             entry.metadata()
         };
         let is_folder = found.as_ref().map_or(kind.is_dir(), Metadata::is_dir);
-        if kind.is_symlink() && (self.links == LinkRule::Skip || found.is_err()) {
+        let is_partial = !is_folder && files::is_partial(&last.to_string_lossy());
+        if is_partial || (kind.is_symlink() && (self.links == LinkRule::Skip || found.is_err())) {
             self.tree.skipped.insert(name.clone());
         }
         let is_included = if is_folder {
             self.filter.enters(&name)
         } else {
-            self.filter.includes(&name) && !files::is_partial(&last.to_string_lossy())
+            self.filter.includes(&name) && !is_partial
         };
         if !is_included {
             return Ok(());

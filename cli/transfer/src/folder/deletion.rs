@@ -8,7 +8,7 @@ use super::FolderCopy;
 use crate::files::{self, about};
 use crate::store::NO_HEADERS;
 use crate::walk::{FileIdentity, LinkRule, LocalTree, folders_of};
-use crate::{Result, StoreAnswer, TransferError, workers};
+use crate::{Result, TransferError, workers};
 
 /// The limit of DeleteObjects.
 const DELETED_TOGETHER: usize = 1_000;
@@ -54,8 +54,13 @@ impl FolderCopy<'_> {
                     .run
                     .store
                     .send("DELETE", &object.path(), NO_HEADERS, &[]);
-                match answer.and_then(StoreAnswer::success) {
-                    Ok(_) => self.count_deletion(object),
+                match answer {
+                    // The page of a proxy can have the status 200.
+                    Ok(answer) if answer.status == 204 => self.count_deletion(object),
+                    Ok(answer) => self
+                        .run
+                        .progress
+                        .fail(&TransferError::new(object, answer.refusal())),
                     Err(error) => self.run.progress.fail(&TransferError::new(object, error)),
                 }
                 Ok(())
