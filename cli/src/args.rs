@@ -55,7 +55,7 @@ pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
 use machine::{FastDirArgs, MachineArgs};
 use new_store::NewStoreArgs;
 pub(crate) use receipts::{
-    GetReceiptArgs, LogArgs, ReceiptCommand, ReceiptsCommand, VerifyArgs, WitnessArgs,
+    GetReceiptArgs, LogArgs, ReceiptCommand, ReceiptsCommand, SaltArgs, VerifyArgs, WitnessArgs,
     WitnessCommand,
 };
 pub(crate) use repair::{MaintenanceArgs, RepairArgs};

@@ -170,6 +170,16 @@ impl Client {
         path: &str,
         body: Vec<u8>,
     ) -> Result<http::Request<Vec<u8>>, Fatal> {
+        self.sign_with(method, path, &[], body)
+    }
+
+    pub(crate) fn sign_with(
+        &self,
+        method: &str,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: Vec<u8>,
+    ) -> Result<http::Request<Vec<u8>>, Fatal> {
         let Credentials {
             access_key,
             secret_key,
@@ -180,7 +190,7 @@ impl Client {
             region: USUAL_REGION,
             service: "s3",
         };
-        let head = signer.signed_head(method, path, &[], SignableBody::Bytes(&body))?;
+        let head = signer.signed_head(method, path, headers, SignableBody::Bytes(&body))?;
         Ok(head.map(|()| body))
     }
 }

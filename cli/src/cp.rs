@@ -103,7 +103,7 @@ fn fatal(error: &TransferError) -> Fatal {
     Fatal::new(printable(&error.what), printable(&error.why))
 }
 
-fn customer_key(path: &Path) -> Result<[u8; 32], Fatal> {
+pub(crate) fn customer_key(path: &Path) -> Result<[u8; 32], Fatal> {
     // The errors do not repeat the value, which may be the key itself.
     let refuse = |why: &dyn std::fmt::Display| Fatal::new("the file of --sse-c-key", why);
     let of_aws_cli = path.to_str().and_then(|path| path.strip_prefix("fileb://"));

@@ -1,5 +1,6 @@
 //! Receipts, checkpoints and copies of logs on this machine.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
@@ -56,6 +57,29 @@ impl Files for LogFolder {
 }
 
 impl LogFolder {
+    /// Returns the paths of all files below `tile`, without the hidden ones that file managers and downloads leave.
+    pub(crate) fn tile_paths(&self) -> Result<Vec<String>, Fatal> {
+        let mut paths = Vec::new();
+        let mut waiting = vec!["tile".to_owned()];
+        let mut entered = BTreeSet::new();
+        while let Some(name) = waiting.pop() {
+            let path = self.0.join(&name);
+            let failed = |error| Fatal::new(path.display(), error);
+            // A link to a folder that was entered already counts as a file, which no log has.
+            if !path.is_dir() || !entered.insert(path.canonicalize().map_err(failed)?) {
+                paths.extend((name != "tile").then_some(name));
+                continue;
+            }
+            for entry in path.read_dir().map_err(failed)? {
+                let last = entry.map_err(failed)?.file_name();
+                let last = last.to_string_lossy();
+                waiting.extend((!last.starts_with('.')).then(|| format!("{name}/{last}")));
+            }
+        }
+        paths.sort();
+        Ok(paths)
+    }
+
     /// Does work on the files. It never waits, because they are read with blocking calls.
     pub(crate) fn run<T>(
         &self,

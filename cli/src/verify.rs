@@ -1,11 +1,13 @@
 //! `cairn verify`. It needs no store.
 
+mod digests;
 mod folders;
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 
+use cairn_model::digest_kind::DigestKind;
 use cairn_objects::Timestamp;
 use cairn_tlog::conflict::{Evidence, Statement};
 use cairn_tlog::content::{Cut, Digest, is_as_long_as_its_hashes, likely_cuts};
@@ -97,7 +99,7 @@ fn verify(path: &Path, policy: &Policy, args: &VerifyArgs) -> Result<Vec<String>
         let (_, entry) = entry
             .ok_or_else(|| Fatal::new(path.display(), "it has no entry that a file could fit"))?;
         let entry = Entry::parse(entry).map_err(|why| Fatal::new(path.display(), why))?;
-        check_file(file, &entry, args.part_size)?;
+        check_file(file, &entry, args)?;
         lines.push(file_line(file, &entry));
     }
     Ok(lines)
@@ -144,7 +146,7 @@ fn check_extends(
     }
 }
 
-fn check_file(path: &Path, entry: &Entry, part_size: Option<u64>) -> Result<(), Fatal> {
+fn check_file(path: &Path, entry: &Entry, args: &VerifyArgs) -> Result<(), Fatal> {
     let failed = |why: &dyn std::fmt::Display| Fatal::new(path.display(), why);
     let Some(size) = entry.size else {
         let event = printable(&entry.event);
@@ -154,7 +156,7 @@ fn check_file(path: &Path, entry: &Entry, part_size: Option<u64>) -> Result<(), 
     };
     if entry.digest.is_empty() {
         return Err(failed(
-            &"the entry has no digest of its content: the object is encrypted and its client has sent no x-amz-checksum-sha256, or an older release has written it",
+            &"the entry has no digest of its content: it is about a delete marker, or the content was written below feature level 13",
         ));
     }
     let found = path.metadata().map_err(|error| failed(&error))?;
@@ -163,6 +165,14 @@ fn check_file(path: &Path, entry: &Entry, part_size: Option<u64>) -> Result<(), 
             "it is not a file of {size} bytes, as the entry says"
         )));
     }
+    let is_salted = DigestKind::parse(&entry.digest_kind).is_some_and(|kind| kind.is_salted());
+    if args.salt.is_some() && !is_salted {
+        return Err(Fatal::new("--salt", "the digest of this entry has no salt"));
+    }
+    if !entry.digest_kind.is_empty() {
+        return digests::check(path, entry, args.salt).map_err(|why| failed(&why));
+    }
+    let part_size = args.part_size;
     for cut in part_size.map_or_else(|| likely_cuts(entry), |length| vec![Cut::Parts(length)]) {
         if digest(path, cut).map_err(|error| failed(&error))? == entry.digest {
             return Ok(());

@@ -1,4 +1,4 @@
-//! `cairn receipt get`.
+//! `cairn receipt`.
 
 use std::io::Read as _;
 use std::path::Path;
@@ -7,19 +7,23 @@ use cairn_model::limits::PROOF_LEN_MAX;
 use cairn_objects::VersionId;
 use cairn_tlog::audit::CLUSTER;
 use cairn_tlog::{Files as _, Head, LogCopy, Receipt, Wanted};
+use cairn_transfer::{HeaderList, ObjectName, StoreAnswer, WantedAttributes};
 
 use super::Client;
 use super::usage::encoded;
-use crate::args::{AdminArgs, GetReceiptArgs, ReceiptCommand};
+use crate::args::{AdminArgs, GetReceiptArgs, ReceiptCommand, SaltArgs};
 use crate::log_files::{LogFolder, read_statement};
-use crate::{Fatal, console};
+use crate::{Fatal, console, cp};
 
 /// The longest time for which one request waits. The client gives up a connection that is silent for longer.
 const WAIT_AT_ONCE: u64 = 20;
 
-/// Prints a receipt.
+/// Prints a receipt or a salt.
 pub(crate) fn run(args: &AdminArgs<ReceiptCommand>) -> Result<(), Fatal> {
-    let ReceiptCommand::Get(get) = &args.command;
+    let get = match &args.command {
+        ReceiptCommand::Get(get) => get,
+        ReceiptCommand::Salt(asked) => return print_salt(&Client::new(&args.store)?, asked),
+    };
     let earlier = get.extends.as_deref().map(read_statement).transpose()?;
     let earlier = earlier.as_ref().map(|earlier| earlier.checkpoint().head());
     let receipt = match &get.copy {
@@ -27,6 +31,52 @@ pub(crate) fn run(args: &AdminArgs<ReceiptCommand>) -> Result<(), Fatal> {
         None => from_store(&Client::new(&args.store)?, get, earlier)?,
     };
     console::line(receipt.to_string().trim_end());
+    Ok(())
+}
+
+fn print_salt(client: &Client, args: &SaltArgs) -> Result<(), Fatal> {
+    let object = ObjectName {
+        bucket: args.bucket.clone(),
+        key: args.key.clone(),
+    };
+    let mut path = object.path();
+    path.extend(
+        args.version_id
+            .as_deref()
+            .map(|id| format!("?versionId={}", encoded(id))),
+    );
+    let wanted = WantedAttributes {
+        customer_key: args
+            .sse_c_key
+            .as_deref()
+            .map(cp::customer_key)
+            .transpose()?,
+        ..WantedAttributes::default()
+    };
+    let of_key = wanted.key_headers();
+    let mut headers = vec![("x-cairn-salt-mode", "ENABLED")];
+    headers.extend(
+        of_key
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str())),
+    );
+    let send = |method| client.send(client.sign_with(method, &path, &headers, Vec::new())?, None);
+    let mut answer = send("HEAD")?;
+    if !answer.status().is_success() {
+        // Only the answer to a GET names the cause.
+        answer = send("GET")?;
+    }
+    if !answer.status().is_success() {
+        let refused = StoreAnswer {
+            status: answer.status().as_u16(),
+            headers: HeaderList::new(),
+            body: answer.body_mut().read_to_vec().unwrap_or_default(),
+        };
+        return Err(Fatal::new(object, refused.refusal()));
+    }
+    let salt = answer.headers().get("x-cairn-digest-salt");
+    let none = || Fatal::new(&object, "it has no salt, because it is not encrypted");
+    console::line(salt.and_then(|salt| salt.to_str().ok()).ok_or_else(none)?);
     Ok(())
 }
 

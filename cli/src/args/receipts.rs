@@ -93,6 +93,28 @@ pub(crate) enum WitnessCommand {
 pub(crate) enum ReceiptCommand {
     /// Print a receipt from the store, or from a copy of its log
     Get(GetReceiptArgs),
+    /// Print the salt with which a file is compared with the receipt of an encrypted object
+    Salt(SaltArgs),
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct SaltArgs {
+    /// The bucket
+    #[arg(value_parser = setting::word())]
+    pub(crate) bucket: String,
+    /// The key of the object, which you must be allowed to read
+    pub(crate) key: String,
+    /// Ask for this version instead of the current one
+    #[arg(long, value_name = "ID", value_parser = setting::word())]
+    pub(crate) version_id: Option<String>,
+    /// A file with the key of an object with SSE-C
+    #[arg(long, value_name = "FILE", value_parser = setting::path())]
+    pub(crate) sse_c_key: Option<PathBuf>,
+}
+
+fn salt(text: &str) -> Result<[u8; 32], String> {
+    let digits = typed::unquoted(text);
+    hex::FromHex::from_hex(digits).map_err(|_| "a salt has 64 hexadecimal digits".to_owned())
 }
 
 #[derive(Debug, Parser)]
@@ -135,9 +157,12 @@ pub(crate) struct VerifyArgs {
     /// A policy file with the keys of logs, and with the witnesses whose signatures are needed
     #[arg(long, value_name = "FILE", group = "trust", value_parser = setting::path())]
     pub(crate) policy: Option<PathBuf>,
-    /// The length of the parts in which the file was uploaded. By default the usual ones are tried
+    /// The length of the parts in which the file was uploaded, if the entry has no digest_kind. By default the usual ones are tried
     #[arg(long, value_name = "SIZE", requires = "file", value_parser = Setting(parse::part_size))]
     pub(crate) part_size: Option<u64>,
+    /// The salt of the digest of an encrypted object, from `cairn receipt salt`
+    #[arg(long, requires = "file", value_parser = Setting(salt))]
+    pub(crate) salt: Option<[u8; 32]>,
     /// An earlier checkpoint or receipt whose entries the log must still have
     #[arg(long, value_name = "FILE", value_parser = setting::path())]
     pub(crate) extends: Option<PathBuf>,

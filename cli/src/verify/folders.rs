@@ -31,7 +31,12 @@ pub(super) fn verify(
         let checkpoint = read_statement(&folder)?.checkpoint().clone();
         descriptions.push(signed_lines(&folder, &checkpoint, policy)?);
         let files = LogFolder(folder);
-        copies.push(SignedCopy { files, checkpoint });
+        let paths = files.tile_paths()?;
+        copies.push(SignedCopy {
+            files,
+            paths,
+            checkpoint,
+        });
     }
     let now = Timestamp::from_millis(RealClock::new().wall()).to_iso8601();
     let mut audit = LogFolder(path.to_owned()).run(ChainAudit::of(&copies, &now))?;
@@ -47,8 +52,11 @@ pub(super) fn verify(
         return Err(Fatal::new(path.display(), refusals.join("\n")));
     }
     let mut lines = Vec::new();
-    for (description, log) in descriptions.into_iter().zip(&audit.logs) {
+    for ((description, log), copy) in descriptions.into_iter().zip(&audit.logs).zip(&copies) {
         lines.extend(description);
+        if log.head != *copy.checkpoint.head() {
+            lines.push(format!("checked\t{}", log.head.size));
+        }
         lines.extend(summary_lines(log, &audit.logs));
     }
     for finding in &audit.findings {

@@ -22,6 +22,8 @@ use crate::{Invalid, decode_hash, invalid, removals};
 pub struct SignedCopy<F> {
     /// Its files.
     pub files: F,
+    /// The paths of all files below `tile`.
+    pub paths: Vec<String>,
     /// The checkpoint among them.
     pub checkpoint: Checkpoint,
 }
@@ -108,6 +110,26 @@ impl<'a, F: Files<Error = Invalid>> Link<'a, F> {
 
     fn reader(&self) -> LogCopy<'a, F> {
         LogCopy::new(&self.copy.files, self.log.head.size)
+    }
+
+    /// Finds a file that the log does not need, and that would mislead a reader of the copy. An honest writer leaves one
+    /// only if it is interrupted before it signs.
+    async fn check_other_files(&self) -> Result<Option<AuditFinding>, Invalid> {
+        let reader = self.reader();
+        let mut others = Vec::new();
+        for path in &self.copy.paths {
+            if !reader.is_later(path) && !reader.covers(path).await? {
+                others.push(path);
+            }
+        }
+        Ok(others.first().map(|first| {
+            let origin = &self.log.head.origin;
+            let count = others.len();
+            let text = format!(
+                "the log {origin} has not signed what {count} of its files contain, such as {first}"
+            );
+            FindingKind::NewerFiles.because(text)
+        }))
     }
 
     /// Reads up to a later head, if the files reach it. A restore also turns the checkpoint of the old log back.
@@ -239,7 +261,9 @@ impl ChainAudit {
         let mut findings = Vec::new();
         for link in &links {
             let origin = &link.log.head.origin;
-            if let Some(path) = link.reader().later_file().await? {
+            findings.extend(link.check_other_files().await?);
+            let mut paths = link.copy.paths.iter();
+            if let Some(path) = paths.find(|path| link.reader().is_later(path)) {
                 let text =
                     format!("the checkpoint of the log {origin} is older than its file {path}");
                 let is_restored = named_heads

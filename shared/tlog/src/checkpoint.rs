@@ -82,7 +82,7 @@ impl Checkpoint {
     pub(crate) fn signature_of(&self, key: &Verifier) -> Result<Option<&Signature>, Invalid> {
         let mut found = None;
         for signature in self.signatures.iter().filter(|one| key.is_named_in(one)) {
-            if !key.verifies(&self.body, signature) {
+            if !key.verifies(&self.head, &self.body, signature) {
                 return invalid(format!("the signature of {} is wrong", key.name()));
             }
             found = Some(signature);
@@ -108,7 +108,8 @@ impl Checkpoint {
     }
 
     fn take_signature(&mut self, key: &Verifier, signatures: &[Signature]) -> bool {
-        let is_valid = |one: &&Signature| key.is_named_in(one) && key.verifies(&self.body, one);
+        let is_valid =
+            |one: &&Signature| key.is_named_in(one) && key.verifies(&self.head, &self.body, one);
         let found = signatures.iter().find(is_valid).cloned();
         let is_found = found.is_some();
         self.signatures.extend(found);

@@ -170,18 +170,29 @@ impl<'f, F: Files> LogCopy<'f, F> {
         Ok(index < self.size && hash == *root)
     }
 
-    /// Returns the path of a file with later entries than those of this copy, if there is one.
-    pub(crate) async fn later_file(&self) -> Result<Option<String>, F::Error> {
-        let index = self.size / WIDTH;
-        for size in self.size + 1..=(index + 1) * WIDTH {
-            for tile in [Tile::of_entries(index), Tile::of_hashes(0, index)] {
-                let path = tile.path(size);
-                if self.files.read(&path).await?.is_some() {
-                    return Ok(Some(path));
-                }
-            }
+    /// Returns whether a path is that of a file with later entries than those of this copy.
+    pub(crate) fn is_later(&self, path: &str) -> bool {
+        tile::of_path(path).is_some_and(|(tile, width)| width > tile.width(self.size))
+    }
+
+    /// Returns whether a file that is not later belongs to this copy, or is an earlier form of one that does.
+    pub(crate) async fn covers(&self, path: &str) -> Result<bool, F::Error> {
+        let Some((tile, width)) = tile::of_path(path) else {
+            return Ok(false);
+        };
+        if path == tile.path(self.size) {
+            return Ok(true);
         }
-        Ok(None)
+        let file = self.files.read(path).await?.unwrap_or_default();
+        let hashes = Tile::of_hashes(tile.level.unwrap_or(0), tile.index);
+        let hashes = Self::read_tile(self.files, hashes, self.size).await?;
+        let hashes = hashes.get(..width as usize).unwrap_or_default();
+        if tile.level.is_some() {
+            return Ok(file == hashes.concat());
+        }
+        let entries = tile::entries(&file).unwrap_or_default();
+        let entries: Vec<_> = entries.into_iter().map(<[u8]>::to_vec).collect();
+        Ok(entries.len() == hashes.len() && fit(&entries, hashes))
     }
 
     /// Prepares the log for more entries, after a check of its edge against the root that it must have.

@@ -29,6 +29,8 @@ pub struct Entry {
     pub etag: String,
     /// The digest of its content, in hexadecimal.
     pub digest: String,
+    /// How the digest is computed. It is empty for a content from before feature level 13.
+    pub digest_kind: String,
     /// The number of changes that the bucket has had, this one included, or 0.
     pub changes: u64,
 }

@@ -1,4 +1,4 @@
-//! The Ed25519 keys of logs and witnesses (C2SP signed-note and tlog-cosignature).
+//! The keys of logs and witnesses (C2SP signed-note and tlog-cosignature).
 
 use std::fmt;
 
@@ -7,12 +7,17 @@ use cairn_keys::{PublicKey, SigningKey};
 use cairn_model::limits::LOG_KEY_NAME_LEN_MAX;
 use cairn_model::typed;
 
-use crate::{Invalid, invalid, require, text};
+use crate::{Head, Invalid, invalid, require, text};
 
 /// What [`PublicKey`] calls the algorithm.
 const ED25519: &str = "EdDSA";
+const ED25519_KEY_LEN: usize = 32;
+/// Other witnesses can sign with this algorithm. Its signatures have a type of their own.
+const ML_DSA: &str = "ML-DSA-44";
+const ML_DSA_TYPE: u8 = 6;
+const ML_DSA_KEY_LEN: usize = 1_312;
 
-/// What a key signs. The number is the type of its signatures.
+/// What a key signs. The number is the type of its Ed25519 signatures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     /// The checkpoints of its own log.
@@ -26,7 +31,8 @@ pub enum Purpose {
 pub struct Verifier {
     name: String,
     purpose: Purpose,
-    public: [u8; 32],
+    signature_type: u8,
+    public: Vec<u8>,
 }
 
 /// A signature line of a checkpoint.
@@ -53,6 +59,20 @@ fn witnessed(body: &str, seconds: u64) -> String {
     format!("cosignature/v1\ntime {seconds}\n{body}")
 }
 
+/// Returns what a witness signs with ML-DSA: the whole tree as a subtree. A longer origin than 255 bytes does not fit.
+fn witnessed_subtree(witness: &str, head: &Head, time: [u8; 8]) -> Option<Vec<u8>> {
+    let mut message = b"subtree/v1\n\0".to_vec();
+    message.push(witness.len().try_into().ok()?);
+    message.extend(witness.bytes());
+    message.extend(time);
+    message.push(head.origin.len().try_into().ok()?);
+    message.extend(head.origin.bytes());
+    message.extend(0_u64.to_be_bytes());
+    message.extend(head.size.to_be_bytes());
+    message.extend(head.root);
+    Some(message)
+}
+
 impl Verifier {
     /// Reads a key in the form `NAME+ID+BASE64`.
     ///
@@ -65,18 +85,25 @@ impl Verifier {
         };
         check_name(name)?;
         let key = text::decode(key, "the last part of the key")?;
-        let public = key.strip_prefix(&[purpose as u8]);
-        let Some(public) = public.and_then(|public| public.try_into().ok()) else {
+        let known = key
+            .split_first()
+            .filter(|(first, public)| match public.len() {
+                ED25519_KEY_LEN => **first == purpose as u8,
+                ML_DSA_KEY_LEN => **first == ML_DSA_TYPE && purpose == Purpose::Witness,
+                _ => false,
+            });
+        let Some((&signature_type, public)) = known else {
             return invalid(match purpose {
                 Purpose::Log => "this is not the Ed25519 key of a log",
-                Purpose::Witness => "this is not the Ed25519 key of a witness",
+                Purpose::Witness => "this is not the ML-DSA-44 or Ed25519 key of a witness",
             });
         };
         let name = name.to_owned();
         let key = Self {
             name,
             purpose,
-            public,
+            signature_type,
+            public: public.to_vec(),
         };
         let fits = id.eq_ignore_ascii_case(&hex::encode(key.id()));
         require(fits, "the ID in the key does not fit the other parts")?;
@@ -95,7 +122,7 @@ impl Verifier {
     }
 
     fn typed_key(&self) -> Vec<u8> {
-        [&[self.purpose as u8][..], &self.public].concat()
+        [&[self.signature_type][..], &self.public].concat()
     }
 
     fn id(&self) -> [u8; 4] {
@@ -108,10 +135,15 @@ impl Verifier {
         signature.name == self.name && signature.id == self.id()
     }
 
-    pub(crate) fn verifies(&self, body: &str, signature: &Signature) -> bool {
+    pub(crate) fn verifies(&self, head: &Head, body: &str, signature: &Signature) -> bool {
         let key = PublicKey::ed25519(&self.public);
         match (self.purpose, signature.bytes.split_first_chunk()) {
             (Purpose::Log, _) => key.verifies(ED25519, body.as_bytes(), &signature.bytes),
+            (Purpose::Witness, Some((time, bytes))) if self.signature_type == ML_DSA_TYPE => {
+                let key = PublicKey::ml_dsa_44(&self.public);
+                let message = witnessed_subtree(&self.name, head, *time);
+                message.is_some_and(|message| key.verifies(ML_DSA, &message, bytes))
+            }
             (Purpose::Witness, Some((time, bytes))) => {
                 let message = witnessed(body, u64::from_be_bytes(*time));
                 key.verifies(ED25519, message.as_bytes(), bytes)
@@ -149,7 +181,8 @@ impl Signer {
         let verifier = Verifier {
             name,
             purpose,
-            public,
+            signature_type: purpose as u8,
+            public: public.to_vec(),
         };
         Ok(Self { pair, verifier })
     }

@@ -67,6 +67,21 @@ impl Tile {
     }
 }
 
+/// Returns the tile and the width that a path names, if a log can have this path.
+pub(crate) fn of_path(path: &str) -> Option<(Tile, u64)> {
+    let (full, width) = match path.split_once(".p/") {
+        Some((full, width)) => (full, width.parse::<u8>().ok()?.into()),
+        None => (path, WIDTH),
+    };
+    let (level, name) = full.strip_prefix("tile/")?.split_once('/')?;
+    let tile = Tile {
+        level: level.parse::<u8>().ok().map(u32::from),
+        index: name.replace(['x', '/'], "").parse().ok()?,
+    };
+    (width != 0 && tile.index <= u64::MAX / WIDTH && tile.full_path() == full)
+        .then_some((tile, width))
+}
+
 /// Adds an entry to a bundle. An empty one stands for an entry that was removed.
 ///
 /// # Errors

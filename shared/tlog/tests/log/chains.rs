@@ -46,6 +46,12 @@ fn key(generation: usize) -> Signer {
 
 fn signed(generation: usize, log: &Memory) -> SignedCopy<Memory> {
     SignedCopy {
+        paths: log
+            .files
+            .keys()
+            .filter(|path| path.starts_with("tile/"))
+            .cloned()
+            .collect(),
         files: log.clone(),
         checkpoint: Checkpoint::sign(&key(generation), log.size(), tree::root(&log.leaves)),
     }
@@ -184,4 +190,26 @@ fn the_logs_of_a_bucket_include_those_that_a_log_or_the_policy_names() {
     assert_eq!(kinds(&audit), []);
     audit.require_all_logs(&Policy::default().with_logs([key(2).verifier().clone()]));
     assert_eq!(kinds(&audit), [Removed, Removed]);
+}
+
+#[test]
+fn every_file_beside_the_checkpoint_must_fit_it() {
+    let log = Memory::of(2).grown(5, "a");
+    assert_eq!(findings(&[&log]), []);
+    let forged = Memory::default().grown(2, "b");
+    for name in [
+        "entries/000.p/2",
+        "0/000.p/2",
+        "entries/009",
+        "1/000.p/2",
+        "entries/0",
+        "99/000",
+        "notes",
+    ] {
+        let path = format!("tile/{name}");
+        let bytes = forged.files.get(&path).cloned().unwrap_or_default();
+        let mut copy = log.clone();
+        copy.files.insert(path, bytes);
+        assert_eq!(findings(&[&copy]), [NewerFiles], "{name}");
+    }
 }

@@ -64,7 +64,7 @@ fn a_wrong_policy_is_refused_with_its_line() {
         (
             "log ",
             "witness w ",
-            "line 1: this is not the Ed25519 key of a witness",
+            "line 1: this is not the ML-DSA-44 or Ed25519 key of a witness",
         ),
         ("log ", "logs ", "line 1: a line is"),
     ] {
