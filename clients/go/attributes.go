@@ -2,6 +2,7 @@ package cairnstore
 
 import (
 	"regexp"
+	"sort"
 	"strings"
 )
 
@@ -13,7 +14,7 @@ const (
 )
 
 var (
-	keptHeader  = regexp.MustCompile(`^(cache-control|content-(disposition|encoding|language|type)|expires|x-amz-(storage-class|website-.*))$`)
+	keptHeader  = regexp.MustCompile(`^(cache-control|content-(disposition|encoding|language|type)|expires|x-amz-(storage-class|website-.*|object-lock-legal-hold))$`)
 	headerName  = regexp.MustCompile("^[\\w!#$%&'*+.^`|~-]+$")
 	headerValue = regexp.MustCompile(`^[ -~]*$`)
 )
@@ -107,4 +108,20 @@ func (a attributes) forSameContent(old values) values {
 	}
 	headers["x-amz-metadata-directive"] = "REPLACE"
 	return headers
+}
+
+// lost returns what a new content does not inherit, although no option asks for that.
+func (a attributes) lost(old values) (names []string) {
+	given := a.forNewContent(old)
+	for name := range a.forSameContent(old) {
+		isPlain := name == metadataPrefix+"mtime" || strings.HasSuffix(old[name], "/octet-stream")
+		if old[name] != "" && given[name] == "" && !isPlain {
+			names = append(names, name)
+		}
+	}
+	sort.Strings(names)
+	if old["x-amz-tagging-count"] != "" {
+		names = append(names, "tags")
+	}
+	return names
 }

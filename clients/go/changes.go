@@ -14,6 +14,8 @@ type Change struct {
 	Etag, Digest, Principal               string
 	Size                                  int64
 	Time                                  time.Time
+	// DigestKind says how the digest is computed.
+	DigestKind string `json:"digest_kind"`
 	// Line has all members.
 	Line json.RawMessage `json:"-"`
 }

@@ -3,6 +3,8 @@ package cairnstore
 import (
 	"bytes"
 	"crypto/md5"
+	"crypto/sha1"
+	"crypto/sha256"
 	"encoding/hex"
 	"hash"
 	"hash/crc32"
@@ -79,15 +81,30 @@ func sumOf(sum hash.Hash, file *os.File, span piece) ([]byte, error) {
 	return sum.Sum(nil), err
 }
 
-func contradictsChecksum(file *os.File, size int64, headers values) (bool, error) {
-	checksums := map[string]hash.Hash{"crc32": crc32.NewIEEE(), "crc32c": crc32.New(crc32C), "crc64nvme": crc64.New(crc64NVME)}
-	for name, checksum := range checksums {
+func checksums() map[string]hash.Hash {
+	return map[string]hash.Hash{
+		"crc32": crc32.NewIEEE(), "crc32c": crc32.New(crc32C), "crc64nvme": crc64.New(crc64NVME),
+		"sha1": sha1.New(), "sha256": sha256.New(),
+	}
+}
+
+func hasChecksum(headers values) bool {
+	for name := range checksums() {
+		if headers["x-amz-checksum-"+name] != "" {
+			return true
+		}
+	}
+	return false
+}
+
+func contradictsChecksum(file *os.File, span piece, headers values) (bool, error) {
+	for name, checksum := range checksums() {
 		// The checksum of a multipart upload can be composed of those of its parts, and is then skipped.
 		expected := decode(headers["x-amz-checksum-"+name])
 		if len(expected) == 0 {
 			continue
 		}
-		if sum, err := sumOf(checksum, file, piece{Length: size}); err != nil || !bytes.Equal(sum, expected) {
+		if sum, err := sumOf(checksum, file, span); err != nil || !bytes.Equal(sum, expected) {
 			return true, err
 		}
 	}
@@ -121,7 +138,7 @@ func compare(file *os.File, size int64, headers values) (verdict, error) {
 	if headers["content-length"] != strconv.FormatInt(size, 10) {
 		return different, nil
 	}
-	if differs, err := contradictsChecksum(file, size, headers); differs {
+	if differs, err := contradictsChecksum(file, piece{Length: size}, headers); differs {
 		return different, err
 	}
 	if headers["x-amz-checksum-crc64nvme"] != "" {

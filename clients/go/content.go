@@ -63,12 +63,16 @@ func (c *content) inParts(size, step int64) []byte {
 	return hashOf(hashes...)
 }
 
-func checkContent(path string, entry Change, partSize int64) error {
+func checkContent(path string, entry Change, partSize int64, salt string) error {
 	if strings.HasPrefix(entry.Event, "ObjectRemoved:") || strings.HasPrefix(entry.Event, "LifecycleExpiration:") {
 		return invalid("it proves a deletion, and not that a content is stored")
 	}
 	if entry.Digest == "" {
 		return invalid("its entry has no digest of a content")
+	}
+	kind, err := kindOf(entry, salt)
+	if err != nil {
+		return err
 	}
 	file, err := os.Open(path)
 	if err != nil {
@@ -88,7 +92,11 @@ func checkContent(path string, entry Change, partSize int64) error {
 		return err
 	}
 	count := partsIn(entry.Etag)
-	if count > 1 && entry.Size == count*sha256.Size {
+	if entry.DigestKind != "" && info.Size() == entry.Size {
+		if isSame, err := kind.fits(file, entry); isSame || err != nil {
+			return err
+		}
+	} else if count > 1 && entry.Size == count*sha256.Size {
 		// The digest is the SHA-256 of the hashes of the chunks, which would pass for a content of this size.
 		if info.Size() == entry.Size && is(own.inSteps(whole, sha256.Size)) {
 			return nil

@@ -74,10 +74,14 @@ func (d download) replace(etag string, size int64, fill func(*os.File) error) er
 		// Windows does not replace an open file.
 		steps = append(steps, func() error { return file.Chmod(mode) }, d.old.Close)
 	}
-	for _, step := range append(steps, file.Close) {
+	for _, step := range steps {
 		if err := step(); err != nil {
 			return err
 		}
+	}
+	d.takeOver(file)
+	if err := file.Close(); err != nil {
+		return err
 	}
 	if err = os.Rename(path, d.target); err != nil {
 		_ = os.Remove(path)
@@ -186,12 +190,8 @@ func (d download) place(ctx context.Context, partial *os.File, etag string, piec
 }
 
 func (d download) inRanges(ctx context.Context, listed listing) error {
-	head, err := d.read(ctx, "HEAD", values{"x-amz-checksum-mode": "ENABLED"})
+	head, err := d.head(ctx, values{"x-amz-checksum-mode": "ENABLED"})
 	if err != nil {
-		// Only the answer to a GET names the cause.
-		if _, cause := d.read(ctx, "GET", values{"range": "bytes=0-0"}); cause != nil {
-			return cause
-		}
 		return err
 	}
 	etag := strings.Trim(head.headers.Get("etag"), `"`)
@@ -224,9 +224,42 @@ func (d download) inRanges(ctx context.Context, listed listing) error {
 		if err != nil {
 			return err
 		}
-		if differs, err := contradictsChecksum(partial, size, head.fields()); err != nil || !differs {
+		return d.check(ctx, partial, size, head.fields())
+	})
+}
+
+func (d download) check(ctx context.Context, partial *os.File, size int64, head values) error {
+	const unchecked = " is not checked, because the store shows no checksum that this library knows"
+	parts, err := d.checkedParts(ctx, head)
+	if err != nil {
+		return err
+	}
+	var span piece
+	for _, part := range parts {
+		span.Length, _ = strconv.ParseInt(part["content-length"], 10, 64)
+		differs, err := contradictsChecksum(partial, span, part)
+		if err != nil {
 			return err
 		}
-		return failure("BadDigest", "the bytes do not have the checksum of the object")
-	})
+		if differs {
+			return failure("BadDigest", "the bytes do not have the checksum of the object")
+		}
+		if span.Length > 0 && !hasChecksum(part) {
+			d.count.notice(d.address()+unchecked, unchecked)
+		}
+		span.Offset += span.Length
+	}
+	if span.Offset != size {
+		return failure("InvalidAnswer", "the parts do not cover the object")
+	}
+	return nil
+}
+
+// takeOver gives a new file the owner of the old one, and names what it cannot take over.
+func (d download) takeOver(file *os.File) {
+	if old, err := os.Lstat(d.target); err == nil && old.Mode()&fs.ModeSymlink != 0 {
+		d.count.notice(d.target+": the link is replaced by a file", d.target)
+	} else if err == nil && keepOwner(file, old) != nil {
+		d.count.notice(d.target+": it gets another owner or group", d.target)
+	}
 }

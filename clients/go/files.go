@@ -4,9 +4,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 )
+
+var partialName = regexp.MustCompile(`^\.cairn-[0-9a-f]{32}\.partial$`)
 
 func readAt(file *os.File, offset, length int64) ([]byte, error) {
 	content := make([]byte, length)
@@ -37,7 +40,7 @@ func (s *folderScan) visit(path string, target object, entered []string) {
 	info, err := os.Stat(path)
 	if err == nil && info.IsDir() {
 		err = s.enter(path, target, entered)
-	} else if isPartial, _ := filepath.Match(".cairn-*.partial", filepath.Base(path)); err == nil && !isPartial {
+	} else if err == nil && !partialName.MatchString(filepath.Base(path)) {
 		s.pairs = append(s.pairs, pair{name: path, path: path, object: target, size: info.Size()})
 	}
 	if err != nil {
@@ -61,6 +64,9 @@ func (s *folderScan) enter(folder string, target object, entered []string) error
 		}
 	}
 	entries, err := os.ReadDir(folder)
+	if err == nil && len(entries) == 0 {
+		s.count.notice(folder+": an empty folder is not stored", folder)
+	}
 	for _, entry := range entries {
 		s.visit(filepath.Join(folder, entry.Name()), target.with(target.folder()+entry.Name()), append(entered, resolved))
 	}

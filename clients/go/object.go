@@ -13,6 +13,8 @@ const partLength = 8 << 20
 
 const chunksDenied = "a policy denies chunks, the bucket belongs to another account, or an older store needs cairn:UseChunks"
 
+const blindly = "is written without a comparison, and encrypted only if an option or its bucket says so"
+
 type object struct {
 	client               *Client
 	bucket, key, version string
@@ -125,8 +127,36 @@ func (o object) read(ctx context.Context, method string, headers values) (answer
 	return o.client.send(ctx, call{method: method, path: o.path(), query: values{"versionId": o.version}, headers: headers})
 }
 
+func (o object) head(ctx context.Context, headers values) (answer, error) {
+	got, err := o.read(ctx, "HEAD", headers)
+	if err != nil {
+		// Only the answer to a GET names the cause.
+		if _, cause := o.read(ctx, "GET", values{"range": "bytes=0-0"}); cause != nil {
+			return got, cause
+		}
+	}
+	return got, err
+}
+
+// checkedParts returns the headers of the parts if the checksum of the object is composed of theirs, and else its own.
+func (o object) checkedParts(ctx context.Context, head values) ([]values, error) {
+	for name, value := range head {
+		if count := partsIn(value); strings.HasPrefix(name, "x-amz-checksum-") && count > 0 && count <= 10_000 {
+			parts := make([]values, count)
+			headers := values{"x-amz-checksum-mode": "ENABLED", "if-match": head["etag"]}
+			return parts, each(parts, func(index int, _ values) error {
+				query := values{"versionId": o.version, "partNumber": strconv.Itoa(index + 1)}
+				got, err := o.client.send(ctx, call{method: "HEAD", path: o.path(), query: query, headers: headers})
+				parts[index] = got.fields()
+				return err
+			})
+		}
+	}
+	return []values{head}, nil
+}
+
 // beforeWrite returns the headers of the object that a write replaces, or nil if it is absent or hidden from the user.
-func (o object) beforeWrite(ctx context.Context, namesEncryption, isEncrypted bool) (values, error) {
+func (o object) beforeWrite(ctx context.Context, namesEncryption, isEncrypted bool, count *counter) (values, error) {
 	got, err := o.read(ctx, "HEAD", values{"x-amz-checksum-mode": "ENABLED"})
 	if got.status == 403 {
 		// Only the checksum needs the permission to use the KMS key.
@@ -143,10 +173,19 @@ func (o object) beforeWrite(ctx context.Context, namesEncryption, isEncrypted bo
 		}
 		return nil, err
 	}
-	if contains([]int{400, 403, 404}, got.status) {
-		return nil, nil
+	if !contains([]int{400, 403, 404}, got.status) {
+		return got.fields(), err
 	}
-	return got.fields(), err
+	// What a proxy answers says nothing about the object.
+	if got.headers.Get("x-amz-request-id") == "" {
+		if cause, _ := o.read(ctx, "GET", values{"range": "bytes=0-0"}); cause.status != got.status || cause.refusal().Code == "" {
+			return nil, failure("InvalidAnswer", "the status %d does not come from the store", got.status)
+		}
+	}
+	if got.status == 403 && !namesEncryption {
+		count.notice("you may not read "+o.address()+" or see that it is absent, so it "+blindly, blindly)
+	}
+	return nil, nil
 }
 
 // readRange reads a piece through S3, if the object still has this ETag.
@@ -198,6 +237,7 @@ func (o object) below(ctx context.Context) (all []listed, _ error) {
 		var page struct {
 			Contents              []listed
 			NextContinuationToken string
+			IsTruncated           bool
 		}
 		err := o.client.document(ctx, call{method: "GET", path: "/" + o.bucket, query: query}, "ListBucketResult", &page)
 		if err != nil {
@@ -208,6 +248,9 @@ func (o object) below(ctx context.Context) (all []listed, _ error) {
 				return nil, err
 			}
 			all = append(all, found)
+		}
+		if page.NextContinuationToken == "" && page.IsTruncated {
+			return nil, failure("InvalidAnswer", "the listing is incomplete, and names no next page")
 		}
 		if page.NextContinuationToken == "" {
 			return all, nil

@@ -52,15 +52,29 @@ func (c *Client) Receipt(ctx context.Context, address string, options ReceiptOpt
 	}
 }
 
+// Salt returns the salt that Verify needs for an object, if it is encrypted. It ends with the object. An empty versionID
+// means the current version.
+func (c *Client) Salt(ctx context.Context, address, versionID string) (string, error) {
+	wanted, err := c.object(address)
+	if err != nil {
+		return "", err
+	}
+	wanted.version = versionID
+	got, err := wanted.head(ctx, values{"x-cairn-salt-mode": "ENABLED"})
+	return got.headers.Get("x-cairn-digest-salt"), err
+}
+
 // VerifyOptions are what a receipt has to show besides the signature of its log.
 type VerifyOptions struct {
 	// File must have the content that the entry names.
 	File string
-	// PartSize is that of a multipart upload of the file, which is otherwise guessed.
+	// PartSize is that of a multipart upload whose entry has no DigestKind. It is otherwise guessed.
 	PartSize int64
 	// Witnesses are public keys, of which Quorum must have signed, by default all.
 	Witnesses []string
 	Quorum    int
+	// Salt is needed to compare the file with an encrypted object.
+	Salt string
 }
 
 func invalid(format string, arguments ...any) error {
@@ -69,6 +83,9 @@ func invalid(format string, arguments ...any) error {
 
 // Verify returns the entry that a receipt proves. It needs only the public key of the log.
 func Verify(receipt, key string, options VerifyOptions) (Change, error) {
+	if options.Salt != "" && options.File == "" {
+		return Change{}, failure("InvalidArgument", "a salt needs a file")
+	}
 	if len(receipt) > receiptMax {
 		return Change{}, invalid("it is too long")
 	}
@@ -101,7 +118,7 @@ func Verify(receipt, key string, options VerifyOptions) (Change, error) {
 	}
 	entry, err := parseChange(line)
 	if err == nil && options.File != "" {
-		err = checkContent(options.File, entry, options.PartSize)
+		err = checkContent(options.File, entry, options.PartSize, options.Salt)
 	}
 	if err != nil {
 		return Change{}, err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -58,13 +59,18 @@ func uploadFile(ctx context.Context, next pair, wanted attributes, count *counte
 	if u.opened, err = u.file.Stat(); err != nil {
 		return err
 	}
+	// The files of /proc claim to be empty.
+	if _, err := readAt(u.file, 0, 1); err == nil && u.opened.Size() == 0 {
+		return failure("InvalidArgument", "%s: its length is not known", next.path)
+	}
 	if u.old, err = u.list(ctx); err != nil {
 		return err
 	}
 	var stored values
 	hasHashes := u.old.hasHashes()
-	if !u.old.isAbsent && !(hasHashes && wanted.isEmpty()) {
-		if stored, err = u.beforeWrite(ctx, wanted.headers[encryptionHeader] != "", u.old.Encrypted); err != nil {
+	fitsHashes := hasHashes && hasAllChunks(u.file, u.opened.Size(), u.old)
+	if !u.old.isAbsent && !(fitsHashes && wanted.isEmpty()) {
+		if stored, err = u.beforeWrite(ctx, wanted.headers[encryptionHeader] != "", u.old.Encrypted, count); err != nil {
 			return err
 		}
 		// The object can have been replaced between the two requests.
@@ -73,14 +79,18 @@ func uploadFile(ctx context.Context, next pair, wanted attributes, count *counte
 	u.headers = wanted.forNewContent(stored)
 	var isStored bool
 	if hasHashes {
-		isStored = hasAllChunks(u.file, u.opened.Size(), u.old)
+		isStored = fitsHashes
 	} else if isStored, err = u.isStored(ctx, stored); err != nil {
 		return err
 	}
 	if isStored {
 		return u.keep(ctx, stored)
 	}
-	return u.write(ctx)
+	err = u.write(ctx)
+	if lost := strings.Join(wanted.lost(stored), ", "); err == nil && lost != "" {
+		count.notice(u.address()+": the new content does not inherit "+lost, u.address())
+	}
+	return err
 }
 
 func (u upload) keep(ctx context.Context, stored values) error {
@@ -129,6 +139,14 @@ func (u upload) write(ctx context.Context) error {
 // tryChunks uploads in chunks, or returns why S3 has to be used. After an interruption the leases stay, to resume.
 func (u upload) tryChunks(ctx context.Context) (obstacle string, _ error) {
 	err := u.inChunks(ctx)
+	if hasCode(err, "QuotaExceeded") && u.doneInChunks.Load() < u.opened.Size() {
+		// The chunks of an interrupted upload of another content may have filled the quota.
+		u.endLeases(ctx)
+		u.count.add(Progress{Bytes: -u.doneInChunks.Swap(0)})
+		if _, err = u.file.Seek(0, io.SeekStart); err == nil {
+			err = u.inChunks(ctx)
+		}
+	}
 	var refusal *Error
 	if hasCode(err, "FileChanged") || (errors.As(err, &refusal) && refusal.Status != 0 && !isPassing(refusal.Status)) {
 		u.endLeases(ctx)
@@ -201,7 +219,11 @@ func (u upload) atOnce(ctx context.Context) error {
 		err = u.checkUnchanged()
 	}
 	if err == nil {
-		_, err = u.client.send(ctx, call{method: "PUT", path: u.path(), headers: u.headers, body: content})
+		var got answer
+		got, err = u.client.send(ctx, call{method: "PUT", path: u.path(), headers: u.headers, body: content})
+		if err == nil && got.headers.Get("etag") == "" {
+			err = failure("InvalidAnswer", "the answer lacks the ETag")
+		}
 	}
 	if err == nil {
 		u.count.add(Progress{Bytes: size, Transferred: size})
@@ -401,6 +423,9 @@ func (u upload) commit(ctx context.Context, pieces []piece, query, base values, 
 			break
 		}
 		got, err = u.client.exchange(ctx, wanted, document, &made)
+	}
+	if err == nil && made.Etag == "" {
+		err = failure("InvalidAnswer", "the answer lacks the ETag")
 	}
 	return made.Etag, err
 }

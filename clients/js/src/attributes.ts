@@ -4,7 +4,8 @@ export const ENCRYPTION = "x-amz-server-side-encryption";
 export const KMS_KEY = `${ENCRYPTION}-aws-kms-key-id`;
 export const STORAGE_CLASS = "x-amz-storage-class";
 const METADATA = "x-amz-meta-";
-const KEPT = /^(cache-control|content-(disposition|encoding|language|type)|expires|x-amz-(storage-class|website-.*))$/;
+const KEPT =
+  /^(cache-control|content-(disposition|encoding|language|type)|expires|x-amz-(storage-class|website-.*|object-lock-legal-hold))$/;
 
 /** Headers by their names in lower case. */
 export type Fields = Record<string, string>;
@@ -67,6 +68,16 @@ export class Attributes {
   forNewContent(old: Fields): Fields {
     const keeps = [undefined, old[ENCRYPTION]].includes(this.headers[ENCRYPTION]);
     return { ...selected(old, (name) => keeps && name.startsWith(ENCRYPTION)), ...this.headers };
+  }
+
+  /** Returns what a new content does not inherit, although no option asks for that. */
+  lost(old: Fields): string[] {
+    const given = this.forNewContent(old);
+    const isPlain = (name: string) => name === `${METADATA}mtime` || old[name]?.endsWith("/octet-stream");
+    const names = Object.keys(this.forSameContent(old)).filter(
+      (name) => name in old && !(name in given) && !isPlain(name),
+    );
+    return names.sort().concat(old["x-amz-tagging-count"] ? ["tags"] : []);
   }
 
   /** Returns the headers of a copy, which changes only what is asked for. */

@@ -12,6 +12,7 @@ export interface Change {
   size?: number;
   etag?: string;
   digest?: string;
+  digest_kind?: string;
   [member: string]: unknown;
 }
 

@@ -84,6 +84,13 @@ export class Client {
     return new Changes(this.store, bucket, options.after, options.follow ?? true);
   }
 
+  /** Returns the salt that `verify` needs for an object, if it is encrypted. It ends with the object. */
+  async salt(url: string, options: { versionId?: string } = {}): Promise<string | undefined> {
+    allowOnly(options, ["versionId"]);
+    const head = await StoredObject.at(this.store, url, options.versionId).head({ "x-cairn-salt-mode": "ENABLED" });
+    return head["x-cairn-digest-salt"];
+  }
+
   /** Returns the receipt of an object, or that of the change at a position in a bucket. */
   async receipt(url: string, options: ReceiptOptions = {}): Promise<string> {
     allowOnly(options, ["versionId", "position", "wait"]);

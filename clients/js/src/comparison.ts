@@ -2,7 +2,7 @@ import { type Fields, KMS_KEY } from "./attributes.js";
 import { fromBase64, hex, sha256 } from "./bytes.js";
 import { Crc, POLYNOMIALS } from "./crc.js";
 import { type Listing, PART_LENGTH, type Piece } from "./object.js";
-import { type Source, spans } from "./source.js";
+import { hashOf, type Source, spans } from "./source.js";
 
 const MIB = 2 ** 20;
 export const PART_MIN = 5 * MIB;
@@ -29,7 +29,16 @@ export async function hasAllChunks(source: Source, listing: Listing): Promise<bo
   return isSame;
 }
 
+const HASHES = { sha1: "SHA-1", sha256: "SHA-256" };
+
+export const hasChecksum = (headers: Fields): boolean =>
+  Object.keys({ ...POLYNOMIALS, ...HASHES }).some((name) => headers[`x-amz-checksum-${name}`]);
+
 export async function contradictsChecksum(source: Source, headers: Fields): Promise<boolean> {
+  for (const [name, algorithm] of Object.entries(HASHES)) {
+    const expected = headers[`x-amz-checksum-${name}`] ?? "-";
+    if (!expected.includes("-") && hex(await hashOf(source, algorithm)) !== hex(fromBase64(expected))) return true;
+  }
   for (const [name, polynomial] of Object.entries(POLYNOMIALS)) {
     // The checksum of a multipart upload can be composed of those of its parts, and is then skipped.
     const expected = headers[`x-amz-checksum-${name}`];

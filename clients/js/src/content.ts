@@ -6,7 +6,7 @@ import { chunkLimits, partLength } from "./upload.js";
 import { batches, each } from "./workers.js";
 
 /** The length of the chunks into which the store cuts what arrives through S3. */
-const STORE_CHUNK = 16 << 20;
+export const STORE_CHUNK = 16 << 20;
 /** Web Crypto hashes only what is in memory as a whole. */
 const WHOLE_MAX = 1 << 30;
 const HASH_LENGTH = 32;

@@ -1,11 +1,13 @@
 import { type Bytes, fromBase64, sha256 } from "./bytes.js";
-import { contradictsChecksum, hasAllChunks, isEqual } from "./comparison.js";
+import { contradictsChecksum, hasAllChunks, hasChecksum, isEqual } from "./comparison.js";
 import { CHUNK_MIN, chunks } from "./cutting.js";
 import { CairnError } from "./error.js";
 import { hidesHashes, type Listing, obstacleIn, PART_LENGTH, type Piece, type StoredObject } from "./object.js";
 import type { Counter } from "./progress.js";
-import { type Source, spans } from "./source.js";
+import { type Source, section, spans } from "./source.js";
 import { each } from "./workers.js";
+
+const UNCHECKED = "is not checked, because the store shows no checksum that this library knows";
 
 /** Collects the bytes of a download. */
 export interface Sink extends Source {
@@ -108,9 +110,15 @@ export class Download {
         await sink.write(span.offset, await this.source.range(etag, span));
         this.counter.add({ bytes: span.length, transferred: span.length });
       });
-      if (await contradictsChecksum(sink, headers)) {
-        throw new CairnError("BadDigest", "the bytes do not have the checksum of the object");
+      let offset = 0;
+      for (const part of await this.source.checkedParts(headers)) {
+        const length = Number(part["content-length"]);
+        if (await contradictsChecksum(section(sink, { offset, length }), part))
+          throw new CairnError("BadDigest", "the bytes do not have the checksum of the object");
+        if (length > 0 && !hasChecksum(part)) this.counter.notice(`${this.source.url} ${UNCHECKED}`, UNCHECKED);
+        offset += length;
       }
+      if (offset !== size) throw new CairnError("InvalidAnswer", "the parts do not cover the object");
     });
   }
 }

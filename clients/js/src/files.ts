@@ -1,9 +1,9 @@
 import { isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
 import { constants, type Stats } from "node:fs";
-import { type FileHandle, mkdir, open, readdir, realpath, rename, rm, stat } from "node:fs/promises";
+import { type FileHandle, lstat, mkdir, open, readdir, realpath, rename, rm, stat } from "node:fs/promises";
 import { basename, dirname, join, sep } from "node:path";
-import { type Bytes, sha256, utf8 } from "./bytes.js";
+import { type Bytes, hex, sha256, utf8 } from "./bytes.js";
 import type { Sink } from "./download.js";
 import { CairnError } from "./error.js";
 import { PART_LENGTH } from "./object.js";
@@ -28,17 +28,17 @@ async function writeAt(file: FileHandle, offset: number, bytes: Bytes): Promise<
   }
 }
 
-async function md5(file: FileHandle, part: Span): Promise<Buffer> {
-  const digest = createHash("md5");
+async function hashAt(file: FileHandle, algorithm: string, part: Span): Promise<Bytes> {
+  const digest = createHash(algorithm);
   for (const { offset, length } of spans(part.length, PART_LENGTH))
     digest.update(await readAt(file, part.offset + offset, length));
-  return digest.digest();
+  return new Uint8Array(digest.digest());
 }
 
 async function etagOf(file: FileHandle, size: number, partLength?: number): Promise<string> {
-  if (!partLength) return (await md5(file, { offset: 0, length: size })).toString("hex");
+  if (!partLength) return hex(await hashAt(file, "md5", { offset: 0, length: size }));
   const digest = createHash("md5");
-  for (const part of spans(size, partLength)) digest.update(await md5(file, part));
+  for (const part of spans(size, partLength)) digest.update(await hashAt(file, "md5", part));
   return `${digest.digest("hex")}-${Math.ceil(size / partLength)}`;
 }
 
@@ -48,21 +48,40 @@ export async function withFile<R>(path: string, step: (source: Source) => Promis
   const file = await open(path);
   try {
     const { size, mtimeMs } = await file.stat();
+    // The files of /proc claim to be empty.
+    if (size === 0 && (await readAt(file, 0, 1)).length > 0)
+      throw new CairnError("InvalidArgument", `${path}: its length is not known`);
     const checkUnchanged = async (): Promise<void> => {
       const now = await file.stat();
       if (now.size !== size || now.mtimeMs !== mtimeMs)
         throw new CairnError("FileChanged", `${path} has changed during the upload`);
     };
     const etag = (partLength?: number) => etagOf(file, size, partLength);
-    return await step({ size, read: (offset, length) => readAt(file, offset, length), checkUnchanged, etag });
+    return await step({
+      size,
+      read: (offset, length) => readAt(file, offset, length),
+      hash: (...asked) => hashAt(file, ...asked),
+      checkUnchanged,
+      etag,
+    });
   } finally {
     await file.close();
   }
 }
 
+/** Gives a new file the owner of the old one, and names what it cannot take over. */
+async function takeOver(file: FileHandle, target: string, counter: Counter): Promise<void> {
+  const old = await lstat(target).catch(() => undefined);
+  if (old?.isSymbolicLink()) return counter.notice(`${target}: the link is replaced by a file`);
+  const own = await file.stat();
+  if (old && (old.uid !== own.uid || old.gid !== own.gid))
+    await file.chown(old.uid, old.gid).catch(() => counter.notice(`${target}: it gets another owner or group`));
+}
+
 /** Fills a partial file, and gives it the name of the target once it is durable. */
 export async function replaceFile(
   target: string,
+  counter: Counter,
   etag: string,
   size: number,
   fill: (sink: Sink) => Promise<void>,
@@ -76,8 +95,15 @@ export async function replaceFile(
   const file = await open(path, constants.O_RDWR | constants.O_CREAT, old ? (old.mode & 0o777) | 0o600 : 0o666);
   try {
     await file.truncate(size);
-    await fill({ size, isResumed, read: (...span) => readAt(file, ...span), write: (...at) => writeAt(file, ...at) });
+    await fill({
+      size,
+      isResumed,
+      hash: (...asked) => hashAt(file, ...asked),
+      read: (...span) => readAt(file, ...span),
+      write: (...at) => writeAt(file, ...at),
+    });
     if (old) await file.chmod(old.mode & 0o777);
+    await takeOver(file, target, counter);
     await file.sync();
   } finally {
     await file.close();
@@ -115,14 +141,16 @@ export async function* filesBelow(
   try {
     const found = await stat(path);
     if (!found.isDirectory()) {
-      if (!/^\.cairn-.*\.partial$/.test(basename(name))) yield { name, size: found.size };
+      if (!/^\.cairn-[0-9a-f]{32}\.partial$/.test(basename(name))) yield { name, size: found.size };
       return;
     }
     const real = join(await realpath(path), sep);
     if (entered.some((outer) => outer.startsWith(real))) {
       return counter.notice(`${path} is left out, because it links to a folder that contains it`);
     }
-    for (const entry of await readdir(path, "buffer")) {
+    const entries = await readdir(path, "buffer");
+    if (entries.length === 0) counter.notice(`${path}: an empty folder is not stored`);
+    for (const entry of entries) {
       const inner = name ? `${name}/${entry}` : `${entry}`;
       if (isUtf8(entry)) yield* filesBelow(root, counter, inner, [...entered, real]);
       else

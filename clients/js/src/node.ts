@@ -23,7 +23,7 @@ export { type NodeSettings, withFile };
 
 async function downloadFile(source: StoredObject, path: string, counter: Counter): Promise<void> {
   const run = (old?: Source) =>
-    new Download(source, { old, replace: (...all) => replaceFile(path, ...all) }, counter).run();
+    new Download(source, { old, replace: (...all) => replaceFile(path, counter, ...all) }, counter).run();
   return (await statIfAny(path)) ? withFile(path, run) : run();
 }
 

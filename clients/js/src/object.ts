@@ -2,10 +2,12 @@ import type { Answer } from "./answer.js";
 import type { Fields } from "./attributes.js";
 import type { Bytes } from "./bytes.js";
 import { CairnError } from "./error.js";
+import type { Counter } from "./progress.js";
 import { PASSING } from "./retries.js";
 import { encodedPath, percentEncoded } from "./sign.js";
 import type { Span } from "./source.js";
 import type { Store, Values } from "./store.js";
+import { each } from "./workers.js";
 
 /** The length of the parts and ranges of objects that do not travel as chunks. */
 export const PART_LENGTH = 8 << 20;
@@ -31,6 +33,7 @@ export interface Listing {
   isOfOtherOrigin?: boolean;
 }
 
+const BLINDLY = "is written without a comparison, and encrypted only if an option or its bucket says so";
 export const DENIED =
   "a policy denies chunks, the bucket belongs to another account, or an older store needs cairn:UseChunks";
 
@@ -94,15 +97,28 @@ export class StoredObject {
     return this.store.send(method, this.path, { query, headers, hasAlternative });
   }
 
-  async head(): Promise<Fields> {
-    const answer = await this.#read("HEAD", { "x-amz-checksum-mode": "ENABLED" });
+  async head(headers: Values = { "x-amz-checksum-mode": "ENABLED" }): Promise<Fields> {
+    const answer = await this.#read("HEAD", headers);
     // Only the answer to a GET names the cause.
     if (answer.status !== 200) (await this.#read("GET", { range: "bytes=0-0" })).success();
     return answer.success().fields;
   }
 
+  /** Returns the headers of the parts if the checksum of the object is composed of theirs, and else its own. */
+  async checkedParts(head: Fields): Promise<Fields[]> {
+    const composed = Object.entries(head).find(
+      ([name, value]) => name.startsWith("x-amz-checksum-") && /-\d{1,5}$/.test(value),
+    );
+    if (!composed) return [head];
+    const headers = { "x-amz-checksum-mode": "ENABLED", "if-match": head.etag };
+    return each(Array(Number(composed[1].split("-")[1])).keys(), async (index) => {
+      const query = { versionId: this.versionId, partNumber: index + 1 };
+      return (await this.store.send("HEAD", this.path, { query, headers })).success().fields;
+    });
+  }
+
   /** Returns the headers of the object that a write replaces, or none if it is absent or hidden from the user. */
-  async beforeWrite(namesEncryption: boolean, listing: Listing): Promise<Fields> {
+  async beforeWrite(namesEncryption: boolean, listing: Listing, counter: Counter): Promise<Fields> {
     let answer = await this.#read("HEAD", { "x-amz-checksum-mode": "ENABLED" }, listing.isOfOtherOrigin);
     // Only the checksum needs the permission to use the KMS key.
     if (answer.status === 403) answer = await this.#read("HEAD", {});
@@ -116,7 +132,16 @@ export class StoredObject {
         cause.status,
       );
     }
-    return [400, 403, 404].includes(answer.status) ? {} : answer.success().fields;
+    if (![400, 403, 404].includes(answer.status)) return answer.success().fields;
+    // What a proxy answers says nothing about the object.
+    if (!answer.headers.has("x-amz-request-id")) {
+      const cause = await this.#read("GET", { range: "bytes=0-0" }, listing.isOfOtherOrigin);
+      if (cause.status !== answer.status || !cause.elements("Code")[0])
+        throw new CairnError("InvalidAnswer", `the status ${answer.status} does not come from the store`);
+    }
+    if (answer.status === 403 && !namesEncryption)
+      counter.notice(`you may not read ${this.url} or see that it is absent, so it ${BLINDLY}`, BLINDLY);
+    return {};
   }
 
   /** Reads a range, if the object still has this ETag. */
@@ -167,6 +192,8 @@ export class StoredObject {
         yield { key: decodeURIComponent(key.replaceAll("+", " ")), size: Number(sizes[index]) };
       }
       query["continuation-token"] = page.elements("NextContinuationToken")[0];
+      if (!query["continuation-token"] && page.elements("IsTruncated")[0] === "true")
+        throw new CairnError("InvalidAnswer", "the listing is incomplete, and names no next page");
     } while (query["continuation-token"]);
   }
 }

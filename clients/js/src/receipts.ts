@@ -1,6 +1,7 @@
 import { type Bytes, concat, fromBase64, hash, hex, text, utf8 } from "./bytes.js";
 import type { Change } from "./changes.js";
 import { digests } from "./content.js";
+import { checkedSalt, digestsOfKind } from "./digests.js";
 import { CairnError } from "./error.js";
 import { allowOnly } from "./options.js";
 import { type Source, sourceOf } from "./source.js";
@@ -12,8 +13,10 @@ const [LOG, WITNESS] = [1, 4];
 export interface VerifyOptions {
   /** It must be the content that the entry names. */
   content?: Blob | Source;
-  /** The length of the parts of a multipart upload of the content, which is otherwise guessed. */
+  /** The length of the parts of a multipart upload whose entry has no `digest_kind`. It is otherwise guessed. */
   partSize?: number;
+  /** That of an encrypted object. */
+  salt?: string;
   /** Public keys, of which `quorum` must have signed, by default all. */
   witnesses?: string[];
   quorum?: number;
@@ -33,7 +36,7 @@ function decode(encoded = ""): Bytes {
 
 /** Returns the entry that a receipt proves, or throws. It needs only the public key of the log. */
 export async function verify(receipt: string, key: string, options: VerifyOptions = {}): Promise<Change> {
-  allowOnly(options, ["content", "partSize", "witnesses", "quorum"]);
+  allowOnly(options, ["content", "partSize", "salt", "witnesses", "quorum"]);
   const { content, partSize, witnesses = [], quorum = witnesses.length } = options;
   demand(receipt.length <= RECEIPT_MAX, "it is too long");
   const lines = receipt
@@ -47,11 +50,17 @@ export async function verify(receipt: string, key: string, options: VerifyOption
   const signers = new Set(found.filter(Boolean)).size;
   demand(signers >= quorum, `${signers} witnesses have signed it, and ${quorum} are needed`);
   const entry: Change = JSON.parse(text(await proven(proof, body)));
+  if (options.salt && !content) throw new CairnError("InvalidArgument", "a salt needs a content");
   if (!content) return entry;
   const isDeletion = /^(ObjectRemoved|LifecycleExpiration):/.test(entry.event);
   demand(!isDeletion, "it proves a deletion, and not that a content is stored");
   demand(entry.digest, "its entry has no digest of a content");
-  for await (const digest of content.size === entry.size ? digests(sourceOf(content), entry.etag, partSize) : []) {
+  const salt = checkedSalt(entry.digest_kind, options.salt);
+  const source = sourceOf(content);
+  const own = entry.digest_kind
+    ? digestsOfKind(source, entry.digest_kind, salt)
+    : digests(source, entry.etag, partSize);
+  for await (const digest of content.size === entry.size ? own : []) {
     if (hex(digest) === entry.digest) return entry;
   }
   throw new CairnError("InvalidReceipt", "the content is not that of its entry");

@@ -9,6 +9,8 @@ export interface Source {
   checkUnchanged?(): Promise<void>;
   /** Returns the ETag after an upload at once, or in parts of this length. Web Crypto lacks the MD5 for it. */
   etag?(partLength?: number): Promise<string>;
+  /** Hashes a span. Web Crypto needs all of it in memory. */
+  hash?(algorithm: string, span: Span): Promise<Bytes>;
 }
 
 export interface Span {
@@ -27,4 +29,22 @@ export function sourceOf(content: Blob | Source): Source {
 export function spans(size: number, step: number): Span[] {
   const length = size && Math.ceil(size / step);
   return Array.from({ length }, (_, index) => ({ offset: index * step, length: Math.min(step, size - index * step) }));
+}
+
+/** Returns a span of a content as a content of its own. */
+export function section(source: Source, { offset: start, length: size }: Span): Source {
+  return {
+    size,
+    read: (offset, length) => source.read(start + offset, Math.min(length, size - offset)),
+    hash: (algorithm, { offset, length }) => hashOf(source, algorithm, { offset: start + offset, length }),
+  };
+}
+
+export async function hashOf(
+  source: Source,
+  algorithm: string,
+  span = { offset: 0, length: source.size },
+): Promise<Bytes> {
+  if (source.hash) return source.hash(algorithm, span);
+  return new Uint8Array(await crypto.subtle.digest(algorithm, await source.read(span.offset, span.length)));
 }

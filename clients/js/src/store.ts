@@ -17,7 +17,7 @@ interface Outgoing {
 
 export type Fetch = (
   url: URL,
-  request: Outgoing & { signal: AbortSignal; cache: "no-store"; redirect: "manual" },
+  request: Outgoing & { signal: AbortSignal; cache?: "no-store"; redirect: "manual" },
 ) => Promise<Pick<Response, "status" | "headers" | "body">>;
 
 export interface Settings {
@@ -137,7 +137,9 @@ async function once(url: URL, request: Outgoing, silence: number, settings: Sett
   const signal = outer ? AbortSignal.any([outer, controller.signal]) : controller.signal;
   let timer = watch();
   try {
-    const response = await fetch(url, { ...request, signal, cache: "no-store", redirect: "manual" });
+    // With this mode fetch sends `Cache-Control`, which a write would store with the object.
+    const cache = ["GET", "HEAD"].includes(request.method) ? "no-store" : undefined;
+    const response = await fetch(url, { ...request, signal, cache, redirect: "manual" });
     const [reader, parts] = [response.body?.getReader(), [] as Bytes[]];
     for (let length = 0, part = await reader?.read(); part?.value; part = await reader?.read()) {
       clearTimeout(timer);

@@ -36,26 +36,31 @@ export class Upload {
     let hasHashes = listing.etag !== undefined && listing.chunks.every((piece) => piece.chunk_length === undefined);
     let old: Fields = {};
     let isHidden = false;
-    if (!listing.isAbsent && !(hasHashes && this.attributes.isEmpty)) {
-      old = await this.target.beforeWrite(ENCRYPTION in this.attributes.headers, listing).catch((error) => {
-        // A CORS rule that allows only writes looks like a broken connection.
-        if (!listing.isOfOtherOrigin || error.code !== "ConnectionFailed") throw error;
-        isHidden = true;
-        return {};
-      });
+    const fitsHashes = hasHashes && (await hasAllChunks(this.source, listing));
+    if (!listing.isAbsent && !(fitsHashes && this.attributes.isEmpty)) {
+      old = await this.target
+        .beforeWrite(ENCRYPTION in this.attributes.headers, listing, this.counter)
+        .catch((error) => {
+          // A CORS rule that allows only writes looks like a broken connection.
+          if (!listing.isOfOtherOrigin || error.code !== "ConnectionFailed") throw error;
+          isHidden = true;
+          return {};
+        });
       // The object can have been replaced between the two requests.
       hasHashes &&= old.etag === `"${listing.etag}"`;
     }
     this.#headers = this.attributes.forNewContent(old);
     // Every answer has this header, so CORS hides those of the object if it is missing.
     isHidden ||= listing.isOfOtherOrigin === true && "last-modified" in old && !old["x-amz-request-id"];
-    const isStored = await (hasHashes ? hasAllChunks(this.source, listing) : this.#isStored(old));
+    const isStored = hasHashes ? fitsHashes : await this.#isStored(old);
     if (isHidden && !(isStored && this.attributes.isEmpty)) {
       this.counter.notice(
         `an old object at ${this.target.url} loses the encryption and metadata that the CORS rule does not expose`,
       );
     }
     await (isStored ? this.#keep(old) : this.#write(listing));
+    const lost = !isStored && this.attributes.lost(old).join(", ");
+    if (lost) this.counter.notice(`${this.target.url}: the new content does not inherit ${lost}`);
     this.counter.add({ files: 1 });
   }
 
@@ -91,21 +96,27 @@ export class Upload {
   }
 
   async #write(listing: Listing): Promise<void> {
-    if (this.source.size <= CHUNK_MIN) return this.#atOnce();
+    if (this.source.size <= CHUNK_MIN) return this.#atOnce(listing);
     const obstacle = this.#obstacle(listing) || (await this.#tryChunks(listing));
     if (!obstacle) return;
-    await (this.source.size > PART_LENGTH ? this.#inParts() : this.#atOnce());
+    await (this.source.size > PART_LENGTH ? this.#inParts() : this.#atOnce(listing));
     this.counter.travelsWhole(this.target.url, obstacle);
   }
 
   /** Uploads in chunks, or returns why S3 has to be used. After an interruption the leases stay, to resume. */
-  async #tryChunks(listing: Listing): Promise<string | undefined> {
+  async #tryChunks(listing: Listing, isFirst = true): Promise<string | undefined> {
     try {
       await this.#inChunks(listing);
       return undefined;
     } catch (error) {
       if (!(error instanceof CairnError)) throw error;
       if (error.code === "FileChanged" || (error.status && !PASSING.includes(error.status))) await this.#endLeases();
+      if (error.code === "QuotaExceeded" && isFirst && this.#doneInChunks < this.source.size) {
+        // The chunks of an interrupted upload of another content may have filled the quota.
+        this.counter.add({ bytes: -this.#doneInChunks });
+        this.#doneInChunks = 0;
+        return this.#tryChunks(listing, false);
+      }
       const isEncrypted = error.code === "InvalidRequest" && !listing.accepts_chunks;
       if (error.code !== "AccessDenied" && !isEncrypted) throw error;
       this.counter.add({ bytes: -this.#doneInChunks });
@@ -130,10 +141,13 @@ export class Upload {
     return this.#headers[STORAGE_CLASS] && `the chunk API cannot set ${STORAGE_CLASS}`;
   }
 
-  async #atOnce(): Promise<void> {
+  async #atOnce(listing: Listing): Promise<void> {
     const body = await this.source.read(0, this.source.size);
     await this.source.checkUnchanged?.();
-    (await this.target.store.send("PUT", this.target.path, { headers: this.#headers, body })).success();
+    const answer = (await this.target.store.send("PUT", this.target.path, { headers: this.#headers, body })).success();
+    // CORS can hide the ETag. The page of a proxy has a body.
+    if (listing.isOfOtherOrigin ? answer.body.length > 0 : !answer.headers.has("etag"))
+      throw new CairnError("InvalidAnswer", "the answer lacks the ETag");
     this.counter.add({ bytes: body.length, transferred: body.length });
   }
 
@@ -246,6 +260,8 @@ export class Upload {
       await each(wanted, async (piece) => this.#put(piece.sha256, await this.source.read(piece.offset, piece.length)));
       answer = await send();
     }
-    return answer.success().json<{ etag: string }>().etag;
+    const { etag } = answer.success().json<{ etag?: string }>();
+    if (!etag) throw new CairnError("InvalidAnswer", "the answer lacks the ETag");
+    return etag;
   }
 }

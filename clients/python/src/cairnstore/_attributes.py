@@ -54,6 +54,13 @@ class Attributes:
         encryption = {name: value for name, value in old.items() if keeps and name.startswith(ENCRYPTION)}
         return encryption | self.headers | {_METADATA + name: value for name, value in (self.metadata or {}).items()}
 
+    def lost(self, old: Mapping[str, str]) -> list[str]:
+        """Return what a new content does not inherit, although no option asks for that."""
+        names = self.for_same_content(old).keys() - self.for_same_content({}).keys() - {f"{_METADATA}mtime"}
+        if old.get("content-type", "").endswith("/octet-stream"):
+            names.discard("content-type")
+        return sorted(names - self.for_new_content(old).keys()) + ["tags"] * ("x-amz-tagging-count" in old)
+
     def for_same_content(self, old: Mapping[str, str]) -> dict[str, str]:
         """Return the headers of a copy, which changes only what is asked for."""
         kept = {

@@ -149,3 +149,8 @@ class Client:
             answer = self._store.send("GET", "/v1/receipts", {**query, "wait": min(left, 20)})
             if answer.status != 409 or left <= 20:
                 return answer.success().body.decode()
+
+    def salt(self, url: str, *, version_id: str | None = None) -> str | None:
+        """Return the salt that `verify` needs for an object, if it is encrypted. It ends with the object."""
+        answer = Object.at(self._store, url, version_id).head({"x-cairn-salt-mode": "ENABLED"})
+        return answer.headers.get("x-cairn-digest-salt")

@@ -13,6 +13,7 @@ from ._store import Json
 
 PART_MIN = 5 << 20
 _CHECKSUMS = {"crc32": (crc32, 4), "crc32c": (crc32c, 4), "crc64nvme": (crc64nvme, 8)}
+_HASHES = ("sha1", "sha256")
 _USUAL_PARTS_MIB = (8, 5, 16, 15, 50, 64, 100, 128)
 # Each guess costs a pass over the file.
 _GUESSES_MAX = 8
@@ -38,21 +39,29 @@ def _blocks(file: Shared, start: int, end: int) -> Iterator[bytes]:
     return (file.read(offset, min(PART_LENGTH, end - offset)) for offset in range(start, end, PART_LENGTH))
 
 
-def contradicts_checksum(file: Shared, size: int, headers: Mapping[str, str]) -> bool:
+def has_checksum(headers: Mapping[str, str]) -> bool:
+    return any(f"x-amz-checksum-{name}" in headers for name in (*_CHECKSUMS, *_HASHES))
+
+
+def contradicts_checksum(file: Shared, size: int, headers: Mapping[str, str], start: int = 0) -> bool:
+    for name in _HASHES:
+        expected = headers.get(f"x-amz-checksum-{name}", "-")
+        if "-" not in expected and _hash(name, file, start, start + size) != base64.b64decode(expected):
+            return True
     for name, (update, length) in _CHECKSUMS.items():
         # The checksum of a multipart upload can be composed of those of its parts, and is then skipped.
         if "-" in (expected := headers.get(f"x-amz-checksum-{name}", "-")):
             continue
         checksum = 0
-        for block in _blocks(file, 0, size):
+        for block in _blocks(file, start, start + size):
             checksum = update(block, checksum)
         if checksum.to_bytes(length) != base64.b64decode(expected):
             return True
     return False
 
 
-def _md5(file: Shared, start: int, end: int) -> bytes:
-    digest = hashlib.md5(usedforsecurity=False)
+def _hash(name: str, file: Shared, start: int, end: int) -> bytes:
+    digest = hashlib.new(name, usedforsecurity=False)
     for block in _blocks(file, start, end):
         digest.update(block)
     return digest.digest()
@@ -60,9 +69,9 @@ def _md5(file: Shared, start: int, end: int) -> bytes:
 
 def _has_etag(file: Shared, size: int, etag: str) -> bool:
     if "-" not in etag:
-        return _md5(file, 0, size).hex() == etag
+        return _hash("md5", file, 0, size).hex() == etag
     for step in likely_part_lengths(size, etag):
-        parts = b"".join(_md5(file, start, min(start + step, size)) for start in range(0, size, step))
+        parts = b"".join(_hash("md5", file, start, min(start + step, size)) for start in range(0, size, step))
         if etag.startswith(hashlib.md5(parts, usedforsecurity=False).hexdigest()):
             return True
     return False

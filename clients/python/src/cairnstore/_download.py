@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import IO
 
 from . import cutting
-from ._comparison import contradicts_checksum, is_equal
+from ._comparison import contradicts_checksum, has_checksum, is_equal
 from ._errors import CairnError
 from ._files import Shared, partial, sha256
 from ._objects import PART_LENGTH, Listing, Object
@@ -20,11 +20,7 @@ from ._workers import each
 
 # So many bytes travel in vain if an object of unknown size is larger.
 _SMALL = 1 << 20
-
-
-def _check(content: Shared, size: int, headers: Mapping[str, str]) -> None:
-    if contradicts_checksum(content, size, headers):
-        raise CairnError("BadDigest", "the bytes do not have the checksum of the object")
+_UNCHECKED = "is not checked, because the store shows no checksum that this library knows"
 
 
 def _found(file: Shared | None, offset: int, piece: Json) -> bytes | None:
@@ -77,7 +73,7 @@ class Download:
         answer = self._source.read("GET", {"if-match": f'"{etag}"', "x-amz-checksum-mode": "ENABLED"})
         if answer.status == 412 or len(answer.success().body) != size:
             return self.run()
-        _check(Shared(io.BytesIO(answer.body)), size, answer.headers)
+        self._check(Shared(io.BytesIO(answer.body)), size, answer.headers)
         self._save(etag, answer.body)
 
     def try_as_small(self) -> bool:
@@ -93,6 +89,31 @@ class Download:
             return False
         self._save(answer.headers["etag"].strip('"'), answer.body)
         return True
+
+    def _check(self, content: Shared, size: int, headers: Mapping[str, str]) -> None:
+        start = 0
+        for part in self._source.checked_parts({**headers, "content-length": str(size)}):
+            length = int(part["content-length"])
+            if contradicts_checksum(content, length, part, start):
+                raise CairnError("BadDigest", "the bytes do not have the checksum of the object")
+            if length and not has_checksum(part):
+                self._counter.notice(f"{self._source.url} {_UNCHECKED}", _UNCHECKED)
+            start += length
+        if start != size:
+            raise CairnError("InvalidAnswer", "the parts do not cover the object")
+
+    def _take_over(self, path: Path) -> None:
+        """Give a new file the owner of the old one, and name what it cannot take over."""
+        if self._target.is_symlink():
+            self._counter.notice(f"{self._target}: the link is replaced by a file")
+        elif self._target.exists():
+            old = self._target.stat()
+            new = path.stat()
+            try:
+                if (old.st_uid, old.st_gid) != (new.st_uid, new.st_gid):
+                    os.chown(path, old.st_uid, old.st_gid, follow_symlinks=False)
+            except OSError:
+                self._counter.notice(f"{self._target}: it gets another owner or group")
 
     def _save(self, etag: str, content: bytes) -> None:
         size = len(content)
@@ -116,6 +137,7 @@ class Download:
             os.fsync(file.fileno())
         if mode is not None:
             path.chmod(mode)
+        self._take_over(path)
         try:
             path.replace(self._target)
         except OSError:
@@ -197,4 +219,4 @@ class Download:
                 self._counter.add(done=len(content), transferred=len(content))
 
             each(range(0, size, PART_LENGTH), fill)
-            _check(new, size, headers)
+            self._check(new, size, headers)

@@ -2,6 +2,7 @@
 
 import hashlib
 import os
+import re
 import stat
 import threading
 from collections.abc import Callable
@@ -73,7 +74,7 @@ class FolderScan:
             found = path.stat()
             if stat.S_ISDIR(found.st_mode):
                 self._enter(path, entered)
-            elif not path.match(".cairn-*.partial"):
+            elif not re.fullmatch(r"\.cairn-[0-9a-f]{32}\.partial", path.name):
                 self.sizes[path] = found.st_size
         except OSError as error:
             self.failures[str(path)] = error
@@ -83,5 +84,7 @@ class FolderScan:
         if any(outer.is_relative_to(real) for outer in entered):
             self._notice(f"{folder} is left out, because it links to a folder that contains it")
             return
-        for path in sorted(folder.iterdir()):
+        if not (paths := sorted(folder.iterdir())):
+            self._notice(f"{folder}: an empty folder is not stored")
+        for path in paths:
             self._visit(path, [*entered, real])

@@ -1,15 +1,17 @@
 """Reads objects and listings."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from urllib.parse import quote, unquote_plus
 
 from ._errors import CairnError
 from ._retries import PASSING
 from ._store import Answer, Json, Query, Store, encoded_path
+from ._workers import each
 
 # The length of the parts and ranges of objects that do not travel as chunks.
 PART_LENGTH = 8 << 20
+_BLINDLY = "is written without a comparison, and encrypted only if an option or its bucket says so"
 DENIED = "a policy denies chunks, the bucket belongs to another account, or an older store needs cairn:UseChunks"
 
 
@@ -81,14 +83,35 @@ class Object:
     def read(self, method: str, headers: dict[str, str]) -> Answer:
         return self.store.send(method, self.path, {"versionId": self.version_id}, headers)
 
-    def head(self) -> Answer:
-        answer = self.read("HEAD", {"x-amz-checksum-mode": "ENABLED"})
+    def head(self, headers: dict[str, str] | None = None) -> Answer:
+        answer = self.read("HEAD", headers or {"x-amz-checksum-mode": "ENABLED"})
         if answer.status >= 300:
             # Only the answer to a GET names the cause.
             self.read("GET", {"range": "bytes=0-0"}).success()
         return answer.success()
 
-    def before_write(self, names_encryption: bool = False, is_encrypted: bool = False) -> Mapping[str, str]:
+    def checked_parts(self, head: Mapping[str, str]) -> list[Mapping[str, str]]:
+        """Return the headers of the parts if the checksum of the object is composed of theirs, and else its own."""
+        counts = [value.partition("-")[2] for name, value in head.items() if name.startswith("x-amz-checksum-")]
+        count = next((int(count) for count in counts if count.isdecimal()), 0)
+        headers = {"x-amz-checksum-mode": "ENABLED", "if-match": head["etag"]}
+
+        def part(number: int) -> Mapping[str, str]:
+            query: Query = {"versionId": self.version_id, "partNumber": number}
+            return self.store.send("HEAD", self.path, query, headers).success().headers
+
+        return each(range(1, count + 1), part) if count else [head]
+
+    def confirm(self, refused: Answer) -> None:
+        """Raise unless the store itself has refused a HEAD. What a proxy answers says nothing about the object."""
+        if "x-amz-request-id" not in refused.headers:
+            cause = self.read("GET", {"range": "bytes=0-0"})
+            if cause.status != refused.status or cause.xml().tag != "Error":
+                raise CairnError("InvalidAnswer", f"the status {refused.status} does not come from the store")
+
+    def before_write(
+        self, notice: Callable[[str, str], None], names_encryption: bool = False, is_encrypted: bool = False
+    ) -> Mapping[str, str]:
         """Return the headers of the object that a write replaces, or none if it is absent or hidden from the user."""
         answer = self.read("HEAD", {"x-amz-checksum-mode": "ENABLED"})
         if answer.status == 403:
@@ -98,7 +121,12 @@ class Object:
             cause = self.read("GET", {"range": "bytes=0-0"}).refusal()
             message = f"the encryption of the old object cannot be kept, so name one: {cause.message}"
             raise CairnError(cause.code, message, cause.status) if cause.code == "InvalidRequest" else cause
-        return {} if answer.status in (400, 403, 404) else answer.success().headers
+        if answer.status not in (400, 403, 404):
+            return answer.success().headers
+        self.confirm(answer)
+        if answer.status == 403 and not names_encryption:
+            notice(f"you may not read {self.url} or see that it is absent, so it {_BLINDLY}", _BLINDLY)
+        return {}
 
     def copy_from(self, source: "Object", etag: str, headers: Mapping[str, str]) -> None:
         name = quote(source.path) + (f"?versionId={quote(source.version_id)}" if source.version_id else "")
@@ -154,4 +182,6 @@ class Object:
                 yield {"key": unquote_plus(found.text or "")}
             names["continuation-token"] = page.findtext("{*}NextContinuationToken")
             if not names["continuation-token"]:
+                if page.findtext("{*}IsTruncated") == "true":
+                    raise CairnError("InvalidAnswer", "the listing is incomplete, and names no next page")
                 return

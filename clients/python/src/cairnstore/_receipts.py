@@ -12,12 +12,11 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from . import _upload, cutting
 from ._comparison import likely_part_lengths
+from ._digests import STORE_CHUNK, checked_salt, of_kind
 from ._errors import CairnError
 from ._store import Json
 
 _RECEIPT_MAX = 1 << 20
-# The length of the chunks into which the store cuts what arrives through S3.
-_STORE_CHUNK = 16 << 20
 _HASH_LENGTH = 32
 _LOG, _WITNESS = 1, 4
 
@@ -30,11 +29,13 @@ def verify(
     witnesses: Sequence[str] = (),
     quorum: int | None = None,
     part_size: int | None = None,
+    salt: str | None = None,
 ) -> Json:
     """Return the entry that a receipt proves, or raise `CairnError`.
 
     `key` is the public key of the log. `quorum` of the `witnesses` must have signed too, by default all. `file` must
-    have the content that the entry names. `part_size` is that of a multipart upload, which is otherwise guessed.
+    have the content that the entry names. An encrypted object needs its `salt` for that. `part_size` is that of a
+    multipart upload whose entry has no `digest_kind`, and is otherwise guessed.
     """
     try:
         _require(len(receipt) <= _RECEIPT_MAX, "it is too long")
@@ -48,13 +49,21 @@ def verify(
         entry: Json = json.loads(_proven(proof, body))
     except (ValueError, IndexError) as error:
         raise CairnError("InvalidReceipt", f"the receipt or a key is malformed: {error}") from error
+    if salt and file is None:
+        raise CairnError("InvalidArgument", "a salt needs a file")
     if file is not None:
         is_deletion = entry["event"].startswith(("ObjectRemoved:", "LifecycleExpiration:"))
         _require(not is_deletion, "it proves a deletion, and not that a content is stored")
         _require("digest" in entry, "its entry has no digest of a content")
         path = Path(file)
-        digests = _digests(path, entry.get("etag", ""), part_size)
-        is_same = path.stat().st_size == entry["size"] and entry["digest"] in digests
+        kind = entry.get("digest_kind", "")
+        secret = checked_salt(kind, salt)
+        with path.open("rb") as content:
+            if kind:
+                digests = of_kind(content, entry["size"], kind, secret)
+            else:
+                digests = _digests(path, entry.get("etag", ""), part_size)
+            is_same = path.stat().st_size == entry["size"] and entry["digest"] in digests
         _require(is_same, f"{path} does not have the content of its entry")
     return entry
 
@@ -134,7 +143,7 @@ def _digests(path: Path, etag: str, part_size: int | None) -> Iterator[str]:
 
         def part(start: int, end: int) -> bytes:
             file.seek(start)
-            return _joined([_hash(file.read(min(_STORE_CHUNK, end - at))) for at in range(start, end, _STORE_CHUNK)])
+            return _joined([_hash(file.read(min(STORE_CHUNK, end - at))) for at in range(start, end, STORE_CHUNK)])
 
         yield part(0, size).hex()
         steps = [part_size] if part_size else likely_part_lengths(size, etag)

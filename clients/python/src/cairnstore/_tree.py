@@ -117,7 +117,7 @@ def delete(store: Store, etags: dict[str, str | None]) -> dict[str, Exception]:
         if not key.isprintable():
             # XML cannot carry every character.
             answer = store.send("DELETE", f"/{name}", None, {"if-match": f'"{etag}"'} if etag else {})
-            if answer.status >= 300:
+            if answer.status != 204:
                 failures[name] = answer.refusal()
         elif key:
             buckets.setdefault(bucket, []).append((key, etag))

@@ -43,14 +43,21 @@ class Upload:
         self._conditions = {"if-none-match": "*"} if is_exclusive else {}
         self._opened = os.fstat(file.fileno())
         self._size = self._opened.st_size
+        # The files of /proc claim to be empty.
+        if not self._size and self._shared.read(0, 1):
+            raise CairnError("InvalidArgument", f"{file.name}: its length is not known")
         self._lease = target.as_target(self._size)
         self._done_in_chunks = 0
         self._listing = target.listing()
         pieces = self._listing.chunks
         self._has_hashes = self._listing.etag is not None and all("chunk_length" not in piece for piece in pieces)
         self._old: Mapping[str, str] = {}
-        if not self._listing.is_absent and not (self._has_hashes and attributes.is_empty):
-            self._old = target.before_write(ENCRYPTION in attributes.headers, self._listing.is_encrypted)
+        has_size = self._has_hashes and self._listing.size == self._size
+        self._fits_hashes = has_size and all(fits(self._shared, piece) for piece in pieces)
+        if not self._listing.is_absent and not (self._fits_hashes and attributes.is_empty):
+            self._old = target.before_write(
+                counter.notice, ENCRYPTION in attributes.headers, self._listing.is_encrypted
+            )
             # The object can have been replaced between the two requests.
             self._has_hashes = self._has_hashes and self._old.get("etag") == f'"{self._listing.etag}"'
         self._headers = attributes.for_new_content(self._old)
@@ -61,6 +68,8 @@ class Upload:
                 self._keep()
             else:
                 self._write()
+                if lost := ", ".join(self._attributes.lost(self._old)):
+                    self._counter.notice(f"{self._target.url}: the new content does not inherit {lost}")
         except CairnError as error:
             if self._conditions and error.status == 412:
                 raise CairnError("KeyExists", "the object exists already", 412) from error
@@ -70,7 +79,8 @@ class Upload:
     def _keep(self) -> None:
         self._check_unchanged()
         if not self._attributes.are_those_of(self._old):
-            self._target.copy_from(self._target, self._old["etag"], self._attributes.for_same_content(self._old))
+            hold = {name: value for name, value in self._old.items() if name == "x-amz-object-lock-legal-hold"}
+            self._target.copy_from(self._target, self._old["etag"], self._attributes.for_same_content(self._old) | hold)
         self._counter.add(done=self._size)
 
     def _write(self) -> None:
@@ -83,13 +93,18 @@ class Upload:
                 self._at_once()
             self._counter.travels_whole(self._target.url, obstacle)
 
-    def _try_chunks(self) -> str | None:
+    def _try_chunks(self, is_first: bool = True) -> str | None:
         """Upload in chunks, or return why S3 has to be used. After an interruption the leases stay, to resume."""
         try:
             self._in_chunks()
         except CairnError as error:
             if error.code == "FileChanged" or (error.status and error.status not in PASSING):
                 self._end_leases()
+            if error.code == "QuotaExceeded" and is_first and self._done_in_chunks < self._size:
+                # The chunks of an interrupted upload of another content may have filled the quota.
+                self._counter.add(done=-self._done_in_chunks)
+                self._done_in_chunks = 0
+                return self._try_chunks(is_first=False)
             is_encrypted = error.code == "InvalidRequest" and not self._listing.accepts_chunks
             if error.code != "AccessDenied" and not is_encrypted:
                 raise
@@ -119,7 +134,7 @@ class Upload:
 
     def _is_stored(self) -> bool:
         if self._has_hashes:
-            return self._listing.size == self._size and all(fits(self._shared, piece) for piece in self._listing.chunks)
+            return self._fits_hashes
         if not self._old:
             return False
         verdict = is_equal(self._shared, self._size, self._old)
@@ -144,7 +159,9 @@ class Upload:
     def _at_once(self) -> None:
         content = self._shared.read(0, self._size)
         self._check_unchanged()
-        self._store.send("PUT", self._target.path, None, self._headers | self._conditions, content).success()
+        answer = self._store.send("PUT", self._target.path, None, self._headers | self._conditions, content)
+        if "etag" not in answer.success().headers:
+            raise CairnError("InvalidAnswer", "the answer lacks the ETag")
         self._counter.add(done=self._size, transferred=self._size)
 
     def _multipart(self, send: Callable[[Query], list[str]]) -> None:

@@ -202,6 +202,7 @@ class CairnFileSystem(AbstractFileSystem):
         with _as_os_errors(path):
             answer = self._object(path, version_id).read("HEAD", {})
             if answer.status == 404:
+                self._object(path, version_id).confirm(answer)
                 return None
             headers = answer.success().headers
         mtime = int(parsedate_to_datetime(headers["last-modified"]).timestamp())
@@ -309,7 +310,8 @@ class CairnFileSystem(AbstractFileSystem):
             return found
         with suppress(FileNotFoundError):
             entry = TreeEntry.of_info(self.info(path))
-            found[entry.name] = entry
+            if entry.is_folder or not trailing_sep(given):
+                found[entry.name] = entry
         return found
 
     def _sources(self, source: Any, target: Any, recursive: bool, maxdepth: int | None) -> list[TreeEntry]:
@@ -328,7 +330,11 @@ class CairnFileSystem(AbstractFileSystem):
         if not found:
             raise _os_error(errno.ENOENT, source)
         takes_folders = recursive and maxdepth is None
-        return [entry for _, entry in sorted(found.items()) if takes_folders or not entry.is_folder]
+        # The folder itself stays, because the names below it would otherwise be lost in the targets.
+        top = self._strip_protocol(source) + "/" if recursive and isinstance(source, str) else None
+        if top in found and not takes_folders:
+            found[top] = TreeEntry(top)
+        return [entry for name, entry in sorted(found.items()) if takes_folders or not entry.is_folder or name == top]
 
     def modified(self, path: str) -> datetime:
         return datetime.fromtimestamp(self._file_info(path)["mtime"]).astimezone()
@@ -461,14 +467,16 @@ class CairnFileSystem(AbstractFileSystem):
             if isinstance(source, list):
                 paths |= {path for path in source if not has_magic(path) and not os.path.exists(make_path_posix(path))}
             takes_folders = recursive and maxdepth is None
-            entries = [entry for entry in map(_local_entry, sorted(paths)) if takes_folders or not entry.is_folder]
+            top = make_path_posix(source).rstrip("/") + "/" if recursive and isinstance(source, str) else None
+            found = map(_local_entry, sorted(paths))
+            entries = [entry for entry in found if takes_folders or not entry.is_folder or entry.name == top]
         entered = {os.path.dirname(entry.path) for entry in entries}
 
         def step(pair: _Pair, child: Any) -> None:
             if not pair.source.is_folder:
                 self.put_file(pair.source.name, pair.target, callback=child, **options)
             # fsspec leaves out the contents of links and of folders that it cannot read.
-            elif recursive and pair.source.path not in entered and os.listdir(pair.source.path):
+            elif recursive and not maxdepth and pair.source.path not in entered and os.listdir(pair.source.path):
                 raise OSError(errno.ENOTSUP, "this folder was not entered, as fsspec follows no links to folders")
 
         _raise_all(_transfer(_pairs(entries, source, target, self._takes_files), step, callback))
@@ -510,7 +518,7 @@ class CairnFileSystem(AbstractFileSystem):
         old = answer.success().headers
         headers = attributes.for_same_content(old)
         if ENCRYPTION not in headers:
-            headers |= attributes.for_new_content(target.before_write())
+            headers |= attributes.for_new_content(target.before_write(self._counter(None, 0).notice))
         target.copy_from(source, old["etag"], headers)
         return old["etag"].strip('"')
 
@@ -588,7 +596,7 @@ class CairnFileSystem(AbstractFileSystem):
                 names += [name for name, entry in found.items() if entry.etag is not None]
                 is_found = is_found or bool(found)
             else:
-                names.append(self._strip_protocol(given))
+                names.append(self._exact_name(given))
         if paths and not names and not is_found:
             raise _os_error(errno.ENOENT, path)
         with _as_os_errors(path):
@@ -596,9 +604,15 @@ class CairnFileSystem(AbstractFileSystem):
 
     def rm_file(self, path: str) -> None:
         with _as_os_errors(path):
-            if not (target := self._object(path)).key:
+            if not self._object(path).key:
                 raise _os_error(errno.EISDIR, path)
-            self._store.send("DELETE", target.path).success()
+            answer = self._store.send("DELETE", f"/{self._exact_name(path)}")
+            if answer.status != 204:
+                raise answer.refusal()
+
+    def _exact_name(self, path: str) -> str:
+        """With a slash at its end, a path names the marker of a folder, and not the file with the same name."""
+        return str(self._strip_protocol(path)) + ("/" if trailing_sep(os.fspath(path)) else "")
 
     def mkdir(self, path: str, create_parents: bool = True, **options: Any) -> None:
         """Create a bucket. A folder in it exists as soon as it has a file."""
