@@ -19,6 +19,7 @@ type order struct {
 	AsOf                                                      *time.Time `json:"as_of"`
 
 	Metadata     map[string]string
+	Salt         string
 	Encryption   string
 	StorageClass string `json:"storage_class"`
 	KMSKeyID     string `json:"kms_key_id"`
@@ -53,7 +54,9 @@ func call(o order) any {
 	see := func(progress cairnstore.Progress) { seen = progress }
 	switch o.Do {
 	case "verify":
-		return must(cairnstore.Verify(o.Receipt, o.Key, cairnstore.VerifyOptions{File: o.Path, Witnesses: o.Witnesses})).Key
+		return must(cairnstore.Verify(o.Receipt, o.Key, cairnstore.VerifyOptions{File: o.Path, Witnesses: o.Witnesses, Salt: o.Salt})).Key
+	case "salt":
+		return must(client.Salt(ctx, o.URL, ""))
 	case "receipt":
 		return must(client.Receipt(ctx, o.URL, cairnstore.ReceiptOptions{}))
 	case "changes":

@@ -4,12 +4,13 @@ import { Client, verify, withFile } from "cairnstore/node";
 
 async function call({ do: what, path, url, bucket, ...order }) {
   if (what === "verify") {
-    const check = (content) => verify(order.receipt, order.key, { content, witnesses: order.witnesses });
+    const check = (content) => verify(order.receipt, order.key, { content, witnesses: order.witnesses, salt: order.salt });
     return (await withFile(path, check)).key;
   }
   const now = new Client({ timeout: 1000 * (order.timeout ?? 30) });
   const client = order.as_of ? now.asOf(order.as_of) : now;
   if (what === "receipt") return client.receipt(url);
+  if (what === "salt") return client.salt(url);
   if (what === "changes") {
     const [changes, keys] = [client.changes(bucket, { after: order.after, follow: false }), []];
     for await (const { key } of changes) if (key) keys.push(key);

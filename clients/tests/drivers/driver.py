@@ -9,8 +9,8 @@ import cairnstore
 
 def call(order):
     if order["do"] == "verify":
-        witnesses = order.get("witnesses", [])
-        return cairnstore.verify(order["receipt"], order["key"], order["path"], witnesses=witnesses)["key"]
+        options = {"witnesses": order.get("witnesses", []), "salt": order.get("salt")}
+        return cairnstore.verify(order["receipt"], order["key"], order["path"], **options)["key"]
     client = cairnstore.Client(timeout=order.get("timeout", 30))
     if "as_of" in order:
         client = client.as_of(order["as_of"])
@@ -24,6 +24,8 @@ def call(order):
     elif order["do"] == "changes":
         changes = client.changes(order["bucket"], after=order.get("after"), follow=False)
         return {"keys": [change["key"] for change in changes if "key" in change], "position": changes.position}
+    elif order["do"] == "salt":
+        return client.salt(order["url"])
     elif order["do"] == "receipt":
         return client.receipt(order["url"])
     else:
