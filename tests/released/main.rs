@@ -13,6 +13,7 @@ mod cluster_snapshot;
 mod cluster_upgrade;
 mod cluster_versions;
 mod contents;
+mod digests_and_leases;
 mod growth;
 mod life;
 mod offered;

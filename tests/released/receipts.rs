@@ -21,9 +21,14 @@ use crate::replication::{new_directory, one_directory};
 use crate::versions::{as_released, pack, send};
 
 const PATIENCE: Duration = Duration::from_secs(120);
-const LOG: &str = "v1/buckets/proven/receipts";
+pub(crate) const LOG: &str = "v1/buckets/proven/receipts";
 
-fn admin<T: DeserializeOwned>(client: &Client, method: &str, path: &str, document: &Value) -> T {
+pub(crate) fn admin<T: DeserializeOwned>(
+    client: &Client,
+    method: &str,
+    path: &str,
+    document: &Value,
+) -> T {
     let body = if document.is_null() {
         String::new()
     } else {
@@ -33,7 +38,7 @@ fn admin<T: DeserializeOwned>(client: &Client, method: &str, path: &str, documen
     serde_json::from_slice(&answer.body).expect("the answer has its form")
 }
 
-fn receipt(client: &Client, name: &str, value: &str) -> Receipt {
+pub(crate) fn receipt(client: &Client, name: &str, value: &str) -> Receipt {
     let call = Call::new("GET", "v1/receipts")
         .query("bucket", "proven")
         .query(name, value);

@@ -17,9 +17,9 @@ use cairn_tests::server::{Server, Site};
 use cairn_tests::sites::{DisputeSet, SiteLine, SitePair};
 use serde_json::json;
 
-use crate::release;
 use crate::replication::{new_directory, one_directory};
 use crate::versions::{as_released, pack};
+use crate::{digests_and_leases, release};
 
 const PATIENCE: Duration = Duration::from_secs(120);
 /// The stored cases. Only the histories tell that `group-left` has one removal and one addition.
@@ -118,6 +118,7 @@ fn new_sites_merge_without_granting_access() {
     lines.mend(&pair);
     pair.check(&merged);
     must_report(&pair, "merged");
+    digests_and_leases::store(&pair);
     lines.cut_and_diverge(&pair, &DisputeSet::of("waiting", &STORED));
     east.stop();
     west.stop();
@@ -158,6 +159,8 @@ fn stored_sites_merge_the_conflicts_that_have_waited() {
     pair.check(&DisputeSet::of("waiting", &STORED));
     must_report(&pair, "waiting");
     pair.assert_equal();
+    digests_and_leases::check_receipts(&pair, west_site.home());
+    digests_and_leases::check_lease(&pair.east);
     east.stop();
     west.stop();
 }
