@@ -2,6 +2,7 @@
 //!
 //! ```text
 //!   FAST/cairn-owner         the cluster and the node that use the directory
+//!   FAST/cairn-starts        how often a process has started with its metadata there
 //!   DIR/cairn-fast-dirs      the last choice of the operator, in every data directory
 //! ```
 //!
@@ -18,6 +19,7 @@ use crate::{Fatal, file_permissions, files, new_store};
 
 /// The file that marks a directory as used.
 pub(crate) const OWNER: &str = "cairn-owner";
+const STARTS: &str = "cairn-starts";
 const NOTE: &str = "cairn-fast-dirs";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
@@ -26,6 +28,8 @@ struct ChoiceNote {
     written_in: PathBuf,
     /// Counts the changes, because a disk that was away has an old note.
     revision: u64,
+    /// Counts the starts with `--metadata-dir`. That directory gets the number last, so it never has a higher one.
+    starts: u64,
     metadata: Option<PathBuf>,
     index: Option<PathBuf>,
 }
@@ -109,8 +113,13 @@ impl FastDirs {
             let former = last.clone().filter(is_left);
             Ok::<_, Fatal>(FastDir { current, former })
         };
+        let metadata = open("--metadata-dir", &note.metadata, &before.metadata)?;
+        let notes = directories.paths.iter().filter_map(|dir| any_note_in(dir));
+        let starts = notes.map(|note| note.starts).max().unwrap_or(0);
+        metadata.both().try_for_each(|dir| check_age(dir, starts))?;
+        note.starts = starts + u64::from(metadata.current.is_some());
         Ok(Self {
-            metadata: open("--metadata-dir", &note.metadata, &before.metadata)?,
+            metadata,
             index: open("--index-dir", &note.index, &before.index)?,
             note,
         })
@@ -127,6 +136,7 @@ impl FastDirs {
         if self.note.revision == 0 {
             return;
         }
+        let mut is_everywhere = true;
         for dir in &directories.paths {
             let note = ChoiceNote {
                 written_in: identity::place(dir),
@@ -140,9 +150,29 @@ impl FastDirs {
                 text.and_then(|text| files::replace(&dir.join(NOTE), text.as_bytes(), files::OPEN));
             if let Err(error) = written {
                 tracing::warn!(dir = %dir.display(), %error, "this directory does not record --metadata-dir and --index-dir");
+                is_everywhere = false;
+            }
+        }
+        if let Some(dir) = self.metadata.current.as_ref().filter(|_| is_everywhere) {
+            let starts = self.note.starts.to_string();
+            if let Err(error) = files::replace(&dir.join(STARTS), starts.as_bytes(), files::OPEN) {
+                tracing::warn!(dir = %dir.display(), %error, "--metadata-dir does not record this start");
             }
         }
     }
+}
+
+/// Refuses metadata of later starts than the data directories know. It would replace theirs, with all that was written since
+/// they were put back.
+fn check_age(dir: &Path, starts: u64) -> Result<(), Fatal> {
+    let text = std::fs::read_to_string(dir.join(STARTS)).unwrap_or_default();
+    if text.trim().parse().is_ok_and(|own: u64| own > starts) {
+        let why = format!(
+            "it has metadata of starts that the data directories do not know. Mount all of them. If they were put back from a copy, empty this directory and put an empty file {NEW_DISK} there"
+        );
+        return Err(Fatal::new(format!("--metadata-dir {}", dir.display()), why));
+    }
+    Ok(())
 }
 
 /// Whether two paths name one directory, also through a link or another mount.
@@ -157,8 +187,12 @@ fn is_same(one: &Option<PathBuf>, other: &Option<PathBuf>) -> bool {
 }
 
 fn note_in(dir: &Path) -> Option<ChoiceNote> {
-    let note: ChoiceNote = toml::from_str(&std::fs::read_to_string(dir.join(NOTE)).ok()?).ok()?;
-    (note.written_in == identity::place(dir)).then_some(note)
+    any_note_in(dir).filter(|note| note.written_in == identity::place(dir))
+}
+
+/// The note of a data directory, also if that had another path.
+fn any_note_in(dir: &Path) -> Option<ChoiceNote> {
+    toml::from_str(&std::fs::read_to_string(dir.join(NOTE)).ok()?).ok()
 }
 
 fn owner_of(dir: &Path) -> Option<String> {

@@ -96,3 +96,23 @@ fn a_restore_outranks_the_fast_disk_and_empty_data_directories_are_refused() {
     choose(&mut site, &ssd);
     site.refuses("it belongs to another store");
 }
+
+#[test]
+fn the_fast_disk_does_not_replace_a_data_directory_that_was_put_back() {
+    let mut site = Site::new(1);
+    let [ssd, copy] = ["ssd", "copy"].map(|name| site.home().join(name));
+    let data = site.directories[0].clone();
+    let mut objects = Objects::new(&site.start().client, "kept");
+    must_run(Command::new("cp").arg("-a").arg(&data).arg(&copy));
+    choose(&mut site, &ssd);
+    site.start().stop();
+    site.lose_disk(0);
+    std::fs::rename(&copy, &data).unwrap();
+    site.arguments.clear();
+    run_in(&site, &mut objects, &data, "put back");
+
+    choose(&mut site, &ssd);
+    site.refuses("put back from a copy");
+    std::fs::remove_dir_all(&ssd).unwrap();
+    run_in(&site, &mut objects, &ssd, "with an empty fast disk");
+}
