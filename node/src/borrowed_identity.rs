@@ -22,7 +22,7 @@ fn open(dir: &Path) -> Result<NodeDir, Fatal> {
     let none = || {
         Fatal::new(
             dir.display(),
-            "this is not the first data directory of a cluster member; a process that waits for its token is none yet, and a server becomes one with --advertise",
+            "this is not the first data directory of a cluster member; a process that waits for its token is none yet, and a server becomes one with --advertise. If a server has lost this disk, name another of its directories",
         )
     };
     if let Some(node_dir) = NodeDir::open(dir)? {

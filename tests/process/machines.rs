@@ -267,3 +267,17 @@ fn a_machine_that_is_cut_off_from_the_leader_serves_through_another() {
     network.cut(&[0], &[2]);
     objects.must_be_there(&three.client, PATIENCE, "without a way to the leader");
 }
+
+#[test]
+fn a_server_that_began_without_its_token_does_not_seem_to_join() {
+    let [first, mut second] = [(); 2].map(|()| {
+        let mut site = Site::new(1);
+        site.advertise();
+        site
+    });
+    let _one = first.start();
+    second.start().stop();
+    second.arguments.clear();
+    second.join(&first);
+    second.refuses("another cluster than the token");
+}

@@ -1,5 +1,9 @@
 //! The life of a store, from one directory of the release to a cluster and back to a narrow coding. Clients write, read
 //! and delete all the time, and servers are killed at random moments.
+#![allow(
+    clippy::print_stdout,
+    reason = "the test shows what each step survives"
+)]
 
 use std::time::Duration;
 

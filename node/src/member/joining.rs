@@ -21,6 +21,20 @@ const PAUSE: Duration = Duration::from_millis(300);
 const SAY_EVERY: u32 = 30;
 
 impl TokenSource {
+    /// Refuses a token of another cluster than that of a member. One that is gone or unreadable has done its job.
+    pub(crate) fn check_cluster(&self, member: &NodeDir) -> Result<(), Fatal> {
+        let text = match self {
+            Self::Text(text) => Some(text.clone()),
+            Self::File(path) => text::find(path).ok().flatten(),
+        };
+        let token = text.and_then(|text| typed::trim(&text).parse::<JoinToken>().ok());
+        if token.is_some_and(|token| token.cluster != member.profile.cluster) {
+            let why = "it belongs to another cluster than the token, perhaps because its first start had none. Only empty directories can join a cluster";
+            return Err(Fatal::new(member.data_dir().display(), why));
+        }
+        Ok(())
+    }
+
     async fn read(&self, world: &World) -> Result<JoinToken, Fatal> {
         let (text, from) = match self {
             Self::Text(text) => (text.clone(), "join token".to_owned()),

@@ -4,7 +4,7 @@
 //! |---|---|---|---|
 //! | nothing | a new store | a new store, as the first node | joins |
 //! | a store | stays alone | becomes the first node | refused |
-//! | a member | goes on, at its last address | goes on, at this address | the same |
+//! | a member | goes on, at its last address | goes on, at this address | the same, if it is of this cluster |
 //!
 //! The first node keeps the ids of its store and its Raft group, so nothing is copied. Every step can be repeated.
 
@@ -80,6 +80,9 @@ impl Membership {
         let address = &self.addresses.advertised;
         let joined = match (&self.node_dir, used) {
             (Some(member), _) if member.state() != State::Asking => {
+                if let Some(token) = token {
+                    token.check_cluster(member)?;
+                }
                 if !zone.is_empty() && *zone != member.profile.zone {
                     tracing::warn!(
                         "ignoring --zone {zone}: a member keeps the zone with which it began, here {:?}",

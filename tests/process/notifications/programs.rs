@@ -52,6 +52,10 @@ pub(super) struct Program {
 }
 
 impl Drop for Program {
+    #[allow(
+        clippy::print_stderr,
+        reason = "a failed test shows why the broker did not answer"
+    )]
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
