@@ -29,6 +29,7 @@ use crate::state::AppState;
 use crate::{members, tuning};
 
 const DISKS_FULL: &str = "the disks are full: delete objects, or add disks";
+const TOO_LONG: &str = "the check took too long";
 const SOME_UNREADABLE: &str = "so many disks are away that some objects may be unreadable";
 const DATA_UNREADABLE: &str =
     "some data has too few shards to be read: `cairn admin repair` says how much";
@@ -164,9 +165,11 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
         "uptime": uptime.as_secs(),
     });
     if let (Some(reason), Some(fields)) = (reason, summary.as_object_mut()) {
+        // The list of the members cannot tell voters from learners, so it counts only if the metadata is silent.
+        let is_silent = reason == TOO_LONG || reason == inner.metadata_silence();
         fields.insert("reason".to_owned(), reason.into());
         // Only then somebody has to know who answers, and nobody can be asked who may know it.
-        if let Some(members) = inner.without_majority() {
+        if let Some(members) = inner.without_majority().filter(|_| is_silent) {
             fields.insert("members".to_owned(), members::render(&members));
         }
     }
@@ -183,7 +186,7 @@ async fn check_in_time(inner: &AppState) -> Judged {
     tokio::select! {
         biased;
         result = cached(&inner.readiness.disks, inner.clock.as_ref(), check(inner)) => result,
-        () = inner.clock.sleep(tuning::READY_PATIENCE) => Judged::nothing("the check took too long"),
+        () = inner.clock.sleep(tuning::READY_PATIENCE) => Judged::nothing(TOO_LONG),
     }
 }
 

@@ -202,3 +202,29 @@ async fn full_disks_are_named_as_the_reason_why_nothing_can_be_written() {
     assert!(said.contains("the disks are full"), "{said}");
     assert_eq!(ask(&site, "ready").await.0, 200, "they can be read");
 }
+
+#[derive(Debug)]
+struct SilentLearner;
+
+impl members::MemberWatch for SilentLearner {
+    fn members(&self) -> Vec<members::MemberState> {
+        vec![members::MemberState {
+            address: "m2:9100".to_owned(),
+            votes: true,
+            answers: false,
+        }]
+    }
+}
+
+#[tokio::test]
+async fn no_majority_is_called_lost_while_the_metadata_answers() {
+    let site = Site::new(2, 1);
+    site.gateway.watch_members(Arc::new(SilentLearner));
+    site.disks.fault(0, DiskFault::Away);
+    let request = Request::get("/health").header("host", "s3.test");
+    let got = site
+        .send(request.body(Bytes::new()).unwrap(), Bytes::new())
+        .await;
+    assert!(got.text().contains("too few disks"), "{}", got.text());
+    assert!(!got.text().contains("m2:9100"));
+}
