@@ -106,7 +106,9 @@ impl Compact {
             // segment is chosen only if all of its live records fit.
             let room = self.volume.units_for_compaction();
             // On a full disk no new segment takes the place of one that is being filled, so it would never be sealed.
-            let is_drained = is_full && self.volume.ledger().drain_wasted(short.into(), room);
+            let least =
+                u64::from(self.volume.settings.segment_units()) * COMPACT_PERCENT_FULL / 100;
+            let is_drained = is_full && self.volume.ledger().drain_wasted(least, room);
             if is_drained {
                 self.volume.step();
             }
