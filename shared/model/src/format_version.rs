@@ -22,10 +22,11 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// Level 11: replies with the position of their change, and receipts. Level 12: the index of chunks by incarnation, the
 /// totals of partitions, releases of moved slots, the sizes of disks, and repair without an operator. Level 13: sites
 /// merge accounts part by part, and give united buckets the stricter settings; leases count towards quotas, and can have
-/// a target. Level 14: pools, so that codings can change, and kinds of disks.
+/// a target. Level 14: pools, so that codings can change, and kinds of disks. Level 15: snapshots are checkpoints of the
+/// store, and checks store their positions.
 ///
 /// All levels up to 14 have been released, so whatever changes the outcome of their entries needs a new level.
-pub const FEATURE_LEVEL: u32 = 14;
+pub const FEATURE_LEVEL: u32 = 15;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -72,6 +73,8 @@ pub const LEVEL_OF_DIGEST_KINDS: u32 = 13;
 pub const LEVEL_OF_TARGET_LEASES: u32 = 13;
 /// From this level on, a cluster can have several partition tables, and disks have kinds.
 pub const LEVEL_OF_POOLS: u32 = 14;
+/// From this level on, snapshots are checkpoints of the store, and the bytes of small objects are in blob files.
+pub const LEVEL_OF_CHECKPOINTS: u32 = 15;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].
