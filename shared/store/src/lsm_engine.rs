@@ -17,17 +17,30 @@
 //! A store holds the lock of its directory until the store *and* all of its views are dropped.
 
 mod attempts;
+mod blobs;
 mod checkpoint;
+mod conversion;
 mod engine;
 mod files;
+mod import;
+mod merges;
 mod readers;
+mod reclaiming;
 mod rewriting;
 mod saved;
+mod tree_files;
 mod trees;
+mod waste;
+
+pub use self::import::FormerStore;
 
 use self::engine::Engine;
+use self::reclaiming::keep_reclaiming;
 use self::saved::SavedView;
-use crate::{Batch, OldFiles, OrderedStore, Row, Scan, See, StoreError, View, bounds};
+use crate::{
+    Batch, OldFiles, OrderedStore, Row, Scan, See, StoreError, StoreImage, StoredTable, View,
+    bounds,
+};
 use bytes::Bytes;
 use lsm_tree::{AbstractTree, Guard, IterGuardImpl, SeqNo};
 use std::ops::Bound;
@@ -52,10 +65,12 @@ pub struct LsmSettings {
     pub write_buffer_bytes: u64,
     /// Number of tables whose files stay open.
     pub open_tables: usize,
-    /// The first byte of the keys that go to a separate tree. It suits large rows that arrive in
-    /// the order of their keys, because merges can then skip them. The choice is fixed when the
+    /// The first byte of the keys that go to a separate tree. It suits large rows, because that
+    /// tree keeps its values in blob files, which merges do not copy. The choice is fixed when the
     /// store is created.
     pub apart: Option<u8>,
+    /// The most merges of one tree that run at the same time. Only large trees use several.
+    pub merge_threads: usize,
 }
 
 impl Default for LsmSettings {
@@ -65,6 +80,7 @@ impl Default for LsmSettings {
             write_buffer_bytes: 16 << 20,
             open_tables: 900,
             apart: None,
+            merge_threads: 1,
         }
     }
 }
@@ -78,6 +94,8 @@ struct Open {
     engine: Arc<Engine>,
     /// Wakes the thread that flushes. All threads end when it is dropped.
     full: Option<SyncSender<()>>,
+    /// The thread that reclaims space ends when this is dropped.
+    reclaiming: Option<SyncSender<()>>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -97,9 +115,11 @@ impl LsmStore {
     pub fn open(path: impl AsRef<Path>, settings: LsmSettings) -> Result<Self, StoreError> {
         let engine = Arc::new(Engine::open(path.as_ref(), &settings)?);
         let (full, flushes) = sync_channel(1);
+        let (reclaiming, closed) = sync_channel(0);
         let mut open = Open {
             engine,
             full: Some(full),
+            reclaiming: Some(reclaiming),
             threads: Vec::new(),
         };
         let mut merges = Vec::new();
@@ -116,9 +136,18 @@ impl LsmStore {
         open.start("cairn-flush", move |engine| {
             keep_flushed(engine, &flushes, &merges);
         })?;
+        open.start("cairn-reclaim", move |engine| {
+            keep_reclaiming(engine, &closed);
+        })?;
         // A crash can leave tables that still have to be merged.
         open.wake();
         Ok(Self(Arc::new(open)))
+    }
+
+    /// Whether there is a store in `path` that is not open, and has no open view.
+    #[must_use]
+    pub fn is_closed(path: &Path) -> bool {
+        std::fs::File::open(path.join(LOCK)).is_ok_and(|lock| lock.try_lock().is_ok())
     }
 }
 
@@ -146,6 +175,7 @@ impl Drop for Open {
     fn drop(&mut self) {
         self.engine.close();
         self.full = None;
+        self.reclaiming = None;
         for thread in self.threads.drain(..) {
             let _ = thread.join();
         }
@@ -201,6 +231,22 @@ impl OrderedStore for LsmStore {
         let old = engine.rewrite(engine.trees.of(&[kind]))?;
         self.0.wake();
         Ok(old)
+    }
+
+    fn export(&self) -> Result<StoreImage, StoreError> {
+        let saved = self.0.engine.saved_checkpoint()?;
+        self.0.wake();
+        let tables = saved.tables;
+        let open = self.0.clone();
+        Ok(StoreImage {
+            record: saved.record.into(),
+            tables: tables.stored(),
+            view: Box::new(SavedView { tables, open }),
+        })
+    }
+
+    fn tables(&self) -> Vec<Arc<dyn StoredTable>> {
+        saved::SavedTables::of(&self.0.engine.trees).stored()
     }
 }
 

@@ -4,12 +4,13 @@
 //! also leaves its unfinished tables, which would keep a disk full until the store is opened again.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 
 use cairn_world::{is_shortage, lock};
 use lsm_tree::{AbstractTree, AnyTree, SeqNo, Table};
 
-use super::checkpoint::TABLES;
 use super::files;
+use super::tree_files::{BLOBS, TABLES};
 use super::trees::{RUNS_MAX, Tree};
 use crate::StoreError;
 
@@ -21,13 +22,30 @@ impl Tree {
         let flushed = self.lsm.flush(&self.lsm.get_flush_lock(), oldest);
         let flushed = flushed.map(drop).map_err(StoreError::from);
         if flushed.as_ref().is_err_and(|error| is_shortage(error)) {
+            self.remove_unfinished_blobs();
             let _merging = lock(&self.merging);
             // A second merge may have replaced new tables that views still read.
             if self.lsm.current_version().id() <= version + 1 {
                 self.remove_unfinished(first_table);
             }
         }
+        self.note_blob_files();
         flushed
+    }
+
+    /// Only flushes write blob files.
+    fn remove_unfinished_blobs(&self) {
+        let first = self.next_blob_file.load(Ordering::Relaxed);
+        let folder = self.lsm.tree_config().path.join(BLOBS);
+        for file in files::list(&folder).unwrap_or_default() {
+            let number = file
+                .file_name()
+                .and_then(|name| name.to_str()?.parse().ok());
+            if number.is_some_and(|number: u64| number >= first) {
+                // If this fails, the next start removes the file.
+                let _ = files::remove(&file);
+            }
+        }
     }
 
     /// Carries out one merge.

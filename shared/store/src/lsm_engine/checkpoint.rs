@@ -22,13 +22,15 @@ use lsm_tree::AbstractTree;
 use prost::Message;
 
 use super::files::{self, link, replace, sync_dir, write};
+use super::saved::SavedTables;
+use super::tree_files::{BLOBS, FileName, TABLES, TreeVersion};
 use super::trees::{Tree, Trees};
+use crate::{StoredTable, TableSum};
 
 const NAME: &str = "checkpoint";
 const UNFINISHED: &str = "checkpoint.new";
 const KEPT: &str = "kept";
 const CURRENT: &str = "current";
-pub(super) const TABLES: &str = "tables";
 
 /// The record of a checkpoint.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -55,21 +57,63 @@ struct TreeFiles {
     manifest: Vec<u8>,
     #[prost(uint64, repeated, tag = "5")]
     tables: Vec<u64>,
+    #[prost(uint64, repeated, tag = "6")]
+    blob_files: Vec<u64>,
+    /// The sums of the tables and then of the blob files, with 16 bytes each. Earlier builds wrote none.
+    #[prost(bytes = "vec", tag = "7")]
+    sums: Vec<u8>,
+}
+
+/// A checkpoint that was just made.
+pub(super) struct SavedCheckpoint {
+    pub(super) record: Vec<u8>,
+    pub(super) tables: SavedTables,
+}
+
+/// A file that a checkpoint keeps.
+pub(super) struct KeptFile {
+    /// The path below the directory of the store.
+    pub(super) path: PathBuf,
+    pub(super) sum: TableSum,
 }
 
 impl Checkpoint {
     /// Saves the trees with their current tables. The checkpoint is durable when this returns. No
     /// tree may be flushed at the same time.
-    pub(super) fn save(home: &Path, trees: &Trees, next: u64) -> io::Result<()> {
-        let files = trees.all().map(|tree| TreeFiles::keep(home, tree));
-        let checkpoint = Self {
+    pub(super) fn save(home: &Path, trees: &Trees, next: u64) -> io::Result<SavedCheckpoint> {
+        let mut checkpoint = Self {
             next,
-            trees: files.collect::<io::Result<_>>()?,
+            trees: Vec::new(),
         };
-        let mut bytes = checkpoint.encode_to_vec();
+        let mut versions = Vec::new();
+        for tree in trees.all() {
+            let (files, version) = TreeFiles::keep(home, tree)?;
+            checkpoint.trees.push(files);
+            versions.push(version);
+        }
+        let record = checkpoint.write(home)?;
+        checkpoint.forget_others(home)?;
+        let tables = SavedTables::new(versions);
+        Ok(SavedCheckpoint { record, tables })
+    }
+
+    /// Makes this the last checkpoint in `home`, which must have its files. Returns the record.
+    pub(super) fn write(&self, home: &Path) -> io::Result<Vec<u8>> {
+        let mut bytes = self.encode_to_vec();
         bytes.extend(crc_fast::checksum(Crc64Nvme, &bytes).to_le_bytes());
         replace(home, UNFINISHED, NAME, &bytes)?;
-        checkpoint.forget_others(home)
+        Ok(bytes)
+    }
+
+    /// The files of all trees.
+    pub(super) fn files(&self) -> impl Iterator<Item = KeptFile> {
+        self.trees.iter().flat_map(|tree| {
+            let files = tree.names().zip(tree.sums.as_chunks().0);
+            files.map(|(name, sum)| KeptFile {
+                path: Path::new(KEPT).join(&tree.name).join(name.kept()),
+                sum: TableSum(u128::from_le_bytes(*sum)),
+            })
+        })
     }
 
     /// The last checkpoint in `home`, if there is one.
@@ -78,12 +122,16 @@ impl Checkpoint {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
             bytes => bytes?,
         };
+        Self::of_record(&bytes).map(Some)
+    }
+
+    pub(super) fn of_record(bytes: &[u8]) -> io::Result<Self> {
         let whole = bytes.split_last_chunk().and_then(|(record, sum)| {
             let sound = crc_fast::checksum(Crc64Nvme, record) == u64::from_le_bytes(*sum);
             sound.then(|| Self::decode(record).ok())?
         });
         let damaged = || io::Error::new(ErrorKind::InvalidData, "the checkpoint is damaged");
-        whole.map(Some).ok_or_else(damaged)
+        whole.ok_or_else(damaged)
     }
 
     /// The names of the trees.
@@ -101,7 +149,7 @@ impl Checkpoint {
     /// Removes the links to tables that only other checkpoints need.
     fn forget_others(&self, home: &Path) -> io::Result<()> {
         for tree in &self.trees {
-            let tables: BTreeSet<String> = tree.tables.iter().map(u64::to_string).collect();
+            let tables: BTreeSet<String> = tree.names().map(FileName::kept).collect();
             for kept in files::list(&home.join(KEPT).join(&tree.name))? {
                 let name = kept.file_name().and_then(|name| name.to_str());
                 if !name.is_some_and(|name| tables.contains(name)) {
@@ -114,14 +162,23 @@ impl Checkpoint {
 }
 
 impl TreeFiles {
+    fn names(&self) -> impl Iterator<Item = FileName> {
+        let blob_files = self.blob_files.iter().copied().map(FileName::Blobs);
+        self.tables
+            .iter()
+            .copied()
+            .map(FileName::Table)
+            .chain(blob_files)
+    }
+
     /// Keeps the tables of a tree. Merges can run at the same time, so it repeats until the files
     /// that it has read belong together.
-    fn keep(home: &Path, tree: &Tree) -> io::Result<Self> {
+    fn keep(home: &Path, tree: &Tree) -> io::Result<(Self, TreeVersion)> {
         let (dir, kept) = (home.join(&tree.name), home.join(KEPT).join(&tree.name));
         loop {
             // The files of its tables stay as long as this value is held.
-            let version = tree.lsm.current_version();
-            let id = version.id();
+            let version = TreeVersion::of(tree);
+            let id = version.id;
             let current = files::read(&dir.join(CURRENT))?;
             let manifest = match files::read(&manifest(&dir, id)) {
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
@@ -139,29 +196,40 @@ impl TreeFiles {
                 }
                 continue;
             }
-            let tables: Vec<u64> = version.iter_tables().map(lsm_tree::Table::id).collect();
-            for table in &tables {
-                link(&dir.join(TABLES), &kept, *table)?;
+            let linked: BTreeSet<PathBuf> = files::list(&kept)?.into_iter().collect();
+            let mut sums = Vec::new();
+            for file in version.files() {
+                sums.extend(file.sum().0.to_le_bytes());
+                let to = kept.join(file.name().kept());
+                if !linked.contains(&to) {
+                    link(&dir.join(file.name().in_tree()), &to)?;
+                }
             }
             sync_dir(&kept)?;
-            return Ok(Self {
+            let files = Self {
                 name: tree.name.clone(),
                 version: id,
                 current,
                 manifest,
-                tables,
-            });
+                tables: version.tables().map(lsm_tree::Table::id).collect(),
+                blob_files: version.blob_files.keys().copied().collect(),
+                sums,
+            };
+            return Ok((files, version));
         }
     }
 
     fn restore(&self, home: &Path) -> io::Result<()> {
         let (dir, kept) = (home.join(&self.name), home.join(KEPT).join(&self.name));
-        let tables = dir.join(TABLES);
-        files::create_dir(&tables)?;
-        for table in &self.tables {
-            link(&kept, &tables, *table)?;
+        let mut folders = vec![dir.join(TABLES)];
+        if !self.blob_files.is_empty() {
+            folders.push(dir.join(BLOBS));
         }
-        sync_dir(&tables)?;
+        folders.iter().try_for_each(|dir| files::create_dir(dir))?;
+        for name in self.names() {
+            link(&kept.join(name.kept()), &dir.join(name.in_tree()))?;
+        }
+        folders.iter().try_for_each(|dir| sync_dir(dir))?;
         let manifest = manifest(&dir, self.version);
         if files::read(&manifest).ok().as_ref() != Some(&self.manifest) {
             write(&manifest, &self.manifest)?;
@@ -202,13 +270,9 @@ pub(super) fn make_dirs(home: &Path, names: &[String]) -> io::Result<()> {
         .try_for_each(|name| files::create_dir(&kept.join(name)))
 }
 
-/// The paths of a table: in its tree and in the last checkpoint.
-pub(super) fn table_files(home: &Path, tree: &str, table: u64) -> [PathBuf; 2] {
-    let name = table.to_string();
-    [
-        home.join(tree).join(TABLES).join(&name),
-        home.join(KEPT).join(tree).join(&name),
-    ]
+/// The directory in which checkpoints keep the files of a tree.
+pub(super) fn kept_dir(home: &Path, tree: &str) -> PathBuf {
+    home.join(KEPT).join(tree)
 }
 
 fn manifest(tree: &Path, version: u64) -> PathBuf {

@@ -3,17 +3,18 @@
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::{Condvar, Mutex, MutexGuard};
 
 use cairn_world::{ignore_poison, is_shortage, lock};
-use lsm_tree::compaction::Leveled;
 use lsm_tree::{AbstractTree, SequenceNumberCounter};
 
-use super::checkpoint::{self, Checkpoint};
+use super::blobs::StoredBlob;
+use super::checkpoint::{self, Checkpoint, SavedCheckpoint};
+use super::merges::MergeSizes;
 use super::readers::Readers;
 use super::saved::SavedTables;
-use super::trees::{self, Tree, Trees};
-use super::{LOCK, LsmSettings, files};
+use super::trees::{self, Tree, Trees, ValueLayout};
+use super::{LOCK, LsmSettings, conversion, files};
 use crate::access::{self, named};
 use crate::{Batch, Change, StoreError};
 
@@ -22,7 +23,8 @@ use crate::{Batch, Change, StoreError};
 const FLUSHES_MAX: u32 = 8;
 
 pub(super) struct Engine {
-    home: PathBuf,
+    pub(super) home: PathBuf,
+    pub(super) sizes: MergeSizes,
     pub(super) trees: Trees,
     pub(super) readers: Readers,
     /// The next sequence number. A commit takes one for all of its rows, and a tree takes one for
@@ -63,7 +65,7 @@ impl CommitState {
 
 /// Converts an error of lsm-tree. Its errors do not name the inaccessible file, so this function
 /// looks for the first file that cannot be read.
-fn explained(home: &Path, error: impl Into<StoreError>) -> StoreError {
+pub(super) fn explained(home: &Path, error: impl Into<StoreError>) -> StoreError {
     match error.into() {
         StoreError::Inaccessible(why) if !is_shortage(&why) => {
             let file = access::first_refused(home);
@@ -85,35 +87,29 @@ impl Engine {
             }
             TryLockError::Error(error) => error.into(),
         })?;
-        let names = trees::names(settings);
         let saved = Checkpoint::read(home)?;
-        let next = match &saved {
-            None => {
-                checkpoint::begin(home, &names)?;
-                0
-            }
-            Some(checkpoint) if checkpoint.names().eq(&names) => {
-                checkpoint.restore(home)?;
-                checkpoint.next
-            }
-            Some(checkpoint) => {
-                let found: Vec<&str> = checkpoint.names().collect();
-                let found = found.join(", ");
-                return Err(StoreError::Failed(format!(
-                    "the settings do not match the trees of the store: {found}"
-                )));
-            }
+        let layout = match &saved {
+            Some(checkpoint) => trees::layout(settings, checkpoint)?,
+            None => ValueLayout::InBlobFiles,
         };
+        let names = trees::names(settings, layout);
+        match &saved {
+            Some(checkpoint) => checkpoint.restore(home)?,
+            None => checkpoint::begin(home, &names)?,
+        }
         checkpoint::make_dirs(home, &names)?;
-        let next = SequenceNumberCounter::new(next);
-        let trees = Trees::open(home, settings, &next).map_err(|error| explained(home, error))?;
+        let next = SequenceNumberCounter::new(saved.as_ref().map_or(0, |saved| saved.next));
+        let trees = Trees::open(home, settings, layout, &next);
+        let mut trees = trees.map_err(|error| explained(home, error))?;
         if saved.is_none() {
             Checkpoint::save(home, &trees, next.get())?;
         }
+        conversion::convert(home, settings, &mut trees, &next)?;
         let readers = Readers::default();
         readers.publish(next.get());
         Ok(Self {
             home: home.to_owned(),
+            sizes: MergeSizes::new(settings.merge_threads),
             trees,
             readers,
             next,
@@ -127,10 +123,37 @@ impl Engine {
 
     /// Applies a batch. Returns whether a write buffer should be flushed now.
     pub(super) fn commit(&self, batch: &Batch) -> Result<bool, StoreError> {
-        let waits = |state: &mut CommitState| state.must_wait && state.failed.is_none();
+        Ok(self.write(&mut *self.begin_commit()?, batch))
+    }
+
+    /// Commits those values again that the tree still reads from these blobs. No view sees a change. Returns whether a write
+    /// buffer should be flushed now.
+    pub(super) fn commit_again(
+        &self,
+        tree: &Tree,
+        blobs: &[StoredBlob],
+    ) -> Result<bool, StoreError> {
+        let mut state = self.begin_commit()?;
+        let mut batch = Batch::default();
+        for blob in blobs {
+            if tree.points_to(blob)? {
+                batch.put(blob.key.to_vec(), blob.value.clone());
+            }
+        }
+        Ok(self.write(&mut state, &batch))
+    }
+
+    fn begin_commit(&self) -> Result<MutexGuard<'_, CommitState>, StoreError> {
+        let waits = |state: &mut CommitState| {
+            state.must_wait && state.failed.is_none() && !self.is_closing()
+        };
         let state = self.can_continue.wait_while(lock(&self.state), waits);
-        let mut state = ignore_poison(state);
+        let state = ignore_poison(state);
         state.check()?;
+        Ok(state)
+    }
+
+    fn write(&self, state: &mut CommitState, batch: &Batch) -> bool {
         state.unsaved = true;
         let number = self.next.next();
         let mut full = false;
@@ -140,19 +163,25 @@ impl Engine {
                 Change::Put(value) => tree.lsm.insert(key.as_slice(), value.as_ref(), number),
                 Change::Delete => tree.lsm.remove(key.as_slice(), number),
             };
+            tree.changes.fetch_add(1, Ordering::Relaxed);
             full |= filled >= tree.buffer;
         }
         self.readers.publish(number + 1);
         if full && !state.saving {
             self.seal(|tree| tree.lsm.active_memtable().size() >= tree.buffer);
         }
-        state.must_wait = full && self.is_backlogged(&state);
-        Ok(full)
+        state.must_wait = full && self.is_backlogged(state);
+        full
     }
 
     /// Seals write buffers. Later commits go to new ones.
     fn seal(&self, which: impl Fn(&Tree) -> bool) {
         for tree in self.trees.all().filter(|tree| which(tree)) {
+            if let Some(marker) = self.trees.end_marker(tree)
+                && !tree.lsm.active_memtable().is_empty()
+            {
+                tree.lsm.insert(marker.as_slice(), "", self.next.next());
+            }
             tree.lsm.rotate_memtable();
         }
     }
@@ -189,8 +218,23 @@ impl Engine {
         Ok(SavedTables::of(&self.trees))
     }
 
-    /// Makes a checkpoint. The caller holds the lock of `flushes`, so no other flush can run.
+    /// Makes a checkpoint even if no commit is missing in the last one, and returns it.
+    pub(super) fn saved_checkpoint(&self) -> Result<SavedCheckpoint, StoreError> {
+        self.checkpoint(&mut lock(&self.flushes))
+    }
+
+    /// Makes a checkpoint if the last one is outdated.
     fn save_alone(&self, flushes: &mut u32) -> Result<(), StoreError> {
+        let state = lock(&self.state);
+        if !state.unsaved {
+            return state.check();
+        }
+        drop(state);
+        self.checkpoint(flushes).map(drop)
+    }
+
+    /// Makes a checkpoint. The caller holds the lock of `flushes`, so no other flush can run.
+    fn checkpoint(&self, flushes: &mut u32) -> Result<SavedCheckpoint, StoreError> {
         if lock(&self.state).is_short {
             // Every attempt would seal another small buffer, and reads search all of them.
             self.settle_flush(self.write_tables())?;
@@ -198,9 +242,6 @@ impl Engine {
         let next = {
             let mut state = lock(&self.state);
             state.check()?;
-            if !state.unsaved {
-                return Ok(());
-            }
             state.unsaved = false;
             state.saving = true;
             self.seal(|_| true);
@@ -215,7 +256,7 @@ impl Engine {
     }
 
     /// Like [`Engine::settle`], after a flush or a checkpoint.
-    fn settle_flush(&self, done: Result<(), StoreError>) -> Result<(), StoreError> {
+    fn settle_flush<T>(&self, done: Result<T, StoreError>) -> Result<T, StoreError> {
         let mut state = lock(&self.state);
         state.is_short = done.as_ref().is_err_and(|error| is_shortage(error));
         state.unsaved |= done.is_err();
@@ -240,59 +281,26 @@ impl Engine {
         Ok(())
     }
 
-    /// Merges the tables of a tree until no merge is due.
-    pub(super) fn merge(&self, tree: &Tree) -> Result<(), StoreError> {
-        while !self.closing.load(Ordering::Relaxed) {
-            let mut merged = false;
-            for table_len in self.trees.merged_table_lens {
-                merged = self.merge_once(tree, table_len)?;
-                if merged {
-                    break;
-                }
-            }
-            if !merged {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    /// Carries out one merge to tables of `table_len` bytes. Returns false if none is due.
-    pub(super) fn merge_once(&self, tree: &Tree, table_len: u64) -> Result<bool, StoreError> {
-        let before = tree.lsm.current_version().id();
-        let strategy = Arc::new(Leveled::default().with_table_target_size(table_len));
-        let merged = tree.merge_with(|lsm| lsm.compact(strategy, self.readers.oldest()));
-        self.settle(merged.map_err(|error| explained(&self.home, error)))?;
-        Ok(tree.lsm.current_version().id() != before)
-    }
-
-    /// Merges all tables of a tree into new ones in its last level.
-    pub(super) fn merge_all(&self, tree: &Tree) -> Result<(), StoreError> {
-        let [table_len, ..] = self.trees.merged_table_lens;
-        let merged = tree.merge_with(|lsm| lsm.major_compact(table_len, self.readers.oldest()));
-        self.settle(merged.map_err(|error| explained(&self.home, error)))
-    }
-
-    /// Makes a checkpoint even if no commit is missing in the last one, because the tables have
-    /// changed.
-    pub(super) fn save_again(&self) -> Result<(), StoreError> {
+    /// Notes that the last checkpoint keeps tables that were replaced. The next one follows within seconds.
+    pub(super) fn note_merged(&self) {
         lock(&self.state).unsaved = true;
-        self.save()
-    }
-
-    /// The paths of a table: in its tree and in the last checkpoint.
-    pub(super) fn table_files(&self, tree: &Tree, table: u64) -> [PathBuf; 2] {
-        checkpoint::table_files(&self.home, &tree.name, table)
     }
 
     /// Starts no more merges.
     pub(super) fn close(&self) {
         self.closing.store(true, Ordering::Relaxed);
+        // A move of values may wait for a merge.
+        let _state = lock(&self.state);
+        self.can_continue.notify_all();
+    }
+
+    pub(super) fn is_closing(&self) -> bool {
+        self.closing.load(Ordering::Relaxed)
     }
 
     /// Called after the tables have changed. Commits can continue, and buffers that no view needs
     /// are dropped.
-    fn settle(&self, done: Result<(), StoreError>) -> Result<(), StoreError> {
+    pub(super) fn settle<T>(&self, done: Result<T, StoreError>) -> Result<T, StoreError> {
         let mut state = lock(&self.state);
         if let Err(error) = &done
             && !is_shortage(error)

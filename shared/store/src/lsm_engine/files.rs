@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::access::named;
 
-fn at<T>(path: &Path, done: io::Result<T>) -> io::Result<T> {
+pub(super) fn at<T>(path: &Path, done: io::Result<T>) -> io::Result<T> {
     done.map_err(|error| named(path, &error))
 }
 
@@ -48,15 +48,28 @@ pub(super) fn replace(dir: &Path, unfinished: &str, name: &str, bytes: &[u8]) ->
     sync_dir(dir)
 }
 
-/// Links a table into another directory, unless it is already there.
-pub(super) fn link(from: &Path, to: &Path, table: u64) -> io::Result<()> {
-    let name = table.to_string();
-    match fs::hard_link(from.join(&name), to.join(&name)) {
-        Err(error) if error.kind() != ErrorKind::AlreadyExists => {
-            Err(named(&from.join(&name), &error))
-        }
+/// Gives a file a second name, unless that exists already.
+pub(super) fn link(from: &Path, to: &Path) -> io::Result<()> {
+    match fs::hard_link(from, to) {
+        Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(named(from, &error)),
         _ => Ok(()),
     }
+}
+
+/// Removes a directory if it exists.
+pub(super) fn discard_dir(path: &Path) -> io::Result<()> {
+    match remove_dir(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
+/// The free bytes of the file system of `dir`. If it does not report them, it is assumed to have enough.
+pub(super) fn free_space(dir: &Path) -> u64 {
+    let space = rustix::fs::statvfs(dir);
+    space.map_or(u64::MAX, |space| {
+        space.f_bavail.saturating_mul(space.f_frsize)
+    })
 }
 
 /// Creates a directory and its missing parents. Its name is durable when this returns. That holds

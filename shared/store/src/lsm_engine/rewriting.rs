@@ -3,12 +3,11 @@
 //! Merges drop such values only where they happen to pass. A value in the last level can stay for
 //! years, because nothing overlaps with its table.
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use lsm_tree::{AbstractTree, Table};
-
+use super::checkpoint;
 use super::engine::Engine;
+use super::tree_files::{FileName, TreeVersion};
 use super::trees::Tree;
 use crate::{OldFiles, StoreError};
 
@@ -21,18 +20,22 @@ impl Engine {
     pub(super) fn rewrite(&self, tree: &Tree) -> Result<OldFiles, StoreError> {
         self.wait_for_readers()?;
         self.save()?;
-        let version = tree.lsm.current_version();
-        let old: Vec<u64> = version.iter_tables().map(Table::id).collect();
-        drop(version);
-        // Other merges wait until this one has ended, so new tables pile up.
-        tree.is_rewriting.store(true, Ordering::Relaxed);
-        let written = self.merge_all(tree);
-        tree.is_rewriting.store(false, Ordering::Relaxed);
-        written?;
+        let before: Vec<FileName> = TreeVersion::of(tree)
+            .files()
+            .map(|file| file.name())
+            .collect();
+        for usage in tree.blob_usage() {
+            self.move_values(tree, &usage.file)?;
+        }
+        self.save()?;
+        self.merge_all(tree)?;
+        self.live_blob_files(tree)?;
         // The last checkpoint still keeps the old tables.
-        self.save_again()?;
-        let places = old.iter().flat_map(|table| self.table_files(tree, *table));
-        Ok(OldFiles(places.collect()))
+        self.save()?;
+        let dir = self.home.join(&tree.name);
+        let kept = checkpoint::kept_dir(&self.home, &tree.name);
+        let places = |name: &FileName| [dir.join(name.in_tree()), kept.join(name.kept())];
+        Ok(OldFiles(before.iter().flat_map(places).collect()))
     }
 
     /// Waits for the views that may still need replaced values.

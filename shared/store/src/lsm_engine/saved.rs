@@ -7,35 +7,63 @@ use bytes::Bytes;
 use lsm_tree::merge::Merger;
 use lsm_tree::mvcc_stream::MvccStream;
 use lsm_tree::table::filter::standard_bloom;
-use lsm_tree::{AbstractTree, InternalValue, SeqNo, Table, UserKey};
+use lsm_tree::{InternalValue, SeqNo, Table, UserKey};
 
+use super::blobs::BlobReader;
+use super::tree_files::TreeVersion;
 use super::trees::{Tree, Trees};
 use super::{Open, copied};
 use crate::bounds::Span;
-use crate::{Row, Scan, See, StoreError, View};
+use crate::{Row, Scan, See, StoreError, StoredTable, View};
 
 /// Tables that do not overlap, in the order of their keys.
 type Run = Vec<Table>;
 type Item = lsm_tree::Result<InternalValue>;
 
-/// The runs of each tree, newest first. Their files stay as long as this value.
-pub(super) struct SavedTables(Vec<(String, Vec<Run>)>);
+/// One version of each tree. Their files stay as long as this value.
+pub(super) struct SavedTables {
+    trees: Vec<TreeVersion>,
+    blobs: BlobReader,
+}
 
 impl SavedTables {
-    /// The tables of trees with buffers that have just been flushed.
+    /// The current tables. They have all rows of one moment only if the buffers have just been flushed.
     pub(super) fn of(trees: &Trees) -> Self {
-        let runs = |tree: &Tree| {
-            let version = tree.lsm.current_version();
-            let runs = version.iter_levels().flat_map(|level| level.iter());
-            let runs = runs.map(|run| run.iter().cloned().collect()).collect();
-            (tree.name.clone(), runs)
-        };
-        Self(trees.all().map(runs).collect())
+        Self::new(trees.all().map(TreeVersion::of).collect())
+    }
+
+    pub(super) fn new(trees: Vec<TreeVersion>) -> Self {
+        let blobs = BlobReader::default();
+        Self { trees, blobs }
+    }
+
+    /// The files of all trees.
+    pub(super) fn stored(&self) -> Vec<Arc<dyn StoredTable>> {
+        let files = self.trees.iter().flat_map(TreeVersion::files);
+        files.map(|file| Arc::new(file) as _).collect()
     }
 
     fn runs(&self, tree: &Tree) -> impl Iterator<Item = &Run> {
-        let own = self.0.iter().filter(|(name, _)| *name == tree.name);
-        own.flat_map(|(_, runs)| runs)
+        let own = self.trees.iter().filter(|saved| saved.name == tree.name);
+        own.flat_map(|saved| &saved.runs)
+    }
+
+    /// The value of a row if it is in a blob file. Only the last tree has such files.
+    fn blob(&self, row: &InternalValue) -> Result<Option<Bytes>, StoreError> {
+        match self.trees.last() {
+            Some(tree) => Ok(self.blobs.read(tree, row)?),
+            None => Ok(None),
+        }
+    }
+
+    /// Copies a row, unless it is deleted.
+    fn row(&self, item: Item) -> Result<Option<Row>, StoreError> {
+        let row = item?;
+        if row.is_tombstone() {
+            return Ok(None);
+        }
+        let (key, value) = copied(&row.key.user_key, &row.value);
+        Ok(Some((key, self.blob(&row)?.unwrap_or(value))))
     }
 }
 
@@ -78,20 +106,27 @@ impl View for SavedView {
                 continue;
             };
             if let Some(newest) = table.get(key, SeqNo::MAX, hash)? {
-                let value = (!newest.is_tombstone()).then(|| Bytes::copy_from_slice(&newest.value));
-                return Ok(value);
+                return Ok(self.tables.row(Ok(newest))?.map(|(_, value)| value));
             }
         }
         Ok(None)
     }
 
     fn scan(&self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Scan<'_> {
-        Box::new(self.ranges(from, to).flatten().filter_map(row))
+        Box::new(
+            self.ranges(from, to)
+                .flatten()
+                .filter_map(|item| self.tables.row(item).transpose()),
+        )
     }
 
     fn scan_back(&self, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Scan<'_> {
         let ranges = self.ranges(from, to).rev();
-        Box::new(ranges.flat_map(Iterator::rev).filter_map(row))
+        Box::new(
+            ranges
+                .flat_map(Iterator::rev)
+                .filter_map(|item| self.tables.row(item).transpose()),
+        )
     }
 
     fn visit(
@@ -104,7 +139,7 @@ impl View for SavedView {
             let runs = self.tables.runs(tree);
             let readers = runs.map(|run| within(run, &part).into_iter().flat_map(read_through));
             let rows = Merger::new(readers.collect());
-            if visit_newest(rows, borrowed(&part), see)?.is_break() {
+            if visit_newest(&self.tables, rows, borrowed(&part), see)?.is_break() {
                 break;
             }
         }
@@ -143,6 +178,7 @@ fn read_through(table: &Table) -> Box<dyn Iterator<Item = Item>> {
 
 /// Calls `see` with the newest version of each row in `part`, except deleted rows.
 fn visit_newest(
+    tables: &SavedTables,
     rows: impl Iterator<Item = Item>,
     part: (Bound<&[u8]>, Bound<&[u8]>),
     see: &mut See<'_>,
@@ -155,18 +191,10 @@ fn visit_newest(
             continue;
         }
         let seen = !row.is_tombstone() && RangeBounds::<[u8]>::contains(&part, &*key);
-        if seen && see(&key, &row.value).is_break() {
+        if seen && see(&key, tables.blob(&row)?.as_deref().unwrap_or(&row.value)).is_break() {
             return Ok(ControlFlow::Break(()));
         }
         last = Some(key);
     }
     Ok(ControlFlow::Continue(()))
-}
-
-fn row(item: Item) -> Option<Result<Row, StoreError>> {
-    match item {
-        Ok(row) if row.is_tombstone() => None,
-        Ok(row) => Some(Ok(copied(&row.key.user_key, &row.value))),
-        Err(error) => Some(Err(error.into())),
-    }
 }

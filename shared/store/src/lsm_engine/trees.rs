@@ -1,23 +1,24 @@
 //! The trees of a store: one for all rows, and optionally a separate one for rows of one kind.
 //!
-//! If a tree has rows of all kinds, each of its tables spans all of them, so each merge rewrites
-//! the whole next level. Rows that arrive in the order of their keys and never change need no merge
-//! in a tree of their own. Their tables move to the next level unchanged.
+//! A merge copies every row that it passes. The separate tree therefore keeps its values in blob
+//! files, and its tables have only keys and pointers.
 
 use std::ops::Bound;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use lsm_tree::config::{
-    BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry,
+    BloomConstructionPolicy, CompressionPolicy, FilterPolicy, FilterPolicyEntry, PinningPolicy,
     RestartIntervalPolicy,
 };
 use lsm_tree::{
-    AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, SequenceNumberCounter,
+    AbstractTree, AnyTree, Cache, CompressionType, Config, DescriptorTable, KvSeparationOptions,
+    SequenceNumberCounter,
 };
 
 use super::LsmSettings;
+use super::checkpoint::Checkpoint;
 use crate::StoreError;
 use crate::bounds::{self, Span};
 
@@ -30,20 +31,27 @@ pub(super) const RUNS_MAX: usize = 30;
 /// The same while all tables are written again. lsm-tree stores the number of runs in one byte.
 const RUNS_MAX_REWRITING: usize = 200;
 
-/// The lengths of the tables that merges write. Merges try them in this order.
-///
-/// The tables are short because lsm-tree syncs the last table of a merge while all reads and
-/// commits of the tree wait. But lsm-tree merges a table only if it overlaps with at most 50 times
-/// this length of the next level. Tables of 64 MiB from earlier builds can overlap with more. Their
-/// level would never shrink, and commits would finally wait forever. If a merge is due and none is
-/// possible, the next length is tried.
-const MERGED_TABLE_LENS: [u64; 4] = [8 << 20, 16 << 20, 32 << 20, 64 << 20];
+/// Shorter values stay in the tables, because a blob and its pointer need about 60 bytes more.
+const BLOB_LEN_MIN: u32 = 128;
+
+/// Where a tree keeps its values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ValueLayout {
+    /// The main tree, and the separate tree of earlier builds.
+    InTables,
+    InBlobFiles,
+}
 
 /// One tree.
 pub(super) struct Tree {
     /// The name of the tree and of its directory.
     pub(super) name: String,
     pub(super) lsm: AnyTree,
+    pub(super) layout: ValueLayout,
+    /// The number of rows that were written or removed since the store was opened.
+    pub(super) changes: AtomicU64,
+    /// No blob file from this number on was ever part of the tree.
+    pub(super) next_blob_file: AtomicU64,
     /// Size in bytes at which the write buffer is full.
     pub(super) buffer: u64,
     /// Whether all tables are being written again. No other merge can run then.
@@ -55,6 +63,55 @@ pub(super) struct Tree {
 }
 
 impl Tree {
+    fn open(
+        config: Config,
+        name: String,
+        layout: ValueLayout,
+        buffer: u64,
+    ) -> lsm_tree::Result<Self> {
+        let tree = Self {
+            name,
+            lsm: tuned(config, layout).open()?,
+            layout,
+            changes: AtomicU64::new(0),
+            next_blob_file: AtomicU64::new(0),
+            buffer: buffer.max(BUFFER_MIN),
+            is_rewriting: AtomicBool::new(false),
+            merging: Mutex::default(),
+            merge_shortage: Mutex::default(),
+        };
+        tree.note_blob_files();
+        Ok(tree)
+    }
+
+    /// Creates the tree with blob files that replaces this one.
+    pub(super) fn open_successor(
+        &self,
+        home: &Path,
+        kind: u8,
+        next: &SequenceNumberCounter,
+    ) -> lsm_tree::Result<Self> {
+        let name = apart_name(kind, ValueLayout::InBlobFiles);
+        let old = self.lsm.tree_config();
+        let config = config(&home.join(&name), next)
+            .use_cache(old.cache.clone())
+            .use_descriptor_table(old.descriptor_table.clone());
+        Self::open(config, name, ValueLayout::InBlobFiles, self.buffer)
+    }
+
+    /// Updates `next_blob_file`.
+    pub(super) fn note_blob_files(&self) {
+        if let Some(last) = self.lsm.current_version().blob_files.list_ids().max() {
+            self.next_blob_file.fetch_max(last + 1, Ordering::Relaxed);
+        }
+    }
+
+    /// The bytes of all tables, without the blob files.
+    pub(super) fn tables_len(&self) -> u64 {
+        let version = self.lsm.current_version();
+        version.iter_levels().map(|level| level.size()).sum()
+    }
+
     /// Whether commits should wait.
     pub(super) fn is_backlogged(&self) -> bool {
         let runs_max = if self.is_rewriting.load(Ordering::Relaxed) {
@@ -70,22 +127,46 @@ impl Tree {
 pub(super) struct Trees {
     rows: Tree,
     apart: Option<(u8, Tree)>,
-    /// The table lengths, usually [`MERGED_TABLE_LENS`].
-    pub(super) merged_table_lens: [u64; 4],
 }
 
 /// The directory of the tree for all rows.
 const ROWS: &str = "rows";
 
 /// The directory of a tree for rows of one kind.
-fn apart_name(kind: u8) -> String {
-    format!("kind-{kind:02x}")
+pub(super) fn apart_name(kind: u8, layout: ValueLayout) -> String {
+    match layout {
+        ValueLayout::InTables => format!("kind-{kind:02x}"),
+        ValueLayout::InBlobFiles => format!("values-{kind:02x}"),
+    }
 }
 
 /// The names of the trees that a store with these settings has.
-pub(super) fn names(settings: &LsmSettings) -> Vec<String> {
-    let apart = settings.apart.map(apart_name);
+pub(super) fn names(settings: &LsmSettings, layout: ValueLayout) -> Vec<String> {
+    let apart = settings.apart.map(|kind| apart_name(kind, layout));
     std::iter::once(ROWS.to_owned()).chain(apart).collect()
+}
+
+/// The layout of the separate tree of a checkpoint.
+pub(super) fn layout(
+    settings: &LsmSettings,
+    checkpoint: &Checkpoint,
+) -> Result<ValueLayout, StoreError> {
+    let found: Vec<&str> = checkpoint.names().collect();
+    let mut layouts = [ValueLayout::InBlobFiles, ValueLayout::InTables].into_iter();
+    layouts
+        .find(|layout| names(settings, *layout) == found)
+        .ok_or_else(|| {
+            let found = found.join(", ");
+            StoreError::Failed(format!(
+                "the settings do not match the trees of the store: {found}"
+            ))
+        })
+}
+
+fn config(dir: &Path, next: &SequenceNumberCounter) -> Config {
+    // `Readers` decides which rows are visible. This counter is not used for that.
+    let visible = SequenceNumberCounter::new(next.get());
+    Config::new(dir, next.clone(), visible)
 }
 
 impl Trees {
@@ -94,36 +175,38 @@ impl Trees {
     pub(super) fn open(
         home: &Path,
         settings: &LsmSettings,
+        layout: ValueLayout,
         next: &SequenceNumberCounter,
     ) -> lsm_tree::Result<Self> {
         let cache = Arc::new(Cache::with_capacity_bytes(settings.cache_bytes));
         let files = Arc::new(DescriptorTable::new(settings.open_tables));
-        let open = |name: String, buffer: u64| {
-            // `Readers` decides which rows are visible. This counter is not used for that.
-            let visible = SequenceNumberCounter::new(next.get());
-            let config = tuned(Config::new(home.join(&name), next.clone(), visible))
+        let open = |name: String, layout, buffer| {
+            let config = config(&home.join(&name), next)
                 .use_cache(cache.clone())
                 .use_descriptor_table(Some(files.clone()));
-            Ok::<_, lsm_tree::Error>(Tree {
-                name,
-                lsm: config.open()?,
-                buffer: buffer.max(BUFFER_MIN),
-                is_rewriting: AtomicBool::new(false),
-                merging: Mutex::default(),
-                merge_shortage: Mutex::default(),
-            })
+            Tree::open(config, name, layout, buffer)
         };
         let buffer = settings.write_buffer_bytes;
         // A buffer is written and synced at once, and other syncs on the same disk wait for it. The
-        // separate tree therefore has smaller buffers. Its additional tables cost nothing, because
-        // they are not merged.
+        // separate tree, which fills its buffers much sooner, therefore has smaller ones.
         let open_apart =
-            |kind| Ok::<_, lsm_tree::Error>((kind, open(apart_name(kind), buffer / 2)?));
+            |kind| open(apart_name(kind, layout), layout, buffer / 2).map(|tree| (kind, tree));
         Ok(Self {
-            rows: open(ROWS.to_owned(), buffer)?,
+            rows: open(ROWS.to_owned(), ValueLayout::InTables, buffer)?,
             apart: settings.apart.map(open_apart).transpose()?,
-            merged_table_lens: MERGED_TABLE_LENS,
         })
+    }
+
+    pub(super) fn replace_apart(&mut self, kind: u8, tree: Tree) {
+        self.apart = Some((kind, tree));
+    }
+
+    /// A key after all rows of the separate tree, which no view shows. Each flush writes it, so that the new table overlaps
+    /// with the one before. lsm-tree never merges tables that do not, and each flush would leave a tiny one for good.
+    pub(super) fn end_marker(&self, tree: &Tree) -> Option<[u8; 1]> {
+        let (kind, _) = self.apart.as_ref()?;
+        let after = kind.checked_add(1)?;
+        (tree.layout == ValueLayout::InBlobFiles).then_some([after])
     }
 
     /// All trees, in the order of [`names`].
@@ -166,10 +249,20 @@ impl Trees {
 }
 
 /// The settings of a tree. Filters have a low error rate at the first level, where a read searches
-/// each run. Only the deeper levels, with most of the rows, are compressed.
-fn tuned(config: Config) -> Config {
+/// each run. Only the deeper levels, with most of the rows, are compressed. Their filters and
+/// indexes are read through the cache in small parts, so that memory does not grow with the rows.
+fn tuned(config: Config, layout: ValueLayout) -> Config {
+    // `reclaiming` moves the values. lsm-tree would open all wasteful files at once, and needs room for all of them.
+    let separation = KvSeparationOptions::default()
+        .compression(CompressionType::None)
+        .separation_threshold(BLOB_LEN_MIN)
+        .age_cutoff(0.0);
     let bloom = FilterPolicyEntry::Bloom;
     config
+        .with_kv_separation((layout == ValueLayout::InBlobFiles).then_some(separation))
+        .index_block_pinning_policy(PinningPolicy::new([true, false]))
+        .index_block_partitioning_policy(PinningPolicy::new([false, false, true]))
+        .filter_block_partitioning_policy(PinningPolicy::new([false, false, true]))
         .data_block_restart_interval_policy(RestartIntervalPolicy::new([10, 16]))
         .data_block_compression_policy(CompressionPolicy::new([
             CompressionType::None,
