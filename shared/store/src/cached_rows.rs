@@ -17,7 +17,9 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use cairn_world::lock;
 
-use crate::{Batch, Change, OldFiles, OrderedStore, Scan, See, StoreError, View};
+use crate::{
+    Batch, Change, OldFiles, OrderedStore, Scan, See, StoreError, StoreImage, StoredTable, View,
+};
 
 /// The number of slots. Together they hold at most 40 MiB.
 const SLOTS: usize = 8_192;
@@ -132,6 +134,14 @@ impl OrderedStore for CachedRows {
 
     fn rewrite(&self, kind: u8) -> Result<OldFiles, StoreError> {
         self.engine.rewrite(kind)
+    }
+
+    fn export(&self) -> Result<StoreImage, StoreError> {
+        self.engine.export()
+    }
+
+    fn tables(&self) -> Vec<Arc<dyn StoredTable>> {
+        self.engine.tables()
     }
 }
 

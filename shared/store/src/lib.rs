@@ -19,6 +19,7 @@
 pub mod access;
 mod bounds;
 mod cached_rows;
+mod image;
 pub mod lsm_engine;
 pub mod memory;
 #[cfg(test)]
@@ -27,11 +28,13 @@ mod sled_engine;
 mod suite;
 
 pub use cached_rows::CachedRows;
+pub use image::{ImageSource, StoreImage, StoredTable, TableSum};
 pub use lsm_engine::{LsmSettings, LsmStore};
 pub use memory::MemoryStore;
 
 use bytes::Bytes;
 use std::ops::{Bound, ControlFlow};
+use std::sync::Arc;
 
 /// The longest key in bytes. The shortest has 1.
 pub const KEY_LEN_MAX: usize = u16::MAX as usize;
@@ -194,6 +197,19 @@ pub trait OrderedStore: Send + Sync + 'static {
     /// The errors of the engine. They are permanent, except if a view stays open for too long.
     fn rewrite(&self, _kind: u8) -> Result<OldFiles, StoreError> {
         Ok(OldFiles::default())
+    }
+
+    /// Persists the store and returns an image of the persisted state.
+    ///
+    /// # Errors
+    /// The errors of the engine. See [`StoreError`].
+    fn export(&self) -> Result<StoreImage, StoreError> {
+        memory::export(self.saved_view()?)
+    }
+
+    /// The tables that the store has now. An engine without files has none.
+    fn tables(&self) -> Vec<Arc<dyn StoredTable>> {
+        Vec::new()
     }
 }
 

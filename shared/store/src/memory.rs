@@ -9,7 +9,11 @@
 //! A view is only a batch number. A version is dropped when the oldest open view and the last
 //! persist point both see a newer one. A crash must be able to return to that persist point.
 
+mod image;
 mod scan;
+
+pub(crate) use image::export;
+pub use image::import;
 
 use crate::{Batch, Change, OrderedStore, Scan, StoreError, View};
 use bytes::Bytes;

@@ -3,8 +3,10 @@
 mod apart;
 mod crashes;
 mod directories;
+mod images;
 mod kill;
 mod merges;
+mod reclaiming;
 mod rewriting;
 
 use super::*;
@@ -15,6 +17,7 @@ const SETTINGS: LsmSettings = LsmSettings {
     write_buffer_bytes: 64 << 10,
     open_tables: 900,
     apart: None,
+    merge_threads: 1,
 };
 
 struct Lsm {

@@ -39,7 +39,9 @@ fn key() -> impl Strategy<Value = Vec<u8>> {
 fn change() -> impl Strategy<Value = Change> {
     prop_oneof![
         3 => proptest::collection::vec(any::<u8>(), 0..40).prop_map(|bytes| Change::Put(bytes.into())),
-        1 => Just(Change::Delete),
+        // These are long enough for blob files.
+        2 => (any::<u8>(), 120..200_usize).prop_map(|(byte, len)| Change::Put(vec![byte; len].into())),
+        2 => Just(Change::Delete),
     ]
 }
 

@@ -3,7 +3,7 @@
 use super::*;
 use crate::suite::model;
 
-const fn apart(kind: u8) -> LsmSettings {
+pub(super) const fn apart(kind: u8) -> LsmSettings {
     LsmSettings {
         apart: Some(kind),
         ..SETTINGS
@@ -28,41 +28,39 @@ fn a_store_with_a_separate_tree_is_not_opened_without_it() {
     lsm.store = None;
     for settings in [SETTINGS, apart(b'b')] {
         let refused = LsmStore::open(lsm.dir.path(), settings).unwrap_err();
-        assert!(refused.to_string().contains("kind-61"), "{refused}");
+        assert!(refused.to_string().contains("values-61"), "{refused}");
     }
     lsm.store = Some(LsmStore::open(lsm.dir.path(), lsm.settings).unwrap());
     assert_eq!(rows(&*lsm.store().view()).len(), 1);
 }
 
 #[test]
-fn rows_in_the_order_of_their_keys_are_not_merged() {
-    const TABLES: u32 = 20;
-    let lsm = Lsm::with(LsmSettings {
-        write_buffer_bytes: 4 << 20,
-        ..apart(b'a')
-    });
-    let store = lsm.store.as_ref().unwrap();
-    for number in 0..TABLES * 10 {
-        let mut batch = Batch::default();
-        batch.put([b"a", &number.to_be_bytes()[..]].concat(), vec![1; 1_000]);
-        let anywhere = number.reverse_bits().to_be_bytes();
-        batch.put([b"b", &anywhere[..]].concat(), "x");
-        store.commit(&batch).unwrap();
-        if number % 10 == 9 {
-            store.persist().unwrap();
-        }
+fn the_values_of_an_earlier_build_move_into_blob_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let home = dir.path();
+    let settings = apart(b'a');
+    let layout = trees::ValueLayout::InTables;
+    let next = lsm_tree::SequenceNumberCounter::default();
+    checkpoint::make_dirs(home, &trees::names(&settings, layout)).unwrap();
+    let old = trees::Trees::open(home, &settings, layout, &next).unwrap();
+    for key in ["a1", "a2", "a3", "b1"] {
+        let tree = &old.of(key.as_bytes()).lsm;
+        tree.insert(key, key.repeat(500), next.next());
+        tree.remove("a2", next.next());
+        tree.flush_active_memtable(0).unwrap();
     }
-    let count = |place: usize| {
-        let trees = &store.0.engine.trees;
-        trees.all().nth(place).unwrap().lsm.table_count()
-    };
-    for _ in 0..3_000 {
-        if count(0) < 10 {
-            break;
-        }
-        std::thread::sleep(Duration::from_millis(1));
+    checkpoint::Checkpoint::save(home, &old, next.get()).unwrap();
+    drop(old);
+    // An earlier attempt was interrupted.
+    std::fs::create_dir(home.join("values-61")).unwrap();
+    std::fs::write(home.join("values-61/current"), "half").unwrap();
+
+    let expected = ["a1", "a3", "b1"].map(|key| copied(key.as_bytes(), key.repeat(500).as_bytes()));
+    for _ in 0..2 {
+        let store = LsmStore::open(home, settings).unwrap();
+        assert_eq!(rows(&*store.view()), expected);
+        assert_eq!(rows(&*store.saved_view().unwrap()), expected);
+        assert_eq!(store.0.engine.trees.of(b"a").lsm.blob_file_count(), 1);
+        assert!(!home.join("kind-61").exists() && !home.join("kept/kind-61").exists());
     }
-    // The tables with all other rows were merged.
-    assert!(count(0) < 10, "{}", count(0));
-    assert_eq!(count(1), TABLES as usize);
 }

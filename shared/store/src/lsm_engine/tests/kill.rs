@@ -65,7 +65,12 @@ fn batch(number: u64) -> Batch {
         if (number + row).is_multiple_of(5) {
             batch.delete(key);
         } else {
-            batch.put(key, format!("{number} {row} ").repeat(20).into_bytes());
+            batch.put(
+                key,
+                format!("{number} {row} ")
+                    .repeat(10 + 10 * row as usize)
+                    .into_bytes(),
+            );
         }
     }
     batch
@@ -93,6 +98,14 @@ fn head(view: &dyn View) -> u64 {
 fn write_until_killed(dir: &Path, settings: LsmSettings) -> ! {
     let store = LsmStore::open(dir, settings).unwrap();
     let mut number = head(&*store.view());
+    let reclaiming = store.clone();
+    // The kill also meets merges and moves of values.
+    std::thread::spawn(move || {
+        loop {
+            reclaiming.rewrite(b'r').unwrap();
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    });
     loop {
         number += 1;
         store.commit(&batch(number)).unwrap();

@@ -1,15 +1,16 @@
-//! Merges of a store in which earlier builds wrote longer tables than this one.
+//! The lengths of tables, and the threads of merges.
 
 use super::*;
 
 /// Table lengths at a 256th of their real size.
-const LONG: [u64; 4] = [256 << 10; 4];
-const SHORT: [u64; 4] = [32 << 10, 64 << 10, 128 << 10, 256 << 10];
+const LONG: u64 = 256 << 10;
+const SHORT: u64 = 32 << 10;
 
-/// An engine without threads that merges to tables of these lengths.
-fn engine(dir: &Path, table_lens: [u64; 4]) -> Engine {
+/// An engine without threads that merges to tables of this length.
+fn engine(dir: &Path, table_len: u64) -> Engine {
     let mut engine = Engine::open(dir, &SETTINGS).unwrap();
-    engine.trees.merged_table_lens = table_lens;
+    engine.sizes.table_min = table_len;
+    engine.sizes.table_max = LONG;
     engine
 }
 
@@ -40,4 +41,34 @@ fn long_tables_of_earlier_builds_do_not_hold_up_merges() {
     let before = write(&engine(dir.path(), LONG), 0..60);
     let after = write(&engine(dir.path(), SHORT), 60..124);
     assert!(after <= before.max(4), "{after} runs, before {before}");
+}
+
+#[test]
+fn tables_and_threads_grow_with_the_tree() {
+    let sizes = super::super::merges::MergeSizes::new(4);
+    for (gib, table_mib, threads) in [(0, 8, 1), (4, 8, 2), (40, 32, 4), (400, 64, 4)] {
+        assert_eq!(
+            sizes.table_len(trees::ValueLayout::InTables, gib << 30),
+            table_mib << 20
+        );
+        assert_eq!(sizes.threads(gib << 30), threads);
+    }
+}
+
+#[test]
+fn merges_on_several_threads_keep_every_row() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut engine = engine(dir.path(), SHORT);
+    engine.sizes.threads_max = 4;
+    engine.sizes.per_thread = 1;
+    assert!(write(&engine, 0..40) <= 4);
+    engine.save().unwrap();
+    drop(engine);
+    let store = LsmStore::open(dir.path(), SETTINGS).unwrap();
+    let view = store.view();
+    let found = rows(&*view);
+    assert_eq!(found.len(), 40 * 256);
+    for (key, value) in found {
+        assert_eq!(view.get(&key).unwrap(), Some(value));
+    }
 }
