@@ -23,12 +23,12 @@ pub mod restore;
 mod secrets;
 pub mod service;
 mod sessions;
-pub mod snapshot;
 mod status;
 #[cfg(test)]
 mod tests;
 
 pub use cairn_journal as journal;
+pub use cairn_snapshot as snapshot;
 pub use planner::Planner;
 pub use secrets::{KeyError, recorded_check};
 pub use service::{Machine, Metadata};

@@ -6,7 +6,7 @@ use crc_fast::{CrcAlgorithm, Digest};
 use prost::Message;
 
 use super::SnapshotMeta;
-use crate::journal::LogPosition;
+use cairn_journal::LogPosition;
 
 /// The first bytes of the file.
 pub(super) const MAGIC: [u8; 8] = *b"CAIRNSN1";
@@ -142,7 +142,7 @@ impl FrameBuffer {
     }
 }
 
-fn header_body(cluster_id: [u8; 16], meta: &SnapshotMeta) -> Bytes {
+pub(super) fn header_body(cluster_id: [u8; 16], meta: &SnapshotMeta) -> Bytes {
     let position = meta.position.unwrap_or(LogPosition {
         term: 0,
         leader: 0,
@@ -203,7 +203,7 @@ impl FrameHead {
     }
 }
 
-fn header(body: Bytes) -> Result<Frame, &'static str> {
+pub(super) fn header(body: Bytes) -> Result<Frame, &'static str> {
     let message = HeaderMessage::decode(body).map_err(|_| "the header cannot be decoded")?;
     if message.version != VERSION {
         return Err("the snapshot's version is not known here");

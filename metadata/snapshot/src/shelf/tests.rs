@@ -1,13 +1,15 @@
 use super::*;
-use crate::journal::LogPosition;
+use cairn_journal::LogPosition;
+use cairn_model::limits;
 use cairn_store::{Batch, MemoryStore, OrderedStore};
 use cairn_world::sim::{Fault, FaultOn, SimDisk};
+use std::io;
 
-fn shelf(disk: &SimDisk) -> Shelf {
+pub(crate) fn shelf(disk: &SimDisk) -> Shelf {
     Shelf::open(Arc::new(disk.clone()), "snapshots", [4; 16]).unwrap()
 }
 
-fn meta(index: u64) -> SnapshotMeta {
+pub(crate) fn meta(index: u64) -> SnapshotMeta {
     let position = Some(LogPosition {
         term: 1,
         leader: 2,
@@ -22,7 +24,7 @@ fn meta(index: u64) -> SnapshotMeta {
 
 /// A store with `count` rows of the state machine, some of them long, and rows of the host, which are not part of a
 /// snapshot.
-fn store(count: u32) -> MemoryStore {
+pub(crate) fn store(count: u32) -> MemoryStore {
     let store = MemoryStore::new();
     let mut batch = Batch::default();
     batch.put([0, b'a'], vec![1; 20]);

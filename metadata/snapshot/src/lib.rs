@@ -1,22 +1,33 @@
-//! Snapshots of the store. Each is one file with the rows of one read view.
+//! Snapshots of the store of a voter, in two forms. `docs/formats/journal.md` describes both.
 //!
 //! ```text
-//!  view --rows--> [magic][header][rows ..256 KiB][rows]...[trailer: count, SHA-256]
-//!                 shelf/incoming-N  --sync, re-read, verify, rename, sync_dir-->  shelf/snapshot-...
+//!  checkpoint     checkpoint-...   a manifest, which lists tables      voters, incremental backups
+//!                 table-SUM        a copy of a table of the store, which checkpoints share
+//!  file of rows   snapshot-...     all rows, for any engine            full backups, voters below feature level 15
 //! ```
-//! A snapshot is never in memory as a whole. It is sent to other members in messages of at most 1 MiB
-//! ([`SnapshotHandle::read`], [`Incoming::write`]). The whole file is verified before anything from it is used.
-//! `docs/formats/journal.md` describes the format.
+//!
+//! Each file is written as `incoming-N`, and gets its name after it was synced and verified. Either form is sent as one
+//! sequence of bytes ([`SnapshotHandle::read`], [`Incoming::write`]). That of a checkpoint is its manifest and then its
+//! tables, of which the receiver skips those that it has.
 
+mod checkpoints;
 mod format;
+mod incoming;
+mod manifest;
 mod reader;
 mod shelf;
+mod tables;
+mod unfinished;
 mod writer;
 
+pub use incoming::Incoming;
+pub use manifest::{CheckpointManifest, CheckpointOrigin};
 pub use reader::SnapshotHandle;
-pub use shelf::{Incoming, Shelf};
+pub use shelf::{Shelf, checkpoint_number};
+pub use tables::{table_name, table_sum};
+pub use writer::RowStream;
 
-use crate::journal::LogPosition;
+use cairn_journal::LogPosition;
 
 /// The metadata of a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -59,6 +70,21 @@ pub enum SnapshotError {
         /// The length of the row.
         len: usize,
     },
+}
+
+impl SnapshotError {
+    fn damaged(name: &str, at: u64, reason: &'static str) -> Self {
+        let name = name.to_owned();
+        Self::Damaged { name, at, reason }
+    }
+
+    /// Returns a function that adds the name of a file to an error.
+    fn in_file(name: &str) -> impl Fn(std::io::Error) -> Self + Copy {
+        move |error| Self::Io {
+            name: name.to_owned(),
+            error,
+        }
+    }
 }
 
 impl From<SnapshotError> for std::io::Error {

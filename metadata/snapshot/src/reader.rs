@@ -1,15 +1,17 @@
-//! Reads a snapshot file, one frame at a time.
+//! An open snapshot of either form, and the frames of a file of rows.
 
 use bytes::{Bytes, BytesMut};
 use cairn_digest::Sha256;
 use cairn_model::limits;
-use cairn_world::DiskFile;
+use cairn_store::ImageSource;
+use cairn_world::{DiskFile, is_shortage};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use super::checkpoints::{OpenCheckpoint, read_manifest};
 use super::format::{self, FRAME_HEAD, Frame, FrameHead, MAGIC};
-use super::{SnapshotError, SnapshotMeta};
+use super::{CheckpointManifest, Shelf, SnapshotError, SnapshotMeta, manifest};
 
 /// An open snapshot. It can be read for as long as the handle exists, even after the file was removed. Clones share the
 /// file.
@@ -24,6 +26,7 @@ struct Inner {
     file: Arc<dyn DiskFile>,
     len: u64,
     meta: SnapshotMeta,
+    checkpoint: Option<OpenCheckpoint>,
     /// See [`SnapshotHandle::take_read_back`].
     read_back: AtomicBool,
     /// See [`SnapshotHandle::is_damaged`].
@@ -31,34 +34,51 @@ struct Inner {
 }
 
 impl SnapshotHandle {
-    /// Opens a snapshot of this cluster. Only the header is verified.
+    /// Opens a snapshot of this shelf's cluster. Only the header or the manifest is verified.
     pub(super) fn open(
         name: String,
         file: Arc<dyn DiskFile>,
-        cluster_id: [u8; 16],
+        shelf: &Shelf,
     ) -> Result<Self, SnapshotError> {
-        let len = file.len().map_err(|error| SnapshotError::Io {
-            name: name.clone(),
-            error,
-        })?;
-        let mut frames = Frames::new(&name, file.as_ref(), len)?;
-        let at = frames.at;
-        let meta = match frames.next()? {
-            Some(Frame::Header {
-                cluster_id: found,
-                meta,
-            }) if found == cluster_id => meta,
-            Some(Frame::Header { .. }) => {
-                return Err(damaged(&name, at, "it belongs to another cluster"));
-            }
-            _ => return Err(damaged(&name, at, "it does not begin with a header")),
+        let mut len = file.len().map_err(SnapshotError::in_file(&name))?;
+        let mut magic = [0; MAGIC.len()];
+        file.read_at(&mut magic, 0)
+            .map_err(SnapshotError::in_file(&name))?;
+        let mut checkpoint = None;
+        let header = if magic == manifest::MAGIC {
+            let manifest = read_manifest(&name, file.as_ref())?;
+            let header = Frame::Header {
+                cluster_id: manifest.cluster_id,
+                meta: manifest.meta.clone(),
+            };
+            len = manifest.total_len();
+            checkpoint = Some(OpenCheckpoint::new(manifest, &shelf.tables));
+            Some(header)
+        } else {
+            Frames::new(&name, file.as_ref(), len)?.next()?
         };
+        let at = MAGIC.len() as u64;
+        let Some(Frame::Header { cluster_id, meta }) = header else {
+            return Err(SnapshotError::damaged(
+                &name,
+                at,
+                "it does not begin with a header",
+            ));
+        };
+        if cluster_id != shelf.cluster_id {
+            return Err(SnapshotError::damaged(
+                &name,
+                at,
+                "it belongs to another cluster",
+            ));
+        }
         Ok(Self {
             inner: Arc::new(Inner {
                 name,
                 file,
                 len,
                 meta,
+                checkpoint,
                 read_back: AtomicBool::new(false),
                 damaged: AtomicBool::new(false),
             }),
@@ -71,26 +91,53 @@ impl SnapshotHandle {
     }
 
     /// Whether the whole file was verified when it was written. Only the first call returns true.
-    pub(crate) fn take_read_back(&self) -> bool {
+    pub fn take_read_back(&self) -> bool {
         self.inner.read_back.swap(false, Ordering::Relaxed)
     }
 
-    /// Whether [`SnapshotHandle::check`] has found damage. The snapshot is kept until a new one replaces it.
+    /// Whether damage was found. The snapshot is kept until a new one replaces it.
     #[must_use]
     pub fn is_damaged(&self) -> bool {
+        let checkpoint = self.inner.checkpoint.as_ref();
         self.inner.damaged.load(Ordering::Relaxed)
+            || checkpoint.is_some_and(|open| open.check().is_err())
     }
 
-    /// Verifies the whole file like [`SnapshotHandle::verify`], and remembers a failure.
+    /// Verifies a file of rows or a manifest, and remembers a failure. Tables count as good unless a reader or a scrub has
+    /// found damage.
     ///
     /// # Errors
     /// The same as for [`SnapshotHandle::verify`].
     pub fn check(&self) -> Result<(), SnapshotError> {
-        let verified = self.verify();
-        if verified.is_err() {
+        let verified = self.verify_file();
+        if verified.as_ref().is_err_and(|error| !is_shortage(error)) {
             self.inner.damaged.store(true, Ordering::Relaxed);
         }
-        verified
+        verified?;
+        self.inner
+            .checkpoint
+            .iter()
+            .try_for_each(OpenCheckpoint::check)
+    }
+
+    fn verify_file(&self) -> Result<(), SnapshotError> {
+        if self.inner.checkpoint.is_some() {
+            read_manifest(&self.inner.name, self.inner.file.as_ref()).map(drop)
+        } else {
+            self.for_each(|_, _| Ok(()))
+        }
+    }
+
+    /// The manifest of a checkpoint. `None` for a file of rows.
+    #[must_use]
+    pub fn manifest(&self) -> Option<&CheckpointManifest> {
+        Some(&self.inner.checkpoint.as_ref()?.manifest)
+    }
+
+    /// The image in a checkpoint. `None` for a file of rows.
+    #[must_use]
+    pub fn image(&self) -> Option<&dyn ImageSource> {
+        Some(self.inner.checkpoint.as_ref()?)
     }
 
     /// The metadata of the snapshot.
@@ -99,7 +146,7 @@ impl SnapshotHandle {
         &self.inner.meta
     }
 
-    /// The length of the file.
+    /// The length of the file, or of the manifest and all tables.
     #[must_use]
     pub fn len(&self) -> u64 {
         self.inner.len
@@ -127,6 +174,9 @@ impl SnapshotHandle {
     /// # Errors
     /// The disk failed.
     pub fn read(&self, offset: u64) -> Result<Bytes, SnapshotError> {
+        if let Some(checkpoint) = &self.inner.checkpoint {
+            return checkpoint.read(offset);
+        }
         let left = self
             .inner
             .len
@@ -142,17 +192,24 @@ impl SnapshotHandle {
         Ok(buf.freeze())
     }
 
-    /// Reads and verifies the whole file.
+    /// Reads and verifies the whole snapshot.
     ///
     /// # Errors
     /// [`SnapshotError::Damaged`], or [`SnapshotError::Io`] if the disk failed.
     pub fn verify(&self) -> Result<(), SnapshotError> {
-        self.for_each(|_, _| Ok(()))
+        self.verify_file()?;
+        self.inner
+            .checkpoint
+            .iter()
+            .try_for_each(OpenCheckpoint::verify_tables)
     }
 
     /// Passes every row to `take`, in the order of the keys, and verifies the file while it is read. So the rows must
     /// not be used before this function has returned without an error.
-    pub(crate) fn for_each(
+    ///
+    /// # Errors
+    /// The same as for [`SnapshotHandle::verify`]. A checkpoint cannot be read in this way.
+    pub fn for_each(
         &self,
         mut take: impl FnMut(Bytes, Bytes) -> Result<(), SnapshotError>,
     ) -> Result<(), SnapshotError> {
@@ -167,11 +224,11 @@ impl SnapshotHandle {
             match frames.next()? {
                 Some(Frame::Rows(mut body)) => {
                     let whole = body.clone();
-                    while let Some((key, value)) =
-                        format::take_row(&mut body).map_err(|reason| damaged(name, at, reason))?
+                    while let Some((key, value)) = format::take_row(&mut body)
+                        .map_err(|reason| SnapshotError::damaged(name, at, reason))?
                     {
                         if last.as_ref().is_some_and(|last| *last >= key) {
-                            return Err(damaged(name, at, "rows are out of order"));
+                            return Err(SnapshotError::damaged(name, at, "rows are out of order"));
                         }
                         let last = last.get_or_insert_default();
                         last.clear();
@@ -188,27 +245,27 @@ impl SnapshotHandle {
                 }) => {
                     let found: [u8; 32] = before.finish();
                     if expected != rows || digest != found {
-                        return Err(damaged(name, at, "the checksum of the file is wrong"));
+                        return Err(SnapshotError::damaged(
+                            name,
+                            at,
+                            "the checksum of the file is wrong",
+                        ));
                     }
                     if frames.at != self.inner.len {
-                        return Err(damaged(name, frames.at, "there is data after the trailer"));
+                        return Err(SnapshotError::damaged(
+                            name,
+                            frames.at,
+                            "there is data after the trailer",
+                        ));
                     }
                     return Ok(());
                 }
                 Some(Frame::Header { .. }) => {
-                    return Err(damaged(name, at, "there is a second header"));
+                    return Err(SnapshotError::damaged(name, at, "there is a second header"));
                 }
-                None => return Err(damaged(name, at, "there is no trailer")),
+                None => return Err(SnapshotError::damaged(name, at, "there is no trailer")),
             }
         }
-    }
-}
-
-fn damaged(name: &str, at: u64, reason: &'static str) -> SnapshotError {
-    SnapshotError::Damaged {
-        name: name.to_owned(),
-        at,
-        reason,
     }
 }
 
@@ -236,7 +293,7 @@ impl<'a> Frames<'a> {
         let mut magic = [0; MAGIC.len()];
         frames.fill(&mut magic)?;
         if magic != MAGIC {
-            return Err(damaged(name, 0, "it is not a snapshot"));
+            return Err(SnapshotError::damaged(name, 0, "it is not a snapshot"));
         }
         Ok(frames)
     }
@@ -248,7 +305,11 @@ impl<'a> Frames<'a> {
         };
         let read = self.file.read_at(buf, self.at).map_err(io)?;
         if read < buf.len() {
-            return Err(damaged(self.name, self.at, "the file ends inside a frame"));
+            return Err(SnapshotError::damaged(
+                self.name,
+                self.at,
+                "the file ends inside a frame",
+            ));
         }
         self.digest.update(&*buf);
         self.at += buf.len() as u64;
@@ -269,13 +330,14 @@ impl<'a> Frames<'a> {
         let start = self.at;
         let mut head = [0; FRAME_HEAD];
         self.fill(&mut head)?;
-        let head = FrameHead::decode(&head).map_err(|reason| damaged(self.name, start, reason))?;
+        let head = FrameHead::decode(&head)
+            .map_err(|reason| SnapshotError::damaged(self.name, start, reason))?;
         let mut body = std::mem::take(&mut self.spare);
         body.resize(head.body_len, 0);
         self.fill(&mut body)?;
         let frame = head
             .body(start, body.freeze())
-            .map_err(|reason| damaged(self.name, start, reason))?;
+            .map_err(|reason| SnapshotError::damaged(self.name, start, reason))?;
         Ok(Some(frame))
     }
 }
