@@ -73,7 +73,7 @@ pub const LEVEL_OF_DIGEST_KINDS: u32 = 13;
 pub const LEVEL_OF_TARGET_LEASES: u32 = 13;
 /// From this level on, a cluster can have several partition tables, and disks have kinds.
 pub const LEVEL_OF_POOLS: u32 = 14;
-/// From this level on, snapshots are checkpoints of the store, and the bytes of small objects are in blob files.
+/// From this level on, snapshots are checkpoints of the store.
 pub const LEVEL_OF_CHECKPOINTS: u32 = 15;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before

@@ -547,6 +547,8 @@ pub const SITE_CONNECTIONS_MAX: usize = 512;
 pub const SITE_CALLS_MAX: u32 = 384;
 /// Entries between two comparisons of the voters' state hashes.
 pub const STATE_HASH_EVERY: u64 = 1_000;
+/// The longest manifest of a checkpoint of the metadata. It has about 100 bytes for each table.
+pub const CHECKPOINT_MANIFEST_LEN_MAX: u64 = 128 * MIB;
 
 /// Partitions of a new cluster, as a power of two.
 pub const PARTITION_BITS_DEFAULT: u32 = 10;

@@ -51,6 +51,8 @@ bugs! {
     MarkersUnchecked = "markers-unchecked",
     /// An installed snapshot is activated before it is synced.
     SnapshotNotSynced = "snapshot-not-synced",
+    /// A table is deleted with the oldest checkpoint that has it, although a newer one needs it.
+    NeededTableDeleted = "needed-table-deleted",
 
     // Reads and commits.
     /// Listings are read from the local replica without ReadIndex.

@@ -122,6 +122,11 @@ pub trait Disk: Send + Sync + std::fmt::Debug + 'static {
 
     /// The real path of `name`, for engines that do their own I/O (lsm-tree). `None` in simulation.
     fn path(&self, name: &str) -> Option<std::path::PathBuf>;
+
+    /// The disks on which this one keeps a replica of each file. Callers only read them. A plain disk has none.
+    fn replicas(&self) -> Vec<Arc<dyn Disk>> {
+        Vec::new()
+    }
 }
 
 /// A lock that is held until it is dropped.
