@@ -21,6 +21,8 @@
 //! | [`commit`], [`stores`] | turn applied entries into batches, and write them |
 //! | [`proposals`], [`reads`] | propose entries, confirm linearizable reads |
 //! | [`housekeeping`] | syncs the store, builds snapshots, purges the log |
+//! | [`checkpoints`], [`scrubbing`] | say when a checkpoint is due, verify and repair tables |
+//! | [`install_gate`] | lets a received snapshot into openraft while nothing else waits there |
 //! | [`conflicts`] | drops log entries that a received snapshot contradicts |
 //! | [`network`], [`transport`] | call other members |
 //! | [`receiving`], [`appending`] | answer their calls |
@@ -35,6 +37,7 @@
 mod agreement;
 mod appending;
 mod applier;
+mod checkpoints;
 mod clocks;
 mod commit;
 mod conflicts;
@@ -44,6 +47,7 @@ mod gateways;
 mod generations;
 mod host;
 mod housekeeping;
+mod install_gate;
 mod last_time;
 mod levels;
 mod log_storage;
@@ -58,6 +62,7 @@ mod receiving;
 mod renewal;
 mod room;
 mod rows;
+mod scrubbing;
 mod sending;
 mod settings;
 mod stall;
@@ -75,7 +80,7 @@ pub use errors::{
 };
 pub(crate) use forced::begin_after;
 pub use forced::{become_only_voter, look_at_log};
-pub use generations::StoreFactory;
+pub use generations::{FormerGeneration, StoreFactory};
 pub use host::RaftHost;
 pub use last_time::last_time;
 pub use log_storage::LogStorage;

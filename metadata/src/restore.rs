@@ -51,7 +51,7 @@ impl Unpacking {
         })
     }
 
-    /// Appends a part of the snapshot, which is at most as long as a message.
+    /// Appends a part of the snapshot.
     ///
     /// # Errors
     /// The disk failed.

@@ -1,6 +1,6 @@
 //! Divides the memory and the open files of a process among its parts.
 //!
-//! The sizes that suit a large machine are the upper limits, so more memory than they need changes nothing.
+//! The sizes that suit a large machine are the upper limits, except for the caches of the stores, which fill with the data.
 
 use cairn_gateway::{ConnectionLimits, RequestMemory, Settings as S3Settings};
 use cairn_model::limits::{self, GIB, KIB, MIB};
@@ -43,6 +43,11 @@ const _: () = assert!(
 const FILES_FIXED: u64 = 64;
 /// The locks of a data directory, and the segments and tables that are being written in it.
 const FILES_OF_DIRECTORY: u64 = 20;
+
+/// The most tables of a store that stay open. Those of a billion objects are fewer.
+const OPEN_TABLES_MAX: usize = 32_768;
+/// The most merges of one tree of the metadata at a time. Each needs four processors.
+const MERGE_THREADS_MAX: usize = 4;
 
 /// What a process may use.
 #[derive(Clone, Copy, Debug)]
@@ -158,12 +163,14 @@ impl ProcessBudget {
 
     /// The ordered store of the metadata. Its two trees can have seven and a half write buffers.
     pub(crate) fn metadata_store(self) -> LsmSettings {
-        let usual = LsmSettings::default();
+        let write_buffer_bytes = (self.share(METADATA) / 20).min(32 * MIB);
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
         LsmSettings {
-            cache_bytes: (self.share(METADATA) * 3 / 8).min(256 * MIB),
-            write_buffer_bytes: (self.share(METADATA) / 20).min(32 * MIB),
-            open_tables: self.cached_files(usual.open_tables),
-            ..usual
+            cache_bytes: self.share(METADATA) * 3 / 4 - write_buffer_bytes * 15 / 2,
+            write_buffer_bytes,
+            open_tables: self.cached_files(OPEN_TABLES_MAX),
+            merge_threads: (processors / 4).clamp(1, MERGE_THREADS_MAX),
+            ..LsmSettings::default()
         }
     }
 
@@ -176,10 +183,11 @@ impl ProcessBudget {
     pub(crate) fn index_store(self) -> LsmSettings {
         let usual = LsmSettings::default();
         let memory = self.share(INDEXES) / self.directories.max(1);
+        let write_buffer_bytes = (memory / 10).min(usual.write_buffer_bytes);
         LsmSettings {
-            cache_bytes: (memory / 2).min(usual.cache_bytes),
-            write_buffer_bytes: (memory / 10).min(usual.write_buffer_bytes),
-            open_tables: self.cached_files(usual.open_tables),
+            cache_bytes: memory - 5 * write_buffer_bytes,
+            write_buffer_bytes,
+            open_tables: self.cached_files(OPEN_TABLES_MAX),
             ..usual
         }
     }
@@ -208,10 +216,21 @@ mod tests {
     #[test]
     fn a_large_machine_gets_the_usual_sizes() {
         for large in [budget(16 * GIB, 65_536, 4), budget(u64::MAX, u64::MAX, 4)] {
-            assert_eq!(large.index_store(), LsmSettings::default());
-            assert_eq!(large.metadata_store().cache_bytes, 256 * MIB);
+            assert_eq!(large.index_store().write_buffer_bytes, 16 * MIB);
+            assert_eq!(large.metadata_store().write_buffer_bytes, 32 * MIB);
             assert_eq!(large.connections().clients, limits::CONNECTIONS_MAX);
         }
+    }
+
+    #[test]
+    fn caches_and_open_tables_follow_the_limits() {
+        for (memory, cache_mib) in [(MEMORY_MIN, 7), (4 * GIB, 151), (64 * GIB, 4_670)] {
+            assert_eq!(
+                budget(memory, 65_536, 1).metadata_store().cache_bytes / MIB,
+                cache_mib
+            );
+        }
+        assert_eq!(budget(GIB, 65_536, 1).metadata_store().open_tables, 4_090);
     }
 
     #[test]
@@ -228,7 +247,7 @@ mod tests {
             for directories in [1, 3, 6] {
                 let budget = budget(64 * GIB, files, directories);
                 let connections = budget.connections();
-                let cached = budget.cached_files(900) as u64 * (1 + 3 * directories);
+                let cached = budget.cached_files(OPEN_TABLES_MAX) as u64 * (1 + 3 * directories);
                 let storage = cached + directories * FILES_OF_DIRECTORY + FILES_FIXED / 2;
                 let left = (files - storage) as usize;
                 assert!(connections.clients + connections.console < left);

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_metadata::Machine;
-use cairn_metadata::raft::{RaftHost, RaftSettings, RaftTransport, StoreFactory};
+use cairn_metadata::raft::{FormerGeneration, RaftHost, RaftSettings, RaftTransport, StoreFactory};
 use cairn_model::{DiskId, limits};
 use cairn_placement::survival::{Part, Survival};
 use cairn_state::keyspace::KeyKind;
@@ -25,7 +25,8 @@ use cairn_state::keyspace::object::InlineKey;
 use cairn_storage_node::{
     DirectoryNotes, DiskSource, DiskState, Settings as StorageSettings, StorageNode,
 };
-use cairn_store::{LsmSettings, LsmStore, OrderedStore, StoreError};
+use cairn_store::lsm_engine::FormerStore;
+use cairn_store::{ImageSource, LsmSettings, LsmStore, OrderedStore, StoreError};
 use cairn_world::Disk as _;
 use cairn_world::real::RealDisk;
 
@@ -220,11 +221,10 @@ fn segment_len(disk: u64) -> u64 {
     (disk / 16 / limits::MIB * limits::MIB).clamp(shortest, longest)
 }
 
-/// Takes snapshots less often on large disks. A snapshot reads, hashes and writes the whole state, which costs a sixth
-/// of the processor time of steady PUTs of 4 KiB. The journal grows to at most 512 MiB between two snapshots, because a
-/// start reads all of it.
+/// Takes snapshots less often on large disks, because each one copies tables that merges would soon have replaced. The
+/// journal then has about 256 MiB, all of which a start reads.
 fn space_out_snapshots(settings: &mut RaftSettings, disk: u64) {
-    const MOST: u64 = 4;
+    const MOST: u64 = 2;
     let times = (disk / 256 / (128 * limits::MIB)).clamp(1, MOST);
     settings.snapshot_segments *= usize::try_from(times).unwrap_or(1);
     settings.snapshot_entries *= times;
@@ -306,13 +306,39 @@ struct StoreGenerations {
     budget: ProcessBudget,
 }
 
-impl StoreFactory for StoreGenerations {
-    fn open(&self, name: &str) -> Result<Arc<dyn OrderedStore>, StoreError> {
-        let settings = LsmSettings {
+impl StoreGenerations {
+    fn settings(&self) -> LsmSettings {
+        LsmSettings {
             apart: Some(InlineKey::PREFIX),
             ..self.budget.metadata_store()
+        }
+    }
+}
+
+impl StoreFactory for StoreGenerations {
+    fn open(&self, name: &str) -> Result<Arc<dyn OrderedStore>, StoreError> {
+        Ok(Arc::new(LsmStore::open(
+            self.dir.join(name),
+            self.settings(),
+        )?))
+    }
+
+    fn import(
+        &self,
+        name: &str,
+        image: &dyn ImageSource,
+        former: FormerGeneration<'_>,
+    ) -> Result<Arc<dyn OrderedStore>, StoreError> {
+        let former = FormerStore {
+            path: &self.dir.join(former.name),
+            is_trusted: former.is_trusted,
         };
-        Ok(Arc::new(LsmStore::open(self.dir.join(name), settings)?))
+        let store = LsmStore::import(&self.dir.join(name), self.settings(), image, former)?;
+        Ok(Arc::new(store))
+    }
+
+    fn is_closed(&self, name: &str) -> bool {
+        LsmStore::is_closed(&self.dir.join(name))
     }
 
     fn remove(&self, name: &str) -> Result<(), StoreError> {
@@ -341,7 +367,7 @@ mod tests {
     #[test]
     fn the_journal_may_be_a_256th_of_its_disk_within_bounds() {
         let usual = RaftSettings::new([0; 16], 1);
-        for (disk, times) in [(0, 1), (32, 1), (64, 2), (252, 4), (16_384, 4)] {
+        for (disk, times) in [(0, 1), (32, 1), (64, 2), (16_384, 2)] {
             let mut settings = usual.clone();
             space_out_snapshots(&mut settings, disk * limits::GIB);
             let segments = usual.snapshot_segments * usize::try_from(times).unwrap();

@@ -130,6 +130,9 @@ impl Focus {
                 &[Kind::Outage, Kind::NodeEnds, Kind::Lag],
                 &["snapshot-now", "purge-to-the-limit"],
             ),
+            Bug::NeededTableDeleted => {
+                Self::on(&[Kind::BatchLost], &["snapshot-now", "purge-to-the-limit"])
+            }
             Bug::StaleList => {
                 Self::on(&[Kind::Lag, Kind::LeaderCutOff], &["query-asks-a-follower"]).with(&[
                     Call::List,

@@ -153,6 +153,12 @@ impl Disk for Mirrored {
     fn path(&self, name: &str) -> Option<PathBuf> {
         self.replicas.first.path(name)
     }
+
+    fn replicas(&self) -> Vec<Arc<dyn Disk>> {
+        // A replica may not have written the newest files yet. If it fails to, it is left out.
+        let _ = self.replicas.wait(false);
+        self.replicas.disks().cloned().collect()
+    }
 }
 
 #[derive(Debug)]

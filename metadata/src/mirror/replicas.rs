@@ -157,6 +157,11 @@ impl Replicas {
             .into_iter()
             .filter(|replica| !is_equal(replica))
             .collect();
+        for replica in stale.iter().filter(|replica| replica.is_complete()) {
+            if let Err(error) = copying::complete_tables(replica.disk.as_ref(), first, folders) {
+                tracing::warn!(disk = ?replica.disk, %error, "the tables of this copy of the metadata could not be compared");
+            }
+        }
         for replica in &others {
             replica.is_complete.store(false, Ordering::Release);
         }

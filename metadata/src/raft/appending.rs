@@ -67,8 +67,8 @@ impl RaftHost {
     ) -> Result<Answer, Refusal> {
         let claim = Claim::of(&request);
         let places = match claim {
-            Some(_) => &self.inner.heartbeats,
-            None => &self.inner.appends,
+            Some(_) => &self.inner.stores.gate.heartbeats,
+            None => &self.inner.stores.gate.appends,
         };
         let place = Arc::clone(places).try_acquire_owned();
         let place =

@@ -4,7 +4,7 @@
 //! is part of the store's name, and a small file says which store is in use. A new store is written and synced first,
 //! then the file is changed, and then the old store is removed.
 
-use cairn_store::{CachedRows, OrderedStore, StoreError};
+use cairn_store::{CachedRows, ImageSource, OrderedStore, StoreError, memory};
 use cairn_world::Disk;
 use std::io;
 use std::sync::Arc;
@@ -13,6 +13,15 @@ use crate::journal::two_slot::TwoSlot;
 
 const KIND: &[u8] = b"cairn store generation 1";
 const DOUBTED: &[u8] = b"cairn doubted generation 1";
+
+/// The generation that a new one replaces. It may have most of the tables.
+#[derive(Clone, Copy, Debug)]
+pub struct FormerGeneration<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// Whether its tables may be taken without being verified.
+    pub is_trusted: bool,
+}
 
 /// Opens and removes store generations by name (`gen-1`, `gen-2`, ...).
 pub trait StoreFactory: Send + Sync + 'static {
@@ -28,6 +37,26 @@ pub trait StoreFactory: Send + Sync + 'static {
     /// The store engine failed.
     fn remove(&self, name: &str) -> Result<(), StoreError>;
 
+    /// Creates a store from the image in a checkpoint. An engine with files must replace this function.
+    ///
+    /// # Errors
+    /// A table is damaged, or the store engine failed.
+    fn import(
+        &self,
+        name: &str,
+        image: &dyn ImageSource,
+        _former: FormerGeneration<'_>,
+    ) -> Result<Arc<dyn OrderedStore>, StoreError> {
+        let store = self.open(name)?;
+        memory::import(store.as_ref(), image)?;
+        Ok(store)
+    }
+
+    /// Whether a store exists, and is known to have no readers.
+    fn is_closed(&self, _name: &str) -> bool {
+        false
+    }
+
     /// The most bytes for the cache of rows in front of a store.
     fn row_cache_len(&self) -> usize {
         usize::MAX
@@ -42,6 +71,8 @@ pub(super) struct Generations {
     doubted: String,
     pointer: TwoSlot,
     number: u64,
+    /// Whether this process has accepted or created the generation in use.
+    is_accepted: bool,
 }
 
 fn name(number: u64) -> String {
@@ -85,6 +116,7 @@ impl Generations {
             doubted: format!("{file}-doubted"),
             pointer,
             number,
+            is_accepted: false,
         })
     }
 
@@ -94,7 +126,8 @@ impl Generations {
     }
 
     /// Notes that the generation in use is good.
-    pub(super) fn trust(&self) -> io::Result<()> {
+    pub(super) fn trust(&mut self) -> io::Result<()> {
+        self.is_accepted = true;
         if self.is_doubted() {
             self.write_doubted(0)
         } else {
@@ -131,10 +164,31 @@ impl Generations {
         self.open_by_name(&next)
     }
 
+    /// Creates the next generation from an image. It is not in use yet.
+    pub(super) fn import(
+        &self,
+        image: &dyn ImageSource,
+    ) -> Result<Arc<dyn OrderedStore>, StoreError> {
+        let next = name(self.number + 1);
+        self.stores.remove(&next)?;
+        let former = FormerGeneration {
+            name: &name(self.number),
+            is_trusted: self.is_accepted && !self.is_doubted(),
+        };
+        Ok(self.cached(self.stores.import(&next, image, former)?))
+    }
+
     fn open_by_name(&self, name: &str) -> Result<Arc<dyn OrderedStore>, StoreError> {
-        let engine = self.stores.open(name)?;
-        let bytes = self.stores.row_cache_len();
-        Ok(Arc::new(CachedRows::within(engine, bytes)))
+        Ok(self.cached(self.stores.open(name)?))
+    }
+
+    fn cached(&self, engine: Arc<dyn OrderedStore>) -> Arc<dyn OrderedStore> {
+        Arc::new(CachedRows::within(engine, self.stores.row_cache_len()))
+    }
+
+    /// Whether the generation before the one in use still takes space although it has no readers.
+    pub(super) fn is_previous_closed(&self) -> bool {
+        self.stores.is_closed(&name(self.number.wrapping_sub(1)))
     }
 
     /// Takes the next generation into use, which must be complete and synced. The change is durable when the function
@@ -143,6 +197,7 @@ impl Generations {
         let next = self.number + 1;
         self.pointer.write(&next.to_le_bytes())?;
         self.number = next;
+        self.is_accepted = true;
         Ok(())
     }
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 
 use super::StateMachine;
 use super::agreement::Comparer;
@@ -19,14 +19,15 @@ use super::errors::{InitializeError, Member, OpenError, RaftMetrics, ReadError, 
 use super::gateways::Gateways;
 use super::generations::{Generations, StoreFactory};
 use super::housekeeping::Housekeeper;
-use super::levels::Levels;
+use super::levels::{Levels, Reported};
 use super::log_storage::LogStorage;
 use super::network::Network;
 use super::reads::Reads;
 use super::rebuild;
 use super::room::{Others, Own, Room};
-use super::rows::StateHash;
-use super::settings::{APPENDS_WAITING, HEARTBEATS_WAITING, LEFT_BY_SNAPSHOTS, RaftSettings};
+use super::rows::{self, StateHash};
+use super::scrubbing;
+use super::settings::{LEFT_BY_SNAPSHOTS, RaftSettings};
 use super::stall;
 use super::stores::Stores;
 use super::transfer::Transfers;
@@ -34,10 +35,10 @@ use super::transport::{Peers, RaftTransport};
 use super::types::{Raft, RaftMembership, RaftVote, TypeConfig, position};
 use crate::journal::Journal;
 use crate::keys::Keys;
-use crate::snapshot::Shelf;
+use crate::snapshot::{RowStream, Shelf};
 
 pub(super) struct Inner {
-    disk: Arc<dyn Disk>,
+    pub(super) disk: Arc<dyn Disk>,
     pub(super) raft: Raft,
     pub(super) journal: Journal,
     pub(super) stores: Arc<Stores>,
@@ -59,10 +60,6 @@ pub(super) struct Inner {
     /// The free space of the own disk.
     room: Own,
     entropy: Arc<dyn Entropy>,
-    /// Limits the requests with entries that wait for the disk.
-    pub(super) appends: Arc<Semaphore>,
-    /// Limits the heartbeats that wait for the disk.
-    pub(super) heartbeats: Arc<Semaphore>,
     /// Why the member stopped itself.
     stop_reason: Mutex<Option<String>>,
     stopping: watch::Sender<bool>,
@@ -130,7 +127,7 @@ impl RaftHost {
         let (store, proof) = rebuild::open_store(&journal, &shelf, &mut generations)?;
         rebuild::distrust_damaged(&shelf, &proof);
         machine.reset(store.view().as_ref())?;
-        let stores = Stores::new(store, proof, generations, shelf, settings.inline)?;
+        let stores = Stores::new(store, proof, generations, shelf, &settings)?;
         let stores = Arc::new(stores);
         let gateways = Gateways::open(machine.level(), &journal, &stores, clock.monotonic());
         let applier = Applier::new(stores.clone(), machine, Some(journal.clone()));
@@ -147,6 +144,7 @@ impl RaftHost {
             stores: stores.clone(),
             clock: clock.clone(),
             settings: settings.clone(),
+            peers: peers.clone(),
             stop: stopped,
         };
         housekeeper.note_logged();
@@ -169,8 +167,6 @@ impl RaftHost {
             successor: Mutex::default(),
             room: Own::default(),
             entropy,
-            appends: Arc::new(Semaphore::new(APPENDS_WAITING)),
-            heartbeats: Arc::new(Semaphore::new(HEARTBEATS_WAITING)),
             stop_reason: Mutex::default(),
             stopping,
             stopped: AtomicBool::new(false),
@@ -181,6 +177,7 @@ impl RaftHost {
         tokio::spawn(Comparer::new(host.weak()).run());
         tokio::spawn(watch_clocks(host.weak()));
         tokio::spawn(stall::watch(host.weak()));
+        tokio::spawn(scrubbing::run(host.weak()));
         host.lead_if_alone().await;
         Ok(host)
     }
@@ -279,6 +276,19 @@ impl RaftHost {
     /// block.
     pub(crate) fn saved_view(&self) -> Result<Box<dyn View>, StoreError> {
         self.inner.stores.saved_view()
+    }
+
+    /// Begins a file with the rows of a view.
+    pub(crate) fn row_stream(&self, view: &dyn View) -> Result<RowStream, StoreError> {
+        Ok(RowStream::new(
+            self.inner.settings.cluster_id,
+            rows::snapshot_meta(view)?,
+        ))
+    }
+
+    /// Whether snapshots are checkpoints.
+    pub(crate) fn makes_checkpoints(&self) -> bool {
+        self.inner.stores.makes_checkpoints()
     }
 
     /// Notes that the store could not be read. The next start checks it and repairs it.
@@ -543,6 +553,7 @@ fn peers<T: RaftTransport>(
         inline: settings.inline,
         room: Others::default(),
         levels: Levels::default(),
+        receivers: Reported::default(),
     })
 }
 

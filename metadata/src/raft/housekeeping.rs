@@ -11,8 +11,10 @@ use tokio::sync::watch;
 
 use super::LogPosition;
 use super::applier::blocking;
+use super::checkpoints::{self, LogGrowth};
 use super::settings::{HOUSEKEEPING_EVERY, RaftSettings};
 use super::stores::Stores;
+use super::transport::Peers;
 use super::types::Raft;
 use crate::journal::Journal;
 use crate::snapshot::SnapshotHandle;
@@ -22,7 +24,21 @@ const SNAPSHOT_RETRY: Duration = Duration::from_secs(30);
 /// How many snapshots a member keeps.
 const SNAPSHOTS_KEPT: usize = 2;
 
+/// How long after a checkpoint, and then how often, the space of the checkpoints is compared with that of the store.
+const COMPARE_SPACE_EVERY: Duration = Duration::from_secs(30);
+
+/// What the housekeeper remembers about snapshots.
+#[derive(Default)]
+struct Schedule {
+    /// A failure moves this to a later time.
+    not_before: Duration,
+    next_comparison: Duration,
+    /// The fewest segments that the log has had since the last snapshot.
+    segments: usize,
+}
+
 pub(super) struct Housekeeper {
+    pub(super) peers: Arc<Peers>,
     pub(super) raft: Raft,
     pub(super) journal: Journal,
     pub(super) stores: Arc<Stores>,
@@ -35,7 +51,7 @@ impl Housekeeper {
     /// Runs until it is stopped.
     pub(super) async fn run(mut self) {
         let mut last_sync = self.clock.monotonic();
-        let mut next_snapshot = Duration::ZERO;
+        let mut schedule = Schedule::default();
         loop {
             tokio::select! {
                 () = self.clock.sleep(HOUSEKEEPING_EVERY) => {}
@@ -46,7 +62,7 @@ impl Housekeeper {
             }
             self.note_logged();
             self.sync(&mut last_sync).await;
-            self.snapshot(&mut next_snapshot).await;
+            self.snapshot(&mut schedule).await;
             self.purge().await;
             if self.stores.failed() {
                 // The next start decides whether the store can be used.
@@ -88,34 +104,72 @@ impl Housekeeper {
         }
     }
 
-    /// Builds a snapshot if one is due, but not before `next`. A failure moves `next` to a later time.
-    async fn snapshot(&self, next: &mut Duration) {
-        if self.clock.monotonic() < *next || !self.snapshot_is_due() {
+    /// Builds a snapshot if one is due.
+    async fn snapshot(&self, schedule: &mut Schedule) {
+        let segments = self.journal.usage().live;
+        schedule.segments = schedule.segments.min(segments);
+        if self.clock.monotonic() < schedule.not_before {
             return;
         }
-        let len = self.stores.shelf.newest_len();
-        if !self.stores.shelf.has_room(len) {
-            tracing::warn!(
-                len,
-                "there is no room for a snapshot, so the log cannot be purged"
-            );
-            *next = self.clock.monotonic() + SNAPSHOT_RETRY;
+        let is_checkpoint = self.stores.makes_checkpoints();
+        let grown = is_checkpoint.then_some(segments - schedule.segments);
+        if !self.snapshot_is_due(grown) && !self.frees_space(schedule).await {
             return;
         }
         let stores = self.stores.clone();
-        match blocking(self.stores.inline, move || stores.prebuild()).await {
-            Ok(()) => {
-                self.stores.shelf.distrust_damaged();
-                let _ = self.raft.trigger().snapshot().await;
+        let build = move || {
+            if !is_checkpoint && !stores.shelf.has_room(stores.shelf.newest_len()) {
+                return Err(std::io::ErrorKind::StorageFull.into());
             }
-            Err(error) => {
+            stores.prebuild()
+        };
+        let built = blocking(self.stores.inline, build).await;
+        let now = self.clock.monotonic();
+        if let Err(error) = built {
+            if is_shortage(&error) {
+                tracing::warn!(%error, "there is no room for a snapshot, so the log cannot be purged");
+            } else {
                 tracing::error!(%error, "a snapshot could not be built");
-                *next = self.clock.monotonic() + SNAPSHOT_RETRY;
             }
+            schedule.not_before = now + SNAPSHOT_RETRY;
+            return;
         }
+        schedule.segments = segments;
+        schedule.next_comparison = now + COMPARE_SPACE_EVERY;
+        self.stores.shelf.distrust_damaged();
+        let _ = self.raft.trigger().snapshot().await;
     }
 
-    fn snapshot_is_due(&self) -> bool {
+    /// Removes a replaced store. Returns whether a new checkpoint would displace a file of rows, or a checkpoint with much that
+    /// the store has dropped.
+    async fn frees_space(&self, schedule: &mut Schedule) -> bool {
+        let now = self.clock.monotonic();
+        if now < schedule.next_comparison {
+            return false;
+        }
+        schedule.next_comparison = now + COMPARE_SPACE_EVERY;
+        let stores = self.stores.clone();
+        let compare = move || {
+            if let Err(error) = stores.remove_replaced() {
+                tracing::warn!(%error, "a replaced store could not be removed");
+            }
+            let len = stores
+                .tables()
+                .iter()
+                .map(|table| table.size())
+                .sum::<std::io::Result<u64>>()?;
+            let is_wasteful = |snapshot: &SnapshotHandle| {
+                // An engine without files has no length.
+                snapshot.manifest().is_none()
+                    || len > 0 && checkpoints::is_wasteful(snapshot.len(), len)
+            };
+            Ok(stores.makes_checkpoints() && stores.shelf.snapshots().iter().any(is_wasteful))
+        };
+        blocking(self.stores.inline, compare).await.unwrap_or(false)
+    }
+
+    /// `grown` has the new segments of the log if snapshots are checkpoints.
+    fn snapshot_is_due(&self, grown: Option<usize>) -> bool {
         let Some(applied) = self.stores.applied() else {
             return false;
         };
@@ -131,7 +185,20 @@ impl Housekeeper {
             .index
             .saturating_sub(covered.map_or(0, |at| at.index));
         let usage = self.journal.usage();
-        // Wait until the log is twice as long as a snapshot. Writing a large state for a short log wears the disk out,
+        if since > 0 && (usage.short_of_space || buggify("snapshot-now")) {
+            return true;
+        }
+        if let Some(segments) = grown {
+            let growth = LogGrowth {
+                entries: since,
+                segments,
+            };
+            // After the loss of a manifest, no snapshot may reach the log.
+            let has_gap = covered < self.journal.state().purged;
+            return has_gap
+                || growth.needs_checkpoint(&self.settings, self.raft.voter_ids().count());
+        }
+        // Wait until the log is twice as long as a file of rows. Writing a large state for a short log wears the disk out,
         // and costs up to a quarter of the processor time of small PUTs.
         let worth = newest.map_or(0, |snapshot| {
             2 * snapshot.len() / self.settings.journal.segment_len
@@ -150,8 +217,7 @@ impl Housekeeper {
             && since >= self.settings.snapshot_entries
             && usage.live > worth;
         let crowded = usage.live > self.settings.snapshot_segments.max(worth);
-        let early = buggify("snapshot-now");
-        since > 0 && (many || crowded || usage.short_of_space || early)
+        since > 0 && (many || crowded)
     }
 
     /// Purges entries that the store has synced, not merely applied.
@@ -164,7 +230,9 @@ impl Housekeeper {
     }
 
     async fn purge_synced(&self) {
-        if let Err(error) = self.stores.shelf.prune(SNAPSHOTS_KEPT) {
+        let shelf = self.stores.shelf.clone();
+        let prune = move || Ok(shelf.prune(SNAPSHOTS_KEPT)?);
+        if let Err(error) = blocking(self.stores.inline, prune).await {
             tracing::warn!(%error, "old snapshots could not be removed");
         }
         let mut snapshots = self.stores.shelf.snapshots();
@@ -176,9 +244,15 @@ impl Housekeeper {
         } else {
             self.settings.log_kept
         };
-        let Some(upto) = purge_point(voters, &snapshots, synced, kept) else {
+        let Some(mut upto) = purge_point(voters, &snapshots, synced, kept) else {
             return;
         };
+        let usage = self.journal.usage();
+        if !usage.short_of_space && checkpoints::may_wait_for_receiver(&self.settings, usage.live) {
+            // Without the entries after its snapshot, a receiver would need the next one at once.
+            let receivers = self.peers.receivers.recent(self.clock.monotonic());
+            upto = receivers.into_iter().fold(upto, u64::min);
+        }
         let purged = self.journal.state().purged;
         if purged.is_some_and(|purged| purged.index >= upto) {
             return;
@@ -199,7 +273,7 @@ impl Housekeeper {
     }
 
     /// Verifies both snapshots before the log is purged, because a single voter cannot get the entries from another
-    /// one. The newest snapshot was verified when it was built.
+    /// one. The newest snapshot was verified when it was built. Tables are left to the scrub.
     async fn are_good(&self, snapshots: Vec<SnapshotHandle>) -> bool {
         let shelf = self.stores.clone();
         let check = move || {
@@ -208,7 +282,7 @@ impl Housekeeper {
                 .is_some_and(SnapshotHandle::take_read_back);
             let kept = snapshots.iter().take(SNAPSHOTS_KEPT);
             for snapshot in kept.skip(usize::from(just_read)) {
-                if let Err(error) = snapshot.verify() {
+                if let Err(error) = snapshot.check() {
                     if !is_shortage(&error) {
                         shelf.shelf.distrust(snapshot);
                     }

@@ -58,8 +58,12 @@ fn time_in_snapshot(settings: &RaftSettings, disk: &Arc<dyn Disk>) -> Option<Wal
         settings.cluster_id,
     )
     .ok()?;
+    let newest = shelf.newest()?;
+    if let Some(manifest) = newest.manifest() {
+        return Some(manifest.origin.time_ms).filter(|time_ms| *time_ms != 0);
+    }
     let (counters, mut found) = (CountersKey.encode(), None);
-    let searched = shelf.newest()?.for_each(|key, value| {
+    let searched = newest.for_each(|key, value| {
         if key.as_ref() < counters.as_slice() {
             return Ok(());
         }

@@ -32,6 +32,15 @@ impl<T: Copy> Reported<T> {
         all.insert(member, (now, report));
     }
 
+    /// All reports that are not too old.
+    pub(super) fn recent(&self, now: Duration) -> Vec<T> {
+        let members: Vec<u64> = lock(&self.0).keys().copied().collect();
+        members
+            .into_iter()
+            .filter_map(|member| self.of(member, now))
+            .collect()
+    }
+
     /// The last report of `member`; `None` if it is too old.
     pub(super) fn of(&self, member: u64, now: Duration) -> Option<T> {
         let all = lock(&self.0);

@@ -129,18 +129,19 @@ pub(super) fn install(
     snapshot: &SnapshotHandle,
     generations: &mut Generations,
 ) -> Result<Arc<dyn OrderedStore>, RebuildError> {
-    let store = generations.prepare()?;
-    let mut batch = Batch::default();
-    let mut bytes = 0;
-    snapshot.for_each(|key: Bytes, value: Bytes| {
-        bytes += key.len() + value.len();
-        batch.put(key.to_vec(), value);
-        if batch.changes.len() >= INSTALL_ROWS || bytes >= INSTALL_BYTES {
-            store.commit(&std::mem::take(&mut batch))?;
-            bytes = 0;
+    let store = match snapshot.image() {
+        Some(image) => {
+            let imported = generations.import(image);
+            if imported.is_err() {
+                // The caller tries an older snapshot if this one is the cause.
+                snapshot.check()?;
+            }
+            imported?
         }
-        Ok(())
-    })?;
+        None => insert_rows(snapshot, generations.prepare()?)?,
+    };
+    let mut batch = Batch::default();
+    rows::remove_all(&mut batch, store.view().as_ref())?;
     let meta = snapshot.meta();
     let progress = Progress {
         position: meta.position,
@@ -154,6 +155,25 @@ pub(super) fn install(
     Ok(store)
 }
 
+fn insert_rows(
+    snapshot: &SnapshotHandle,
+    store: Arc<dyn OrderedStore>,
+) -> Result<Arc<dyn OrderedStore>, SnapshotError> {
+    let mut batch = Batch::default();
+    let mut bytes = 0;
+    snapshot.for_each(|key: Bytes, value: Bytes| {
+        bytes += key.len() + value.len();
+        batch.put(key.to_vec(), value);
+        if batch.changes.len() >= INSTALL_ROWS || bytes >= INSTALL_BYTES {
+            store.commit(&std::mem::take(&mut batch))?;
+            bytes = 0;
+        }
+        Ok(())
+    })?;
+    store.commit(&batch)?;
+    Ok(store)
+}
+
 /// Syncs a store that was created from a snapshot, before it is used.
 fn sync_installed(store: &dyn OrderedStore) -> Result<(), StoreError> {
     if planted(Bug::SnapshotNotSynced) {
@@ -163,11 +183,14 @@ fn sync_installed(store: &dyn OrderedStore) -> Result<(), StoreError> {
     }
 }
 
-/// Reads every row twice: in the order of the keys, and by its key. The engine notices damaged rows. But it finds a key
-/// with filters and indexes that a scan does not use, and if those are damaged, it may return an old value or none
-/// without an error.
+/// Verifies all tables. Their sums also cover the filters and indexes, whose damage can hide a row without an error. In an
+/// engine without tables, every row is read in the order of the keys and by its key.
 fn read_through(store: &dyn OrderedStore) -> Result<(), StoreError> {
     tracing::warn!("a read of the store has failed before, so every row is checked now");
+    let tables = store.tables();
+    if !tables.is_empty() {
+        return Ok(tables.iter().try_for_each(|table| table.verify())?);
+    }
     let (all, view) = (store.saved_view()?, store.view());
     let mut found = Ok(());
     let mut see = |key: &[u8], value: &[u8]| {

@@ -37,7 +37,10 @@ impl RaftHost {
     /// The member has stopped, or has no room for another copy of its rows. It can be tried again.
     pub(crate) async fn renew_files(&self, kind: u8, spare: Bytes) -> Result<(), UpkeepError> {
         let (journal, stores) = (self.inner.journal.clone(), self.inner.stores.clone());
-        if !stores.shelf.has_room(2 * stores.snapshot_expected()) {
+        if !stores
+            .shelf
+            .has_room(2 * stores.snapshot_expected().max(stores.shelf.newest_len()))
+        {
             return Err(failed("the disk has no room for another copy of the rows"));
         }
         let generation = stores.generation();
@@ -47,6 +50,11 @@ impl RaftHost {
         let rewrite = move || rewriting.rewrite(kind).map_err(io::Error::other);
         let old = self.blocking(rewrite).await.map_err(failed)?;
         tracing::info!("the tables of the metadata are replaced");
+        if stores.makes_checkpoints() {
+            // Even a checkpoint of the last entry can have old tables, so two new ones displace all others.
+            self.snapshot().await?;
+            self.snapshot().await?;
+        }
         self.replace_snapshots(last, spare).await?;
         tracing::info!("the snapshots of the metadata are replaced");
         while !self.inner.journal.is_renewed() {

@@ -140,6 +140,15 @@ pub(super) fn put_membership(batch: &mut Batch, membership: &RaftMembership) {
     batch.put(MEMBERSHIP, membership_row(membership));
 }
 
+/// Removes the host's rows that a checkpoint has brought from another store.
+pub(super) fn remove_all(batch: &mut Batch, view: &dyn View) -> Result<(), StoreError> {
+    for row in view.scan(Bound::Unbounded, Bound::Excluded(&[HOST_PREFIX + 1])) {
+        let (key, _) = row?;
+        batch.delete(key);
+    }
+    Ok(())
+}
+
 /// Adds the rows of a store that was created from a snapshot.
 pub(super) fn put_installed(batch: &mut Batch, progress: &Progress, membership: &[u8]) {
     let row = ProgressMessage::from(progress).encode_to_vec();

@@ -74,6 +74,10 @@ impl Peer {
                 data,
             };
             let answer = self.send_piece(piece).await?;
+            let index = position.map_or(0, |position| position.index);
+            self.peers
+                .receivers
+                .note(self.target.id, index, self.peers.clock.monotonic());
             let theirs = messages::read_vote(answer.vote).map_err(transport_error)?;
             if answer.installed || theirs > vote {
                 return Ok(theirs);

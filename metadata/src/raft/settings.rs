@@ -1,6 +1,7 @@
 //! The settings and limits of the Raft host.
 
 use cairn_model::limits;
+use cairn_store::View;
 use std::time::Duration;
 
 use crate::journal::JournalSettings;
@@ -80,11 +81,13 @@ pub struct RaftSettings {
     pub sync_entries: u64,
     /// Time after which a changed store is synced.
     pub sync_after: Duration,
-    /// Number of entries after which a snapshot is built, if the log is also long enough to be worth it. 0 turns this
-    /// rule off.
+    /// Number of entries after which a snapshot is built. A file of rows also waits until the log is long enough to be
+    /// worth it. 0 turns this rule off.
     pub snapshot_entries: u64,
     /// Number of journal segments in use above which a snapshot is built even after fewer entries.
     pub snapshot_segments: usize,
+    /// Whether all members can read a checkpoint of these rows. Otherwise snapshots are files of rows.
+    pub allows_checkpoints: fn(&dyn View) -> bool,
     /// With several voters, the number of entries below the newest snapshot that stay in the log for followers that are
     /// a little behind.
     pub log_kept: u64,
@@ -124,6 +127,7 @@ impl RaftSettings {
             sync_after: Duration::from_secs(30),
             snapshot_entries: 100_000,
             snapshot_segments: 8,
+            allows_checkpoints: super::checkpoints::has_level,
             log_kept: 5_000,
             heartbeat: Duration::from_millis(200),
             election: (Duration::from_millis(800), Duration::from_millis(1_600)),

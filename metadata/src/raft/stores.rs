@@ -1,20 +1,23 @@
 //! The store in use. It applies batches, is synced, and is the source and the target of snapshots.
 
 use bytes::Bytes;
-use cairn_store::{OldFiles, OrderedStore, StoreError, View};
+use cairn_store::{OldFiles, OrderedStore, StoreError, StoredTable, View};
 use cairn_world::{is_shortage, lock, read_lock, write_lock};
 use openraft::{EntryPayload, StoredMembership};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 
+use super::checkpoints;
 use super::commit::{self, Commit, Effect};
 use super::generations::Generations;
+use super::install_gate::InstallGate;
 use super::rebuild;
 use super::rows::{self, Progress, Proof, StateHash};
+use super::settings::RaftSettings;
 use super::types::{EntryBytes, RaftEntry, RaftMembership, position};
 use super::{Committed, LogPosition, StateMachine};
-use crate::snapshot::{Shelf, SnapshotError, SnapshotHandle, SnapshotMeta};
+use crate::snapshot::{CheckpointOrigin, Shelf, SnapshotError, SnapshotHandle, SnapshotMeta};
 
 /// The store in use and its state.
 struct Current {
@@ -47,8 +50,13 @@ pub(super) struct Stores {
     current: Mutex<Current>,
     /// The same store as in `current`, for readers, which must not wait while a batch is written.
     serving: RwLock<Arc<dyn OrderedStore>>,
-    /// A snapshot that the housekeeper has built and openraft has not taken yet.
+    /// A file of rows that the housekeeper has built and openraft has not taken yet.
     prebuilt: Mutex<Option<SnapshotHandle>>,
+    /// Locked while a checkpoint is built, so that later ones have later tables.
+    building: Mutex<()>,
+    pub(super) gate: InstallGate,
+    node_id: u64,
+    allows_checkpoints: fn(&dyn View) -> bool,
     /// Locked during a full sync.
     syncing: Mutex<()>,
     generations: Mutex<Generations>,
@@ -64,7 +72,7 @@ impl Stores {
         proof: Proof,
         generations: Generations,
         shelf: Shelf,
-        inline: bool,
+        settings: &RaftSettings,
     ) -> Result<Self, StoreError> {
         let membership = rows::membership(&rows::membership_bytes(store.view().as_ref())?)?;
         let serving = RwLock::new(store.clone());
@@ -86,19 +94,26 @@ impl Stores {
             generations: Mutex::new(generations),
             shelf,
             expected: AtomicU64::new(0),
-            inline,
+            building: Mutex::default(),
+            gate: InstallGate::default(),
+            node_id: settings.node_id,
+            allows_checkpoints: settings.allows_checkpoints,
+            inline: settings.inline,
         })
     }
 
-    /// The expected length of the next snapshot: the length of the last one plus the length of the log.
+    /// The room that the next snapshot is expected to need: what it replaces of the last one, and the length of the log.
     pub(super) fn snapshot_expected(&self) -> u64 {
         self.expected.load(Ordering::Relaxed)
     }
 
     /// Notes the length of the log.
     pub(super) fn note_logged(&self, bytes: u64) {
-        let expected = self.shelf.newest_len() + bytes;
-        self.expected.store(expected, Ordering::Relaxed);
+        let replaced = match self.shelf.newest() {
+            Some(newest) if newest.manifest().is_some() => checkpoints::replaced_len(newest.len()),
+            newest => newest.map_or(0, |newest| newest.len()),
+        };
+        self.expected.store(replaced + bytes, Ordering::Relaxed);
     }
 
     /// A view of all applied entries.
@@ -281,8 +296,8 @@ impl Stores {
         let snapshot = self.shelf.adopt(snapshot)?;
         let _one = lock(&self.syncing);
         let mut generations = lock(&self.generations);
-        // The previous generation was replaced long ago and has no readers left. The current one stays until the next
-        // install or start, because readers may still have views of it.
+        // The previous generation was replaced long ago and has no readers left. The current one stays for now,
+        // because readers may still have views of it.
         generations.remove_previous().map_err(io::Error::other)?;
         let store = rebuild::install(&snapshot, &mut generations).map_err(io::Error::other)?;
         let meta = snapshot.meta();
@@ -324,25 +339,71 @@ impl Stores {
         (meta, current.store.view())
     }
 
-    /// Writes a snapshot of a view. The store is synced first, because entries may be purged from the log once a
-    /// snapshot covers them.
+    /// Whether snapshots are checkpoints.
+    pub(super) fn makes_checkpoints(&self) -> bool {
+        (self.allows_checkpoints)(self.view().as_ref())
+    }
+
+    /// The tables of the store.
+    pub(super) fn tables(&self) -> Vec<Arc<dyn StoredTable>> {
+        read_lock(&self.serving).tables()
+    }
+
+    /// Removes the store that a snapshot has replaced, once it has no readers.
+    pub(super) fn remove_replaced(&self) -> Result<(), StoreError> {
+        match self.generations.try_lock() {
+            Ok(generations) if generations.is_previous_closed() => generations.remove_previous(),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns a snapshot for openraft, which stops if there is none. The store is synced first, because entries may be purged
+    /// from the log once a snapshot covers them.
     pub(super) fn build(&self, meta: &SnapshotMeta, view: &dyn View) -> io::Result<SnapshotHandle> {
+        if self.makes_checkpoints() {
+            // A newer one was received, and is not installed yet.
+            let mut snapshots = self.shelf.snapshots().into_iter();
+            let applied = self.applied();
+            let built = snapshots.find(|snapshot| snapshot.meta().position <= applied);
+            return built.map_or_else(|| self.build_checkpoint(), Ok);
+        }
         self.sync().map_err(io::Error::other)?;
         Ok(self.shelf.build(meta, view)?)
     }
 
     /// Builds a snapshot of the current state, which openraft takes later. It can be tried again after a failure.
     pub(super) fn prebuild(&self) -> io::Result<()> {
+        if self.makes_checkpoints() {
+            self.take_prebuilt();
+            return self.build_checkpoint().map(drop);
+        }
         let view = self.saved_view().map_err(io::Error::other)?;
         let meta = rows::snapshot_meta(view.as_ref()).map_err(io::Error::other)?;
-        let snapshot = self.shelf.build(&meta, view.as_ref());
-        if let Err(SnapshotError::Store(error)) = &snapshot
+        *lock(&self.prebuilt) = Some(self.doubting(self.shelf.build(&meta, view.as_ref()))?);
+        Ok(())
+    }
+
+    fn build_checkpoint(&self) -> io::Result<SnapshotHandle> {
+        let _one = lock(&self.building);
+        let image = self
+            .sync_by(|store| store.export())
+            .map_err(io::Error::other)?;
+        let meta = self.doubting(rows::snapshot_meta(image.view.as_ref()).map_err(Into::into))?;
+        let origin = CheckpointOrigin {
+            voter: self.node_id,
+            time_ms: checkpoints::time_of(image.view.as_ref()),
+        };
+        self.doubting(self.shelf.build_checkpoint(&meta, origin, &image))
+    }
+
+    /// Passes on a result, and notes it if the store could not be read.
+    pub(super) fn doubting<T>(&self, result: Result<T, SnapshotError>) -> io::Result<T> {
+        if let Err(SnapshotError::Store(error)) = &result
             && !is_shortage(error)
         {
             self.doubt();
         }
-        *lock(&self.prebuilt) = Some(snapshot?);
-        Ok(())
+        Ok(result?)
     }
 
     /// Takes the snapshot that was built by [`Stores::prebuild`].

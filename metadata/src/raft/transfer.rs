@@ -8,7 +8,7 @@
 //! ```
 //! There is one transfer at a time, because only the leader sends snapshots. A piece that was received before, or that
 //! comes too early, changes nothing. The answer always says how many bytes are here, and the sender continues there.
-//! openraft gets the snapshot after the whole file was verified.
+//! That also skips the tables of a checkpoint that are here already. openraft gets the snapshot after it was verified.
 
 use std::sync::Arc;
 
@@ -34,9 +34,9 @@ pub(super) enum TransferError {
 }
 
 enum Stage {
-    Receiving(Incoming),
+    Receiving(Box<Incoming>),
     /// The task writes on if the caller gives up, because the handle stays here.
-    Writing(JoinHandle<Result<Incoming, TransferError>>),
+    Writing(JoinHandle<Result<Box<Incoming>, TransferError>>),
     Installing(JoinHandle<Result<RaftVote, TransferError>>),
 }
 
@@ -99,7 +99,7 @@ impl Transfers {
                 from,
                 position: piece.position,
                 len: piece.len,
-                stage: Stage::Receiving(host.stores.shelf.receive()?),
+                stage: Stage::Receiving(Box::new(host.stores.shelf.receive()?)),
             });
         }
         loop {
@@ -187,10 +187,10 @@ async fn advance(
 }
 
 async fn write(
-    mut incoming: Incoming,
+    mut incoming: Box<Incoming>,
     data: Bytes,
     inline: bool,
-) -> Result<Incoming, TransferError> {
+) -> Result<Box<Incoming>, TransferError> {
     let write = move || {
         incoming.write(&data)?;
         Ok(incoming)
@@ -203,7 +203,7 @@ async fn write(
 async fn install(
     raft: Raft,
     stores: Arc<Stores>,
-    incoming: Incoming,
+    incoming: Box<Incoming>,
     vote: RaftVote,
 ) -> Result<RaftVote, TransferError> {
     let failed = |error: &dyn std::fmt::Display| TransferError::Install(error.to_string());
@@ -211,6 +211,9 @@ async fn install(
     let handle = blocking(stores.inline, finish).await;
     let snapshot = raft_snapshot(handle.map_err(|error| failed(&error))?);
     let snapshot = snapshot.map_err(|error| failed(&error))?;
-    let response = raft.install_full_snapshot(vote, snapshot).await;
+    let response = stores
+        .gate
+        .pass(raft.install_full_snapshot(vote, snapshot))
+        .await;
     Ok(response.map_err(|error| failed(&error))?.vote)
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::errors::Member;
-use super::levels::Levels;
+use super::levels::{Levels, Reported};
 use super::messages::{self, Answer, Call, CallMessage};
 use super::room::Others;
 
@@ -43,6 +43,8 @@ pub(super) struct Peers {
     pub(super) room: Others,
     /// The feature levels of the other members.
     pub(super) levels: Levels,
+    /// The members that receive a snapshot, with its last index.
+    pub(super) receivers: Reported<u64>,
 }
 
 impl Peers {

@@ -89,6 +89,10 @@ impl Cluster {
         machine.settings.call_timeout = Duration::from_millis(100);
         machine.settings.log_kept = 10;
         machine.settings.joining = true;
+        // The tests cover both forms of snapshots.
+        if self.seed % 2 == 1 {
+            machine.settings.allows_checkpoints = |_| true;
+        }
         self.clocks.insert(id, self.clock.sibling(0));
         self.machines.insert(id, machine);
     }

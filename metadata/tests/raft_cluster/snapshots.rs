@@ -64,15 +64,21 @@ fn a_voter_starts_after_a_crash_between_a_snapshot_and_its_log() {
 /// Every receiver refuses the damaged file, and the log that could replace it is purged.
 #[test]
 fn a_damaged_snapshot_on_the_leader_is_replaced() {
+    for seed in [75, 76] {
+        replace_damaged(seed);
+    }
+}
+
+fn replace_damaged(seed: u64) {
     run(async {
-        let mut cluster = Cluster::new(75);
+        let mut cluster = Cluster::new(seed);
         cluster.found(3).await;
         let acknowledged = cluster.propose_all(0..100).await;
         cluster.settle(&acknowledged, "before").await;
         cluster.forget_the_past().await;
         let leader = cluster.led().await;
         let machine = &cluster.machines[&leader];
-        machine.disk.flip(&newest(machine), 1_000, 3).unwrap();
+        machine.disk.flip(&newest(machine), 3, 3).unwrap();
         cluster.add_machine(4);
         cluster.start(4).await;
         let host = cluster.hosts[&leader].clone();
@@ -80,5 +86,54 @@ fn a_damaged_snapshot_on_the_leader_is_replaced() {
         cluster.settle(&acknowledged, "with a learner").await;
         assert!(cluster.exchange.piece_bytes() > 0, "some other way");
         assert_eq!(cluster.led().await, leader);
+    });
+}
+
+#[test]
+fn a_voter_that_falls_behind_again_gets_only_the_new_tables() {
+    run(async {
+        let mut cluster = Cluster::new(77);
+        cluster.found(3).await;
+        let away = cluster.followers()[0];
+        let mut acknowledged = Vec::new();
+        let mut sent = Vec::new();
+        for numbers in [0..2_000, 2_000..2_020] {
+            cluster.crash(away, 1, 0).await;
+            acknowledged.extend(cluster.propose_all(numbers).await);
+            cluster.forget_the_past().await;
+            // The leader keeps its log for a while after a transfer.
+            pause(6_000).await;
+            cluster.start(away).await;
+            cluster.settle(&acknowledged, "back").await;
+            sent.push(cluster.exchange.piece_bytes());
+        }
+        assert!((1..sent[0] / 2).contains(&(sent[1] - sent[0])), "{sent:?}");
+    });
+}
+
+#[test]
+fn the_length_of_the_journal_does_not_follow_that_of_the_store() {
+    run(async {
+        let mut cluster = Cluster::new(79);
+        cluster.add_machine(1);
+        cluster
+            .machines
+            .get_mut(&1)
+            .unwrap()
+            .settings
+            .snapshot_segments = 4;
+        cluster.start(1).await;
+        let host = cluster.hosts[&1].clone();
+        host.initialize(vec![member(1)]).await.unwrap();
+        cluster.led().await;
+        for number in 0..200_u32 {
+            host.propose(number.to_be_bytes().repeat(1_000).into())
+                .await
+                .unwrap();
+            pause(200).await;
+            assert!(host.metrics().journal.live <= 7, "{number}");
+        }
+        let segment_len = cluster.machines[&1].settings.journal.segment_len;
+        assert!(host.shelf().newest_len() > 10 * segment_len);
     });
 }

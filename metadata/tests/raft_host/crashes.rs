@@ -31,7 +31,17 @@ fn drive(machine: &Machine) -> Vec<(u64, u64)> {
 
 #[test]
 fn whatever_was_acknowledged_survives_a_power_failure_at_any_point() {
-    let whole = Machine::new(50);
+    fail_at_any_point(|_| false);
+}
+
+#[test]
+fn whatever_was_acknowledged_survives_a_power_failure_during_checkpoints() {
+    fail_at_any_point(|_| true);
+}
+
+fn fail_at_any_point(allows_checkpoints: fn(&dyn cairn_store::View) -> bool) {
+    let mut whole = Machine::new(50);
+    whole.settings.allows_checkpoints = allows_checkpoints;
     let all = drive(&whole);
     assert_eq!(all.len(), 80);
     let operations = whole.disk.operations();
@@ -40,6 +50,7 @@ fn whatever_was_acknowledged_survives_a_power_failure_at_any_point() {
     points.push(operations);
     for operation in points {
         let mut machine = Machine::new(50);
+        machine.settings.allows_checkpoints = allows_checkpoints;
         machine.settings.propose_timeout = Duration::from_millis(100);
         machine.disk.crash_at(operation);
         let acknowledged = drive(&machine);

@@ -1,27 +1,46 @@
 //! The host with the real store engine, which is killed, damaged and restarted.
 
-use super::world::{Counter, LIMIT, check, me, propose_all};
+use super::world::{Counter, LIMIT, ROWS, check, me, propose_all};
 use cairn_metadata::raft::network::NoPeers;
-use cairn_metadata::raft::{OpenError, RaftHost, RaftSettings, StoreFactory};
-use cairn_state::keyspace::KeyKind;
-use cairn_state::keyspace::object::InlineKey;
-use cairn_store::{LsmSettings, LsmStore, OrderedStore, StoreError};
+use cairn_metadata::raft::{FormerGeneration, OpenError, RaftHost, RaftSettings, StoreFactory};
+use cairn_store::lsm_engine::FormerStore;
+use cairn_store::{ImageSource, LsmSettings, LsmStore, OrderedStore, StoreError};
 use cairn_world::real::{OsEntropy, RealClock, RealDisk};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 struct Directory(PathBuf);
 
+const SETTINGS: LsmSettings = LsmSettings {
+    cache_bytes: 1 << 20,
+    write_buffer_bytes: 8 << 20,
+    open_tables: 900,
+    apart: Some(ROWS),
+    merge_threads: 1,
+};
+
 impl StoreFactory for Directory {
     fn open(&self, name: &str) -> Result<Arc<dyn OrderedStore>, StoreError> {
-        let settings = LsmSettings {
-            cache_bytes: 1 << 20,
-            write_buffer_bytes: 8 << 20,
-            apart: Some(InlineKey::PREFIX),
-            ..LsmSettings::default()
+        Ok(Arc::new(LsmStore::open(self.0.join(name), SETTINGS)?))
+    }
+
+    fn import(
+        &self,
+        name: &str,
+        image: &dyn ImageSource,
+        former: FormerGeneration<'_>,
+    ) -> Result<Arc<dyn OrderedStore>, StoreError> {
+        let former = FormerStore {
+            path: &self.0.join(former.name),
+            is_trusted: former.is_trusted,
         };
-        let path = self.0.join(name);
-        Ok(Arc::new(LsmStore::open(path, settings)?))
+        Ok(Arc::new(LsmStore::import(
+            &self.0.join(name),
+            SETTINGS,
+            image,
+            former,
+        )?))
     }
 
     fn remove(&self, name: &str) -> Result<(), StoreError> {
@@ -47,6 +66,7 @@ async fn try_start(dir: &Path) -> Result<RaftHost, OpenError> {
     settings.journal.segments = 2;
     settings.journal.entry_len_max = 20_000;
     settings.snapshot_entries = 0;
+    settings.allows_checkpoints = |_| true;
     RaftHost::open(
         settings,
         Arc::new(RealDisk::open(dir).unwrap()),
@@ -186,4 +206,82 @@ fn restarts_keep_everything() {
             host.shutdown().await.unwrap();
         });
     }
+}
+
+/// Leaves a stopped host with two checkpoints and a purged log. Returns the acknowledged proposals.
+fn purged(dir: &Path) -> Vec<(u64, u64)> {
+    std::fs::create_dir_all(dir).unwrap();
+    boot(async {
+        let host = start(dir).await;
+        let mut acknowledged = Vec::new();
+        for numbers in [0..50, 50..100] {
+            acknowledged.extend(propose_all(&host, numbers).await.0);
+            host.snapshot().await.unwrap();
+        }
+        while host.metrics().purged.is_none() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        host.shutdown().await.unwrap();
+        acknowledged
+    })
+}
+
+fn files(dir: &Path) -> Vec<PathBuf> {
+    std::fs::read_dir(dir)
+        .unwrap()
+        .map(|file| file.unwrap().path())
+        .collect()
+}
+
+#[test]
+fn a_single_voter_survives_damage_to_its_store_and_to_any_file_of_its_checkpoints() {
+    let home = tempfile::tempdir().unwrap();
+    let good = home.path().join("good");
+    let acknowledged = purged(&good);
+    let all = files(&good.join("snapshots"));
+    assert!(all.len() >= 6, "{all:?}");
+    for file in all {
+        let name = file.file_name().unwrap().to_str().unwrap();
+        let victim = home.path().join(name);
+        copy(&good, &victim);
+        damage(&victim.join("snapshots").join(name));
+        damage(&victim.join("stores/gen-1/checkpoint"));
+        assert!(rebuilt(&victim, &acknowledged, name));
+    }
+    std::fs::remove_dir_all(good.join("stores")).unwrap();
+    assert!(rebuilt(&good, &acknowledged, "without the store"));
+}
+
+#[test]
+fn the_scrub_repairs_tables_in_both_directions_and_continues_after_a_restart() {
+    let home = tempfile::tempdir().unwrap();
+    let dir = home.path();
+    let acknowledged = purged(dir);
+    let stored = dir.join("stores/gen-1/kept/values-02/0");
+    let stored_bytes = std::fs::read(&stored).unwrap();
+    let other = std::fs::read(dir.join("stores/gen-1/kept/values-02/1")).unwrap();
+    let mut copies = files(&dir.join("snapshots")).into_iter();
+    let copied = copies
+        .find(|file| std::fs::read(file).unwrap() == other)
+        .unwrap();
+    damage(&copied);
+    std::fs::write(&stored, [&[0; 50], &stored_bytes[50..]].concat()).unwrap();
+    let is_repaired = || {
+        std::fs::read(&stored).unwrap() == stored_bytes && std::fs::read(&copied).unwrap() == other
+    };
+    // Each start also makes new tables.
+    for _ in 0..20 {
+        boot(async {
+            let host = start(dir).await;
+            for _ in 0..2 {
+                host.scrub_next_table().await.unwrap();
+            }
+            host.shutdown().await.unwrap();
+        });
+        if is_repaired() {
+            break;
+        }
+    }
+    assert!(is_repaired());
+    assert!(!rebuilt(dir, &acknowledged, "repaired"));
 }

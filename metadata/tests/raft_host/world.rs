@@ -19,7 +19,7 @@ use std::time::Duration;
 /// The key of the number of applied entries. It shows entries that were applied twice or not at all.
 const COUNT: [u8; 1] = [1];
 /// The first byte of the keys of proposals.
-const ROWS: u8 = 2;
+pub(crate) const ROWS: u8 = 2;
 pub(crate) const LIMIT: Duration = Duration::from_secs(20);
 
 /// Stores every proposal with its number, and replies with the number.

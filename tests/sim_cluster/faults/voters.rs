@@ -139,6 +139,14 @@ impl Faults {
         }
         machine.lose_batch(self.random.below(20));
         cluster.crash(id, End::Kill);
+        // Sometimes the whole store is lost. The checkpoints and the journal must have everything.
+        let voter = cluster
+            .machines
+            .get_mut(&id)
+            .and_then(|machine| machine.voter.as_mut());
+        if let Some(voter) = voter.filter(|_| self.random.chance(1, 3)) {
+            voter.stores = Default::default();
+        }
         self.down.insert(id);
         self.later(cluster, SECOND, Undo::Start(id));
         true

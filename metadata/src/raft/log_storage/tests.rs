@@ -74,7 +74,10 @@ impl StoreBuilder<TypeConfig, LogStorage, Applier> for Build {
             Proof::default(),
             generations,
             shelf,
-            self.0 == Driver::Inline,
+            &crate::raft::RaftSettings {
+                inline: self.0 == Driver::Inline,
+                ..crate::raft::RaftSettings::new([1; 16], 0)
+            },
         );
         // The suite applies entries that are not in the log, so the applier must not wait for the journal.
         let applier = Applier::new(Arc::new(stores.unwrap()), Box::new(Nothing), None);

@@ -1,0 +1,85 @@
+//! Verifies the tables of the store and of its checkpoints, and repairs them from each other. A table can stay for years
+//! without being read, and damage must be found while another copy is good.
+
+use std::io;
+use std::ops::Bound;
+use std::time::Duration;
+
+use cairn_store::TableSum;
+use cairn_world::{Disk, is_shortage};
+
+use super::host::{RaftHost, WeakHost};
+use super::stores::Stores;
+use crate::journal::two_slot::TwoSlot;
+
+/// The file with the last table that was verified. Tables are visited in the order of their sums.
+const POSITION: &str = "scrubbed-table";
+const KIND: &[u8] = b"cairn scrubbed table 1";
+/// The time for all tables.
+const PERIOD: Duration = Duration::from_secs(24 * 3_600);
+/// The shortest pause before a table. A pass over a large store takes longer than the period.
+const PAUSE_MIN: Duration = Duration::from_secs(20);
+/// The longest pause, because a small store can grow meanwhile.
+const PAUSE_MAX: Duration = Duration::from_secs(3_600);
+
+/// Runs until the host stops.
+pub(super) async fn run(host: WeakHost) {
+    let Some(clock) = host.get().map(|host| host.inner.clock.clone()) else {
+        return;
+    };
+    let mut pause = PAUSE_MIN;
+    loop {
+        clock.sleep(pause).await;
+        let Some(host) = host.get().filter(|host| !host.is_stopped()) else {
+            return;
+        };
+        match host.scrub_next_table().await {
+            Ok(tables) => {
+                pause = PERIOD
+                    .div_f64(tables.max(1) as f64)
+                    .clamp(PAUSE_MIN, PAUSE_MAX)
+            }
+            Err(error) if is_shortage(&error) => {}
+            Err(error) => {
+                tracing::error!(%error, "a table of the metadata could not be verified or repaired")
+            }
+        }
+    }
+}
+
+impl RaftHost {
+    /// Verifies and repairs all copies of the next table, as a background task does. Returns the number of tables.
+    ///
+    /// # Errors
+    /// The table stays damaged, or the disk failed. The next call takes the next table.
+    pub async fn scrub_next_table(&self) -> io::Result<usize> {
+        let stores = self.inner.stores.clone();
+        let disk = self.inner.disk.clone();
+        self.blocking(move || scrub_next(&stores, disk.as_ref()))
+            .await
+    }
+}
+
+fn scrub_next(stores: &Stores, disk: &dyn Disk) -> io::Result<usize> {
+    let stored = stores.tables();
+    let mut sums = stores.shelf.tables();
+    sums.extend(stored.iter().map(|table| table.sum()));
+    let Some(first) = sums.first() else {
+        return Ok(0);
+    };
+    let (file, last) = TwoSlot::open(disk, POSITION, KIND)?.unzip();
+    let last = last.flatten().and_then(|bytes| bytes.try_into().ok());
+    let last = TableSum(last.map_or(0, u128::from_le_bytes));
+    let sum = *sums
+        .range((Bound::Excluded(last), Bound::Unbounded))
+        .next()
+        .unwrap_or(first);
+    let stored = stored.into_iter().find(|table| table.sum() == sum);
+    let scrubbed = stores.doubting(stores.shelf.scrub(sum, stored.as_deref()));
+    let position = sum.0.to_le_bytes();
+    match file {
+        Some(mut file) => file.write(&position)?,
+        None => drop(TwoSlot::create(disk, POSITION, KIND, &position)?),
+    }
+    scrubbed.map(|()| sums.len())
+}
