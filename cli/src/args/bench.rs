@@ -12,6 +12,8 @@ use super::setting::{self, Setting};
 pub(crate) enum Work {
     /// Create new objects
     Put,
+    /// Replace existing objects at random
+    Overwrite,
     /// Read whole objects
     Get,
     /// Read the metadata of objects
@@ -28,6 +30,7 @@ impl Work {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Put => "put",
+            Self::Overwrite => "overwrite",
             Self::Get => "get",
             Self::Head => "head",
             Self::List => "list",

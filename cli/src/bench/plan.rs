@@ -134,6 +134,10 @@ impl Plan {
             Kind::Each(what, next) => self.one_of(*what, next),
             Kind::Work(Work::Delete) => None,
             Kind::Work(Work::Put) => Some(self.put(turn)),
+            Kind::Work(Work::Overwrite) => Some(Request {
+                body: Some((turn.draw(), self.size)),
+                ..self.known("PUT", turn)
+            }),
             Kind::Work(Work::Get) => Some(self.known("GET", turn)),
             Kind::Work(Work::Head) => Some(self.known("HEAD", turn)),
             Kind::Work(Work::List) => Some(self.page(turn)),
@@ -268,15 +272,20 @@ mod tests {
     }
 
     #[test]
-    fn reads_ask_for_what_is_there() {
-        for (work, method) in [(Work::Get, "GET"), (Work::Head, "HEAD")] {
+    fn reads_and_overwrites_ask_for_what_is_there() {
+        for (work, method) in [
+            (Work::Get, "GET"),
+            (Work::Head, "HEAD"),
+            (Work::Overwrite, "PUT"),
+        ] {
             let asked = first(&plan(work), 3, 1_000);
             let keys: BTreeSet<_> = asked.iter().map(|asked| &asked.path).collect();
             assert!(keys.len() > 800, "they are drawn from all: {}", keys.len());
             for request in &asked {
                 let number = request.path.strip_prefix("/b/there/").unwrap();
                 assert!(number.len() == 10 && number.parse::<u64>().unwrap() < 5_000);
-                assert_eq!((request.method, request.body), (method, None));
+                assert_eq!(request.method, method);
+                assert_eq!(request.body.is_some(), method == "PUT");
             }
         }
     }
