@@ -59,7 +59,14 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::Coding(command) => codings::run(&client, &command),
         AdminCommand::StorageClass(command) => storage_classes::run(&client, command),
         AdminCommand::ChangeLog(command) => change_log::run(&client, &command),
-        AdminCommand::Backup { file } => backup::run(&client, &file),
+        AdminCommand::Backup {
+            file,
+            incremental: false,
+        } => backup::run(&client, &file),
+        AdminCommand::Backup {
+            file,
+            incremental: true,
+        } => backup::update(&client, &file),
         AdminCommand::Cluster { json: false } => cluster::show(&client),
         AdminCommand::Cluster { json: true } => cluster::show_json(&client),
         AdminCommand::Repair(args) => repair::run(&client, &args),

@@ -1,48 +1,99 @@
 //! Copies of all rows for backups, while the cluster works.
 //!
-//! ```text
-//!   first query of a backup ──> a snapshot is written ──> further queries read the file ──> no reader: closed
-//! ```
-//!
-//! A backup is a snapshot, so all of its rows are from one moment. The file stays readable while it is open, also after
-//! a newer snapshot has replaced it. Only the replica that has written it can read it.
+//! A backup is a snapshot, so all of its rows are from one moment. A file of rows is encoded while it is read, and needs no
+//! room on the disk. A checkpoint can be read at any offset, and keeps its tables while it is open. Only the replica that has
+//! begun a backup can continue it.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_CHECKPOINTS;
+use cairn_store::View;
 use cairn_wire::metadata::{BackupPiece, GetBackup};
-use cairn_world::{Clock, lock};
+use cairn_world::{Clock, is_shortage, lock};
 
 use crate::raft::RaftHost;
-use crate::snapshot::SnapshotHandle;
+use crate::snapshot::{RowStream, SnapshotError, SnapshotHandle};
 
-/// How long a backup can pause. After that its file is closed, because it may need the space of a whole snapshot.
+/// How long a backup can pause. After that it is closed, because it keeps old tables.
 const IDLE_MAX: Duration = Duration::from_secs(120);
+/// The most backups that are open. A further one closes the one that has paused longest, so that a client that was interrupted
+/// can begin again at once.
+const OPEN_MAX: usize = 4;
 /// How often the replica looks whether a backup is still read.
 const LOOK_EVERY: Duration = Duration::from_secs(30);
 
-const LOST: &str = "the backup cannot be continued, because another node leads the metadata now, or nobody has read it for two minutes: begin again";
+const LOST: &str = "the backup cannot be continued, because its voter has restarted or is away, or nobody has read it for two minutes: begin again";
 
-#[derive(Clone, Debug)]
+/// A file of rows that is being read.
+struct RowBackup {
+    /// `None` after the last row, and after a failure.
+    view: Option<Box<dyn View>>,
+    stream: RowStream,
+    /// The last piece, for a query that is repeated.
+    last: Bytes,
+    last_offset: u64,
+}
+
+impl RowBackup {
+    fn read(&mut self, offset: u64) -> Result<BackupPiece, SnapshotError> {
+        if offset == self.last_offset + self.last.len() as u64 {
+            self.last = match self.view.take() {
+                Some(view) => {
+                    let piece = self.stream.next_piece(view.as_ref())?;
+                    self.view = Some(view).filter(|_| !self.stream.has_ended());
+                    piece
+                }
+                None if self.stream.has_ended() => Bytes::new(),
+                None => return Ok(failure(LOST)),
+            };
+            self.last_offset = offset;
+        }
+        if offset != self.last_offset {
+            return Ok(failure(LOST));
+        }
+        Ok(BackupPiece {
+            len: offset + self.last.len() as u64 + u64::from(!self.stream.has_ended()),
+            data: self.last.clone(),
+            ..BackupPiece::default()
+        })
+    }
+}
+
+#[derive(Clone)]
 enum State {
-    Writing,
-    Ready(SnapshotHandle),
+    Preparing,
+    Rows(Arc<Mutex<RowBackup>>),
+    Checkpoint(SnapshotHandle),
     Failed(String),
 }
 
-#[derive(Debug)]
+impl State {
+    fn read(&self, offset: u64) -> Result<BackupPiece, SnapshotError> {
+        match self {
+            Self::Preparing => Ok(BackupPiece::default()),
+            Self::Failed(why) => Ok(failure(why)),
+            Self::Rows(rows) => lock(rows).read(offset),
+            Self::Checkpoint(snapshot) => Ok(BackupPiece {
+                len: snapshot.len(),
+                data: snapshot.read(offset)?,
+                ..BackupPiece::default()
+            }),
+        }
+    }
+}
+
 struct Backup {
-    id: u64,
     /// When it was last read, on the monotonic clock.
     read: Duration,
-    /// Whether its end was read. Another backup may then take its place.
-    is_read: bool,
     state: State,
 }
 
-/// The backup that this replica serves. There is one at a time.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Backups(Arc<Mutex<Option<Backup>>>);
+/// The backups that this replica serves, by their ids.
+#[derive(Clone, Default)]
+pub(crate) struct Backups(Arc<Mutex<BTreeMap<u64, Backup>>>);
 
 fn failure(why: impl Into<String>) -> BackupPiece {
     BackupPiece {
@@ -52,10 +103,6 @@ fn failure(why: impl Into<String>) -> BackupPiece {
 }
 
 impl Backups {
-    fn current(&self) -> MutexGuard<'_, Option<Backup>> {
-        lock(&self.0)
-    }
-
     /// Answers a query of a gateway. The first one begins the backup.
     pub(crate) async fn read(
         &self,
@@ -63,115 +110,88 @@ impl Backups {
         clock: &Arc<dyn Clock>,
         query: GetBackup,
     ) -> BackupPiece {
-        let snapshot = match self.find(&query, clock.monotonic()) {
-            Found::State(State::Ready(snapshot)) => snapshot,
-            Found::State(State::Writing) => return BackupPiece::default(),
-            Found::State(State::Failed(why)) => return failure(why),
-            Found::Other => return failure("another backup is running: try again later"),
-            Found::Lost => return failure(LOST),
-            Found::New => {
-                let writing = self
-                    .clone()
-                    .write(query.id, host.clone(), Arc::clone(clock));
-                tokio::spawn(writing);
-                return BackupPiece::default();
+        if query.checkpoint && !host.makes_checkpoints() {
+            return failure(format!(
+                "incremental backups need feature level {LEVEL_OF_CHECKPOINTS}, which a store reaches about a minute after all of its processes were upgraded"
+            ));
+        }
+        let state = self.find_or_begin(host, clock, query);
+        let piece = match host.blocking(move || Ok(state.read(query.offset))).await {
+            Ok(Ok(piece)) => piece,
+            Ok(Err(error)) => {
+                if matches!(error, SnapshotError::Store(_)) && !is_shortage(&error) {
+                    host.doubt_store().await;
+                }
+                failure(error.to_string())
             }
-        };
-        let (len, offset) = (snapshot.len(), query.offset);
-        let read = move || snapshot.read(offset).map_err(std::io::Error::from);
-        match host.blocking(read).await {
-            Ok(data) => BackupPiece {
-                len,
-                data,
-                ..BackupPiece::default()
-            },
             Err(error) => failure(error.to_string()),
-        }
-    }
-
-    /// Finds the backup of a query, and notes that it is in use. A new one takes the only place.
-    fn find(&self, query: &GetBackup, now: Duration) -> Found {
-        let mut current = self.current();
-        match current.as_mut() {
-            Some(backup) if backup.id == query.id => {
-                backup.read = now;
-                backup.is_read = match &backup.state {
-                    State::Writing => false,
-                    State::Ready(snapshot) => query.offset >= snapshot.len(),
-                    State::Failed(_) => true,
-                };
-                return Found::State(backup.state.clone());
-            }
-            _ if query.offset > 0 => return Found::Lost,
-            Some(backup) if !backup.is_read => return Found::Other,
-            _ => {}
-        }
-        *current = Some(Backup {
-            id: query.id,
-            read: now,
-            is_read: false,
-            state: State::Writing,
-        });
-        Found::New
-    }
-
-    /// Writes the snapshot, and closes it after the last reader.
-    async fn write(self, id: u64, host: RaftHost, clock: Arc<dyn Clock>) {
-        let state = match snapshot(&host).await {
-            Ok(snapshot) => State::Ready(snapshot),
-            Err(why) => {
-                tracing::error!(why, "a backup failed");
-                State::Failed(why)
-            }
         };
-        // A clone of the host would keep it running.
-        drop(host);
-        if let Some(backup) = self.current().as_mut().filter(|backup| backup.id == id) {
-            backup.read = clock.monotonic();
-            backup.state = state;
+        let voter = host.metrics().node_id;
+        BackupPiece { voter, ..piece }
+    }
+
+    fn find_or_begin(&self, host: &RaftHost, clock: &Arc<dyn Clock>, query: GetBackup) -> State {
+        let read = clock.monotonic();
+        let mut open = lock(&self.0);
+        if let Some(backup) = open.get_mut(&query.id) {
+            backup.read = read;
+            return backup.state.clone();
         }
-        while !self.close_if_idle(id, clock.monotonic()) {
+        if query.offset > 0 {
+            return State::Failed(LOST.to_owned());
+        }
+        if open.len() >= OPEN_MAX
+            && let Some((&idlest, _)) = open.iter().min_by_key(|(_, backup)| backup.read)
+        {
+            open.remove(&idlest);
+        }
+        let state = State::Preparing;
+        open.insert(query.id, Backup { read, state });
+        tokio::spawn(self.clone().serve(query, host.clone(), Arc::clone(clock)));
+        State::Preparing
+    }
+
+    /// Prepares a backup, and closes it after the last reader.
+    async fn serve(self, query: GetBackup, host: RaftHost, clock: Arc<dyn Clock>) {
+        let state = prepare(host, query.checkpoint).await.unwrap_or_else(|why| {
+            tracing::error!(why, "a backup failed");
+            State::Failed(why)
+        });
+        let read = clock.monotonic();
+        lock(&self.0)
+            .entry(query.id)
+            .and_modify(|backup| *backup = Backup { read, state });
+        while lock(&self.0).contains_key(&query.id) {
             clock.sleep(LOOK_EVERY).await;
+            let now = clock.monotonic();
+            lock(&self.0).retain(|_, backup| now.saturating_sub(backup.read) < IDLE_MAX);
         }
-    }
-
-    /// Returns whether the backup is over.
-    fn close_if_idle(&self, id: u64, now: Duration) -> bool {
-        let mut current = self.current();
-        let is_open =
-            |backup: &Backup| backup.id == id && now.saturating_sub(backup.read) < IDLE_MAX;
-        if current.as_ref().is_some_and(is_open) {
-            return false;
-        }
-        // Another backup may have taken its place.
-        if current.as_ref().is_some_and(|backup| backup.id == id) {
-            *current = None;
-        }
-        true
     }
 }
 
-/// The result of a search for a backup.
-enum Found {
-    /// It exists.
-    State(State),
-    /// It was created, and its snapshot has to be written.
-    New,
-    /// Another one is running.
-    Other,
-    /// It was read before, and is gone.
-    Lost,
-}
-
-/// Writes a snapshot of the current state.
-async fn snapshot(host: &RaftHost) -> Result<SnapshotHandle, String> {
-    let shelf = host.shelf();
-    if !shelf.has_room(shelf.newest_len()) {
-        return Err("the disk of the metadata has no room for a snapshot".to_owned());
+/// Fixes the current state.
+async fn prepare(host: RaftHost, is_checkpoint: bool) -> Result<State, String> {
+    if is_checkpoint {
+        host.snapshot().await.map_err(|error| error.to_string())?;
+        let newest = host.shelf().newest().map(State::Checkpoint);
+        return newest.ok_or_else(|| "the checkpoint was damaged at once".to_owned());
     }
-    host.snapshot().await.map_err(|error| error.to_string())?;
-    let newest = shelf.newest();
-    newest.ok_or_else(|| "the snapshot was damaged at once".to_owned())
+    let viewed = host.clone();
+    let begin = move || {
+        let view = viewed.saved_view().map_err(std::io::Error::other)?;
+        let rows = RowBackup {
+            stream: viewed
+                .row_stream(view.as_ref())
+                .map_err(std::io::Error::other)?,
+            view: Some(view),
+            last: Bytes::new(),
+            last_offset: 0,
+        };
+        Ok(State::Rows(Arc::new(Mutex::new(rows))))
+    };
+    host.blocking(begin)
+        .await
+        .map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

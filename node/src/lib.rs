@@ -13,6 +13,7 @@
 //! The library prints nothing. It returns errors and hands each [`Notice`] to its caller.
 
 mod audit_file;
+pub mod backup_dir;
 pub mod backup_file;
 mod bootstrap;
 pub mod borrowed_identity;

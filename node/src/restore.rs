@@ -27,7 +27,7 @@ use crate::backup_file::BackupFile;
 use crate::data_dirs::METADATA;
 use crate::identity::{self, Directories};
 use crate::member::node_dir::{NodeDir, State};
-use crate::{Fatal, file_permissions, files, master_key};
+use crate::{Fatal, backup_dir, file_permissions, files, master_key};
 
 /// The name that the metadata directory of a former voter gets.
 pub const PUT_ASIDE: &str = "metadata-put-aside";
@@ -71,7 +71,7 @@ pub fn restore_cluster(
     node.become_only_voter(generation, clock)
 }
 
-/// As [`restore_cluster`], with the metadata in the file `backup` instead of that in the directory, which is put aside if
+/// As [`restore_cluster`], with the metadata in the file or directory `backup` instead of that in `dir`, which is put aside if
 /// there is any.
 ///
 /// # Errors
@@ -264,12 +264,16 @@ impl<'a> Stopped<'a> {
     /// Writes the metadata of a backup to the empty metadata directory.
     fn unpack(&self, backup: &Path) -> Result<(), Fatal> {
         let fail = |error: &dyn std::fmt::Display| Fatal::new(backup.display(), error);
-        let file = std::fs::File::open(backup).map_err(|error| fail(&error))?;
-        let mut file = BackupFile::open(BufReader::new(file)).map_err(|error| fail(&error))?;
         let unpacking = Unpacking::begin(&self.settings(), &self.disk);
         let mut unpacking = unpacking.map_err(|error| fail(&error))?;
-        while let Some(part) = file.next_part().map_err(|error| fail(&error))? {
-            unpacking.write(&part).map_err(|error| fail(&error))?;
+        if backup.is_dir() {
+            backup_dir::unpack(backup, &mut unpacking)?;
+        } else {
+            let file = std::fs::File::open(backup).map_err(|error| fail(&error))?;
+            let mut file = BackupFile::open(BufReader::new(file)).map_err(|error| fail(&error))?;
+            while let Some(part) = file.next_part().map_err(|error| fail(&error))? {
+                unpacking.write(&part).map_err(|error| fail(&error))?;
+            }
         }
         let finished = unpacking.finish(&OsEntropy);
         finished.map(drop).map_err(|error| fail(&error))

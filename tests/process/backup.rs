@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 /// Time limit for counting all references and reading the inventory of every disk.
 const THAW: Duration = Duration::from_secs(120);
 
-fn restore(backup: &str, directory: &Path) -> Command {
+pub(crate) fn restore(backup: &str, directory: &Path) -> Command {
     let mut command = Command::new(binary::cairn());
     command.args(["restore", "--backup", backup]).arg(directory);
     command

@@ -90,6 +90,63 @@ fn sent_by(build: Build) {
     }
 }
 
+#[test]
+#[ignore = "takes a cluster of its own for up to minutes"]
+fn a_voter_gets_a_checkpoint_and_a_backup_stays_incremental_under_another_leader() {
+    let mut cluster = Cluster::with_voters(VOTERS);
+    cluster.wait_whole();
+    let clients = cluster.clients();
+    let away = cluster
+        .voters()
+        .into_iter()
+        .find(|voter| *voter != cluster.leader())
+        .unwrap();
+    cluster.node(away).process.stop();
+    let mut objects = Objects::new(&clients[0], "kept");
+    objects.write(&clients[0], &[4_000; 300]);
+    fill_log_beyond(
+        &clients,
+        metric(&clients[0], "cairn_raft_last_index").unwrap(),
+    );
+
+    let dir = tempfile::tempdir().unwrap();
+    let back_up = |cluster: &Cluster| {
+        let mut backup = std::process::Command::new(binary::cairn());
+        cairn_tests::server::give_credentials(&mut backup);
+        backup.env(
+            "CAIRN_ENDPOINT",
+            format!("http://{}", cluster.client(0).authority()),
+        );
+        cairn_tests::tools::must_run(
+            backup
+                .args(["admin", "backup", "--incremental"])
+                .arg(dir.path()),
+        );
+        std::fs::read(dir.path().join("cairn-backup")).unwrap()
+    };
+    let source = back_up(&cluster);
+    cluster.node(away).process.start();
+    let metadata = cluster.node(away).directory.join("metadata");
+    eventually(
+        "the checkpoint has replaced the store",
+        2 * PATIENCE,
+        || {
+            let is_replaced = metadata.join("gen-2").exists() && !metadata.join("gen-1").exists();
+            is_replaced
+                .then_some(())
+                .ok_or_else(|| "the old store is there".to_owned())
+        },
+    );
+    cluster.make_leader(away);
+    cluster.wait_whole();
+    objects.must_be_there(&clients[1], PATIENCE, "from the checkpoint");
+    assert_eq!(
+        back_up(&cluster),
+        source,
+        "the tables come from the same voter"
+    );
+}
+
 /// Commits entries until the leader has purged the entry `missed`.
 fn fill_log_beyond(clients: &[Client; GATEWAYS], missed: u64) {
     make_bucket(&clients[0], BUCKET);
@@ -145,7 +202,7 @@ fn delete_of_many() -> Call {
 }
 
 /// Returns a metric of the leader from `/metrics`.
-fn metric(client: &Client, name: &str) -> Option<u64> {
+pub(crate) fn metric(client: &Client, name: &str) -> Option<u64> {
     let response = client.send(&Call::new("GET", "metrics").signing(Signing::None));
     let text = response.ok()?.text();
     let mut lines = text.lines();

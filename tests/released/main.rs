@@ -8,6 +8,7 @@
 //! ```
 
 mod additions;
+mod checkpoints;
 mod cluster_leaders;
 mod cluster_snapshot;
 mod cluster_upgrade;

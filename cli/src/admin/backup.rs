@@ -1,15 +1,24 @@
-//! `cairn admin backup`: copies the metadata of a running store to a file.
+//! `cairn admin backup`: copies the metadata of a running store to a file or directory.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use cairn_node::backup_dir::BackupDir;
 use cairn_node::backup_file::BackupFile;
 use cairn_node::files::SECRET;
 
 use super::Client;
 use crate::{Fatal, console};
+
+/// How often an incremental backup that has begun is tried.
+const ATTEMPTS: u32 = 4;
+/// The pause between two attempts, which is enough for an election.
+const PAUSE: Duration = Duration::from_secs(3);
+const KEY_ADVICE: &str =
+    "Keep the master key elsewhere: without it, the backup cannot be restored.";
 
 /// Passes on what is read from `from`, and writes the same bytes to `to`.
 struct Copied<R, W> {
@@ -43,6 +52,12 @@ pub(super) fn run(client: &Client, file: &Path) -> Result<(), Fatal> {
         let received = client.download("/v1/backup")?;
         return copy(received, console::output()).map(drop);
     }
+    if file.is_dir() {
+        return Err(Fatal::new(
+            file.display(),
+            "it is a directory: name a file, or add --incremental",
+        ));
+    }
     let part = part_of(file);
     let fail = |error: io::Error| Fatal::new(part.display(), error);
     let to = create(&part).map_err(fail)?;
@@ -59,8 +74,33 @@ pub(super) fn run(client: &Client, file: &Path) -> Result<(), Fatal> {
     }
     let len = done?;
     console::line(format_args!(
-        "{}: {len} bytes. Keep the master key elsewhere: without it, the backup cannot be restored.",
+        "{}: {len} bytes. {KEY_ADVICE}",
         file.display()
+    ));
+    Ok(())
+}
+
+/// Updates the incremental backup in a directory.
+pub(super) fn update(client: &Client, dir: &Path) -> Result<(), Fatal> {
+    if dir == Path::new("-") || dir.is_file() {
+        return Err(Fatal::new(dir.display(), "--incremental needs a directory"));
+    }
+    let mut backup = BackupDir::open(dir)?;
+    let mut attempt = 1;
+    let len = loop {
+        match backup.update(&|path| Ok(Box::new(client.download(path)?))) {
+            Err(error) if backup.has_begun() && attempt < ATTEMPTS => {
+                console::line(format_args!("{error}. Trying again."));
+                std::thread::sleep(PAUSE);
+                attempt += 1;
+            }
+            updated => break updated?,
+        }
+    };
+    let transferred = backup.transferred();
+    console::line(format_args!(
+        "{}: {len} bytes, {transferred} transferred. {KEY_ADVICE}",
+        dir.display()
     ));
     Ok(())
 }

@@ -101,10 +101,14 @@ pub(crate) enum AdminCommand {
     /// Show the change log, and choose how much it keeps
     #[command(subcommand)]
     ChangeLog(ChangeLogCommand),
-    /// Copy the metadata to a file while the store runs. `cairn restore --backup` makes a new cluster of it
+    /// Copy the metadata to a file or directory while the store runs. `cairn restore --backup` makes a new cluster of it
     Backup {
-        /// File to write, or - for standard output
+        /// File to write, or - for standard output. With --incremental, a directory
+        #[arg(value_name = "FILE|DIR")]
         file: PathBuf,
+        /// Update the backup in a directory. Only new tables are transferred, and an interrupted run is continued
+        #[arg(long)]
+        incremental: bool,
     },
     /// Show what the store survives, its capacity, nodes and disks with their state, and the version of each process
     Cluster {

@@ -1,6 +1,6 @@
 //! Copies of the metadata for backups.
 //!
-//! The leader of the metadata writes a snapshot, which has all rows as they are at one moment. The gateway reads it in
+//! A voter of the metadata makes a snapshot, which has all rows as they are at one moment. The gateway reads it in
 //! parts and pauses between them.
 
 use std::sync::Arc;
@@ -19,59 +19,113 @@ use crate::{Service, tuning};
 pub struct Backup {
     metadata: Metadata,
     clock: Arc<dyn Clock>,
-    /// The name of the backup for the metadata.
-    id: u64,
-    /// The length of what was read.
-    offset: u64,
+    /// The next query.
+    query: wire::GetBackup,
+    /// The offset at which the client wants no more.
+    end: u64,
+    /// The answer to the first query, until it is passed on.
+    first: Option<wire::BackupPiece>,
+}
+
+/// A part of the bytes of a checkpoint: its manifest, and then its tables.
+#[derive(Clone, Copy, Debug)]
+pub struct CheckpointRange {
+    /// The client's name for the checkpoint. With a new name or none, a new checkpoint is made.
+    pub id: Option<u64>,
+    /// The voter that should answer; 0 for any.
+    pub voter: u64,
+    /// The first byte.
+    pub offset: u64,
+    /// The most bytes.
+    pub length: u64,
 }
 
 impl Service {
     /// Begins a backup with everything that was acknowledged before the call.
     ///
     /// # Errors
-    /// `ServiceUnavailable`, also if another backup is running.
+    /// `ServiceUnavailable`.
     pub async fn begin_backup(&self) -> Result<Backup, S3Error> {
-        let backup = Backup {
+        let query = wire::GetBackup {
+            id: self.entropy.next_u64(),
+            ..wire::GetBackup::default()
+        };
+        self.read_backup(query, u64::MAX).await
+    }
+
+    /// Begins to read a part of a checkpoint.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`, also if the checkpoint was closed, or the cluster makes none yet.
+    pub async fn read_checkpoint(&self, range: CheckpointRange) -> Result<Backup, S3Error> {
+        let query = wire::GetBackup {
+            id: range.id.unwrap_or_else(|| self.entropy.next_u64()),
+            offset: range.offset,
+            checkpoint: true,
+            voter: range.voter,
+        };
+        self.read_backup(query, range.offset.saturating_add(range.length))
+            .await
+    }
+
+    async fn read_backup(&self, query: wire::GetBackup, end: u64) -> Result<Backup, S3Error> {
+        let mut backup = Backup {
             metadata: self.path.metadata.clone(),
             clock: Arc::clone(&self.clock),
-            id: self.entropy.next_u64(),
-            offset: 0,
+            query,
+            end,
+            first: None,
         };
-        backup.ask().await?;
+        let first = backup.ask().await?;
+        backup.query.voter = first.voter;
+        backup.first = Some(first);
         Ok(backup)
     }
 }
 
 impl Backup {
-    /// Returns the next part of the snapshot, which is empty while it is written, or `None` at its end.
+    /// Returns the next part of the snapshot, which is empty while it is prepared, or `None` at its end.
     ///
     /// # Errors
     /// `ServiceUnavailable` with the reason. The backup cannot be continued then.
     pub async fn next(&mut self) -> Result<Option<Bytes>, S3Error> {
-        let piece = self.ask().await?;
+        let wanted = usize::try_from(self.end - self.query.offset).unwrap_or(usize::MAX);
+        if wanted == 0 {
+            return Ok(None);
+        }
+        let mut piece = match self.first.take() {
+            Some(first) => first,
+            None => self.ask().await?,
+        };
         if piece.len == 0 {
             self.clock.sleep(tuning::BACKUP_LOOK_EVERY).await;
             return Ok(Some(Bytes::new()));
         }
         if piece.data.is_empty() {
-            let is_whole = self.offset == piece.len;
+            let is_whole = self.query.offset == piece.len;
             let message = "the snapshot ends too early";
             let early = || S3Error::because(Code::ServiceUnavailable, message);
             return is_whole.then_some(None).ok_or_else(early);
         }
-        self.offset += piece.data.len() as u64;
-        if self.offset < piece.len {
-            self.clock.sleep(tuning::BACKUP_PAUSE).await;
+        piece.data.truncate(wanted);
+        self.query.offset += piece.data.len() as u64;
+        if self.query.offset < piece.len.min(self.end) {
+            let pause = if self.query.checkpoint {
+                tuning::CHECKPOINT_PAUSE
+            } else {
+                tuning::BACKUP_PAUSE
+            };
+            self.clock.sleep(pause).await;
         }
         Ok(Some(piece.data))
     }
 
     async fn ask(&self) -> Result<wire::BackupPiece, S3Error> {
-        let query = wire::GetBackup {
-            id: self.id,
-            offset: self.offset,
-        };
-        let piece = self.metadata.backup(query).await.map_err(error::of_query)?;
+        let piece = self
+            .metadata
+            .backup(self.query)
+            .await
+            .map_err(error::of_query)?;
         if piece.failure.is_empty() {
             Ok(piece)
         } else {

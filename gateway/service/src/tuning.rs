@@ -39,7 +39,9 @@ pub const COUNTING_PATIENCE: Duration = Duration::from_secs(3);
 /// The pause between two attempts to change the versioning.
 pub(crate) const COUNTING_PAUSE: Duration = Duration::from_millis(250);
 
-/// How often a gateway asks whether the snapshot for a backup is written.
-pub(crate) const BACKUP_LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How often a gateway asks whether the snapshot for a backup is ready.
+pub(crate) const BACKUP_LOOK_EVERY: Duration = Duration::from_millis(250);
 /// The pause between two parts of a backup. It limits a backup to some 30 MiB per second, so that requests hardly notice.
 pub(crate) const BACKUP_PAUSE: Duration = Duration::from_millis(30);
+/// The same for the tables of a checkpoint, which cost less because no row is decoded.
+pub(crate) const CHECKPOINT_PAUSE: Duration = Duration::from_millis(5);

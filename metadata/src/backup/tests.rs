@@ -1,6 +1,5 @@
 //! A backup of a cluster with one voter, and a new voter that is made of it.
 
-use bytes::Bytes;
 use cairn_rpc::MetadataService as _;
 use cairn_state::testing::create_bucket;
 use cairn_store::OrderedStore as _;
@@ -18,7 +17,11 @@ use crate::restore::{Unpacking, restore};
 use crate::{Machine, Metadata};
 
 async fn ask(world: &World, id: u64, offset: u64) -> BackupPiece {
-    let query = Some(Asked::GetBackup(GetBackup { id, offset }));
+    let query = Some(Asked::GetBackup(GetBackup {
+        id,
+        offset,
+        ..GetBackup::default()
+    }));
     let answer = world.metadata.query(Query { query }).await.unwrap();
     match answer.answer {
         Some(Kind::Backup(piece)) => piece,
@@ -125,15 +128,14 @@ async fn an_incomplete_or_foreign_backup_is_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn there_is_one_backup_at_a_time_and_an_abandoned_one_is_closed() {
+async fn an_abandoned_backup_holds_up_no_other_and_is_closed() {
     let world = world(true).await;
     ask(&world, 5, 0).await;
-    assert!(ask(&world, 6, 0).await.failure.contains("another backup"));
-    // The time without a reader begins when the snapshot is written.
-    world.clock.sleep(Duration::from_secs(1)).await;
+    read(&world, 6).await;
+    let first = ask(&world, 5, 0).await;
+    assert_eq!(ask(&world, 5, 0).await, first, "a query can be repeated");
     tokio::time::advance(IDLE_MAX).await;
     world.clock.sleep(2 * LOOK_EVERY).await;
-    assert_eq!(ask(&world, 5, 7).await.failure, LOST);
-    read(&world, 6).await;
+    assert_eq!(ask(&world, 5, first.len).await.failure, LOST);
     read(&world, 7).await;
 }

@@ -16,6 +16,7 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{Answer, Query, Reply};
 use cairn_world::{buggify, lock};
 
@@ -133,13 +134,17 @@ impl MetadataGroup {
     async fn call<T, F>(
         &self,
         only_leader: bool,
+        preferred: Option<u64>,
         call: impl Fn(Arc<dyn MetadataService>) -> F,
     ) -> Result<T, MetadataError>
     where
         F: Future<Output = Result<T, MetadataError>>,
     {
         let mut attempts = Attempts::new(self.replicas.replicas(), self.leader());
-        if !only_leader && buggify("query-asks-a-follower") {
+        if let Some(preferred) = preferred {
+            let remaining = attempts.remaining.make_contiguous();
+            remaining.sort_by_key(|replica| replica.node != preferred);
+        } else if !only_leader && buggify("query-asks-a-follower") {
             attempts
                 .remaining
                 .rotate_left(1.min(attempts.remaining.len()));
@@ -202,7 +207,7 @@ impl MetadataService for MetadataGroup {
             let command = command.clone();
             async move { replica.propose(session, operation, command).await }
         };
-        self.call(true, send).await
+        self.call(true, None, send).await
     }
 
     async fn query(&self, query: Query) -> Result<Answer, MetadataError> {
@@ -210,14 +215,19 @@ impl MetadataService for MetadataGroup {
             let query = query.clone();
             async move { replica.query(query).await }
         };
-        self.call(false, send).await
+        // Each voter has other tables, so a backup stays with one of them whoever leads.
+        let preferred = match &query.query {
+            Some(Asked::GetBackup(backup)) if backup.voter != 0 => Some(backup.voter),
+            _ => None,
+        };
+        self.call(false, preferred, send).await
     }
 
     async fn keep_alive(&self, sessions: &[u64], level: u32) -> Result<(), MetadataError> {
         let send = |replica: Arc<dyn MetadataService>| async move {
             replica.keep_alive(sessions, level).await
         };
-        self.call(true, send).await
+        self.call(true, None, send).await
     }
 }
 

@@ -1,4 +1,4 @@
-//! `GET /v1/backup`: a copy of the metadata of the running cluster, in the format of `cairn_wire::backup`.
+//! Backups: copies of the metadata of the running cluster, in the format of `cairn_wire::backup`.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -8,7 +8,8 @@ use axum::body::Body;
 use axum::extract::State;
 use bytes::Bytes;
 use cairn_requests::trail;
-use cairn_service::backup::Backup;
+use cairn_s3::{Code, Query, S3Error};
+use cairn_service::backup::{Backup, CheckpointRange};
 use cairn_wire::backup::Encoder;
 use futures_util::stream;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderValue};
@@ -61,8 +62,41 @@ pub(crate) async fn read(
     admit(&gateway, request).await?;
     // It changes nothing, but the audit log has to show every copy of the metadata.
     trail::change();
+    let backup = gateway.service.begin_backup().await?;
+    Ok(send(gateway, backup))
+}
+
+/// `GET /v1/backup/checkpoint`
+pub(crate) async fn read_checkpoint(
+    State(gateway): State<Arc<AdminState>>,
+    request: Request<Body>,
+) -> Result<Response<Body>, ApiError> {
+    let query = Query::parse(request.uri().query().unwrap_or_default())?;
+    admit(&gateway, request).await?;
+    trail::change();
+    let number = |name: &str| {
+        let number = query.get(name).map(str::parse::<u64>).transpose();
+        let invalid = |_| {
+            S3Error::because(
+                Code::InvalidArgument,
+                format!("{name} must be a whole number from 0 to 2^64 - 1"),
+            )
+        };
+        number.map_err(invalid)
+    };
+    let range = CheckpointRange {
+        id: number("id")?,
+        voter: number("voter")?.unwrap_or(0),
+        offset: number("offset")?.unwrap_or(0),
+        length: number("length")?.unwrap_or(u64::MAX),
+    };
+    let backup = gateway.service.read_checkpoint(range).await?;
+    Ok(send(gateway, backup))
+}
+
+fn send(gateway: Arc<AdminState>, backup: Backup) -> Response<Body> {
     let copying = Copying {
-        backup: gateway.service.begin_backup().await?,
+        backup,
         gateway,
         encoder: Encoder::default(),
         is_over: false,
@@ -76,5 +110,5 @@ pub(crate) async fn read(
     let kind = HeaderValue::from_static("application/octet-stream");
     headers.insert(CONTENT_TYPE, kind);
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    Ok(response)
+    response
 }

@@ -113,6 +113,7 @@ routes! {
     get "/v1/cluster" cluster::show;
     get "/v1/load" load::show;
     get "/v1/backup" backup::read;
+    get "/v1/backup/checkpoint" backup::read_checkpoint;
     get "/v1/storage-classes" storage_classes::list;
     put "/v1/storage-classes/{name}" storage_classes::set;
     delete "/v1/storage-classes/{name}" storage_classes::reset;

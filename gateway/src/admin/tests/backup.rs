@@ -38,3 +38,27 @@ async fn nobody_else_gets_one() {
     let refused = backup(&site, "alice").await;
     assert_eq!(refused.status, 403, "{}", refused.text());
 }
+
+#[tokio::test]
+async fn only_the_operator_reads_a_range_of_a_checkpoint() {
+    let site = Site::new(1, 0);
+    let path = "/v1/backup/checkpoint?id=7&offset=2&length=4";
+    let got = site.call_as("root", Method::GET, path, &[], "").await;
+    assert_eq!(
+        pieces(&got.body),
+        [Piece::Part(b"snap".to_vec()), Piece::End]
+    );
+    assert_eq!(
+        site.call_as("alice", Method::GET, path, &[], "")
+            .await
+            .status,
+        403
+    );
+    let wrong = "/v1/backup/checkpoint?offset=-1";
+    assert_eq!(
+        site.call_as("root", Method::GET, wrong, &[], "")
+            .await
+            .status,
+        400
+    );
+}
