@@ -683,7 +683,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) generation: u16,
     /// Use the metadata in this file or directory, which `cairn admin backup` has written, instead of the voter's own
-    #[arg(long, value_name = "FILE|DIR", conflicts_with_all = ["look", "disks_only"])]
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["look", "disks_only"])]
     pub(crate) backup: Option<PathBuf>,
     /// Restore although the clock of this machine is behind the metadata. The time of the store then stands still until
     /// the clock has caught up

@@ -104,7 +104,7 @@ pub(crate) enum AdminCommand {
     /// Copy the metadata to a file or directory while the store runs. `cairn restore --backup` makes a new cluster of it
     Backup {
         /// File to write, or - for standard output. With --incremental, a directory
-        #[arg(value_name = "FILE|DIR")]
+        #[arg(value_name = "PATH")]
         file: PathBuf,
         /// Update the backup in a directory. Only new tables are transferred, and an interrupted run is continued
         #[arg(long)]
