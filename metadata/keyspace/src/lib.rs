@@ -13,6 +13,7 @@ use bytes::{Buf, Bytes};
 pub mod annotation;
 pub mod bucket;
 pub mod change;
+pub mod check;
 pub mod chunk;
 pub mod chunk_index;
 pub mod cluster;

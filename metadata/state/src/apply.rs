@@ -41,6 +41,7 @@ mod adoptions;
 mod annotations;
 mod buckets;
 mod changes;
+mod checks;
 mod chunk_classes;
 mod chunk_index;
 mod chunks;
@@ -386,6 +387,7 @@ fn carry_out(
         Command::PutSiteOptions(command) => sites::buckets::put_options(txn, context, command),
         Command::IndexChunks(_) => chunk_index::add_next(txn, context),
         Command::RecordMoves(command) => moves::record(txn, command),
+        Command::RecordChecks(command) => checks::record(txn, context, &command),
         Command::RecordRepairBatch(command) => repairs::settle_batch(txn, context, &command),
         Command::BeginReleases(command) => slot_releases::begin(txn, context, command),
         Command::EndReleases(command) => slot_releases::end(txn, &command),

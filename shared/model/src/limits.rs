@@ -135,8 +135,12 @@ pub const ORPHAN_DISKS_MAX: usize = 8;
 pub const DELETE_CHUNKS_PER_ENTRY: usize = 512;
 /// Chunks per entry that records shards missing from an inventory.
 pub const MISSING_CHUNKS_PER_ENTRY: usize = 64;
-/// Incarnations that one round of an inventory looks for on every disk.
+/// Shards that one step of a check lists on all disks together, and chunks that it keeps in memory.
 pub const INVENTORY_WINDOW: usize = 1 << 16;
+/// Positions of checks per entry.
+pub const CHECKS_PER_ENTRY: usize = 512;
+/// Codings in the position of a search for successors.
+pub const CHECK_CODINGS_MAX: usize = 256;
 /// Pages per manifest. This is sufficient for an object of 50 TiB with chunks of the default
 /// length, and for smaller objects with chunks of 1 MiB.
 pub const MANIFEST_PAGES_MAX: usize = 4_096;
@@ -150,7 +154,7 @@ pub const MARK_GROUP_BITS: u32 = 14;
 /// Rows in differing groups that a metadata audit compares one by one. It does not examine the
 /// groups beyond that.
 pub const MARK_ITEMS_MAX: usize = 1 << 16;
-/// Shared manifests for which a metadata audit counts the references in one pass over the rows.
+/// Shared manifests that a metadata audit keeps in memory. It looks further ones up.
 pub const MARK_SHARED_MAX: usize = 1 << 16;
 /// Rows of one kind that a replica counts for its status. The reported number never exceeds this.
 pub const STATUS_COUNT_MAX: usize = 10_000;

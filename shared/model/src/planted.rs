@@ -143,6 +143,12 @@ bugs! {
     /// A storage node accepts writes of generations that it should refuse.
     FenceForgotten = "fence-forgotten",
 
+    // Checks of the disks.
+    /// Some chunks are left out of the index by incarnation.
+    IndexLacksChunk = "index-lacks-chunk",
+    /// A new leader continues a check behind its stored position.
+    CheckSkipsRange = "check-skips-range",
+
     // Placement.
     /// A commit with an outdated partition epoch does not record the shards that are on the wrong
     /// disks.

@@ -152,6 +152,7 @@ commands! {
     PutSiteOptions       10 Deletes  Gateway  Bucket
     IndexChunks          12 Rows     Leader   Bucket
     RecordMoves          12 Deletes  Leader   Cluster
+    RecordChecks         15 Deletes  Leader   Cluster
     RecordRepairBatch    12 Deletes  Leader   Bucket
     BeginReleases        12 Deletes  Leader   Cluster
     EndReleases          12 Deletes  Leader   Cluster

@@ -7,6 +7,7 @@
 use std::ops::Bound;
 
 use cairn_model::format_version::LEVEL_OF_GROWTH;
+use cairn_model::planted::{Bug, planted};
 use cairn_model::{ChunkId, limits};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::Reply;
@@ -47,7 +48,8 @@ fn replace(
         if let Some(key) = old_key {
             txn.delete(&key);
         }
-        if let Some(key) = new_key {
+        let is_left_out = planted(Bug::IndexLacksChunk) && chunk.sha256.0 < [32; 32];
+        if let Some(key) = new_key.filter(|_| !is_left_out) {
             txn.put(&key, &Present {});
         }
     }

@@ -21,7 +21,7 @@ use cairn_wire::metadata::{
     BumpGeneration, ChangeEvent, ChangeRecord, LiftFreeze, Refusal, Reply, Role,
 };
 
-use super::{Context, Stop, Transaction, changes, cluster, malformed, refuse, sites};
+use super::{Context, Stop, Transaction, changes, checks, cluster, malformed, refuse, sites};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
 use crate::keyspace::node::NodeKey;
@@ -41,6 +41,7 @@ pub(super) fn bump(
     };
     end_sessions(txn, generation)?;
     raise_epochs(txn, generation)?;
+    checks::forget_all(txn)?;
     if command.voter != 0 {
         leave_voter(txn, command.voter)?;
     }
@@ -172,6 +173,7 @@ pub(super) fn lift(
         return refuse(Refusal::RowChanged);
     }
     cluster.frozen_since = 0;
+    checks::end_restore(txn)?;
     txn.put(&ClusterKey, &cluster);
     Ok(Reply::default())
 }
