@@ -8,7 +8,7 @@ use cairn_store::{View, prefix_end};
 use cairn_wire::metadata::Annotations;
 
 use super::references::stamp;
-use super::tally::{Item, Tally};
+use super::tally::Item;
 use super::{Audit, Discrepancy, Fault};
 
 impl Audit {
@@ -24,10 +24,8 @@ impl Audit {
         let manifest = stamp(&all.manifest)?;
         let totals = Some((u64::from(all.count), all.length));
         let held = self.count_held(view, manifest)?;
-        // Only one of the passes that add up hashes counts each manifest.
-        if held.is_some() && held != totals && matches!(self.tally, Tally::Sums(_)) {
-            let wrong = Discrepancy::AnnotationTotals { manifest };
-            self.report.note(wrong, self.bounds.named);
+        if held.is_some() && held != totals {
+            self.wrong_once(Discrepancy::AnnotationTotals { manifest });
         }
         Ok(())
     }
@@ -39,9 +37,9 @@ impl Audit {
         view: &dyn View,
         manifest: [u8; 16],
     ) -> Result<Option<(u64, u64)>, Fault> {
-        if !self.shared.count(view, manifest)? {
+        let Some(share) = self.shared.count(view, &mut self.tally, manifest)? else {
             return Ok(None);
-        }
+        };
         let prefix = AnnotationKey::names_with(manifest, "");
         let end = prefix_end(&prefix);
         let (mut count, mut length) = (0, 0_u64);
@@ -53,7 +51,8 @@ impl Audit {
             let row = AnnotationKey::decode_row(&value).unwrap_or_default();
             length = length.saturating_add(row.length);
         }
-        self.tally.count_times(Item::Annotations(manifest), count);
+        self.tally
+            .count_share(Item::Annotations(manifest), count, share);
         Ok(Some((count, length)))
     }
 }

@@ -1,6 +1,7 @@
 //! Turns a difference between two counts into a discrepancy.
 
 use cairn_keyspace::chunk::{ChunkKey, ChunkState};
+use cairn_keyspace::manifest::ManifestKey;
 use cairn_model::ChunkId;
 use cairn_store::{StoreError, View};
 
@@ -30,24 +31,7 @@ pub(crate) fn name(
             manifest,
             first,
             end,
-        } => match (counted, recorded) {
-            (0, _) => Discrepancy::PagesUnreferenced {
-                manifest,
-                first,
-                end,
-            },
-            (_, 0) => Discrepancy::PagesMissing {
-                manifest,
-                first,
-                end,
-            },
-            (times, _) => Discrepancy::PagesReferencedTwice {
-                manifest,
-                first,
-                end,
-                times,
-            },
-        },
+        } => pages(manifest, first, end, balance),
         Item::Part { upload, number } => Discrepancy::PartReferences {
             upload,
             number,
@@ -63,12 +47,43 @@ pub(crate) fn name(
             rows: recorded,
             times: counted,
         },
+        Item::Manifest(manifest) => match get(view, &ManifestKey(manifest)) {
+            Ok(row) => Discrepancy::ManifestReferences {
+                manifest,
+                counted,
+                recorded: row.unwrap_or_default().refs,
+            },
+            Err(Fault::Store(error)) => return Err(error),
+            Err(Fault::Unreadable) => return Ok(None),
+        },
+        Item::Indexed(key) => Discrepancy::IncarnationIndex { key },
         Item::Usage(holder, measure) => Discrepancy::Usage {
             counter: counter(holder, measure),
             counted,
             recorded,
         },
     }))
+}
+
+fn pages(manifest: [u8; 16], first: u32, end: u32, balance: Balance) -> Discrepancy {
+    match (balance.counted, balance.recorded) {
+        (0, _) => Discrepancy::PagesUnreferenced {
+            manifest,
+            first,
+            end,
+        },
+        (_, 0) => Discrepancy::PagesMissing {
+            manifest,
+            first,
+            end,
+        },
+        (times, _) => Discrepancy::PagesReferencedTwice {
+            manifest,
+            first,
+            end,
+            times,
+        },
+    }
 }
 
 /// The name of a usage counter.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cairn_keyspace::KeyKind;
-use cairn_keyspace::chunk::{ChunkKey, ChunkRow};
+use cairn_keyspace::chunk::ChunkRow;
 use cairn_keyspace::chunk_index::{
     ChunkTotal, IncarnationKey, IndexingKey, IndexingRow, TotalKey, TotalRow,
 };
@@ -13,7 +13,8 @@ use cairn_model::ChunkId;
 use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_store::{StoreError, View};
 
-use super::{Audit, Discrepancy, Fault, decode, get, has};
+use super::tally::Item;
+use super::{Audit, Discrepancy, Fault, decode};
 
 /// Which chunks must be indexed, and their totals so far.
 #[derive(Debug)]
@@ -54,36 +55,16 @@ fn readable<K: KeyKind>(view: &dyn View, key: &K) -> Result<K::Row, StoreError> 
 }
 
 impl Audit {
-    pub(crate) fn check_indexed(
-        &mut self,
-        view: &dyn View,
-        chunk: ChunkId,
-        row: &ChunkRow,
-    ) -> Result<(), Fault> {
+    /// Counts what the index and the totals must have of a chunk.
+    pub(crate) fn count_indexed(&mut self, chunk: ChunkId, row: &ChunkRow) -> Result<(), Fault> {
         if !self.index.covers(chunk) {
             return Ok(());
         }
         let key = IncarnationKey::of(chunk, row).ok_or(Fault::Unreadable)?;
-        if !has(view, &key)? {
-            self.wrong(Discrepancy::IncarnationIndex { key });
-        }
-        if let Some(part) = ChunkTotal::of(row, self.index.bits) {
+        self.tally.count(Item::Indexed(key));
+        if let Some(part) = ChunkTotal::of(row, self.index.bits).filter(|_| self.is_first_pass()) {
             let total = self.index.counted.entry(part.key).or_default();
             *total = total.plus(part.row);
-        }
-        Ok(())
-    }
-
-    pub(crate) fn check_incarnation_key(
-        &mut self,
-        view: &dyn View,
-        key: &Bytes,
-    ) -> Result<(), Fault> {
-        let key = IncarnationKey::decode(key)?;
-        let row = get(view, &ChunkKey(key.chunk))?;
-        let expected = row.and_then(|row| IncarnationKey::of(key.chunk, &row));
-        if expected != Some(key) || !self.index.covers(key.chunk) {
-            self.wrong(Discrepancy::IncarnationIndex { key });
         }
         Ok(())
     }

@@ -8,11 +8,11 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cairn_keyspace::KeyKind;
 use cairn_keyspace::bucket::{BucketKey, BucketNameKey, BucketSettingKey};
+use cairn_keyspace::check::CheckKey;
 use cairn_keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
-use cairn_keyspace::chunk_index::{IncarnationKey, TotalKey};
+use cairn_keyspace::chunk_index::TotalKey;
 use cairn_keyspace::condemned::CondemnedKey;
 use cairn_keyspace::lease::{LeaseEndKey, LeaseKey, LeaseRow, TargetLeaseEndKey, TargetLeaseKey};
-use cairn_keyspace::manifest::ManifestKey;
 use cairn_keyspace::missing::{MissingDiskKey, MissingKey, MissingSlotKey, RepairKey};
 use cairn_keyspace::pin::{PinKey, SessionPinKey};
 use cairn_keyspace::site::{ProgressKey, ShadowedKey, SharedBucketKey};
@@ -56,13 +56,11 @@ impl Audit {
                     self.wrong(Discrepancy::SettingAlone { bucket, kind });
                 }
             }
-            ManifestKey::PREFIX => drop(decode::<ManifestKey>(key, value)?),
+            CheckKey::PREFIX => drop(decode::<CheckKey>(key, value)?),
             ChunkKey::PREFIX => {
                 let (ChunkKey(chunk), row) = decode::<ChunkKey>(key, value)?;
                 self.check_chunk(view, chunk, &row)?;
-                self.check_indexed(view, chunk, &row)?;
             }
-            IncarnationKey::PREFIX => self.check_incarnation_key(view, key)?,
             TotalKey::PREFIX => self.check_total(key, value)?,
             CondemnedKey::PREFIX => self.check_condemned(view, key, value)?,
             LeaseKey::PREFIX

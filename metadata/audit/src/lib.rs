@@ -21,16 +21,16 @@
 //!
 //! # Memory
 //!
-//! The audit needs the same memory for a store of any size. Except for shared manifests, a
+//! The audit needs the same memory for a store of any size. A
 //! [`tally`] only adds up hashes in `2^MARK_GROUP_BITS` groups. If the sum of a group shows a
 //! difference, another pass over the rows finds the items that differ. At most these are kept:
 //!
-//! - `MARK_SHARED_MAX` shared manifests. If there are more, further passes follow.
+//! - `MARK_SHARED_MAX` shared manifests. Further ones are looked up.
 //! - `MARK_ITEMS_MAX` items of groups that differ. Groups beyond that are counted as
 //!   [`AuditReport::unnamed`].
 //! - `MARK_NAMED_MAX` discrepancies.
 //!
-//! So one pass is enough for a store without discrepancies that has few shared manifests.
+//! So one pass is enough for a store without discrepancies, and two for any other.
 //!
 //! # What it cannot find
 //!
@@ -119,7 +119,7 @@ pub fn audit(view: &dyn View) -> Result<AuditReport, StoreError> {
 pub struct AuditBounds {
     /// The items of groups that differ.
     pub items: usize,
-    /// The shared manifests of one pass.
+    /// The shared manifests.
     pub shared: usize,
     /// The discrepancies that are named.
     pub named: usize,
@@ -188,7 +188,7 @@ impl Audit {
             report: AuditReport::default(),
             position: start(),
             tally: Tally::sums(),
-            shared: Shared::first(view, bounds.shared)?,
+            shared: Shared::load(view, bounds.shared)?,
             run: None,
             bucket: None,
             counted: None,
@@ -217,6 +217,12 @@ impl Audit {
         self.end_pass(view)
     }
 
+    /// The number of rows that the first pass has seen so far.
+    #[must_use]
+    pub fn rows_seen(&self) -> u64 {
+        self.report.rows_seen()
+    }
+
     /// The result so far.
     #[must_use]
     pub fn into_report(self) -> AuditReport {
@@ -225,7 +231,7 @@ impl Audit {
 
     /// Whether this is the first pass, which also checks each row by itself.
     fn is_first_pass(&self) -> bool {
-        self.shared.is_first() && matches!(self.tally, Tally::Sums(_))
+        matches!(self.tally, Tally::Sums(_))
     }
 
     /// Reports a discrepancy of the current row, in the first pass only.
@@ -235,12 +241,10 @@ impl Audit {
         }
     }
 
-    /// Reports a page that cannot be read. Only one of the passes that add up hashes reads each
-    /// page.
-    fn unreadable_page(&mut self, key: Bytes) {
-        if matches!(self.tally, Tally::Sums(_)) {
-            let unreadable = Discrepancy::Unreadable { key };
-            self.report.note(unreadable, self.bounds.named);
+    /// Reports a discrepancy of a manifest, which each row that shares it may find.
+    fn wrong_once(&mut self, discrepancy: Discrepancy) {
+        if !self.report.discrepancies.contains(&discrepancy) {
+            self.wrong(discrepancy);
         }
     }
 
@@ -252,8 +256,7 @@ impl Audit {
             *self.report.rows.entry(kind).or_default() += 1;
         }
         let mut taken = self.count_references(view, kind, key, value);
-        // Later passes for further shared manifests need only the rows that name manifests.
-        if taken.is_ok() && self.shared.is_first() {
+        if taken.is_ok() {
             taken = self.record_row(view, kind, key, value);
         }
         if taken.is_ok() && self.is_first_pass() {
@@ -276,19 +279,14 @@ impl Audit {
         if self.is_first_pass() {
             self.check_log(view)?;
             self.end_totals();
-        }
-        if matches!(self.tally, Tally::Sums(_)) {
             for discrepancy in self.shared.differences() {
                 self.report.note(discrepancy, self.bounds.named);
             }
         }
-        if !self.shared.advance(view)? {
-            let done = self.end_tally(view)?;
-            if done {
-                return Ok(true);
-            }
-            self.shared = Shared::first(view, self.bounds.shared)?;
+        if self.end_tally(view)? {
+            return Ok(true);
         }
+        self.shared = Shared::load(view, self.bounds.shared)?;
         self.position = start();
         Ok(false)
     }
@@ -309,6 +307,10 @@ impl Audit {
                     if let Some(found) = balances::name(view, item, balance)? {
                         self.report.note(found, self.bounds.named);
                     }
+                }
+                // A sum has differed. No item shows it if rows share a manifest and disagree about its extents.
+                if self.report.is_clean() {
+                    self.report.unnamed = 1;
                 }
                 Ok(true)
             }

@@ -7,9 +7,10 @@ use cairn_keyspace::KeyKind;
 use cairn_keyspace::annotation::AnnotationKey;
 use cairn_keyspace::bucket::BucketKey;
 use cairn_keyspace::chunk::ChunkKey;
+use cairn_keyspace::chunk_index::IncarnationKey;
 use cairn_keyspace::condemned::CondemnedKey;
 use cairn_keyspace::lease::{LeaseKey, TargetLeaseKey};
-use cairn_keyspace::manifest::{PageKey, ReleaseKey};
+use cairn_keyspace::manifest::{ManifestKey, PageKey, ReleaseKey};
 use cairn_keyspace::object::{InlineKey, ObjectKey, ObjectRow};
 use cairn_keyspace::session::StagedKey;
 use cairn_keyspace::upload::{DeadUploadKey, PartKey, UploadKey};
@@ -19,7 +20,7 @@ use cairn_store::{View, prefix_end};
 use cairn_wire::metadata::Content;
 use cairn_wire::metadata::content::Place;
 
-use super::tally::Item;
+use super::tally::{Item, Share};
 use super::{Audit, Discrepancy, Fault, decode, get};
 
 /// Consecutive pages of one manifest.
@@ -60,18 +61,18 @@ impl Audit {
             }
             StagedKey::PREFIX => {
                 let (key, row) = decode::<StagedKey>(key, value)?;
-                self.count_pages(view, row.domain, key.manifest, 0..row.pages, false)
+                self.count_pages(view, row.domain, key.manifest, 0..row.pages, None)
             }
             AnnotationKey::PREFIX => {
                 let (_, row) = decode::<AnnotationKey>(key, value)?;
-                self.count_content(view, row.domain, row.content.as_ref(), false)
+                self.count_content(view, row.domain, row.content.as_ref(), None)
             }
             ReleaseKey::PREFIX => {
                 let (key, row) = decode::<ReleaseKey>(key, value)?;
                 if row.annotations {
                     return self.count_held(view, key.manifest).map(drop);
                 }
-                self.count_pages(view, row.domain, key.manifest, row.next..row.pages, false)
+                self.count_pages(view, row.domain, key.manifest, row.next..row.pages, None)
             }
             _ => Ok(()),
         }
@@ -79,13 +80,13 @@ impl Audit {
 
     /// Counts the references of a version.
     fn count_object(&mut self, view: &dyn View, bucket: u64, row: &ObjectRow) -> Result<(), Fault> {
-        if let Some(InlineKey(version)) = row.inline()?.filter(|_| self.shared.is_first()) {
+        if let Some(InlineKey(version)) = row.inline()? {
             self.tally.count(Item::Inline(version));
         }
         let Some(domain) = self.domain_of(view, bucket)? else {
             return Ok(());
         };
-        self.count_content(view, domain, row.content.as_ref(), false)?;
+        self.count_content(view, domain, row.content.as_ref(), None)?;
         match &row.annotations {
             Some(all) => self.count_annotations(view, all),
             None => Ok(()),
@@ -122,10 +123,18 @@ impl Audit {
                 let (ChunkKey(chunk), row) = decode::<ChunkKey>(key, value)?;
                 self.tally.record(Item::Chunk(chunk), row.refs);
                 self.count_leased(chunk.domain.0, row.leased_bytes());
+                self.count_indexed(chunk, &row)?;
                 if row.refs == 0 {
                     let incarnation = stamp_of(&row.incarnation)?;
                     self.tally.count(Item::Condemned(chunk, incarnation));
                 }
+            }
+            IncarnationKey::PREFIX => self
+                .tally
+                .record(Item::Indexed(IncarnationKey::decode(key)?), 1),
+            ManifestKey::PREFIX => {
+                let (ManifestKey(manifest), row) = decode::<ManifestKey>(key, value)?;
+                self.shared.record(&mut self.tally, manifest, &row);
             }
             CondemnedKey::PREFIX => {
                 let key = CondemnedKey::decode(key)?;
@@ -214,29 +223,26 @@ impl Audit {
         value: &Bytes,
     ) -> Result<(), Fault> {
         let PartKey { upload, number } = PartKey::decode(key)?;
-        if self.shared.is_first() {
-            self.tally.count(Item::Part { upload, number });
-        }
+        self.tally.count(Item::Part { upload, number });
         let row = PartKey::decode_row(value)?;
-        self.count_content(view, domain, row.content.as_ref(), false)
+        self.count_content(view, domain, row.content.as_ref(), None)
     }
 
-    /// Counts the references of an object, a part or an annotation. Content that is `nested` in a page is never
-    /// shared, since copies share the outer manifest.
+    /// Counts the references of an object, a part or an annotation.
     fn count_content(
         &mut self,
         view: &dyn View,
         domain: u64,
         content: Option<&Content>,
-        nested: bool,
+        outer: Option<Share>,
     ) -> Result<(), Fault> {
         let (manifest, pages) = match content.and_then(|content| content.place.as_ref()) {
             None | Some(Place::Inline(_)) => return Ok(()),
             Some(Place::Extents(list)) => {
                 let manifest = stamp(&list.manifest)?;
-                if nested || self.shared.count(view, manifest)? {
+                if let Some(share) = self.share_of(view, manifest, outer)? {
                     for extent in &list.extents {
-                        self.count_chunk(domain, &extent.sha256)?;
+                        self.count_chunk(domain, &extent.sha256, share)?;
                     }
                 }
                 return Ok(());
@@ -244,7 +250,21 @@ impl Audit {
             Some(Place::Pages(pages)) => (&pages.manifest, pages.pages),
             Some(Place::PartPages(pages)) => (&pages.manifest, pages.pages),
         };
-        self.count_pages(view, domain, stamp(manifest)?, 0..pages, nested)
+        self.count_pages(view, domain, stamp(manifest)?, 0..pages, outer)
+    }
+
+    /// The share of a manifest's references that the current row counts. Content in a page has that of the `outer`
+    /// manifest, since copies share only that one.
+    fn share_of(
+        &mut self,
+        view: &dyn View,
+        manifest: [u8; 16],
+        outer: Option<Share>,
+    ) -> Result<Option<Share>, Fault> {
+        match outer {
+            Some(_) => Ok(outer),
+            None => self.shared.count(view, &mut self.tally, manifest),
+        }
     }
 
     fn count_pages(
@@ -253,27 +273,27 @@ impl Audit {
         domain: u64,
         manifest: [u8; 16],
         pages: std::ops::Range<u32>,
-        nested: bool,
+        outer: Option<Share>,
     ) -> Result<(), Fault> {
-        let counted = nested || self.shared.count(view, manifest)?;
-        if !counted || pages.is_empty() {
+        let share = self.share_of(view, manifest, outer)?;
+        let Some(share) = share.filter(|_| !pages.is_empty()) else {
             return Ok(());
-        }
+        };
         let (first, end) = (pages.start, pages.end);
         let item = Item::Pages {
             manifest,
             first,
             end,
         };
-        self.tally.count(item);
+        self.tally.count_share(item, 1, share);
         let key = |page| PageKey { manifest, page }.encode();
         let (first, end) = (key(first), key(end));
         for page in view.scan(Bound::Included(&first), Bound::Excluded(&end)) {
             let (key, value) = page?;
             self.read += 1;
-            match self.count_page(view, domain, &value, nested) {
+            match self.count_page(view, domain, &value, share, outer.is_some()) {
                 Ok(()) => {}
-                Err(Fault::Unreadable) => self.unreadable_page(key),
+                Err(Fault::Unreadable) => self.wrong_once(Discrepancy::Unreadable { key }),
                 Err(fault) => return Err(fault),
             }
         }
@@ -285,27 +305,28 @@ impl Audit {
         view: &dyn View,
         domain: u64,
         value: &Bytes,
+        share: Share,
         nested: bool,
     ) -> Result<(), Fault> {
         let row = PageKey::decode_row(value)?;
         for extent in &row.extents {
-            self.count_chunk(domain, &extent.sha256)?;
+            self.count_chunk(domain, &extent.sha256, share)?;
         }
         for part in &row.parts {
             if nested {
                 return Err(Fault::Unreadable); // a part does not consist of parts
             }
-            self.count_content(view, domain, part.content.as_ref(), true)?;
+            self.count_content(view, domain, part.content.as_ref(), Some(share))?;
         }
         Ok(())
     }
 
-    fn count_chunk(&mut self, domain: u64, sha256: &[u8]) -> Result<(), Fault> {
+    fn count_chunk(&mut self, domain: u64, sha256: &[u8], share: Share) -> Result<(), Fault> {
         let chunk = ChunkId {
             domain: DomainId(domain),
             sha256: Sha256(sha256.try_into().map_err(|_| Fault::Unreadable)?),
         };
-        self.tally.count(Item::Chunk(chunk));
+        self.tally.count_share(Item::Chunk(chunk), 1, share);
         Ok(())
     }
 }

@@ -1,26 +1,27 @@
-//! Counts the rows that share a manifest. Only the first of these rows counts the references of the
-//! manifest to chunks and pages.
+//! Counts the rows that share a manifest. Together they count the references of the manifest to chunks and pages once.
 //!
-//! One pass over the store handles a bounded number of shared manifests, so there may be several.
+//! A bounded number of shared manifests is kept in memory, and the first row that names one counts its references. Of
+//! the others nothing is remembered: each of the *n* rows that such a manifest should have counts 1/*n* of its references.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use bytes::Bytes;
 use cairn_keyspace::KeyKind as _;
-use cairn_keyspace::manifest::ManifestKey;
+use cairn_keyspace::manifest::{ManifestKey, ManifestRow};
 use cairn_store::{StoreError, View, prefix_end};
 
-use super::{Discrepancy, Fault, has};
+use super::tally::{Item, Share, Tally};
+use super::{Discrepancy, Fault, get};
 
-/// The shared manifests of one pass.
+/// Stands for a count that cannot be right. It differs from the number of rows, and their shares add up to nothing whole.
+const WRONG_COUNT: u64 = 1 << 31;
+
+/// The shared manifests.
 #[derive(Debug)]
 pub(crate) struct Shared {
     manifests: BTreeMap<[u8; 16], References>,
-    most: usize,
-    first: bool,
-    /// The key of the last manifest of this pass, if there may be more.
-    rest: Option<Bytes>,
+    /// Whether all of them are in memory.
+    is_complete: bool,
 }
 
 /// The references of one manifest.
@@ -32,39 +33,19 @@ struct References {
     recorded: Option<u64>,
 }
 
+/// The number of rows that should name a shared manifest.
+fn holders(row: &ManifestRow) -> u64 {
+    if row.refs < 2 { WRONG_COUNT } else { row.refs }
+}
+
 impl Shared {
-    /// The first pass, with at most `most` shared manifests.
-    pub(crate) fn first(view: &dyn View, most: usize) -> Result<Self, StoreError> {
-        let mut shared = Self {
-            manifests: BTreeMap::new(),
-            most: most.max(1),
-            first: true,
-            rest: None,
-        };
-        shared.load(view, &[ManifestKey::PREFIX])?;
-        Ok(shared)
-    }
-
-    /// Whether this is the first pass, which also counts everything that is not shared.
-    pub(crate) fn is_first(&self) -> bool {
-        self.first
-    }
-
-    /// Loads the next manifests, and returns whether there are any.
-    pub(crate) fn advance(&mut self, view: &dyn View) -> Result<bool, StoreError> {
-        let Some(rest) = self.rest.take() else {
-            return Ok(false);
-        };
-        self.first = false;
-        self.load(view, &rest)?;
-        Ok(self.rest.is_some() || !self.manifests.is_empty())
-    }
-
-    fn load(&mut self, view: &dyn View, behind: &[u8]) -> Result<(), StoreError> {
-        self.manifests.clear();
-        let end = prefix_end(&[ManifestKey::PREFIX]);
-        let rows = view.scan(Bound::Excluded(behind), end.as_ref().map(Vec::as_slice));
-        for (place, row) in (1..).zip(rows) {
+    /// Reads the first `most` shared manifests.
+    pub(crate) fn load(view: &dyn View, most: usize) -> Result<Self, StoreError> {
+        let prefix = [ManifestKey::PREFIX];
+        let end = prefix_end(&prefix);
+        let mut rows = view.scan(Bound::Included(&prefix), end.as_ref().map(Vec::as_slice));
+        let mut manifests = BTreeMap::new();
+        for row in rows.by_ref().take(most) {
             let (key, value) = row?;
             // The pass over all rows reports this one if it cannot be read.
             if let Ok(manifest) = ManifestKey::decode(&key) {
@@ -73,31 +54,47 @@ impl Shared {
                     counted: 0,
                     recorded: row.map(|row| row.refs),
                 };
-                self.manifests.insert(manifest.0, references);
-            }
-            if place >= self.most {
-                self.rest = Some(key);
-                break;
+                manifests.insert(manifest.0, references);
             }
         }
-        Ok(())
+        Ok(Self {
+            manifests,
+            is_complete: rows.next().is_none(),
+        })
     }
 
-    /// Counts a row that names a manifest. Returns whether the references of the manifest are to be
-    /// counted for this row.
-    pub(crate) fn count(&mut self, view: &dyn View, manifest: [u8; 16]) -> Result<bool, Fault> {
+    /// Counts a row that names a manifest. Returns the share of the manifest's references that this row counts, if any.
+    pub(crate) fn count(
+        &mut self,
+        view: &dyn View,
+        tally: &mut Tally,
+        manifest: [u8; 16],
+    ) -> Result<Option<Share>, Fault> {
         if let Some(references) = self.manifests.get_mut(&manifest) {
             references.counted += 1;
-            return Ok(references.counted == 1);
+            return Ok((references.counted == 1).then_some(Share::WHOLE));
         }
-        let only = self.first && self.rest.is_none();
-        if !only && has(view, &ManifestKey(manifest))? {
-            return Ok(false); // another pass counts it
+        if self.is_complete {
+            return Ok(Some(Share::WHOLE));
         }
-        Ok(self.first)
+        let holders = match get(view, &ManifestKey(manifest)) {
+            Ok(None) => return Ok(Some(Share::WHOLE)),
+            Ok(Some(row)) => holders(&row),
+            Err(Fault::Unreadable) => WRONG_COUNT,
+            Err(fault) => return Err(fault),
+        };
+        tally.count(Item::Manifest(manifest));
+        Ok(Some(Share::one_of(holders)))
     }
 
-    /// The manifests with a wrong reference count.
+    /// Notes what the row of a manifest records.
+    pub(crate) fn record(&self, tally: &mut Tally, manifest: [u8; 16], row: &ManifestRow) {
+        if !self.manifests.contains_key(&manifest) {
+            tally.record(Item::Manifest(manifest), holders(row));
+        }
+    }
+
+    /// The manifests in memory with a wrong reference count.
     pub(crate) fn differences(&self) -> impl Iterator<Item = Discrepancy> + '_ {
         self.manifests.iter().filter_map(|(manifest, references)| {
             let (counted, recorded) = (references.counted, references.recorded?);

@@ -2,15 +2,53 @@
 //!
 //! In the first pass each item belongs to one of many groups, by its hash. The hash is added to the
 //! sum of the group when the item is counted, and subtracted when it is recorded. A sum of zero
-//! means that the group agrees. A single item that differs is always noticed, because its hash is
-//! odd and so no multiple of it below 2^64 is zero. If several items of a group differ, they cancel
-//! each other out with a probability of 2^-63.
+//! means that the group agrees. The sums are taken modulo a prime, so that a hash can be divided into
+//! [shares](Share). Differences cancel each other out with a probability of 2^-63.
 //!
 //! In the second pass the items of groups that differ are counted one by one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_keyspace::chunk_index::IncarnationKey;
 use cairn_model::{ChunkId, DomainId, Incarnation, RowVersion, Sha256, limits};
+
+/// The largest prime below 2^64.
+const PRIME: u128 = (1 << 64) - 59;
+/// One item in the units of the second pass.
+const ONE: u128 = 1 << 64;
+/// The most units by which shares that were rounded up exceed a whole number.
+const ROUNDING_MAX: u128 = 1 << 32;
+
+/// The part of an item that one of several rows counts.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Share {
+    /// Modulo [`PRIME`].
+    factor: u128,
+    /// As a part of [`ONE`].
+    units: u128,
+}
+
+impl Share {
+    pub(crate) const WHOLE: Self = Self {
+        factor: 1,
+        units: ONE,
+    };
+
+    pub(crate) fn one_of(rows: u64) -> Self {
+        let rows = u128::from(rows.max(1));
+        // PRIME = q * rest + r gives 1 / rest = -q / r, and r is smaller than rest.
+        let mut factor = 1;
+        let mut rest = rows % PRIME;
+        while rest > 1 {
+            factor = factor * (PRIME - PRIME / rest) % PRIME;
+            rest = PRIME % rest;
+        }
+        Self {
+            factor,
+            units: ONE.div_ceil(rows),
+        }
+    }
+}
 
 /// Something that is counted on one side and recorded on the other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +75,10 @@ pub(crate) enum Item {
     /// A unit of a usage counter. The rows of versions are counted for a bucket, and the rows of
     /// buckets for an account. The row of the counters records them.
     Usage(Holder, Measure),
+    /// A shared manifest that is not kept in memory. Rows that name it are counted, and its own row records them.
+    Manifest([u8; 16]),
+    /// The current incarnation of a chunk. The index by incarnation records it.
+    Indexed(IncarnationKey),
 }
 
 /// The bucket or account of a counter.
@@ -102,19 +144,21 @@ impl Item {
                 hash.update([8]);
                 hash.update(manifest);
             }
+            Self::Manifest(manifest) => {
+                hash.update([9]);
+                hash.update(manifest);
+            }
+            Self::Indexed(key) => {
+                hash.update([10]);
+                hash.update(key.chunk.to_bytes());
+                hash.update(key.incarnation.to_bytes());
+            }
             Self::Usage(holder, measure) => {
                 let (kind, id) = match holder {
                     Holder::Bucket(id) => (6, id),
                     Holder::Account(domain) => (7, domain),
                 };
-                let measure = match measure {
-                    Measure::Objects => 0,
-                    Measure::Versions => 1,
-                    Measure::DeleteMarkers => 2,
-                    Measure::Bytes => 3,
-                    Measure::LeasedBytes => 4,
-                };
-                hash.update([kind, measure]);
+                hash.update([kind, *measure as u8]);
                 hash.update(id.to_be_bytes());
             }
         }
@@ -154,11 +198,17 @@ impl Tally {
 
     /// Counts an item this many times.
     pub(crate) fn count_times(&mut self, item: Item, times: u64) {
+        self.count_share(item, times, Share::WHOLE);
+    }
+
+    /// Counts a share of an item this many times.
+    pub(crate) fn count_share(&mut self, item: Item, times: u64, share: Share) {
         let (group, hash) = item.hash();
+        let times = u128::from(times);
         match self {
-            Self::Sums(sums) => sums.add(group, hash.wrapping_mul(times)),
+            Self::Sums(sums) => sums.add(group, hash, times * share.factor % PRIME),
             Self::Items(items) => items.change(group, item, |balance| {
-                balance.counted = balance.counted.saturating_add(times);
+                balance.units = balance.units.saturating_add(times * share.units);
             }),
         }
     }
@@ -167,7 +217,7 @@ impl Tally {
     pub(crate) fn record(&mut self, item: Item, times: u64) {
         let (group, hash) = item.hash();
         match self {
-            Self::Sums(sums) => sums.add(group, hash.wrapping_mul(times).wrapping_neg()),
+            Self::Sums(sums) => sums.add(group, hash, PRIME - u128::from(times) % PRIME),
             Self::Items(items) => items.change(group, item, |balance| {
                 balance.recorded = balance.recorded.saturating_add(times);
             }),
@@ -175,14 +225,14 @@ impl Tally {
     }
 }
 
-/// The sum of each group, modulo 2^64. Sums of zero are left out.
+/// The sum of each group, modulo [`PRIME`]. Sums of zero are left out.
 #[derive(Debug)]
-pub(crate) struct Sums(BTreeMap<u16, u64>);
+pub(crate) struct Sums(BTreeMap<u16, u128>);
 
 impl Sums {
-    fn add(&mut self, group: u16, summand: u64) {
+    fn add(&mut self, group: u16, hash: u64, times: u128) {
         let sum = self.0.entry(group).or_default();
-        *sum = sum.wrapping_add(summand);
+        *sum = (*sum + u128::from(hash) * times) % PRIME;
         if *sum == 0 {
             self.0.remove(&group);
         }
@@ -201,18 +251,26 @@ pub(crate) struct Balance {
     pub(crate) recorded: u64,
 }
 
+/// A [`Balance`] while shares are added up.
+#[derive(Debug, Default)]
+struct OpenBalance {
+    /// What was counted, in parts of [`ONE`].
+    units: u128,
+    recorded: u64,
+}
+
 /// Single items.
 #[derive(Debug)]
 pub(crate) struct Items {
     /// The groups that are compared item by item.
     groups: BTreeSet<u16>,
     items_max: usize,
-    balances: BTreeMap<(u16, Item), Balance>,
+    balances: BTreeMap<(u16, Item), OpenBalance>,
     unnamed: u64,
 }
 
 impl Items {
-    fn change(&mut self, group: u16, item: Item, change: impl FnOnce(&mut Balance)) {
+    fn change(&mut self, group: u16, item: Item, change: impl FnOnce(&mut OpenBalance)) {
         if !self.groups.contains(&group) {
             return;
         }
@@ -234,10 +292,14 @@ impl Items {
         self.unnamed
     }
 
-    /// The items with a difference.
+    /// The items with a difference. Those whose shares make nothing whole are left out, because the fault is with the
+    /// rows of their manifest.
     pub(crate) fn differing(&self) -> impl Iterator<Item = (Item, Balance)> + '_ {
-        let all = self.balances.iter();
-        all.filter(|(_, balance)| balance.counted != balance.recorded)
-            .map(|((_, item), balance)| (*item, *balance))
+        self.balances.iter().filter_map(|((_, item), open)| {
+            let counted = u64::try_from(open.units / ONE).ok()?;
+            let recorded = open.recorded;
+            let differs = open.units % ONE < ROUNDING_MAX && counted != recorded;
+            differs.then_some((*item, Balance { counted, recorded }))
+        })
     }
 }

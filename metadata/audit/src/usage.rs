@@ -30,9 +30,6 @@ impl Audit {
         row: &ObjectRow,
         is_newest: bool,
     ) -> Result<(), Fault> {
-        if !self.shared.is_first() {
-            return Ok(());
-        }
         if self.counted.as_ref().is_none_or(|one| one.bucket != bucket) {
             self.end_usage();
             let row = match get(view, &BucketUsageKey(bucket)) {

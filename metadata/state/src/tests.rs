@@ -2,6 +2,7 @@
 
 mod annotations;
 mod broken;
+mod linear;
 mod versions;
 
 use std::collections::BTreeSet;
@@ -24,7 +25,7 @@ use crate::keyspace::missing::{MissingKey, index_keys};
 use crate::keyspace::object::ObjectKey;
 use crate::testing::{State, create_bucket, delete, end, put_content, put_inline, user};
 
-/// Bounds that lead to as many passes as possible and name every discrepancy.
+/// Bounds that keep only one shared manifest in memory and name every discrepancy.
 const SMALL: AuditBounds = AuditBounds {
     items: limits::MARK_ITEMS_MAX,
     shared: 1,
