@@ -20,9 +20,11 @@
 //! | [`site_upkeep`] | purges the tombstones of a site, and completes the sums of its buckets |
 //! | [`trim_changes`] | deletes old changes from the change log |
 //! | [`delete_keys`] | deletes encryption keys at their scheduled time |
-//! | [`metadata_audit`] | counts all rows once a day and reports discrepancies |
+//! | [`metadata_audit`] | on every voter: counts all rows once a day and reports discrepancies |
 //! | [`unfreeze_deletion`] | after a restore: checks all rows and disks, then allows deletion again |
 //! | [`successors`] | after a restore: adopts chunks that were recoded after the backup |
+//!
+//! The tasks that compare disks with rows do so by a [`disk_walk`], and keep their positions in a [`check_ledger`].
 //!
 //! [`clear_text`] runs on every voter: it replaces the files that contain secret keys in clear text.
 
@@ -54,11 +56,12 @@ use weigh_disks::WeighDisks;
 
 mod absence;
 mod batches;
+pub(crate) mod check_ledger;
 mod clear_text;
 pub(crate) mod coding_plan;
 mod count_objects;
 mod delete_keys;
-mod disk_inventory;
+mod disk_walk;
 mod find_orphans;
 pub mod garbage;
 mod index_chunks;

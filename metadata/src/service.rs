@@ -23,9 +23,9 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    Answer, BuildName, Chunk, ChunkKey, ChunkPage, ClusterAnswer, DiskStatus, Entry, GetChunkRows,
-    GetChunks, GetCluster, GetMembers, GetSessions, MarkStatus, MembersAnswer, Query, RaftStatus,
-    Refusal, Reply, SessionsAnswer, StatusAnswer,
+    Answer, BuildName, ChunkPage, ClusterAnswer, DiskStatus, Entry, GetChunkRows, GetCluster,
+    GetMembers, GetSessions, MarkStatus, MembersAnswer, Query, RaftStatus, Refusal, Reply,
+    SessionsAnswer, StatusAnswer,
 };
 use cairn_world::{Clock, buggify, is_shortage, lock};
 use prost::Message as _;
@@ -43,6 +43,7 @@ use crate::raft::{
 use crate::sessions::Sessions;
 use crate::status::{ReportedRoom, Reports};
 
+mod checks;
 mod repair;
 mod stamps;
 
@@ -122,6 +123,7 @@ pub struct Metadata {
     builds: RunningBuilds,
     backups: Backups,
     audited: Mutex<Option<MarkStatus>>,
+    check_notes: Mutex<checks::CheckNotes>,
     /// The master key of this process.
     pub(crate) keys: Option<Arc<Keys>>,
     /// Locked for reading while a secret key in clear text is proposed.
@@ -151,6 +153,7 @@ impl Metadata {
             calls: Sessions::default(),
             backups: Backups::default(),
             audited: Mutex::default(),
+            check_notes: Mutex::default(),
             keys: None,
             clear_text: tokio::sync::RwLock::default(),
         }
@@ -179,6 +182,7 @@ impl Metadata {
     }
 
     async fn status(&self) -> StatusAnswer {
+        let checks = Box::pin(self.check_progress()).await;
         let view = self.host.stale_view();
         let read = move || {
             let view = view.as_ref();
@@ -197,6 +201,7 @@ impl Metadata {
             .answer(self.host.members(), metrics.leader, &disks, now);
         StatusAnswer {
             mark: self.audit_status(),
+            checks,
             raft: Some(raft_status(&metrics)),
             work,
             change_log,
@@ -272,20 +277,6 @@ impl Metadata {
     pub(crate) async fn sessions(&self) -> Result<SessionsAnswer, MetadataError> {
         match self.ask(Asked::GetSessions(GetSessions {})).await? {
             Kind::Sessions(sessions) => Ok(sessions),
-            _ => Err(UNEXPECTED_ANSWER),
-        }
-    }
-
-    /// Reads the rows of these chunks with a linearizable read.
-    pub(crate) async fn chunks(&self, chunks: Vec<ChunkKey>) -> Result<Vec<Chunk>, MetadataError> {
-        match self
-            .ask(Asked::GetChunks(GetChunks {
-                chunks,
-                ..GetChunks::default()
-            }))
-            .await?
-        {
-            Kind::Chunks(rows) => Ok(rows.chunks),
             _ => Err(UNEXPECTED_ANSWER),
         }
     }

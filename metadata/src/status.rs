@@ -42,8 +42,6 @@ pub(crate) struct Reports {
     since: Duration,
     last: Mutex<BTreeMap<u64, Report>>,
     heard: Mutex<HeardDisks>,
-    /// The doubts for which the leader has rechecked the disks.
-    rechecked: Mutex<BTreeMap<DiskId, u64>>,
 }
 
 impl Reports {
@@ -52,7 +50,6 @@ impl Reports {
         Self {
             since: now,
             last: Mutex::default(),
-            rechecked: Mutex::default(),
             heard: Mutex::new(HeardDisks::new(now)),
         }
     }
@@ -84,16 +81,11 @@ impl Reports {
         self.by_disk(|status| (status.doubt != 0 && status.ready).then_some(status.doubt))
     }
 
-    pub(crate) fn note_rechecked(&self, doubts: &BTreeMap<DiskId, u64>) {
-        lock(&self.rechecked).clone_from(doubts);
-    }
-
-    /// The disks in doubt whose recheck has not ended.
-    pub(crate) fn unchecked(&self) -> Vec<DiskId> {
-        let mut doubts = self.doubts();
-        let rechecked = lock(&self.rechecked);
-        doubts.retain(|disk, doubt| rechecked.get(disk) != Some(&*doubt));
-        doubts.into_keys().collect()
+    /// The disks that were ready in the last reports of their nodes.
+    pub(crate) fn ready(&self) -> BTreeSet<DiskId> {
+        self.by_disk(|status| status.ready.then_some(()))
+            .into_keys()
+            .collect()
     }
 
     /// The fence of each disk, as last reported.

@@ -169,7 +169,7 @@ fn wait_for_room(server: &Server<'_>) {
             .filter_map(|disk| disk.get("used")?.as_u64())
             .sum::<u64>()
     };
-    // The shards of uploads that a kill has ended are orphans, which two searches have to find.
+    // The shards of uploads that a kill has ended are orphans, which a search has to find.
     eventually("the old shards are deleted", 3 * PATIENCE, || {
         std::thread::sleep(Duration::from_secs(2));
         let used = used(&cluster(server));

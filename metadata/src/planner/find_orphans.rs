@@ -1,30 +1,34 @@
 //! Finds orphans: shards on disks that no chunk row names.
 //!
-//! The task reads the inventory of every disk, which takes minutes in a large cluster. [`super::orphans`]
-//! decides which shards are suspected. A suspicion that was confirmed ten minutes later goes to the state
-//! machine, which checks it again before it condemns the shard.
+//! The task [walks](super::disk_walk) over all disks. [`super::orphans`] decides about the shards that the index lacks, by
+//! their rows, and the state machine checks each again before it condemns it. What a disk has in the ranges that are
+//! passed in its absence is left to the next search.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_model::DiskId;
-use cairn_model::planted::{Bug, planted};
-use cairn_rpc::{MetadataError, MetadataService as _, ShardFound, ShardRoutes};
+use cairn_rpc::{MetadataService as _, ShardFound, ShardRoutes};
+use cairn_wire::metadata::CheckKind;
 use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::{ChunkKey, ClusterAnswer};
 use cairn_world::buggify;
 
+use super::check_ledger::{self, CheckLedger};
+use super::disk_walk::{DiskWalk, PAUSE, WalkGoal, WalkStep};
+use super::garbage;
+use super::inventory::{self, ComparedRange};
 use super::leader_task::{LeaderTask, StepError};
-use super::orphans::{self, Suspect, Suspects};
-use super::pace::{AvoidedDisks, within};
-use super::{DISK_TIMEOUT, disk_inventory, garbage};
+use super::orphans::{self, Suspects};
+use super::pace::AvoidedDisks;
 use crate::service::Metadata;
 
-/// Time between two searches, and so the time between a suspicion and its confirmation.
+/// The shortest time between two searches, and from a start or the end of a freeze to the first one.
 pub(super) const EVERY: Duration = Duration::from_secs(600);
-/// Suspects remembered between two searches. Those beyond it are found again later.
-pub(super) const SUSPECTS_MAX: usize = 1 << 16;
+/// The longest time between two searches.
+const REST_MAX: Duration = Duration::from_secs(24 * 3_600);
+/// Between these, a search is followed by a second of rest for so many chunks and orphans.
+const CHUNKS_PER_SECOND: u64 = 10_000;
 
 /// The task that finds orphans.
 pub(super) struct FindOrphans {
@@ -32,34 +36,45 @@ pub(super) struct FindOrphans {
     disks: Arc<dyn ShardRoutes>,
     /// Disks that delete nothing. Their orphans would be found again by every search.
     failed: Arc<AvoidedDisks>,
-    /// Suspects of the last search.
-    suspects: Suspects,
-    /// How many suspects each disk had in the last search.
-    counts: BTreeMap<DiskId, usize>,
+    silent: AvoidedDisks,
+    walk: DiskWalk,
+    ledger: CheckLedger,
+    /// The incarnations outside of the index that this search has met.
+    surplus: u64,
+    /// The newest session when orphans were last condemned. They are deleted after its end, and a search before that would
+    /// only condemn them again.
+    gate: u64,
     due: Duration,
 }
 
 impl LeaderTask for FindOrphans {
     const NAME: &'static str = "the search for orphans";
     const POLL: Duration = Duration::from_millis(500);
-    const SURVIVES_PAUSE: bool = true;
+    const RETRY: Duration = Duration::from_secs(5);
 
     fn start_over(&mut self) {
-        self.suspects.clear();
+        self.ledger.forget();
     }
 
     async fn step(&mut self) -> Result<Duration, StepError> {
-        let due = self.metadata.clock().monotonic() >= self.due;
-        if due || buggify("orphans-early") {
-            let searched = self.search().await;
-            if due {
-                // Measured from the end: neither a long search nor a long time as a follower may shorten the
-                // time between two searches.
-                self.due = self.metadata.clock().monotonic() + EVERY;
-            }
-            searched?;
+        let Some(row) = self
+            .metadata
+            .cluster_applied()?
+            .filter(|row| row.allows_deletion())
+        else {
+            self.due = self.metadata.clock().monotonic() + EVERY;
+            return Ok(Self::POLL);
+        };
+        self.ledger.load(row.generation).await?;
+        if !self.ledger.positions.is_empty() || buggify("orphans-early") || self.is_due().await? {
+            self.search().await?;
         }
-        Ok(Self::POLL)
+        self.ledger.save().await?;
+        Ok(if self.ledger.positions.is_empty() {
+            Self::POLL
+        } else {
+            PAUSE
+        })
     }
 }
 
@@ -69,81 +84,61 @@ impl FindOrphans {
         disks: Arc<dyn ShardRoutes>,
         failed: Arc<AvoidedDisks>,
     ) -> Self {
-        let due = metadata.clock().monotonic() + EVERY;
         Self {
+            walk: DiskWalk::new(&metadata, &disks, WalkGoal::Surplus),
+            ledger: CheckLedger::new(&metadata, CheckKind::Orphans),
+            due: metadata.clock().monotonic() + EVERY,
             metadata,
             disks,
             failed,
-            suspects: Suspects::new(),
-            counts: BTreeMap::new(),
-            due,
+            silent: AvoidedDisks::default(),
+            surplus: 0,
+            gate: 0,
         }
     }
 
-    /// Searches every disk once, and proposes to condemn the suspects that the last search found too.
-    pub(super) async fn search(&mut self) -> Result<(), MetadataError> {
-        let cluster = self.metadata.cluster().await?;
-        if forbids_deletion(&cluster) {
-            self.suspects.clear();
+    async fn is_due(&self) -> Result<bool, StepError> {
+        if self.metadata.clock().monotonic() < self.due {
+            return Ok(false);
+        }
+        let open = self.metadata.sessions().await?.open;
+        Ok(open.iter().all(|session| *session > self.gate))
+    }
+
+    /// Searches the next range, or the first one.
+    pub(super) async fn search(&mut self) -> Result<(), StepError> {
+        let clock = Arc::clone(self.metadata.clock());
+        let mut disks: BTreeSet<DiskId> = self.disks.disks().into_iter().collect();
+        disks.retain(|disk| {
+            !self.has_failed(*disk) && !self.silent.contains(*disk, clock.monotonic())
+        });
+        let mut position = self
+            .ledger
+            .positions
+            .get(&None)
+            .cloned()
+            .unwrap_or_default();
+        let from = check_ledger::next_of(&position).unwrap_or(inventory::FIRST);
+        let WalkStep { range, failed } = self.walk.step(from, None, &disks).await?;
+        for (disk, error) in failed {
+            tracing::debug!(%disk, %error, "the search for orphans goes on without this disk");
+            self.silent.avoid_after(disk, clock.monotonic(), &error);
+        }
+        if !range.surplus.is_empty() {
+            self.condemn(&range).await?;
+        }
+        self.surplus += range.surplus.len() as u64;
+        check_ledger::pass(&mut position, &range);
+        if range.next.is_some() {
+            self.ledger.positions.insert(None, position);
             return Ok(());
         }
-        let mut disks = self.disks.disks();
-        // The disk with most suspects comes last and may use all the room that the others leave.
-        disks.sort_by_key(|disk| self.counts.get(disk).copied());
-        let mut now = Suspects::new();
-        let mut counts = BTreeMap::new();
-        for (place, disk) in disks.iter().enumerate() {
-            let room = SUSPECTS_MAX.saturating_sub(now.len()) / (disks.len() - place);
-            counts.insert(*disk, self.search_disk(*disk, room, &mut now).await?);
-        }
-        for verdict in orphans::verdicts(&self.suspects, &now) {
-            tracing::info!(writings = verdict.orphans.len(), "judging orphans");
-            let command = Command::JudgeOrphans(verdict);
-            self.metadata.propose(0, 0, command).await?;
-        }
-        self.suspects = now;
-        self.counts = counts;
+        self.ledger.positions.clear();
+        self.ledger.hurry();
+        let seen = position.chunks + std::mem::take(&mut self.surplus);
+        self.due = clock.monotonic()
+            + Duration::from_secs(seen / CHUNKS_PER_SECOND).clamp(EVERY, REST_MAX);
         Ok(())
-    }
-
-    /// Adds the suspects of one disk to `now`, until there are more than `room`. Returns their number.
-    async fn search_disk(
-        &self,
-        disk: DiskId,
-        room: usize,
-        now: &mut Suspects,
-    ) -> Result<usize, MetadataError> {
-        let clock = self.metadata.clock().as_ref();
-        let route = self.disks.route(disk);
-        let Some(route) = route.filter(|_| !self.has_failed(disk)) else {
-            return Ok(0);
-        };
-        let cluster = self.metadata.cluster().await?;
-        let (mut count, mut after) = (0, None);
-        while count <= room {
-            let limit = if buggify("inventory-page-of-one") {
-                1
-            } else {
-                disk_inventory::PAGE
-            };
-            let call = route.inventory.inventory(disk, after, limit);
-            let page = match within(clock, DISK_TIMEOUT, call).await {
-                Some(Ok(page)) => page,
-                outcome => {
-                    tracing::warn!(%disk, ?outcome, "no inventory of this disk");
-                    break;
-                }
-            };
-            let Some(last) = page.last() else { break };
-            after = Some((last.incarnation, last.shard));
-            for suspect in self.suspects_of(&page).await? {
-                let is_outside = !garbage::disks_of(&cluster, suspect.1).contains(&disk);
-                let disks = now.entry(suspect).or_default();
-                disks.extend(is_outside.then_some(disk));
-                count += 1;
-            }
-        }
-        Ok(count)
     }
 
     /// Whether a disk has failed and has not been reported as ready since. One that works again still has everything that
@@ -157,17 +152,44 @@ impl FindOrphans {
                 .contains_key(disk.0.as_slice())
     }
 
-    /// The suspects in one page of an inventory, by sessions and chunk rows that are read after it.
-    async fn suspects_of(&self, page: &[ShardFound]) -> Result<BTreeSet<Suspect>, MetadataError> {
+    /// Condemns the orphans in a range, by sessions and chunk rows that are read after it.
+    async fn condemn(&mut self, range: &ComparedRange) -> Result<(), StepError> {
         let sessions = self.metadata.sessions().await?;
-        let chunks = page.iter().map(|shard| ChunkKey::from(shard.chunk));
-        let rows = self.metadata.chunks(chunks.collect()).await?;
-        Ok(orphans::suspects(page, &sessions, &rows))
+        let rows = self.metadata.chunks(range.surplus_chunks()).await?;
+        let cluster = self.metadata.cluster().await?;
+        let found: Vec<ShardFound> = range
+            .surplus
+            .iter()
+            .filter_map(|(&(incarnation, chunk), places)| {
+                let (shard, _) = *places.first()?;
+                Some(ShardFound {
+                    chunk,
+                    incarnation,
+                    shard,
+                })
+            })
+            .collect();
+        let mut suspects = Suspects::new();
+        for (chunk, incarnation) in orphans::suspects(&found, &sessions, &rows) {
+            let usual = garbage::disks_of(&cluster, incarnation);
+            let places = range
+                .surplus
+                .get(&(incarnation, chunk))
+                .into_iter()
+                .flatten();
+            let others = places
+                .map(|(_, disk)| *disk)
+                .filter(|disk| !usual.contains(disk));
+            suspects.insert((chunk, incarnation), others.collect());
+        }
+        for verdict in orphans::verdicts(&suspects) {
+            tracing::info!(writings = verdict.orphans.len(), "judging orphans");
+            self.metadata
+                .propose(0, 0, Command::JudgeOrphans(verdict))
+                .await?;
+            self.gate = sessions.last;
+            self.metadata.clock().sleep(PAUSE).await;
+        }
+        Ok(())
     }
-}
-
-/// Whether deletion is frozen. It is after a restore, until [`super::unfreeze_deletion`] has checked all
-/// rows and disks.
-fn forbids_deletion(cluster: &ClusterAnswer) -> bool {
-    cluster.frozen_since != 0 && !planted(Bug::FreezeIgnored)
 }

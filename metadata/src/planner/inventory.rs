@@ -1,105 +1,143 @@
-//! Selects the chunks that are searched for on the disks, in windows of limited size. This module does no
-//! I/O.
+//! Compares the index by incarnation with the inventories of disks. This module does no I/O.
 //!
-//! A cluster may have more chunks than fit into memory, so they are searched for one window at a time.
-//!
-//! ```text
-//!   all chunk rows ──offer──> a window: the first N incarnations after `after`
-//!   inventories, from its first to its last incarnation ──note──> which shard was found on which disk
-//!   rows, read again ──> missing shards;  the next window begins after the last incarnation
-//! ```
-//!
-//! After a restore only incarnations of older generations are searched for. A newer one was acknowledged
-//! by disks that knew of the new generation. An older incarnation never gets a row again, so a window that
-//! is done stays done.
+//! All these lists have the same order. Given the next page of each, the incarnations that all pages have passed are a range
+//! in which the comparison is complete.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use cairn_model::incarnation::U48_MAX;
 use cairn_model::{ChunkId, DiskId, DomainId, Incarnation, SessionId, Sha256};
 use cairn_rpc::ShardFound;
-use cairn_wire::metadata::{Chunk, ChunkKey};
+use cairn_wire::metadata::{Chunk, ClusterAnswer};
+
+use super::orders::Seats;
 
 /// An incarnation of a chunk, in the order of inventories.
 pub type ChunkIncarnation = (Incarnation, ChunkId);
 /// Shards that were found, and on which disk.
 pub type Places = BTreeSet<(u8, DiskId)>;
 
-/// Incarnations that are searched for in one pass over the disks.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Window {
-    /// The last incarnation of the window before.
-    after: Option<ChunkIncarnation>,
-    found: BTreeMap<ChunkIncarnation, Places>,
-    most: usize,
+/// The lowest incarnation.
+pub(crate) const FIRST: Incarnation = first_of(0, 0, 0);
+
+/// The position before everything that a session writes.
+pub(super) const fn first_of(group: u16, generation: u16, session: u64) -> Incarnation {
+    Incarnation {
+        group,
+        generation,
+        session: SessionId(session),
+        counter: 0,
+    }
 }
 
-impl Window {
-    /// Creates an empty window for the first `most` incarnations after `after`.
-    #[must_use]
-    pub fn behind(after: Option<ChunkIncarnation>, most: usize) -> Self {
-        Self {
-            after,
-            found: BTreeMap::new(),
-            most: most.max(1),
-        }
-    }
+/// The position before everything that a session of the cluster's generation writes.
+pub(super) fn session_start(cluster: &ClusterAnswer, session: u64) -> Incarnation {
+    let short = |number| u16::try_from(number).unwrap_or(u16::MAX);
+    first_of(short(cluster.group), short(cluster.generation), session)
+}
 
-    /// Adds those rows of a page that belong into the window and are older than `generation`.
-    pub fn offer<'r>(&mut self, rows: impl IntoIterator<Item = &'r Chunk>, generation: u32) {
-        let live = rows.into_iter().filter(|row| row.live);
-        for incarnation in live.filter_map(incarnation_of) {
-            let is_older = u32::from(incarnation.0.generation) < generation;
-            if is_older && Some(incarnation) > self.after {
-                self.found.insert(incarnation, Places::new());
+/// The position after which an inventory begins with this incarnation.
+pub(super) fn before(first: Incarnation) -> Option<(Incarnation, u8)> {
+    let before = u128::from_be_bytes(first.to_bytes()).checked_sub(1)?;
+    Some((Incarnation::from_bytes(&before.to_be_bytes())?, u8::MAX))
+}
+
+/// Consecutive keys of the index.
+#[derive(Debug, Default)]
+pub(crate) struct IndexPage {
+    pub(crate) keys: VecDeque<ChunkIncarnation>,
+    /// The first incarnation that the page does not cover. `None` if the index ends with it.
+    pub(crate) next: Option<Incarnation>,
+}
+
+/// Consecutive shards of a disk.
+#[derive(Debug)]
+pub(super) struct DiskPage {
+    pub(super) disk: DiskId,
+    pub(super) shards: Vec<ShardFound>,
+    pub(super) is_last: bool,
+}
+
+/// What the index and the disks have in a range of incarnations.
+#[derive(Debug, Default)]
+pub(super) struct ComparedRange {
+    /// Where the next range begins. `None` after the last one.
+    pub(super) next: Option<Incarnation>,
+    /// The incarnations in the index.
+    pub(super) indexed: BTreeMap<ChunkIncarnation, Places>,
+    /// Those that only disks have.
+    pub(super) surplus: BTreeMap<ChunkIncarnation, Places>,
+}
+
+impl ComparedRange {
+    /// Compares pages that begin at the same incarnation, at most up to `until`. The index keeps the later keys.
+    pub(super) fn of(
+        index: &mut IndexPage,
+        pages: &[DiskPage],
+        until: Option<Incarnation>,
+    ) -> Self {
+        // A disk may have further shards of the last incarnation in its page.
+        let open = pages.iter().filter(|page| !page.is_last);
+        let ends = open.filter_map(|page| Some(page.shards.last()?.incarnation));
+        let mut range = Self {
+            next: ends.chain(index.next).chain(until).min(),
+            ..Self::default()
+        };
+        let count = index
+            .keys
+            .partition_point(|(incarnation, _)| range.covers(*incarnation));
+        range.indexed = index
+            .keys
+            .drain(..count)
+            .map(|key| (key, Places::new()))
+            .collect();
+        for page in pages {
+            for shard in page.shards.iter().take(range.shards_in(page)) {
+                let key = (shard.incarnation, shard.chunk);
+                let places = match range.indexed.get_mut(&key) {
+                    Some(places) => places,
+                    None => range.surplus.entry(key).or_default(),
+                };
+                places.insert((shard.shard, page.disk));
             }
-            if self.found.len() > self.most {
-                self.found.pop_last();
-            }
         }
+        range
     }
 
-    /// Whether no row belonged into the window.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.found.is_empty()
+    fn covers(&self, incarnation: Incarnation) -> bool {
+        self.next.is_none_or(|next| incarnation < next)
     }
 
-    /// Whether a further row could only displace another one.
-    pub(super) fn is_full(&self) -> bool {
-        self.found.len() >= self.most
+    /// How many shards of a page are in the range.
+    pub(super) fn shards_in(&self, page: &DiskPage) -> usize {
+        page.shards
+            .partition_point(|shard| self.covers(shard.incarnation))
     }
 
-    /// The last incarnation of the window.
-    #[must_use]
-    pub fn last(&self) -> Option<ChunkIncarnation> {
-        self.found.last_key_value().map(|(last, _)| *last)
+    /// The indexed chunks that may lack a shard on `disks`. Only their rows tell, because a chunk need not use all slots.
+    pub(super) fn doubtful(&self, seats: &Seats, disks: &BTreeSet<DiskId>) -> Vec<ChunkId> {
+        let doubtful = self.indexed.iter().filter(|((incarnation, _), places)| {
+            let row = seats
+                .table
+                .row(incarnation.partition_number(seats.table.bits()));
+            (0..)
+                .zip(row.into_iter().flat_map(|row| &row.slots))
+                .any(|(shard, slot)| {
+                    disks.contains(&slot.current)
+                        && (slot.next.is_some() || !places.contains(&(shard, slot.current)))
+                })
+        });
+        doubtful.map(|((_, chunk), _)| *chunk).collect()
     }
 
-    /// The position after which an inventory begins with the first incarnation of the window.
-    #[must_use]
-    pub fn start(&self) -> Option<(Incarnation, u8)> {
-        let (first, _) = self.found.first_key_value()?.0;
-        let before = u128::from_be_bytes(first.to_bytes()).checked_sub(1)?;
-        Some((Incarnation::from_bytes(&before.to_be_bytes())?, u8::MAX))
+    /// Where the shards of a live chunk are. `None` if its row names another incarnation by now.
+    pub(super) fn places_of(&self, row: &Chunk) -> Option<&Places> {
+        self.indexed.get(&incarnation_of(row).filter(|_| row.live)?)
     }
 
-    /// Notes a page of a disk's inventory. Returns whether later pages may hold more of the window.
-    pub fn note(&mut self, disk: DiskId, page: &[ShardFound]) -> bool {
-        for shard in page {
-            let incarnation = (shard.incarnation, shard.chunk);
-            if let Some(places) = self.found.get_mut(&incarnation) {
-                places.insert((shard.shard, disk));
-            }
-        }
-        let last = self.last().map(|(incarnation, _)| incarnation);
-        page.last()
-            .is_some_and(|shard| Some(shard.incarnation) <= last)
-    }
-
-    /// The incarnations in order, with the places of their shards.
-    pub fn found(&self) -> impl Iterator<Item = (&ChunkIncarnation, &Places)> {
-        self.found.iter()
+    /// The chunks of the surplus incarnations.
+    pub(super) fn surplus_chunks(&self) -> Vec<ChunkId> {
+        self.surplus.keys().map(|(_, chunk)| *chunk).collect()
     }
 }
 
@@ -111,13 +149,6 @@ pub fn incarnation_of(row: &Chunk) -> Option<ChunkIncarnation> {
         sha256: Sha256(row.sha256.as_ref().try_into().ok()?),
     };
     Some((Incarnation::from_bytes(&row.incarnation)?, chunk))
-}
-
-/// The keys that ask for the current rows of these chunks.
-#[must_use]
-pub fn chunk_keys(batch: &[(&ChunkIncarnation, &Places)]) -> Vec<ChunkKey> {
-    let chunks = batch.iter().map(|((_, chunk), _)| *chunk);
-    chunks.map(ChunkKey::from).collect()
 }
 
 /// The position after everything that this cluster can have written so far. A shard that an inventory
@@ -137,80 +168,59 @@ pub fn end(group: u16, generation: u16, last_session: u64) -> (Incarnation, u8) 
 mod tests {
     use super::*;
 
-    fn stamp(generation: u16, counter: u64) -> Incarnation {
-        Incarnation {
-            group: 1,
-            generation,
-            session: SessionId(7),
-            counter,
-        }
+    fn key(session: u64, name: u8) -> ChunkIncarnation {
+        (
+            first_of(1, 1, session),
+            ChunkId {
+                domain: DomainId(1),
+                sha256: Sha256([name; 32]),
+            },
+        )
     }
 
-    fn row(name: u8, incarnation: Incarnation) -> Chunk {
-        Chunk {
-            domain: 1,
-            sha256: vec![name; 32].into(),
-            incarnation: incarnation.to_bytes().to_vec().into(),
-            live: true,
-            ..Chunk::default()
-        }
-    }
-
-    fn found(name: u8, incarnation: Incarnation, shard: u8) -> ShardFound {
-        ShardFound {
-            chunk: incarnation_of(&row(name, incarnation)).unwrap().1,
+    fn page(disk: u8, keys: &[ChunkIncarnation], is_last: bool) -> DiskPage {
+        let found = |&(incarnation, chunk)| ShardFound {
+            chunk,
             incarnation,
-            shard,
-        }
-    }
-
-    fn names(window: &Window) -> Vec<u64> {
-        window.found().map(|(found, _)| found.0.counter).collect()
-    }
-
-    #[test]
-    fn windows_follow_each_other_until_every_older_incarnation_was_in_one() {
-        let dead = Chunk {
-            live: false,
-            ..row(9, stamp(1, 4))
+            shard: disk,
         };
-        let rows = [
-            row(1, stamp(1, 5)),
-            row(2, stamp(2, 1)),
-            row(3, stamp(1, 3)),
-            row(4, stamp(1, 9)),
-            dead,
-            // Two chunks have the same incarnation if a cluster was restored twice from one backup.
-            row(5, stamp(1, 5)),
-        ];
-        let mut window = Window::behind(None, 2);
-        let mut seen = Vec::new();
-        loop {
-            for row in &rows {
-                window.offer(std::slice::from_ref(row), 2);
-            }
-            if window.is_empty() {
-                break;
-            }
-            seen.extend(names(&window));
-            window = Window::behind(window.last(), 2);
+        DiskPage {
+            disk: DiskId([disk; 16]),
+            shards: keys.iter().map(found).collect(),
+            is_last,
         }
-        assert_eq!(seen, [3, 5, 5, 9]);
     }
 
     #[test]
-    fn an_inventory_is_read_from_the_first_to_behind_the_last() {
-        let mut window = Window::behind(None, 8);
-        assert_eq!(window.start(), None);
-        window.offer(&[row(1, stamp(1, 5)), row(2, stamp(1, 8))], 2);
-        let (before, shard) = window.start().unwrap();
-        assert!(before < stamp(1, 5) && before >= stamp(1, 4) && shard == u8::MAX);
-        let disk = DiskId([4; 16]);
-        let page = [found(1, stamp(1, 5), 0), found(2, stamp(1, 5), 1)];
-        assert!(window.note(disk, &page), "there may be more");
-        assert!(!window.note(disk, &[found(3, stamp(1, 9), 0)]));
-        assert!(!window.note(disk, &[]));
-        let places: Vec<usize> = window.found().map(|(_, places)| places.len()).collect();
-        assert_eq!(places, [1, 0], "the shard of another chunk does not count");
+    fn an_incarnation_is_judged_only_when_all_lists_have_passed_it() {
+        let keys = [1, 2, 3, 4].map(|session| key(session, 1));
+        let at = |session| Some(first_of(1, 1, session));
+        for (is_last, next, until, judged) in [
+            (false, None, None, 1),
+            (true, at(4), None, 3),
+            (true, at(4), at(3), 2),
+            (true, None, None, 4),
+        ] {
+            let mut index = IndexPage {
+                keys: keys.into(),
+                next,
+            };
+            let pages = [page(1, &keys, true), page(2, &keys[..2], is_last)];
+            let range = ComparedRange::of(&mut index, &pages, until);
+            assert_eq!((range.indexed.len(), range.surplus.len()), (judged, 0));
+            assert_eq!(range.next, index.keys.front().map(|key| key.0));
+        }
+    }
+
+    /// Two chunks have the same incarnation if a cluster was restored twice from one backup.
+    #[test]
+    fn the_shard_of_another_chunk_does_not_count() {
+        let mut index = IndexPage {
+            keys: [key(5, 1)].into(),
+            next: None,
+        };
+        let range = ComparedRange::of(&mut index, &[page(1, &[key(5, 2)], true)], None);
+        assert!(range.indexed[&key(5, 1)].is_empty());
+        assert_eq!(range.surplus_chunks(), [key(5, 2).1]);
     }
 }

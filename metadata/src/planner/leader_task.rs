@@ -26,8 +26,8 @@ pub(super) trait LeaderTask {
     const POLL: Duration;
     /// Time from the start of a step that failed to the next one.
     const RETRY: Duration = Self::POLL;
-    /// Time from an election to the first step. Without one, the schedule goes on across elections.
-    const AFTER_ELECTION: Option<Duration> = None;
+    /// Whether the task runs on every replica, so that elections do not concern it.
+    const ON_EVERY_REPLICA: bool = false;
     /// Whether the task keeps its findings while this replica does not lead. A leader that hangs gives
     /// way to another voter, and may lead again in the same term if none was elected.
     const SURVIVES_PAUSE: bool = false;
@@ -107,12 +107,11 @@ impl<T: LeaderTask> Runner<T> {
         let now = self.metadata.clock().monotonic();
         let term = self.metadata.host().leadership();
         let is_pause = term.is_none() && T::SURVIVES_PAUSE;
-        if term != self.term && !is_pause {
+        if term != self.term && !is_pause && !T::ON_EVERY_REPLICA {
             self.term = term;
             self.task.start_over();
-            self.due = T::AFTER_ELECTION.map_or(self.due, |delay| now + delay);
         }
-        if term.is_none() || now < self.due {
+        if (term.is_none() && !T::ON_EVERY_REPLICA) || now < self.due {
             return T::POLL;
         }
         let next = match self.task.step().await {

@@ -1,10 +1,12 @@
-//! The metadata audit: once a day the leader reads all its rows, counts the references between them
+//! The metadata audit: once a day each voter reads all its rows, counts the references between them
 //! ([`cairn_state::audit`]) and reports every discrepancy in its log and its status. The audit changes
 //! nothing, because an operator has to judge what went wrong.
 //!
+//! The counts are those of one view of the store, which no other voter has. So an audit cannot be handed over, and goes on
+//! whoever leads.
+//!
 //! ```text
-//!  elected ──1 h──> one view ──step── 20 ms ──step── ... ──> status, errors ──24 h──> one view ...
-//!                      └── leadership lost or new term: dropped, starts again after 1 h
+//!  start ──1 h──> one view ──step── 20 ms ──step── ... ──> status, errors ──24 h──> one view ...
 //! ```
 
 use std::io;
@@ -16,11 +18,10 @@ use cairn_store::View;
 use cairn_wire::metadata::MarkStatus;
 
 use super::leader_task::{LeaderTask, StepError};
-use crate::raft::RaftHost;
 use crate::service::Metadata;
 
-/// Time from an election to the first audit. Silent sessions and missing shards come first, and a cluster
-/// that is restarted node by node should not read all rows after every election.
+/// Time from the start to the first audit. Silent sessions and missing shards come first, and a cluster
+/// that is restarted node by node should not read all rows meanwhile.
 const FIRST: Duration = Duration::from_secs(3_600);
 /// Time between two audits. Reading all rows costs cache and disk, and a wrong count does no harm before
 /// sessions end and garbage is deleted.
@@ -39,33 +40,44 @@ pub(super) struct RunningAudit {
     view: Box<dyn View>,
     audit: Audit,
     began: Duration,
+    shown: ShownProgress,
+}
+
+/// Takes the progress of an audit out of the status, however it ends.
+struct ShownProgress(Arc<Metadata>);
+
+impl Drop for ShownProgress {
+    fn drop(&mut self) {
+        self.0.note_audited_rows(None);
+    }
 }
 
 /// The task that audits the metadata once a day.
 pub(super) struct MetadataAudit {
     metadata: Arc<Metadata>,
     running: Option<RunningAudit>,
+    has_waited: bool,
 }
 
 impl LeaderTask for MetadataAudit {
     const NAME: &'static str = "the metadata audit";
     const POLL: Duration = Duration::from_secs(1);
     const RETRY: Duration = FIRST;
-    const AFTER_ELECTION: Option<Duration> = Some(FIRST);
+    const ON_EVERY_REPLICA: bool = true;
 
-    fn start_over(&mut self) {
-        self.running = None;
-    }
+    fn start_over(&mut self) {}
 
     async fn step(&mut self) -> Result<Duration, StepError> {
-        let host = self.metadata.host();
+        if !std::mem::replace(&mut self.has_waited, true) {
+            return Ok(FIRST);
+        }
         let running = match self.running.take() {
             Some(running) => running,
-            None => RunningAudit::begin(host, self.metadata.clock().monotonic()).await?,
+            None => RunningAudit::begin(&self.metadata).await?,
         };
-        let (running, done) = running.advance(host).await?;
+        let (running, done) = running.advance().await?;
         if done {
-            running.report(&self.metadata);
+            running.report();
             return Ok(EVERY);
         }
         self.running = Some(running);
@@ -78,26 +90,37 @@ impl MetadataAudit {
         Self {
             metadata,
             running: None,
+            has_waited: false,
         }
     }
 }
 
 impl RunningAudit {
     /// Begins an audit of the rows that this replica has applied.
-    pub(super) async fn begin(host: &RaftHost, began: Duration) -> io::Result<Self> {
+    pub(super) async fn begin(metadata: &Arc<Metadata>) -> io::Result<Self> {
+        let began = metadata.clock().monotonic();
+        let shown = ShownProgress(Arc::clone(metadata));
+        let host = metadata.host();
         let own = host.clone();
         let work = move || {
             let view = own.saved_view().map_err(io::Error::other)?;
             let audit = Audit::begin(view.as_ref()).map_err(io::Error::other)?;
-            Ok(Self { view, audit, began })
+            Ok(Self {
+                view,
+                audit,
+                began,
+                shown,
+            })
         };
         host.blocking(work).await
     }
 
     /// Reads the next rows. Returns whether these were the last ones.
-    pub(super) async fn advance(mut self, host: &RaftHost) -> io::Result<(Self, bool)> {
+    pub(super) async fn advance(mut self) -> io::Result<(Self, bool)> {
+        let host = self.shown.0.host().clone();
         let work = move || {
             let step = self.audit.step(self.view.as_ref(), STEP_ROWS);
+            self.shown.0.note_audited_rows(Some(self.audit.rows_seen()));
             step.map(|done| (self, done)).map_err(io::Error::other)
         };
         host.blocking(work).await
@@ -105,7 +128,8 @@ impl RunningAudit {
 
     /// Reports the result of a finished audit in the log and the status. Returns the number of
     /// discrepancies.
-    pub(super) fn report(self, metadata: &Metadata) -> u64 {
+    pub(super) fn report(self) -> u64 {
+        let metadata = &self.shown.0;
         let took = metadata.clock().monotonic().saturating_sub(self.began);
         let report = self.audit.into_report();
         let (rows, discrepancies) = (report.rows_seen(), report.total + report.unnamed);

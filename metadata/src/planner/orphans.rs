@@ -4,8 +4,7 @@
 //! their shards were deleted.
 //!
 //! ```text
-//!  inventory page ──> session ended, and no chunk row names the incarnation ──> suspect
-//!  suspect in this search and in the one before ──> JudgeOrphans
+//!  inventory page ──> session ended, and no chunk row names the incarnation ──> suspect ──> JudgeOrphans
 //! ```
 //!
 //! The evidence is a linearizable read that shows both that the session has ended and that no row names
@@ -83,15 +82,14 @@ fn is_open(session: u64, sessions: &SessionsAnswer) -> bool {
     sessions.open.contains(&session) && !planted(Bug::OrphanWithoutSessionCheck)
 }
 
-/// The entries that condemn the suspects of two searches in a row.
+/// The entries that condemn the suspects.
 #[must_use]
-pub fn verdicts(before: &Suspects, now: &Suspects) -> Vec<JudgeOrphans> {
-    let both: Vec<Orphan> = now
+pub fn verdicts(suspects: &Suspects) -> Vec<JudgeOrphans> {
+    let all: Vec<Orphan> = suspects
         .iter()
-        .filter(|(suspect, _)| before.contains_key(suspect))
         .map(|((chunk, incarnation), disks)| orphan(*chunk, *incarnation, disks))
         .collect();
-    both.chunks(limits::DELETE_CHUNKS_PER_ENTRY)
+    all.chunks(limits::DELETE_CHUNKS_PER_ENTRY)
         .map(|orphans| JudgeOrphans {
             orphans: orphans.to_vec(),
         })
@@ -180,13 +178,10 @@ mod tests {
     }
 
     #[test]
-    fn a_verdict_needs_two_searches() {
+    fn a_verdict_names_a_limited_number_of_disks() {
         let suspect = |name| (found(name, 1, 1).chunk, found(name, 1, 1).incarnation);
         let strange: BTreeSet<DiskId> = (0..20).map(|name| DiskId([name; 16])).collect();
-        let one = Suspects::from([(suspect(1), BTreeSet::new())]);
-        let both = Suspects::from([(suspect(1), strange), (suspect(2), BTreeSet::new())]);
-        assert!(verdicts(&Suspects::new(), &both).is_empty());
-        let judged = verdicts(&one, &both);
+        let judged = verdicts(&Suspects::from([(suspect(1), strange)]));
         assert_eq!(judged.len(), 1);
         assert_eq!(judged[0].orphans.len(), 1);
         let disks = &judged[0].orphans[0].disks;

@@ -8,6 +8,13 @@ use cairn_model::DiskId;
 use cairn_world::{Clock, lock};
 use tokio::sync::watch;
 
+use super::leader_task::StepError;
+
+/// How long a check avoids a disk that did not answer in time, so that the others need not wait for it.
+const AVOID_HANGING: Duration = Duration::from_secs(120);
+/// How long it avoids one that answered with an error.
+const AVOID_FAILING: Duration = Duration::from_secs(5);
+
 /// Sleeps for `pause` and returns true, or returns false as soon as `stop` turns true.
 pub(super) async fn rest(
     clock: &dyn Clock,
@@ -47,6 +54,15 @@ impl AvoidedDisks {
         let mut all = self.all();
         all.retain(|_, until| *until > now);
         all.insert(disk, now + time);
+    }
+
+    /// Avoids a disk whose inventory could not be read.
+    pub(super) fn avoid_after(&self, disk: DiskId, now: Duration, error: &StepError) {
+        let time = match error {
+            StepError::DiskHangs(_) => AVOID_HANGING,
+            StepError::Failed(_) | StepError::NeedsOperator(_) => AVOID_FAILING,
+        };
+        self.avoid(disk, now, time);
     }
 
     /// Whether `disk` is avoided at `now`.

@@ -6,67 +6,49 @@
 //! shard. Without this check the loss would show at the next read of the chunk, which may be too late.
 //!
 //! ```text
-//!  heartbeat: doubt ──> rows that expect a shard there, one window at a time
-//!                   ──> the disk's inventory ──> rows as they are now ──> MarkSuspect
+//!  heartbeat: doubt ──> a range of the index and of the disk ──> rows of what is not there ──> MarkSuspect
 //! ```
 //!
-//! The rows expect the shards of a moving slot on its old disk, unless they were written after the move began. So a disk is
-//! checked once more when the slots have arrived that were moving to it.
+//! Each disk has a position of its own, which outlives its node's report: a clean restart does not end the check.
 //!
-//! Only the leader remembers which disks are done, so a new leader checks them again. Every window of
-//! 65,536 chunks costs one pass over all chunk rows.
+//! The disk may also have lost shards that no row expects there yet: those of open uploads, and of slots that move to it.
+//! When these have ended, the disk is checked once more from the first incarnation that they can concern.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use cairn_model::{DiskId, limits};
+use cairn_model::{DiskId, Incarnation};
 use cairn_rpc::{MetadataService as _, ShardRoutes};
 use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::{Chunk, MarkSuspect};
+use cairn_wire::metadata::{CheckKind, CheckPosition, Chunk, ClusterAnswer, MarkSuspect};
+use futures_util::future::try_join_all;
 
-use super::disk_inventory::search_disk;
-use super::inventory::{self, ChunkIncarnation, Places, Window};
+use super::check_ledger::{self, CheckLedger};
+use super::disk_walk::{DiskWalk, PAUSE, WalkGoal, WalkStep};
+use super::inventory::{self, ComparedRange, Places};
 use super::leader_task::{LeaderTask, StepError};
 use super::moves::{self, Moving};
 use super::orders::{Seats, Subject};
 use super::pace::AvoidedDisks;
-use crate::service::{Metadata, UNEXPECTED_ANSWER};
+use crate::service::Metadata;
 
-/// Pause between two steps.
-const PAUSE: Duration = Duration::from_millis(20);
-/// How long a disk that did not answer in time is avoided, so that the others need not wait for it.
-const AVOID_HANGING: Duration = Duration::from_secs(600);
-/// Rows that are asked for at once.
-const BATCH: usize = 512;
-/// Every generation is below this one.
-const ANY_GENERATION: u32 = u32::MAX;
-
-/// What the next step does.
-enum Stage {
-    /// Fill the window from the chunk rows after this key.
-    ReadRows(Window, Bytes),
-    /// Search these disks for the window.
-    SearchDisks(Window, Vec<DiskId>),
-    /// Mark the chunks of the window that lack a shard.
-    MarkSuspects(Window),
-}
+/// Entries that are proposed at the same time.
+const CONCURRENT_ENTRIES: usize = 64;
+/// One of so many steps is for the disks that are farthest, so that one which crashes again and again cannot stop them.
+const STEPS_PER_TURN: u64 = 4;
 
 /// The task that rechecks disks.
 pub(super) struct RecheckDisks {
     metadata: Arc<Metadata>,
     disks: Arc<dyn ShardRoutes>,
-    /// Disks that were checked, each with the `doubt` that its node had reported.
-    checked: BTreeMap<DiskId, u64>,
-    /// Disks that are being checked, each with the `doubt` that its node has reported.
-    doubted: BTreeMap<DiskId, u64>,
-    /// The moves to disks in doubt that were in progress when their checks began.
-    incoming: BTreeSet<Moving>,
-    hanging: AvoidedDisks,
-    stage: Option<Stage>,
-    /// The partition table at the start of a pass over the rows.
-    seats: Option<Seats>,
+    ledger: CheckLedger,
+    /// The walk of the disks that are farthest.
+    ahead: DiskWalk,
+    /// The walk of those that catch up with others, to go on together with them.
+    behind: DiskWalk,
+    avoided: AvoidedDisks,
+    steps: u64,
 }
 
 impl LeaderTask for RecheckDisks {
@@ -75,190 +57,203 @@ impl LeaderTask for RecheckDisks {
     const RETRY: Duration = Duration::from_secs(5);
 
     fn start_over(&mut self) {
-        self.checked.clear();
-        self.incoming.clear();
-        self.stage = None;
-        self.seats = None;
+        self.ledger.forget();
     }
 
     async fn step(&mut self) -> Result<Duration, StepError> {
-        let stage = match self.stage.take() {
-            Some(stage) => stage,
-            None => {
-                self.forget_checks_before_arrivals().await?;
-                self.metadata.note_rechecked(&self.checked);
-                self.doubted = self.unchecked();
-                if self.doubted.is_empty() {
-                    return Ok(Self::POLL);
-                }
-                let mut moving = self.moving().await?;
-                moving.retain(|one| self.doubted.contains_key(&one.next));
-                self.incoming.extend(moving);
-                tracing::info!(disks = self.doubted.len(), "checking disks in doubt");
-                window_behind(None)
-            }
+        let Some(row) = self.metadata.cluster_applied()? else {
+            return Ok(Self::POLL);
         };
-        self.stage = match stage {
-            Stage::ReadRows(window, after) => self.read_rows(window, after).await?,
-            Stage::SearchDisks(window, left) => Some(self.search_next(window, left).await),
-            Stage::MarkSuspects(window) => Some(self.mark_suspects(window).await?),
-        };
-        Ok(PAUSE)
+        self.ledger.load(row.generation).await?;
+        self.begin_checks().await?;
+        if self.groups().is_empty() {
+            self.repeat_checks().await?;
+        }
+        let is_busy = self.check_range().await?;
+        self.ledger.save().await?;
+        Ok(if is_busy { PAUSE } else { Self::POLL })
     }
 }
 
 impl RecheckDisks {
     pub(super) fn new(metadata: Arc<Metadata>, disks: Arc<dyn ShardRoutes>) -> Self {
         Self {
+            ledger: CheckLedger::new(&metadata, CheckKind::Disk),
+            ahead: DiskWalk::new(&metadata, &disks, WalkGoal::Lacking),
+            behind: DiskWalk::new(&metadata, &disks, WalkGoal::Lacking),
             metadata,
             disks,
-            checked: BTreeMap::new(),
-            doubted: BTreeMap::new(),
-            incoming: BTreeSet::new(),
-            hanging: AvoidedDisks::default(),
-            stage: None,
-            seats: None,
+            avoided: AvoidedDisks::default(),
+            steps: 0,
         }
     }
 
-    async fn moving(&self) -> Result<BTreeSet<Moving>, StepError> {
-        let cluster = self.metadata.cluster().await?;
-        let seats = Seats::read(&cluster, BTreeSet::new());
-        Ok(seats.map_or_else(BTreeSet::new, |seats| moves::under_way(&cluster, &seats)))
-    }
-
-    /// Makes the disks unchecked whose incoming moves have all ended.
-    async fn forget_checks_before_arrivals(&mut self) -> Result<(), StepError> {
-        if self.incoming.is_empty() {
+    /// Puts the disks with a new doubt at the beginning.
+    async fn begin_checks(&mut self) -> Result<(), StepError> {
+        let staying = self.metadata.staying_disks()?;
+        let positions = &mut self.ledger.positions;
+        positions.retain(|disk, _| disk.is_some_and(|disk| staying.contains(&disk)));
+        let mut doubts = self.metadata.doubts();
+        doubts.retain(|disk, doubt| {
+            staying.contains(disk)
+                && positions
+                    .get(&Some(*disk))
+                    .is_none_or(|known| known.basis != *doubt)
+        });
+        if doubts.is_empty() {
             return Ok(());
         }
-        let moving = self.moving().await?;
-        let waiting: BTreeSet<DiskId> = (self.incoming.intersection(&moving))
-            .map(|one| one.next)
-            .collect();
-        for one in self
-            .incoming
-            .extract_if(.., |one| !waiting.contains(&one.next))
-        {
-            self.checked.remove(&one.next);
+        let cluster = self.metadata.cluster().await?;
+        let sessions = self.metadata.sessions().await?;
+        let moving = moving(&cluster);
+        let oldest_open = sessions
+            .open
+            .iter()
+            .min()
+            .map(|session| inventory::session_start(&cluster, *session));
+        tracing::info!(disks = doubts.len(), "checking disks in doubt");
+        for (disk, doubt) in doubts {
+            let gets_slots = moving.iter().any(|one| one.next == disk);
+            let position = CheckPosition {
+                again_from: check_ledger::encode(
+                    gets_slots.then_some(inventory::FIRST).or(oldest_open),
+                ),
+                gate: sessions.last,
+                ..check_ledger::beginning(doubt)
+            };
+            positions.insert(Some(disk), position);
+        }
+        self.ledger.hurry();
+        Ok(())
+    }
+
+    /// Begins the second check of the disks for which the uploads and moves have ended.
+    async fn repeat_checks(&mut self) -> Result<(), StepError> {
+        let mut waiting: Vec<_> = self.ledger.positions.iter_mut().collect();
+        waiting.retain(|(_, position)| position.next.is_empty() && !position.again_from.is_empty());
+        if !waiting.is_empty() {
+            let open = self.metadata.sessions().await?.open;
+            waiting.retain(|(_, position)| open.iter().all(|session| *session > position.gate));
+        }
+        if waiting.is_empty() {
+            return Ok(());
+        }
+        let moving = moving(&self.metadata.cluster().await?);
+        for (disk, position) in waiting {
+            if !moving
+                .iter()
+                .any(|one| Some(one.next) == *disk && one.gate <= position.gate)
+            {
+                position.next = std::mem::take(&mut position.again_from);
+                if check_ledger::next_of(position) == Some(inventory::FIRST) {
+                    position.chunks = 0;
+                }
+            }
         }
         Ok(())
     }
 
-    /// Disks in doubt that were not checked since, and can be read now.
-    fn unchecked(&self) -> BTreeMap<DiskId, u64> {
+    /// The disks that can be checked now, by their positions.
+    fn groups(&self) -> BTreeMap<Incarnation, BTreeSet<DiskId>> {
         let now = self.metadata.clock().monotonic();
-        let doubts = self.metadata.doubts().into_iter();
-        doubts
-            .filter(|(disk, doubt)| self.checked.get(disk) != Some(doubt))
-            .filter(|(disk, _)| {
-                self.disks.is_reachable(*disk) && !self.hanging.contains(*disk, now)
-            })
-            .collect()
+        let ready = self.metadata.ready_disks();
+        let mut groups: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for (disk, position) in &self.ledger.positions {
+            if let Some((disk, next)) = disk.zip(check_ledger::next_of(position))
+                && ready.contains(&disk)
+                && self.disks.is_reachable(disk)
+                && !self.avoided.contains(disk, now)
+            {
+                groups.entry(next).or_default().insert(disk);
+            }
+        }
+        groups
     }
 
-    /// Offers one page of rows to the window. `None` once every row was in a window.
-    async fn read_rows(
-        &mut self,
-        mut window: Window,
-        after: Bytes,
-    ) -> Result<Option<Stage>, StepError> {
-        // The whole pass uses the table as it was at the start: a shard that moved onto a disk later was
-        // also written later.
-        let mut seats = self.seats.take();
-        if seats.is_none() {
-            seats = Seats::read(&self.metadata.cluster().await?, BTreeSet::new());
-        }
-        let page = self.metadata.chunk_page(after).await?;
-        let seats = seats.ok_or(UNEXPECTED_ANSWER)?;
-        window.offer(self.rows_on_doubted(&seats, &page.chunks), ANY_GENERATION);
-        if !page.next.is_empty() {
-            self.seats = Some(seats);
-            return Ok(Some(Stage::ReadRows(window, page.next)));
-        }
-        if window.is_empty() {
-            let doubted = std::mem::take(&mut self.doubted);
-            tracing::info!(disks = doubted.len(), "disks in doubt were checked");
-            self.checked.extend(doubted);
-            return Ok(None);
-        }
-        let disks = self.doubted.keys().copied().collect();
-        Ok(Some(Stage::SearchDisks(window, disks)))
-    }
-
-    /// The rows that expect a shard on a disk in doubt.
-    fn rows_on_doubted<'r>(&self, seats: &Seats, rows: &'r [Chunk]) -> Vec<&'r Chunk> {
-        let doubted = self.doubted.keys().copied().collect();
-        let expects = |row: &&Chunk| {
-            let subject = Subject::read(row, seats);
-            subject.is_some_and(|subject| !subject.on(&doubted).is_empty())
+    /// Checks the next range of some disks. Returns whether there were any.
+    async fn check_range(&mut self) -> Result<bool, StepError> {
+        let mut groups = self.groups();
+        self.steps += 1;
+        let group = if self.steps.is_multiple_of(STEPS_PER_TURN) {
+            groups.pop_last()
+        } else {
+            groups.pop_first()
         };
-        rows.iter().filter(expects).collect()
-    }
-
-    /// Searches the next disk for the window. A disk that does not answer stays in doubt and is checked
-    /// another time.
-    async fn search_next(&mut self, mut window: Window, mut left: Vec<DiskId>) -> Stage {
-        let Some(disk) = left.pop() else {
-            return Stage::MarkSuspects(window);
+        let Some((from, mut disks)) = group else {
+            return Ok(false);
         };
-        let clock = self.metadata.clock().as_ref();
-        if let Err(error) = search_disk(clock, self.disks.as_ref(), disk, &mut window).await {
+        let until = groups.into_keys().find(|next| *next > from);
+        // The table is read first: a shard that moves onto a disk later is also written later.
+        let cluster = self.metadata.cluster().await?;
+        let walk = if until.is_some() {
+            &mut self.behind
+        } else {
+            &mut self.ahead
+        };
+        let WalkStep { range, failed } = walk.step(from, until, &disks).await?;
+        for (disk, error) in failed {
             tracing::warn!(%disk, %error, "the check goes on without this disk");
-            let time = match error {
-                StepError::DiskHangs(_) => AVOID_HANGING,
-                _ => Self::RETRY,
-            };
-            self.hanging.avoid(disk, clock.monotonic(), time);
-            self.doubted.remove(&disk);
+            self.avoided
+                .avoid_after(disk, self.metadata.clock().monotonic(), &error);
+            disks.remove(&disk);
         }
-        Stage::SearchDisks(window, left)
+        self.mark_suspects(&cluster, &range, &disks).await?;
+        for disk in &disks {
+            self.ledger
+                .positions
+                .entry(Some(*disk))
+                .and_modify(|position| check_ledger::pass(position, &range));
+        }
+        if range.next.is_none() && !disks.is_empty() {
+            tracing::info!(disks = disks.len(), "disks in doubt were checked");
+            self.ledger.hurry();
+        }
+        Ok(true)
     }
 
-    /// Marks the chunks of the window that lack a shard on the disks that were searched.
-    async fn mark_suspects(&mut self, window: Window) -> Result<Stage, StepError> {
-        let found: Vec<(&ChunkIncarnation, &Places)> = window.found().collect();
-        for batch in found.chunks(BATCH) {
-            for suspect in self.suspects(batch).await? {
+    /// Marks the chunks of a range that lack a shard on `disks`. One that is suspect already is marked again, because a
+    /// repair may have seen its shard before the crash.
+    async fn mark_suspects(
+        &self,
+        cluster: &ClusterAnswer,
+        range: &ComparedRange,
+        disks: &BTreeSet<DiskId>,
+    ) -> Result<(), StepError> {
+        let Some(seats) = Seats::read(cluster, BTreeSet::new()) else {
+            return Ok(());
+        };
+        let rows = self.metadata.chunks(range.doubtful(&seats, disks)).await?;
+        let moving = moves::under_way(cluster, &seats).into_iter();
+        let gates = moving
+            .map(|one| ((one.partition, one.slot), one.gate))
+            .collect();
+        let suspect = |row: &Chunk| {
+            let expected = expected(&Subject::read(row, &seats)?, disks, &gates);
+            suspicion(row, &expected, range.places_of(row)?)
+        };
+        let suspects: Vec<MarkSuspect> = rows.iter().filter_map(suspect).collect();
+        for batch in suspects.chunks(CONCURRENT_ENTRIES) {
+            let mut entries = Vec::new();
+            for suspect in batch {
                 tracing::warn!(
                     sha256 = hex::encode(&suspect.sha256),
                     reason = suspect.reason,
                     "a chunk is suspect"
                 );
-                let command = Command::MarkSuspect(suspect);
-                self.metadata.propose(0, 0, command).await?;
+                entries.push(
+                    self.metadata
+                        .propose(0, 0, Command::MarkSuspect(suspect.clone())),
+                );
             }
+            try_join_all(entries).await?;
         }
-        Ok(window_behind(window.last()))
-    }
-
-    /// Reads the rows again and returns those that lack a shard where they expect it now.
-    async fn suspects(
-        &self,
-        batch: &[(&ChunkIncarnation, &Places)],
-    ) -> Result<Vec<MarkSuspect>, StepError> {
-        let rows = self.metadata.chunks(inventory::chunk_keys(batch)).await?;
-        let cluster = self.metadata.cluster().await?;
-        let seats = Seats::read(&cluster, BTreeSet::new()).ok_or(UNEXPECTED_ANSWER)?;
-        let doubted: BTreeSet<DiskId> = self.doubted.keys().copied().collect();
-        let found: BTreeMap<&ChunkIncarnation, &Places> = batch.iter().copied().collect();
-        let moving = moves::under_way(&cluster, &seats).into_iter();
-        let gates = moving
-            .map(|one| ((one.partition, one.slot), one.gate))
-            .collect();
-        let suspect = |row: &Chunk| {
-            let named = inventory::incarnation_of(row).filter(|_| row.live && !row.suspect)?;
-            let places = found.get(&named)?;
-            let expected = expected(&Subject::read(row, &seats)?, &doubted, &gates);
-            suspicion(row, &expected, places)
-        };
-        Ok(rows.iter().filter_map(suspect).collect())
+        Ok(())
     }
 }
 
-fn window_behind(last: Option<ChunkIncarnation>) -> Stage {
-    let window = Window::behind(last, limits::INVENTORY_WINDOW);
-    Stage::ReadRows(window, Bytes::new())
+fn moving(cluster: &ClusterAnswer) -> BTreeSet<Moving> {
+    let seats = Seats::read(cluster, BTreeSet::new());
+    seats.map_or_else(BTreeSet::new, |seats| moves::under_way(cluster, &seats))
 }
 
 /// The shards of a chunk that must be on the disks in doubt. `gates` has the [gate](Moving::gate) of each moving slot, by
@@ -290,7 +285,7 @@ fn suspicion(row: &Chunk, expected: &Places, found: &Places) -> Option<MarkSuspe
 
 #[cfg(test)]
 mod tests {
-    use cairn_model::{Incarnation, SessionId};
+    use cairn_model::SessionId;
 
     use super::*;
     use crate::planner::moves::tests::{cluster, id, seats};

@@ -6,12 +6,13 @@
 //! ```
 //!
 //! The search is part of the [check after a restore](super::unfreeze_deletion). [`LateSuccessors`] repeats it for disks
-//! that are admitted later. It has no stored position, because a chunk that was adopted has no candidates any more.
+//! that are admitted later. What the first walk learns is too much for a row, so its stored position stops at the first
+//! candidate. The second walk begins there, and stores the codings with its position.
 
+mod candidates;
 mod inspection;
 mod recovery;
 mod table;
-mod walk;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -23,20 +24,23 @@ use cairn_model::{DiskId, limits};
 use cairn_rpc::{MetadataService as _, ShardRoutes, StoredForm};
 use cairn_state::keyspace::chunk_index::ChunkTotal;
 use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::{AdoptSuccessors, ClusterAnswer, Refusal, ShardPlace, Successor};
+use cairn_wire::metadata::{
+    AdoptSuccessors, CheckKind, CheckPosition, ClusterAnswer, FoundCoding, Refusal, ShardPlace,
+    Successor,
+};
 use cairn_wire::pools::PoolCoding;
 
+use super::check_ledger::{self, CheckLedger};
+use super::disk_walk::{DiskWalk, PAUSE, WalkGoal};
 use super::leader_task::{LeaderTask, StepError};
-use super::placement;
 use super::repair::RepairReplica as _;
 use super::repair_rate::RatePacer;
+use super::{inventory, placement};
 use crate::service::Metadata;
+use candidates::FoundCandidate;
 use inspection::ChunkInspector;
 use recovery::PoolSurvey;
-use walk::{CandidateWalk, FoundCandidate};
 
-/// Pause between two steps, for foreground work.
-const PAUSE: Duration = Duration::from_millis(20);
 /// The time after which a search is repeated that had to leave successors behind.
 const AGAIN: Duration = Duration::from_secs(600);
 
@@ -46,21 +50,32 @@ fn is_unreadable(total: &ChunkTotal) -> bool {
 }
 
 /// Whether a search can find anything.
-pub(super) async fn are_wanted(
-    metadata: &Metadata,
-    cluster: &ClusterAnswer,
-) -> Result<bool, StepError> {
+async fn are_wanted(metadata: &Metadata, cluster: &ClusterAnswer) -> Result<bool, StepError> {
     Ok(!cluster.is_indexed || metadata.totals().await?.iter().any(is_unreadable))
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum SearchStage {
+    New,
+    /// The first walk, before its first candidate.
+    Seeking,
+    Surveying,
+    Adopting,
+    Ended,
 }
 
 /// One search of some disks. A step that fails can be repeated.
 pub(super) struct SuccessorSearch {
     metadata: Arc<Metadata>,
     routes: Arc<dyn ShardRoutes>,
-    walk: CandidateWalk,
+    disks: BTreeSet<DiskId>,
+    walk: DiskWalk,
+    ledger: CheckLedger,
+    stage: SearchStage,
+    /// The end of the range that the waiting candidates are from.
+    reached: CheckPosition,
     waiting: VecDeque<FoundCandidate>,
     survey: PoolSurvey,
-    is_surveyed: bool,
     pacer: RatePacer,
     adopted: u64,
     /// Whether another search may adopt more.
@@ -76,10 +91,13 @@ impl SuccessorSearch {
         Self {
             metadata: Arc::clone(metadata),
             routes: Arc::clone(routes),
-            walk: CandidateWalk::new(disks),
+            disks: disks.clone(),
+            walk: DiskWalk::new(metadata, routes, WalkGoal::Surplus),
+            ledger: CheckLedger::new(metadata, CheckKind::Successors),
+            stage: SearchStage::New,
+            reached: CheckPosition::default(),
             waiting: VecDeque::new(),
             survey: PoolSurvey::default(),
-            is_surveyed: false,
             pacer: RatePacer::default(),
             adopted: 0,
             is_partial: false,
@@ -88,16 +106,78 @@ impl SuccessorSearch {
 
     /// Does one step. Returns whether the search has ended.
     pub(super) async fn advance(&mut self, cluster: &ClusterAnswer) -> Result<bool, StepError> {
-        if self.waiting.is_empty() {
-            let next = self
-                .walk
-                .next(&self.metadata, self.routes.as_ref(), cluster);
-            let Some(candidates) = next.await? else {
-                return self.end_walk().await;
-            };
-            self.waiting = candidates.into();
-            return Ok(false);
+        match self.stage {
+            SearchStage::New => self.begin(cluster).await?,
+            SearchStage::Ended => {}
+            _ if self.waiting.is_empty() => self.read_range(cluster).await?,
+            _ => self.inspect_batch(cluster).await?,
         }
+        if self.stage == SearchStage::Ended {
+            self.ledger.positions.clear();
+            self.ledger.hurry();
+        } else if self.waiting.is_empty() && self.stage != SearchStage::Surveying {
+            self.ledger.positions.insert(None, self.reached.clone());
+        }
+        self.ledger.save().await?;
+        if self.stage == SearchStage::Surveying {
+            self.metadata.note_positions(
+                CheckKind::Successors,
+                Some([(None, self.reached.clone())].into()),
+            );
+        }
+        Ok(self.stage == SearchStage::Ended)
+    }
+
+    /// Continues at the stored position, if that is of the same disks.
+    async fn begin(&mut self, cluster: &ClusterAnswer) -> Result<(), StepError> {
+        self.ledger.load(cluster.generation).await?;
+        if !are_wanted(&self.metadata, cluster).await? {
+            self.stage = SearchStage::Ended;
+            return Ok(());
+        }
+        let basis = check_ledger::basis_of(cluster, &self.disks);
+        let stored = self
+            .ledger
+            .positions
+            .remove(&None)
+            .filter(|position| position.basis == basis);
+        self.reached = stored.unwrap_or_else(|| check_ledger::beginning(basis));
+        let read = |found: &FoundCoding| {
+            Some(PoolCoding {
+                pool: found.pool.try_into().ok()?,
+                coding: found.coding?.read()?,
+            })
+        };
+        self.survey.proven = self.reached.codings.iter().filter_map(read).collect();
+        self.stage = SearchStage::Seeking;
+        if !self.survey.proven.is_empty() {
+            self.stage = SearchStage::Adopting;
+            // The leader before may have left successors behind.
+            self.is_partial = true;
+        }
+        Ok(())
+    }
+
+    async fn read_range(&mut self, cluster: &ClusterAnswer) -> Result<(), StepError> {
+        let end = inventory::session_start(cluster, 0);
+        let Some(from) = check_ledger::next_of(&self.reached).filter(|from| *from < end) else {
+            return self.end_walk().await;
+        };
+        let range = self
+            .walk
+            .step(from, Some(end), &self.disks)
+            .await?
+            .complete()?;
+        let rows = self.metadata.chunks(range.surplus_chunks()).await?;
+        self.waiting = candidates::select(cluster, &range, &rows);
+        check_ledger::pass(&mut self.reached, &range);
+        if self.stage == SearchStage::Seeking && !self.waiting.is_empty() {
+            self.stage = SearchStage::Surveying;
+        }
+        Ok(())
+    }
+
+    async fn inspect_batch(&mut self, cluster: &ClusterAnswer) -> Result<(), StepError> {
         if cluster.feature_level < LEVEL_OF_POOLS || !cluster.is_indexed {
             return Err(StepError::Failed(format!(
                 "chunks were written again after the backup. Adopting them waits for feature level {LEVEL_OF_POOLS}, and until all chunks are counted"
@@ -105,18 +185,20 @@ impl SuccessorSearch {
         }
         let batch = self.next_batch(cluster);
         let inspector = ChunkInspector::new(&self.routes, cluster);
-        if self.is_surveyed {
+        if self.stage == SearchStage::Adopting {
             self.adopt(cluster, &inspector, &batch).await?;
         } else {
             self.note(cluster, &inspector, &batch).await?;
         }
         self.waiting.drain(..batch.len());
-        Ok(false)
+        Ok(())
     }
 
     /// As many candidates as the rate of repair allows to read now.
     fn next_batch(&mut self, cluster: &ClusterAnswer) -> Vec<FoundCandidate> {
-        let settings = cluster.repair.filter(|_| self.is_surveyed);
+        let settings = cluster
+            .repair
+            .filter(|_| self.stage == SearchStage::Adopting);
         self.pacer.update(
             settings.unwrap_or_default().rate,
             self.metadata.clock().monotonic(),
@@ -163,20 +245,37 @@ impl SuccessorSearch {
         Ok(())
     }
 
-    async fn end_walk(&mut self) -> Result<bool, StepError> {
-        if self.is_surveyed {
+    async fn end_walk(&mut self) -> Result<(), StepError> {
+        if self.stage == SearchStage::Adopting {
             tracing::info!(
                 chunks = self.adopted,
                 "adopted chunks that were written again after the backup"
             );
-            return Ok(true);
+            self.stage = SearchStage::Ended;
+            return Ok(());
         }
         for stored in self.survey.finish() {
             self.recover(stored).await?;
         }
-        self.is_surveyed = true;
-        self.walk.rewind();
-        Ok(self.survey.proven.is_empty())
+        let found = |stored: &PoolCoding| FoundCoding {
+            pool: stored.pool.into(),
+            coding: Some(stored.coding.into()),
+        };
+        self.reached = self.ledger.positions.remove(&None).unwrap_or_default();
+        self.reached.codings = self
+            .survey
+            .proven
+            .iter()
+            .take(limits::CHECK_CODINGS_MAX)
+            .map(found)
+            .collect();
+        self.ledger.hurry();
+        self.stage = if self.survey.proven.is_empty() {
+            SearchStage::Ended
+        } else {
+            SearchStage::Adopting
+        };
+        Ok(())
     }
 
     /// Prepares the pool for a coding, or leaves its candidates to a later search.
@@ -318,6 +417,7 @@ impl LeaderTask for LateSuccessors {
 
     fn start_over(&mut self) {
         self.disks.clear();
+        self.search = None;
     }
 
     async fn step(&mut self) -> Result<Duration, StepError> {
@@ -347,19 +447,11 @@ impl LeaderTask for LateSuccessors {
             return Ok(Self::POLL);
         }
         let cluster = self.metadata.cluster().await?;
-        if let Some(search) = &mut self.search {
-            if search.advance(&cluster).await? {
-                self.due = search.is_partial.then_some(now + AGAIN);
-                self.search = None;
-            }
-        } else if are_wanted(&self.metadata, &cluster).await? {
-            self.search = Some(SuccessorSearch::new(
-                &self.metadata,
-                &self.routes,
-                &self.disks,
-            ));
-        } else {
-            self.due = None;
+        let begin = || SuccessorSearch::new(&self.metadata, &self.routes, &self.disks);
+        let search = self.search.get_or_insert_with(begin);
+        if search.advance(&cluster).await? {
+            self.due = search.is_partial.then_some(now + AGAIN);
+            self.search = None;
         }
         Ok(PAUSE)
     }

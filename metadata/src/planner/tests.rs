@@ -18,7 +18,7 @@ use cairn_wire::metadata::{DiskStatus, GetGarbage, JudgeOrphans, Orphan, Refusal
 use cairn_world::Clock as _;
 
 use super::*;
-use crate::planner::find_orphans::{EVERY, SUSPECTS_MAX};
+use crate::planner::find_orphans::EVERY;
 use crate::planner::maintenance::{AVOID_HANGING, PAGE};
 use crate::planner::metadata_audit::tests::{PausedClock, World, world};
 
@@ -220,7 +220,7 @@ async fn two_searches_for_orphans_are_never_closer_than_ten_minutes() {
     }
 }
 
-/// Reading the inventories of twenty disks takes 100 seconds.
+/// Reading the inventories of twenty disks takes 10 seconds.
 #[tokio::test(start_paused = true)]
 async fn a_search_for_orphans_does_not_delay_a_stop() {
     let world = world(true).await;
@@ -269,12 +269,13 @@ async fn a_disk_that_hangs_is_waited_for_once_and_then_avoided() {
     assert_eq!(condemned(&world).await, 0);
 }
 
-/// Reading the inventories of a hundred disks takes eight minutes.
+/// The search of a hundred disks, of which one has many shards, takes hours.
 #[tokio::test(start_paused = true)]
 async fn a_silent_session_is_ended_in_time_during_a_long_search_for_orphans() {
     let world = world(true).await;
     let node = Node::new(&world, Answers::Deleted);
     let disks: Vec<u8> = (1..=100).collect();
+    node.orphans.lock().unwrap().insert(id(1), 1 << 20);
     let planner = node.planner(&world, &disks);
     let (stop, stopping) = watch::channel(false);
     let running = tokio::spawn(planner.run(stopping));
@@ -287,7 +288,11 @@ async fn a_silent_session_is_ended_in_time_during_a_long_search_for_orphans() {
     let expiry = Duration::from_secs(limits::SESSION_EXPIRY_SECS);
     world.clock.sleep(expiry + 2 * ANSWER).await;
     assert_eq!(open().await, 0);
-    assert!(node.reads_of(100).is_empty(), "the search goes on");
+    assert_eq!(
+        world.metadata.check_progress().await.len(),
+        1,
+        "the search goes on"
+    );
     stop.send_replace(true);
     running.await.unwrap();
 }
@@ -340,17 +345,4 @@ async fn a_disk_that_failed_is_searched_for_orphans_as_soon_as_it_works_again() 
         planner.find_orphans().search().await.unwrap();
         assert_eq!(node.reads_of(9).len(), usize::from(ready));
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_disk_with_too_many_orphans_to_remember_does_not_hide_those_of_others() {
-    let world = world(true).await;
-    let node = Node::new(&world, Answers::Deleted);
-    let planner = node.planner(&world, &[1, 2]);
-    condemn(&world, 1, &[]).await;
-    let many = u64::try_from(SUSPECTS_MAX).unwrap() + 1;
-    let held = BTreeMap::from([(id(1), many), (id(2), 600)]);
-    *node.orphans.lock().unwrap() = held;
-    planner.find_orphans().search().await.unwrap();
-    assert_eq!(node.reads_of(2).len(), 3, "two pages and the empty end");
 }

@@ -61,15 +61,10 @@ impl Metadata {
         let notes = lock(&self.repair_notes).clone();
         let mut answer = facts.answer(notes);
         let is_ready = |disk: &DiskId| matches!(health.get(disk), Some(DiskHealth::Ready { .. }));
-        let unchecked = self
-            .reports
-            .unchecked()
-            .into_iter()
-            .filter(is_ready)
-            .count();
-        if unchecked > 0 {
-            answer.obstacles.push(format!("Disks that may have lost shards are still being checked, so the data may survive less than is shown: {unchecked}."));
-        }
+        let chunks = rows.totals.iter().map(|total| total.row.chunks).sum();
+        answer
+            .obstacles
+            .extend(self.check_obstacles(is_ready, rows.cluster.is_indexed.then_some(chunks)));
         if rows.is_recoding_paused
             && answer
                 .recoding
@@ -142,12 +137,7 @@ impl Metadata {
         health
     }
 
-    /// Notes the doubts for which disks have been rechecked.
-    pub(crate) fn note_rechecked(&self, doubts: &BTreeMap<DiskId, u64>) {
-        self.reports.note_rechecked(doubts);
-    }
-
-    async fn read_rows<T: Send + 'static>(
+    pub(super) async fn read_rows<T: Send + 'static>(
         &self,
         read: impl FnOnce() -> Result<T, ApplyError> + Send + 'static,
     ) -> Result<T, MetadataError> {

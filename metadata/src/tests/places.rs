@@ -302,7 +302,7 @@ impl World {
                 }
             }
         }
-        for verdict in orphans::verdicts(&suspects, &suspects) {
+        for verdict in orphans::verdicts(&suspects) {
             self.state.done(Command::JudgeOrphans(verdict));
         }
         loop {

@@ -67,15 +67,23 @@ pub(crate) struct World {
 }
 
 pub(crate) async fn world(inline: bool) -> World {
+    let store = OneStore::default();
+    world_on(inline, store.0.clone(), Arc::new(store)).await
+}
+
+/// A cluster whose voter reaches `store` through `stores`.
+pub(crate) async fn world_on(
+    inline: bool,
+    store: MemoryStore,
+    stores: Arc<dyn StoreFactory>,
+) -> World {
     let now = tokio::time::sleep(Duration::ZERO).deadline();
     let clock = Arc::new(PausedClock(now));
     let mut settings = RaftSettings::new([9; 16], 1).inline();
     settings.journal.segment_len = 512 << 10;
     settings.inline = inline;
-    let store = OneStore::default();
     let entropy = Arc::new(SimEntropy::new(7));
     let disk = Arc::new(SimDisk::new(7));
-    let stores = Arc::new(store.clone());
     let machine = Box::new(Machine);
     let host = RaftHost::open(
         settings,
@@ -108,7 +116,7 @@ pub(crate) async fn world(inline: bool) -> World {
     }
     World {
         metadata,
-        store: store.0,
+        store,
         clock,
     }
 }
@@ -157,7 +165,7 @@ impl World {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_leader_audits_an_hour_after_its_election_and_reports_it() {
+async fn a_voter_audits_an_hour_after_its_start_and_reports_it() {
     let world = world(true).await;
     world.run(FIRST - MINUTE).await;
     assert_eq!(world.reported().await, None, "not yet");
@@ -207,7 +215,7 @@ async fn the_next_audit_follows_a_day_later() {
 
 /// There are more rows than a step reads: sessions, with one row each.
 #[tokio::test(start_paused = true)]
-async fn a_long_audit_reads_one_point_in_time_step_by_step() {
+async fn a_long_audit_reads_one_point_in_time_step_by_step_across_elections() {
     let world = world(true).await;
     let mut batch = Batch::default();
     for session in 1_000..1_000 + 2 * STEP_ROWS as u64 {
@@ -227,12 +235,18 @@ async fn a_long_audit_reads_one_point_in_time_step_by_step() {
     let mut steps = 1;
     loop {
         world.clock.sleep(PAUSE).await;
+        assert_eq!(
+            world.metadata.check_progress().await[0].done,
+            steps * STEP_ROWS as u64
+        );
+        audit.set_term(u64::MAX - steps);
         steps += 1;
         if !audit.is_busy().await {
             break;
         }
     }
     assert_eq!(steps, 3);
+    assert_eq!(world.metadata.check_progress().await, []);
     let reported = world.metadata.audit_status().unwrap();
     assert_eq!(
         (reported.rows, reported.discrepancies),
@@ -255,21 +269,13 @@ async fn an_audit_can_run_on_blocking_threads() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_a_leader_audits_and_another_term_starts_over() {
+async fn a_voter_that_does_not_lead_audits_too() {
     let world = world(true).await;
     let mut audit = world.audit();
     audit.is_busy().await;
-    // The task worked for another term until now.
-    audit.set_term(u64::MAX);
-    tokio::time::advance(FIRST).await;
-    assert!(!audit.is_busy().await);
-    assert_eq!(world.metadata.audit_status(), None, "an hour again");
+    world.metadata.host().shutdown().await.unwrap();
+    assert!(!world.metadata.host().is_leader());
     tokio::time::advance(FIRST).await;
     audit.is_busy().await;
     assert!(world.metadata.audit_status().is_some());
-    world.metadata.host().shutdown().await.unwrap();
-    let last = world.metadata.audit_status();
-    tokio::time::advance(2 * EVERY).await;
-    assert!(!audit.is_busy().await);
-    assert_eq!(world.metadata.audit_status(), last);
 }

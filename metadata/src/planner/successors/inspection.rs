@@ -8,7 +8,7 @@ use cairn_rpc::{ChunkInspection, ShardError, ShardFound, ShardRoutes, StoredForm
 use cairn_wire::metadata::ClusterAnswer;
 use futures_util::{StreamExt as _, stream};
 
-use super::walk::FoundCandidate;
+use super::candidates::FoundCandidate;
 use crate::planner::leader_task::StepError;
 
 /// Disks that are called at the same time. Each call takes the memory of a rebuild on its node.

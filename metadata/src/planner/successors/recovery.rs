@@ -15,9 +15,9 @@ use cairn_state::keyspace::chunk_index::ChunkTotal;
 use cairn_wire::metadata::{ClusterAnswer, PoolUse, RecoverPool, SetCoding};
 use cairn_wire::pools::{PoolCoding, PoolSet, STANDARD};
 
+use super::candidates::FoundCandidate;
 use super::is_unreadable;
 use super::table::ShardVotes;
-use super::walk::FoundCandidate;
 use crate::planner::recoding_state::stored_as;
 
 /// The candidates with one coding in one pool.

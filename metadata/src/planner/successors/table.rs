@@ -10,7 +10,7 @@ use cairn_placement::{Candidate, DomainLevel, PartitionRow, PartitionTable, Shar
 use cairn_wire::metadata::{ClusterAnswer, DiskKind, PlaceTable, PoolRule};
 use cairn_wire::pools::PoolCoding;
 
-use super::walk::FoundCandidate;
+use super::candidates::FoundCandidate;
 use crate::planner::placement;
 
 /// The disks of the slots of one partition, as far as they are chosen.

@@ -1,7 +1,6 @@
 //! What the search concludes from the shards. The cluster has three nodes with two disks each, and the coding 2+1.
 
 use cairn_model::{ChunkId, Coding, DomainId, Incarnation, SessionId, Sha256};
-use cairn_rpc::ShardFound;
 use cairn_state::keyspace::chunk::ChunkRow;
 use cairn_wire::metadata::{Chunk, Disk, PartitionRow, RecoverPool, StorageClass};
 
@@ -149,22 +148,4 @@ fn a_known_pool_keeps_its_slots() {
 fn a_coding_that_is_wider_than_the_disks_waits_for_more() {
     let obstacle = plan(survey(1, "5+4", &[0, 1, 2, 3, 4]), 0).unwrap_err();
     assert!(obstacle.contains("needs 9 disks"), "{obstacle}");
-}
-
-#[test]
-fn an_incarnation_is_judged_only_when_all_inventories_have_passed_it() {
-    let shard = |counter| ShardFound {
-        chunk: CHUNK,
-        incarnation: stamp(counter),
-        shard: 0,
-    };
-    let mut walk = CandidateWalk::new(&[disk(1), disk(2)].into());
-    let mut passed = |name, page: &[ShardFound]| {
-        walk.note(disk(name), page);
-        walk.complete().len()
-    };
-    assert_eq!(passed(1, &[1, 2, 3].map(shard)), 0);
-    assert_eq!(passed(2, &[shard(2)]), 1);
-    assert_eq!(passed(2, &[]), 2);
-    assert_eq!(passed(1, &[]), 3);
 }

@@ -11,9 +11,7 @@ use cairn_rpc::{
     ShardRead, ShardService, ShardUpload,
 };
 use cairn_state::testing::{State, begin};
-use cairn_wire::metadata::{
-    AddDisks, BumpGeneration, ChunkKey, Disk, DiskStatus, RaiseLevel, Reply,
-};
+use cairn_wire::metadata::{AddDisks, BumpGeneration, Disk, DiskStatus, RaiseLevel, Reply};
 use cairn_world::Clock as _;
 use tokio::sync::watch;
 
@@ -223,9 +221,9 @@ impl Rig {
 }
 
 async fn chunk(metadata: &Metadata) -> Chunk {
-    let key = ChunkKey {
-        domain: 1,
-        sha256: vec![1; 32].into(),
+    let key = ChunkId {
+        domain: DomainId(1),
+        sha256: Sha256([1; 32]),
     };
     metadata.chunks(vec![key]).await.unwrap().remove(0)
 }
@@ -272,7 +270,7 @@ async fn a_disk_that_joins_during_the_check_must_fence_and_is_searched_for_all_c
     let metadata = &rig.world.metadata;
     let disks = Arc::new(Disks(Arc::clone(&rig.lists)));
     let mut task = UnfreezeDeletion::new(Arc::clone(metadata), disks);
-    while !matches!(task.stage, Some(Stage::Unfreeze)) {
+    while task.successors.is_none() {
         task.step().await.unwrap();
     }
     let found = async || -> Vec<Option<u8>> {

@@ -112,7 +112,7 @@ impl World {
             .map(|writing| (writing, Default::default()))
             .collect();
         // The state no longer changes, so that the second search has the same result.
-        for verdict in orphans::verdicts(&suspects, &suspects) {
+        for verdict in orphans::verdicts(&suspects) {
             rows = self.order(rows, Command::JudgeOrphans(verdict))?;
         }
         Some(rows)
