@@ -226,6 +226,8 @@ async fn run<T: LeaderTask>(metadata: &Arc<Metadata>, stop: &watch::Receiver<boo
 }
 
 #[cfg(test)]
+mod check_tests;
+#[cfg(test)]
 mod pool_tests;
 #[cfg(test)]
 mod tests;

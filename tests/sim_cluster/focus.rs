@@ -40,6 +40,8 @@ pub(crate) struct Focus {
     pub(crate) replication: bool,
     /// Slots that leave their disks and return, tested at the start, and an early automatic repair in the storms.
     pub(crate) moves: bool,
+    /// The check of a disk that has lost its segments, tested at the start.
+    pub(crate) checks: bool,
     /// Three machines with several disks, whose coding changes at the start and in the storms.
     pub(crate) codings: bool,
 }
@@ -62,6 +64,7 @@ impl Focus {
         jobs: false,
         replication: false,
         moves: false,
+        checks: false,
         codings: false,
     };
 
@@ -293,6 +296,10 @@ impl Focus {
             Bug::PoolDroppedEarly | Bug::TooManyShardsInDomain | Bug::RecodedBeforeDurable => {
                 Self::CODINGS
             }
+            Bug::IndexLacksChunk | Bug::CheckSkipsRange => Self {
+                checks: true,
+                ..Self::NONE
+            },
             Bug::CellsUnchecked | Bug::RebuildUnverified => {
                 Self::on(&[Kind::Rot, Kind::Misdirected], &[])
             }

@@ -14,7 +14,7 @@ use crate::cluster::Cluster;
 use crate::observe;
 
 /// Time limit for the collection of garbage. Sessions must end, two searches for orphans are ten minutes
-/// apart, and a new leader starts to count from zero.
+/// apart, and a leader that has just started counts from zero.
 const QUIET: Duration = Duration::from_secs(75 * 60);
 /// Time limit for the release of moved slots. The leader looks at shards that it had to spare every five minutes.
 const RELEASE: Duration = Duration::from_secs(12 * 60);

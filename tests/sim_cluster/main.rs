@@ -11,6 +11,7 @@
 //!        │           └─ network   delays, loses, repeats and blocks calls
 //!        ├─ faults    selects and injects faults
 //!        ├─ round_trip  slots that leave their disks and return, at the start of some runs
+//!        ├─ lost_segments  the check after a crash under two leaders, at the start of some runs
 //!        ├─ codings   changes of the coding in storms, and the life of three machines with several disks
 //!        ├─ truth     what the disks really hold, against which releases and the state of protection are checked
 //!        ├─ clients   HTTP without sockets
@@ -43,6 +44,7 @@ mod gateway;
 mod jobs;
 mod late;
 mod look;
+mod lost_segments;
 mod machine;
 mod network;
 mod node;

@@ -24,8 +24,8 @@ use crate::jobs::Rare;
 use crate::options::Options;
 use crate::trace::Trace;
 use crate::{
-    codings, late, look, observe, outlived, receipts, replication, restore, round_trip, ruin,
-    seeded, sites, truth,
+    codings, late, look, lost_segments, observe, outlived, receipts, replication, restore,
+    round_trip, ruin, seeded, sites, truth,
 };
 
 /// Duration of a period without faults. Two slow reads fit into it.
@@ -168,11 +168,8 @@ async fn drive(
 ) -> Result<(), String> {
     let options = stage.options;
     let is_general = options.focus().is_none();
-    let has_round_trip = stage.focus.moves
-        || (is_general
-            && options.rounds != 0
-            && !options.calm
-            && round_trip::is_drawn(options.seed));
+    let has_storms = is_general && options.rounds != 0 && !options.calm;
+    let has_round_trip = stage.focus.moves || (has_storms && round_trip::is_drawn(options.seed));
     if has_round_trip {
         cluster.tuning.level = round_trip::first_level(options.seed);
     }
@@ -184,6 +181,13 @@ async fn drive(
     if has_round_trip {
         *faults.counts.entry("round trip").or_default() += 1;
         stage.note(round_trip::phase(cluster, &transport, options.seed).await?);
+        if options.rounds == 0 || stage.has_violations() {
+            return Ok(());
+        }
+    }
+    if stage.focus.checks || (has_storms && lost_segments::is_drawn(options.seed)) {
+        *faults.counts.entry("lost segments").or_default() += 1;
+        stage.note(lost_segments::phase(cluster, &transport, options.seed).await?);
         if options.rounds == 0 || stage.has_violations() {
             return Ok(());
         }
