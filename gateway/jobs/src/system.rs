@@ -65,6 +65,18 @@ fn count_repair(job: &mut JobInfo, state: &wire::RepairAnswer) {
     }
 }
 
+/// Shows the rows of a running audit instead of those of the last one.
+fn count_audit(job: &mut JobInfo, checks: &[wire::CheckProgress]) {
+    if let Some(check) = checks
+        .iter()
+        .find(|check| check.kind() == wire::CheckKind::Audit)
+    {
+        job.status = JobStatus::Running;
+        job.objects = check.done;
+        job.expected = (check.total != 0).then_some(check.total);
+    }
+}
+
 impl Jobs {
     /// Describes the background work. `jobs` are the rows of all jobs.
     pub(super) async fn system_jobs(&self, jobs: &[wire::Job]) -> Result<Vec<JobInfo>, S3Error> {
@@ -93,7 +105,7 @@ impl Jobs {
             movement.seconds_left = None;
         }
         let audit = JobInfo::of_system(AUDIT, JobStatus::Resting);
-        let audit = match status.mark {
+        let mut audit = match status.mark {
             None => audit,
             Some(last) => JobInfo {
                 objects: last.rows,
@@ -102,6 +114,7 @@ impl Jobs {
                 ..audit
             },
         };
+        count_audit(&mut audit, &status.checks);
         Ok(vec![movement, audit, repair])
     }
 

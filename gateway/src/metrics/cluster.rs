@@ -11,8 +11,8 @@ use cairn_model::NodeId;
 use cairn_service::cluster::is_ready;
 use cairn_telemetry::Registry;
 use cairn_wire::metadata::{
-    ChangeLogStatus, ClockStatus, DiskStatus, MarkStatus, NodeStatus, RaftStatus, StatusAnswer,
-    WorkStatus,
+    ChangeLogStatus, CheckKind, CheckProgress, ClockStatus, DiskStatus, MarkStatus, NodeStatus,
+    RaftStatus, StatusAnswer, WorkStatus,
 };
 
 /// The name, the help text and the value of a gauge.
@@ -53,6 +53,18 @@ const SCRUBS: [(&str, &str); 5] = [
         "Records that the latest scrub pass could not access.",
     ),
 ];
+/// The gauges of a check: running, done and expected.
+const CHECKS: [(&str, &str); 3] = [
+    ("cairn_check_running", "1 while the check is under way."),
+    (
+        "cairn_check_done",
+        "Chunks that the running check has passed, or rows for the audit.",
+    ),
+    (
+        "cairn_check_expected",
+        "What the running check has to pass in all, or 0 if that is not known.",
+    ),
+];
 const DISK_INFO: (&str, &str) = (
     "cairn_disk_info",
     "Always 1. The labels tell where the disk is: its directory, and the address of its node.",
@@ -85,12 +97,13 @@ pub(super) fn show(
     plain.extend(status.work.as_ref().into_iter().flat_map(work));
     plain.extend(status.change_log.as_ref().into_iter().flat_map(change_log));
     plain.extend(status.clock.as_ref().into_iter().flat_map(clock));
-    // A new leader starts its first audit after an hour. Until then the result of the previous
-    // leader stays, with its time.
+    // A voter begins its first audit an hour after its start. Until then the previous result
+    // stays, with its time.
     plain.extend(status.mark.as_ref().into_iter().flat_map(mark));
     for (name, help, value) in plain {
         registry.gauge(name, help, &[]).set(shown(value));
     }
+    show_checks(registry, &status.checks);
     show_nodes(registry, &status.nodes);
     show_scrubs(registry, &status.nodes);
     show_places(registry, &status.nodes, addresses);
@@ -245,6 +258,24 @@ fn mark(mark: &MarkStatus) -> [Plain; 3] {
             mark.finished_ms / 1_000,
         ),
     ]
+}
+
+fn show_checks(registry: &Registry, checks: &[CheckProgress]) {
+    for (kind, name) in [
+        (CheckKind::Disk, "crash"),
+        (CheckKind::Restore, "restore"),
+        (CheckKind::Successors, "recoded"),
+        (CheckKind::Orphans, "orphans"),
+        (CheckKind::Audit, "audit"),
+    ] {
+        let running = checks.iter().find(|check| check.kind() == kind);
+        let values = running.map_or([0; 3], |check| [1, check.done, check.total]);
+        for ((series, help), value) in CHECKS.into_iter().zip(values) {
+            registry
+                .gauge(series, help, &[("check", name)])
+                .set(shown(value));
+        }
+    }
 }
 
 /// Updates the metrics of nodes and disks, and removes the series of those that are gone.
