@@ -22,17 +22,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cairn_model::format_version::{
-    FEATURE_LEVEL, LEVEL_OF_DIGEST_KINDS, LEVEL_OF_SAFE_MERGES, LEVEL_OF_STAMPS,
-};
+use cairn_model::format_version::{LEVEL_OF_DIGEST_KINDS, LEVEL_OF_SAFE_MERGES, LEVEL_OF_STAMPS};
 use cairn_model::limits;
-use cairn_store::{Batch, StoreError, View};
+use cairn_store::{Batch, View};
 use cairn_wire::commands;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Entry, Refusal, Reply};
 use prost::Message as _;
 
-use crate::keyspace::RowError;
 use crate::keyspace::cluster::ClusterRow;
 use crate::keyspace::session::OutcomeKey;
 
@@ -85,35 +82,10 @@ mod usage;
 mod users;
 mod versions;
 
+pub use cairn_reads::ApplyError;
 pub use uploads::parts_digest;
 
 pub(crate) use transaction::Transaction;
-
-/// Why the state machine has to stop. A refused command is not such an error, but has a reply.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ApplyError {
-    /// The store failed.
-    #[error("{0}")]
-    Store(String),
-    /// A row cannot be read.
-    #[error(transparent)]
-    Row(#[from] RowError),
-    /// The cluster has a feature level that this build does not know.
-    #[error(
-        "the cluster is at feature level {0} and this build knows {FEATURE_LEVEL}: run the build that the other nodes run"
-    )]
-    Outdated(u32),
-    /// Rows contradict each other.
-    #[error("metadata rows contradict each other: {0}")]
-    Inconsistent(&'static str),
-}
-
-impl From<StoreError> for ApplyError {
-    fn from(error: StoreError) -> Self {
-        let (StoreError::Failed(why) | StoreError::Inaccessible(why)) = error;
-        Self::Store(why)
-    }
-}
 
 /// Why a command is not carried out.
 #[derive(Debug)]

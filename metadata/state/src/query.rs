@@ -2,21 +2,24 @@
 //! enough.
 
 use std::collections::BTreeSet;
-use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_model::limits;
-use cairn_store::{See, View, prefix_end};
+use cairn_reads::{
+    Rows, annotations, bucket, jobs, listing, objects, page_size, past, recodings, uploads, usage,
+    version_list, versions,
+};
+use cairn_store::View;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    Answer, Bucket, BucketSetting, BucketsAnswer, ChangeLogStatus, ClusterAnswer, GetBucket, Query,
+    Answer, BucketSetting, BucketsAnswer, ChangeLogStatus, ClusterAnswer, GetBucket, Query,
     SessionsAnswer, User, WorkStatus,
 };
 
 use crate::apply::ApplyError;
 use crate::keyspace::KeyKind;
-use crate::keyspace::bucket::{BucketKey, BucketNameKey, BucketSettingKey, BucketSettingRow};
+use crate::keyspace::bucket::{BucketSettingKey, BucketSettingRow};
 use crate::keyspace::chunk_index::{ChunkTotal, TotalKey};
 use crate::keyspace::cluster::{ClusterKey, ClusterRow, CountersKey};
 use crate::keyspace::master_key::{MasterKeyKey, MasterKeyRow};
@@ -24,43 +27,20 @@ use crate::keyspace::missing::RepairKey;
 use crate::keyspace::session::SessionKey;
 use crate::keyspace::user::AccountKey;
 
-mod annotations;
 mod changes;
 mod chunk_pages;
 mod cluster;
-mod cursor;
 mod due;
 mod encryption_keys;
 mod garbage;
-mod jobs;
-mod listing;
-mod moment;
-mod objects;
-mod past;
-mod recodings;
 mod replication;
 mod sites;
-mod uploads;
-mod usage;
 mod users;
-mod version_list;
-mod version_rows;
-mod versions;
 mod waiting;
 
+pub use cairn_reads::QueryError;
 pub use sites::site_work;
 pub use usage::Uncounted;
-
-/// Why a query has no answer.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum QueryError {
-    /// The query is malformed, which is a bug of its sender.
-    #[error("malformed query: {0}")]
-    Malformed(&'static str),
-    /// The store failed, or a row cannot be used.
-    #[error(transparent)]
-    Store(#[from] ApplyError),
-}
 
 /// Answers one query from one view.
 ///
@@ -253,13 +233,6 @@ pub fn users_in_clear_text(view: &dyn View, limit: usize) -> Result<Vec<User>, A
     users::in_clear_text(&Rows(view), limit)
 }
 
-fn bucket(rows: &Rows<'_>, name: String) -> Result<Option<Bucket>, ApplyError> {
-    match rows.get(&BucketNameKey(name))? {
-        Some(name) => rows.get(&BucketKey(name.id)),
-        None => Ok(None),
-    }
-}
-
 /// The bucket with a name, and its settings if the query does not name their revision.
 fn named_bucket(rows: &Rows<'_>, query: GetBucket) -> Result<BucketsAnswer, ApplyError> {
     let mut answer = BucketsAnswer::default();
@@ -304,71 +277,6 @@ fn sessions(rows: &Rows<'_>) -> Result<SessionsAnswer, ApplyError> {
 
 fn second<K: KeyKind>(row: Result<(K, K::Row), ApplyError>) -> Result<K::Row, ApplyError> {
     row.map(|(_, row)| row)
-}
-
-/// The decoded rows of a view.
-struct Rows<'a>(&'a dyn View);
-
-impl Rows<'_> {
-    fn get<K: KeyKind>(&self, key: &K) -> Result<Option<K::Row>, ApplyError> {
-        match self.0.get(&key.encode())? {
-            Some(value) => Ok(Some(K::decode_row(&value)?)),
-            None => Ok(None),
-        }
-    }
-
-    /// The rows under all encoded keys that start with `prefix`, each read when it is asked for.
-    fn scan<K: KeyKind>(
-        &self,
-        prefix: &[u8],
-    ) -> impl Iterator<Item = Result<(K, K::Row), ApplyError>> + '_ {
-        self.scan_from::<K>(Bound::Included(prefix), prefix)
-    }
-
-    /// Like [`Rows::scan`], but begins at the key `from`.
-    fn scan_from<K: KeyKind>(
-        &self,
-        from: Bound<&[u8]>,
-        prefix: &[u8],
-    ) -> impl Iterator<Item = Result<(K, K::Row), ApplyError>> + '_ {
-        let end = prefix_end(prefix);
-        let rows =
-            (!is_empty(&from, &end)).then(|| self.0.scan(from, end.as_ref().map(Vec::as_slice)));
-        rows.into_iter().flatten().map(|row| {
-            let (key, value) = row?;
-            Ok((K::decode(&key)?, K::decode_row(&value)?))
-        })
-    }
-
-    /// Passes the rows of [`Rows::scan_from`] to `see` without decoding or copying them, until
-    /// `see` breaks.
-    fn visit_from(
-        &self,
-        from: Bound<&[u8]>,
-        prefix: &[u8],
-        see: &mut See<'_>,
-    ) -> Result<(), ApplyError> {
-        let end = prefix_end(prefix);
-        if is_empty(&from, &end) {
-            return Ok(());
-        }
-        Ok(self.0.visit(from, end.as_ref().map(Vec::as_slice), see)?)
-    }
-}
-
-/// Whether a range is empty because its start is past its end. Some engines panic on such a range.
-fn is_empty(from: &Bound<&[u8]>, end: &Bound<Vec<u8>>) -> bool {
-    match (from, end) {
-        (Bound::Included(from) | Bound::Excluded(from), Bound::Excluded(end)) => {
-            *from >= end.as_slice()
-        }
-        (Bound::Unbounded, _) | (_, Bound::Included(_) | Bound::Unbounded) => false,
-    }
-}
-
-/// The size of a page: what was asked for, but at most `most`.
-fn page_size(asked: u32, most: u32) -> usize {
-    usize::try_from(asked.min(most)).unwrap_or(0)
 }
 
 const _: () = assert!(limits::LIST_KEYS_MAX <= limits::LIST_BUCKETS_MAX);

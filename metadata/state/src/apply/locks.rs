@@ -7,12 +7,12 @@
 
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
+use cairn_reads::retention::{retentions, stored_retention};
 use cairn_wire::metadata::{
     Attributes, Bucket, BucketPart, ChangeEvent, DefaultRetention, ObjectLock,
     PutLockConfiguration, PutObjectLock, Refusal, Reply, Retention, RetentionMode, Versioning,
 };
 
-use super::sites::version_row::{retentions, stored_retention};
 use super::stamps::Part;
 use super::versions::Change;
 use super::{Context, Stop, Transaction, buckets, malformed, refuse, settings, versions};

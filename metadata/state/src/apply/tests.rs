@@ -45,6 +45,7 @@ mod versions;
 use std::collections::BTreeMap;
 
 use cairn_model::{Incarnation, SessionId};
+use cairn_store::StoreError;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::query::Query as Asked;

@@ -1,8 +1,9 @@
 //! Converts between the row of a version and the form in which `cairn_sites` merges it.
 
 use cairn_model::RowVersion;
-use cairn_sites::{Attribute, Lock, MergedRetentions, Mode, Stamp, Stamped, Version};
-use cairn_wire::metadata::{Attributes, ObjectLock, Retention, RetentionMode, Stamps};
+use cairn_reads::retention::{retention, stored_retention};
+use cairn_sites::{Attribute, Lock, Stamp, Stamped, Version};
+use cairn_wire::metadata::{Attributes, ObjectLock, Stamps};
 
 use super::encoding::{optional_stamp, stamp_bytes, vector, vector_bytes};
 use crate::apply::{Stop, malformed, stamps};
@@ -65,34 +66,6 @@ pub(crate) fn read(row: &ObjectRow) -> Result<Shared<'_>, Stop> {
 
 fn stamped<T: Clone>(stamp: &[u8], value: T) -> Result<Option<Stamped<T>>, Stop> {
     Ok(optional_stamp(stamp)?.map(|stamp| Stamped::new(stamp, value)))
-}
-
-/// The retentions of a row.
-pub(crate) fn retentions(row: &ObjectRow) -> MergedRetentions {
-    let newest = row.attributes.as_ref().and_then(|one| one.lock?.retention);
-    let compliance_until_ms = row.stamps.as_ref().map_or(0, |one| one.compliance_until_ms);
-    MergedRetentions::new(newest.and_then(retention), compliance_until_ms)
-}
-
-fn retention(stored: Retention) -> Option<cairn_sites::Retention> {
-    let mode = match stored.mode() {
-        RetentionMode::None => return None,
-        RetentionMode::Governance => Mode::Governance,
-        RetentionMode::Compliance => Mode::Compliance,
-    };
-    let until_ms = stored.until_ms;
-    Some(cairn_sites::Retention { mode, until_ms })
-}
-
-pub(crate) fn stored_retention(retention: cairn_sites::Retention) -> Retention {
-    let mode = match retention.mode {
-        Mode::Governance => RetentionMode::Governance,
-        Mode::Compliance => RetentionMode::Compliance,
-    };
-    Retention {
-        mode: mode.into(),
-        until_ms: retention.until_ms,
-    }
 }
 
 /// Returns the row of a version. That of a tombstone has only what was changed after the creation.

@@ -20,7 +20,7 @@ use cairn_model::{RowVersion, TimedVersion};
 use cairn_store::prefix_end;
 
 use super::Rows;
-use crate::apply::ApplyError;
+use crate::ApplyError;
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::ClusterKey;
 use crate::keyspace::object::ObjectRow;

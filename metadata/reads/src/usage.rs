@@ -7,13 +7,14 @@ use cairn_model::limits;
 use cairn_wire::metadata::{GetUsage, ListUsage, NamedUsage, UsageAnswer, UsagePage};
 
 use super::{QueryError, Rows, page_size};
-use crate::apply::ApplyError;
+use crate::ApplyError;
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::{BucketKey, BucketNameKey};
 use crate::keyspace::usage::{AccountUsageKey, BucketUsageKey, UsageRow};
 use crate::keyspace::user::AccountKey;
 
-pub(super) fn get(rows: &Rows<'_>, query: GetUsage) -> Result<UsageAnswer, QueryError> {
+/// The usage and the quota of a bucket or an account.
+pub fn get(rows: &Rows<'_>, query: GetUsage) -> Result<UsageAnswer, QueryError> {
     let row = match (query.bucket, query.account) {
         (0, account) if account.is_empty() => {
             return Err(QueryError::Malformed("usage of no bucket and no account"));
@@ -53,7 +54,7 @@ fn answer(row: UsageRow) -> UsageAnswer {
 }
 
 /// One page of all buckets or accounts.
-pub(super) fn list(rows: &Rows<'_>, query: &ListUsage) -> Result<UsagePage, QueryError> {
+pub fn list(rows: &Rows<'_>, query: &ListUsage) -> Result<UsagePage, QueryError> {
     let after = query.after.clone();
     let mut page = Page {
         limit: page_size(query.limit, limits::LIST_KEYS_MAX),
@@ -116,11 +117,8 @@ pub enum Uncounted {
     Nothing,
 }
 
-pub(super) fn next_uncounted(
-    rows: &Rows<'_>,
-    after: u64,
-    most: usize,
-) -> Result<Uncounted, ApplyError> {
+/// Looks for a bucket whose objects are not counted yet, among the next `most` after the id `after`.
+pub fn next_uncounted(rows: &Rows<'_>, after: u64, most: usize) -> Result<Uncounted, ApplyError> {
     let (from, prefix) = (BucketKey(after).encode(), [BucketKey::PREFIX]);
     let mut result = Uncounted::Nothing;
     let found = rows.scan_from::<BucketKey>(Bound::Excluded(&from), &prefix);

@@ -7,7 +7,7 @@ use cairn_wire::metadata::{Bucket, FindVersion, FoundAnswer, Versioning};
 
 use super::moment::Moment;
 use super::{QueryError, Rows, objects};
-use crate::apply::ApplyError;
+use crate::ApplyError;
 use crate::keyspace::cluster::CountersKey;
 use crate::keyspace::object::{ObjectKey, ObjectRow};
 use crate::keyspace::version::{NullVersionKey, VersionKey};
@@ -16,7 +16,7 @@ use crate::keyspace::version::{NullVersionKey, VersionKey};
 const LOOKED_AT: usize = 16;
 
 /// A bucket by name, a version of a key in it, and the chunks of that version if there are only a few.
-pub(super) fn find(rows: &Rows<'_>, query: FindVersion) -> Result<FoundAnswer, QueryError> {
+pub fn find(rows: &Rows<'_>, query: FindVersion) -> Result<FoundAnswer, QueryError> {
     let mut found = FoundAnswer {
         bucket: super::bucket(rows, query.bucket)?,
         ..FoundAnswer::default()

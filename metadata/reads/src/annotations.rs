@@ -8,15 +8,12 @@ use cairn_wire::metadata::{Annotation, AnnotationsAnswer, GetAnnotations, PartRe
 use super::listing::not_before;
 use super::versions::by_id;
 use super::{QueryError, Rows, objects, page_size};
-use crate::apply::ApplyError;
+use crate::ApplyError;
 use crate::keyspace::annotation::{AnnotationKey, AnnotationRow};
 use crate::keyspace::manifest::PagePart;
 
 /// The annotation of a version with a name, or a page of them in the order of their names.
-pub(super) fn get(
-    rows: &Rows<'_>,
-    query: &GetAnnotations,
-) -> Result<AnnotationsAnswer, QueryError> {
+pub fn get(rows: &Rows<'_>, query: &GetAnnotations) -> Result<AnnotationsAnswer, QueryError> {
     let mut answer = AnnotationsAnswer::default();
     let Some(version) = by_id(rows, query.bucket, &query.key, &query.version)? else {
         answer.missing = true;

@@ -6,13 +6,13 @@ use cairn_model::limits;
 use cairn_wire::metadata::{GetJob, Job, JobAnswer, JobPage, JobState, JobsAnswer, ListJobs};
 
 use super::{QueryError, Rows, page_size};
-use crate::apply::ApplyError;
+use crate::ApplyError;
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::job::{JobKey, JobPageKey};
 use crate::keyspace::session::SessionKey;
 
 /// A page of the jobs.
-pub(super) fn list(rows: &Rows<'_>, query: &ListJobs) -> Result<JobsAnswer, ApplyError> {
+pub fn list(rows: &Rows<'_>, query: &ListJobs) -> Result<JobsAnswer, ApplyError> {
     let limit = page_size(query.limit, limits::JOBS_PER_ANSWER);
     let mut answer = JobsAnswer::default();
     let after = JobKey(query.after.clone()).encode();
@@ -46,7 +46,7 @@ fn with_gateway(rows: &Rows<'_>, job: Job) -> Result<Job, ApplyError> {
 }
 
 /// A job and pages of one of its series.
-pub(super) fn get(rows: &Rows<'_>, query: GetJob) -> Result<JobAnswer, QueryError> {
+pub fn get(rows: &Rows<'_>, query: GetJob) -> Result<JobAnswer, QueryError> {
     let Some(job) = rows.get(&JobKey(query.name.clone()))? else {
         return Ok(JobAnswer::default());
     };
@@ -77,7 +77,7 @@ pub(super) fn get(rows: &Rows<'_>, query: GetJob) -> Result<JobAnswer, QueryErro
 }
 
 /// Whether operators have paused a job. One that does not exist is not paused.
-pub(super) fn is_paused(rows: &Rows<'_>, name: &str) -> Result<bool, ApplyError> {
+pub fn is_paused(rows: &Rows<'_>, name: &str) -> Result<bool, ApplyError> {
     let job = rows.get(&JobKey(name.to_owned()))?;
     Ok(job.is_some_and(|job| job.state() == JobState::Paused))
 }

@@ -11,7 +11,7 @@ use std::ops::Bound;
 use super::Rows;
 use super::cursor::Cursor;
 use super::listing::{group_of, not_before, past};
-use crate::apply::ApplyError;
+use crate::ApplyError;
 use crate::keyspace::object::ObjectKey;
 use crate::keyspace::version::VersionKey;
 

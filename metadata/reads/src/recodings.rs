@@ -12,7 +12,7 @@ use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::recoding::RecodingKey;
 
 /// The first of these versions, with what is needed to read their chunks.
-pub(super) fn list(rows: &Rows<'_>, query: &ListRecodings) -> Result<RecodingsAnswer, QueryError> {
+pub fn list(rows: &Rows<'_>, query: &ListRecodings) -> Result<RecodingsAnswer, QueryError> {
     let all = [RecodingKey::PREFIX];
     let mut answer = RecodingsAnswer::default();
     let most = page_size(query.limit, limits::RECODINGS_PER_ANSWER);

@@ -13,13 +13,13 @@ use super::listing::{group_of, past};
 use super::version_rows::{VersionRows, after_entry, at_key};
 use super::versions::{newest, null};
 use super::{QueryError, Rows, page_size};
-use crate::apply::ApplyError;
+use crate::ApplyError;
 use crate::keyspace::object::{ListedRow, ObjectKey};
 use crate::keyspace::version::VersionKey;
 use crate::keyspace::{KeyKind as _, RowError};
 
 /// One page of the versions of a bucket.
-pub(super) fn page(rows: &Rows<'_>, query: &ListVersions) -> Result<VersionsAnswer, QueryError> {
+pub fn page(rows: &Rows<'_>, query: &ListVersions) -> Result<VersionsAnswer, QueryError> {
     let limit = page_size(query.limit, limits::LIST_KEYS_MAX);
     let mut page = VersionsAnswer::default();
     if limit == 0 {

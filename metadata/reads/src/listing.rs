@@ -13,7 +13,7 @@ use cairn_wire::listing::{Listed, ObjectList};
 use cairn_wire::metadata::{BucketsAnswer, ListAnswer, ListBuckets, ListObjects};
 
 use super::{QueryError, Rows, page_size};
-use crate::apply::ApplyError;
+use crate::ApplyError;
 use crate::keyspace::bucket::{BucketKey, BucketNameKey};
 use crate::keyspace::object::{ListedRow, ObjectKey};
 use crate::keyspace::{KeyKind as _, RowError};
@@ -23,7 +23,7 @@ use crate::keyspace::{KeyKind as _, RowError};
 pub(super) const PASSED_OVER: u32 = 16;
 
 /// One page of the current objects of a bucket.
-pub(super) fn objects(rows: &Rows<'_>, query: &ListObjects) -> Result<ListAnswer, QueryError> {
+pub fn objects(rows: &Rows<'_>, query: &ListObjects) -> Result<ListAnswer, QueryError> {
     let limit = page_size(query.limit, limits::LIST_KEYS_MAX);
     if limit == 0 {
         return Ok(ListAnswer::default());
@@ -223,7 +223,7 @@ pub(super) fn listed<'a>(key: &'a [u8], row: ListedRow<'a>) -> Listed<&'a [u8]> 
 }
 
 /// One page of the buckets of an owner, in the order of their names.
-pub(super) fn buckets(rows: &Rows<'_>, query: &ListBuckets) -> Result<BucketsAnswer, QueryError> {
+pub fn buckets(rows: &Rows<'_>, query: &ListBuckets) -> Result<BucketsAnswer, QueryError> {
     let limit = page_size(query.limit, limits::LIST_BUCKETS_MAX);
     let mut page = BucketsAnswer::default();
     let within = BucketNameKey(query.prefix.clone()).encode();

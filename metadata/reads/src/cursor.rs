@@ -7,7 +7,7 @@ use cairn_store::{Row, Scan, View, prefix_end};
 
 use super::is_empty;
 use super::listing::{PASSED_OVER, past};
-use crate::apply::ApplyError;
+use crate::ApplyError;
 use crate::keyspace::KeyKind;
 
 /// The rows whose keys have the same start, in order.

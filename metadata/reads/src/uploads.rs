@@ -14,7 +14,7 @@ use crate::keyspace::manifest::PagePart;
 use crate::keyspace::upload::{PartKey, UploadKey, UploadRow};
 
 /// An upload, if it exists.
-pub(super) fn get(rows: &Rows<'_>, query: &GetUpload) -> Result<UploadsAnswer, QueryError> {
+pub fn get(rows: &Rows<'_>, query: &GetUpload) -> Result<UploadsAnswer, QueryError> {
     let mut answer = UploadsAnswer::default();
     if let Ok(stamp) = <[u8; 16]>::try_from(query.upload.as_ref()) {
         let key = UploadKey {
@@ -43,7 +43,7 @@ fn upload(key: UploadKey, row: UploadRow) -> Upload {
 }
 
 /// One page of the uploads of a bucket, ordered by key and then by age.
-pub(super) fn list(rows: &Rows<'_>, query: &ListUploads) -> Result<UploadsAnswer, QueryError> {
+pub fn list(rows: &Rows<'_>, query: &ListUploads) -> Result<UploadsAnswer, QueryError> {
     let limit = page_size(query.limit, limits::LIST_KEYS_MAX);
     let within = UploadKey::keys_with(query.bucket, &query.prefix);
     let mut page = UploadsAnswer::default();
@@ -110,7 +110,7 @@ fn start(query: &ListUploads, within: &[u8]) -> Result<Bound<Vec<u8>>, QueryErro
 }
 
 /// One page of the parts of an upload, ordered by number.
-pub(super) fn parts(rows: &Rows<'_>, query: &ListParts) -> Result<PartsAnswer, QueryError> {
+pub fn parts(rows: &Rows<'_>, query: &ListParts) -> Result<PartsAnswer, QueryError> {
     let Ok(upload) = <[u8; 16]>::try_from(query.upload.as_ref()) else {
         return Err(QueryError::Malformed("a stamp is 16 bytes"));
     };

@@ -19,7 +19,7 @@ use super::listing::{self, PASSED_OVER, group_of, listed};
 use super::moment::Moment;
 use super::version_rows::{Places, VersionRows, after_entry, at_key};
 use super::{QueryError, Rows, page_size, versions};
-use crate::apply::ApplyError;
+use crate::ApplyError;
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::cluster::CountersKey;
@@ -30,7 +30,7 @@ use crate::keyspace::version::VersionKey;
 const READ_MAX: u32 = 20_000;
 
 /// One page of the objects of a bucket as of a point in time.
-pub(super) fn objects(
+pub fn objects(
     rows: &Rows<'_>,
     query: &ListObjects,
     time_ms: u64,
@@ -54,7 +54,7 @@ pub(super) fn objects(
 }
 
 /// One page, which ends early after `most` rows.
-pub(super) fn page(
+pub fn page(
     rows: &Rows<'_>,
     query: &ListObjects,
     time_ms: u64,

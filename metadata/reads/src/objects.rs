@@ -12,18 +12,18 @@ use cairn_wire::metadata::{
 };
 
 use super::{QueryError, Rows};
-use crate::apply::ApplyError;
-use crate::apply::sites::version_row::{retentions, stored_retention};
+use crate::ApplyError;
 use crate::keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
 use crate::keyspace::lease::TargetLeaseKey;
 use crate::keyspace::manifest::{PageKey, PagePart};
 use crate::keyspace::object::{InlineRow, ObjectKey, ObjectRow};
+use crate::retention::{retentions, stored_retention};
 
 /// The most pages in one answer.
 const PAGES_MAX: u32 = 64;
 
 /// The current version of a key, if there is one.
-pub(super) fn get(rows: &Rows<'_>, query: &GetObject) -> Result<ObjectAnswer, QueryError> {
+pub fn get(rows: &Rows<'_>, query: &GetObject) -> Result<ObjectAnswer, QueryError> {
     let object = current(rows, query.bucket, &query.key, false)?;
     Ok(ObjectAnswer { object })
 }
@@ -67,7 +67,7 @@ pub(super) fn read(
 
 /// A bucket by name, the current version of a key in it, and the chunks of that version if there
 /// are only a few.
-pub(super) fn find(rows: &Rows<'_>, query: FindObject) -> Result<FoundAnswer, QueryError> {
+pub fn find(rows: &Rows<'_>, query: FindObject) -> Result<FoundAnswer, QueryError> {
     let mut found = FoundAnswer {
         bucket: super::bucket(rows, query.bucket)?,
         ..FoundAnswer::default()
@@ -157,7 +157,7 @@ fn extent(extent: ExtentWrite) -> ExtentRead {
 }
 
 /// Consecutive pages of a manifest, up to its end.
-pub(super) fn pages(rows: &Rows<'_>, query: &GetPages) -> Result<PagesAnswer, QueryError> {
+pub fn pages(rows: &Rows<'_>, query: &GetPages) -> Result<PagesAnswer, QueryError> {
     let Ok(manifest) = <[u8; 16]>::try_from(query.manifest.as_ref()) else {
         return Err(QueryError::Malformed("a stamp is 16 bytes"));
     };
@@ -196,7 +196,7 @@ pub(super) fn part(part: PagePart) -> Result<PartRead, ApplyError> {
 }
 
 /// The chunks that exist, in the order of the query.
-pub(super) fn chunks(rows: &Rows<'_>, query: &GetChunks) -> Result<ChunksAnswer, QueryError> {
+pub fn chunks(rows: &Rows<'_>, query: &GetChunks) -> Result<ChunksAnswer, QueryError> {
     if query.chunks.len() > limits::PAGE_EXTENTS_MAX {
         return Err(QueryError::Malformed("too many chunks in one query"));
     }
@@ -223,7 +223,7 @@ pub(super) fn chunks(rows: &Rows<'_>, query: &GetChunks) -> Result<ChunksAnswer,
 }
 
 /// The answer for a chunk row.
-pub(super) fn chunk(id: ChunkId, row: ChunkRow) -> Chunk {
+pub fn chunk(id: ChunkId, row: ChunkRow) -> Chunk {
     Chunk {
         live: row.state() == ChunkState::Live,
         sha256: id.sha256.0.to_vec().into(),

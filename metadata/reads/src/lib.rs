@@ -1,0 +1,27 @@
+//! Reads buckets, objects, versions and uploads from one view of the rows. Like the state machine, it is pure.
+//!
+//! `cairn_state::query` passes each query to its module. The queries about the cluster and about sites are there,
+//! because they share code with the commands. Every function fails if the store does, or if a row cannot be read.
+
+pub mod annotations;
+mod cursor;
+mod errors;
+pub mod jobs;
+pub mod listing;
+mod moment;
+pub mod objects;
+pub mod past;
+pub mod recodings;
+pub mod retention;
+mod rows;
+pub mod uploads;
+pub mod usage;
+pub mod version_list;
+mod version_rows;
+pub mod versions;
+
+use cairn_keyspace as keyspace;
+
+pub use errors::{ApplyError, QueryError};
+use rows::is_empty;
+pub use rows::{Rows, bucket, page_size};
