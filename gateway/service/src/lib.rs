@@ -41,7 +41,7 @@ pub mod buckets;
 mod change_version;
 pub mod changes;
 pub mod chunks;
-pub mod cluster;
+mod cluster_control;
 pub mod copies;
 pub mod crypto;
 pub mod document_lease;
@@ -88,6 +88,7 @@ use cairn_wire::metadata as wire;
 use cairn_world::{Clock, Entropy};
 
 pub use access::BucketAccess;
+pub use cairn_cluster as cluster;
 
 use crate::account_shares::Shares;
 use crate::changes::Tail;

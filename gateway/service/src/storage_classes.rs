@@ -3,9 +3,8 @@
 //! An object keeps the class that its writer names, or that is the default of its bucket. `STANDARD` is not
 //! stored.
 
-use cairn_data::error;
 use cairn_objects::settings::DefaultStorageClass;
-use cairn_objects::storage_class::{self, STANDARD, rank};
+use cairn_objects::storage_class::STANDARD;
 use cairn_objects::{ObjectKey, S3Error};
 
 use crate::objects::Version;
@@ -74,21 +73,5 @@ impl Service {
         self.require_lifecycle("Default storage classes", "setting one")
             .await?;
         self.check_class(&default.class).await
-    }
-
-    /// Checks that objects can have a class.
-    ///
-    /// # Errors
-    /// `InvalidStorageClass`, `ServiceUnavailable`.
-    pub(crate) async fn check_class(&self, name: &str) -> Result<(), S3Error> {
-        if rank(name).is_some() {
-            return Ok(());
-        }
-        let view = self.path.views.get().await.map_err(error::of_query)?;
-        if view.own_classes.iter().any(|own| own == name) {
-            Ok(())
-        } else {
-            Err(storage_class::unknown(name))
-        }
     }
 }

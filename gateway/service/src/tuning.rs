@@ -27,9 +27,6 @@ pub const AMEND_TRIES: u32 = 4;
 /// The maximum number of attempts to complete an upload whose parts are being replaced.
 pub const COMPLETE_TRIES: u32 = 4;
 
-/// How long the last report of a node about its disks is valid. Nodes report every two seconds.
-pub(crate) const NODE_SILENT: Duration = Duration::from_millis(cairn_model::limits::NODE_SILENT_MS);
-
 /// The keys that one call of a restoration looks at.
 pub const RESTORED_PER_CALL: u32 = 500;
 /// The objects that a restoration copies or deletes at the same time.

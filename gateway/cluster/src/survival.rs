@@ -225,7 +225,7 @@ pub(super) mod tests {
     }
 
     /// A server with four disks, or a cluster with a disk at each of `addresses`.
-    pub(in crate::cluster) fn store(
+    pub(crate) fn store(
         domain: &str,
         addresses: &[&str],
     ) -> (wire::ClusterAnswer, wire::StatusAnswer) {

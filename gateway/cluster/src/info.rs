@@ -8,7 +8,7 @@ use cairn_placement::Survival;
 use cairn_wire::metadata as wire;
 
 use super::{BuildInfo, CapacityInfo, ClockInfo, RepairInfo, capacity, codings, survival};
-use crate::{Service, tuning};
+use crate::{ClusterControl, tuning};
 
 /// The cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,7 +128,7 @@ pub struct ReportInfo {
     pub detail: String,
 }
 
-impl Service {
+impl ClusterControl<'_> {
     /// Describes the cluster.
     ///
     /// # Errors

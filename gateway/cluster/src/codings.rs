@@ -16,7 +16,7 @@ use cairn_wire::metadata::entry::Command;
 
 use super::classes::invalid;
 use super::{ClusterError, ClusterInfo, DiskInfo};
-use crate::Service;
+use crate::ClusterControl;
 
 /// The coding that an operator wants for a storage class.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub struct PlannedCoding {
     pub writes_during_loss: bool,
 }
 
-impl Service {
+impl ClusterControl<'_> {
     /// Changes the coding of a storage class. New data gets it at once, and a job recodes the rest.
     ///
     /// # Errors

@@ -10,7 +10,7 @@ use cairn_wire::metadata::Remedy;
 
 use super::info::{DiskInfo, NodeInfo};
 use super::survival::DiskPlaces;
-use crate::Service;
+use crate::ClusterControl;
 
 /// The remedies for a disk that is away, with the names that programs see.
 pub const REMEDIES: [(Remedy, &str); 11] = [
@@ -63,7 +63,7 @@ pub struct MaintenanceInfo {
     pub until_ms: u64,
 }
 
-impl Service {
+impl ClusterControl<'_> {
     /// Reads the state of the repair. Returns `None` if the leader runs a release that does not know it.
     ///
     /// # Errors

@@ -8,7 +8,7 @@ use cairn_objects::{S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
-use crate::Service;
+use crate::ClusterControl;
 
 /// The clock of the state machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl ClockInfo {
     }
 }
 
-impl Service {
+impl ClusterControl<'_> {
     /// Returns the state-machine time, and whether deletions by time are suspended.
     ///
     /// # Errors

@@ -7,7 +7,7 @@ use cairn_objects::{S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
-use crate::Service;
+use crate::ClusterControl;
 
 /// The change log and its limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ pub struct KeepChanges {
     pub seconds: Option<u64>,
 }
 
-impl Service {
+impl ClusterControl<'_> {
     /// Returns the size of the change log and its limits.
     ///
     /// # Errors

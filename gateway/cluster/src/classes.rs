@@ -3,14 +3,15 @@
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::Coding;
-use cairn_objects::storage_class::{self, STANDARD};
+use cairn_model::format_version::LEVEL_OF_LIFECYCLE;
+use cairn_objects::storage_class::{self, STANDARD, rank};
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 
 use super::CodingChange;
-use crate::Service;
+use crate::ClusterControl;
 
 /// A storage class that has a coding of its own.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +22,23 @@ pub struct ClassCoding {
     pub coding: Coding,
 }
 
-impl Service {
+impl ClusterControl<'_> {
+    /// Checks that objects can have a class.
+    ///
+    /// # Errors
+    /// `InvalidStorageClass`, `ServiceUnavailable`.
+    pub async fn check_class(&self, name: &str) -> Result<(), S3Error> {
+        if rank(name).is_some() {
+            return Ok(());
+        }
+        let view = self.path.views.get().await.map_err(error::of_query)?;
+        if view.own_classes.iter().any(|own| own == name) {
+            Ok(())
+        } else {
+            Err(storage_class::unknown(name))
+        }
+    }
+
     /// Returns the storage classes that have a coding. `STANDARD`, whose coding all other classes share, comes first.
     ///
     /// # Errors
@@ -47,7 +64,13 @@ impl Service {
         name: &str,
         coding: Option<Coding>,
     ) -> Result<ClassCoding, S3Error> {
-        self.require_lifecycle("Codings of storage classes", "setting one")
+        self.path
+            .views
+            .require_level(
+                LEVEL_OF_LIFECYCLE,
+                "Codings of storage classes",
+                "setting one",
+            )
             .await?;
         let name = storage_class::parse(name)?;
         // A class that is gone can lose its coding.

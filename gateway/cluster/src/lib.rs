@@ -27,8 +27,12 @@ mod refusal;
 mod repair;
 mod repair_settings;
 mod survival;
+mod tuning;
 
-use cairn_data::error;
+use std::sync::Arc;
+
+use cairn_data::session::{Entered, Sessions};
+use cairn_data::{DataPath, error};
 use cairn_objects::S3Error;
 pub use cairn_placement::Survival;
 pub use cairn_placement::capacity::UnusableReason;
@@ -46,9 +50,20 @@ pub use refusal::{ClusterError, Obstacle};
 pub use repair::{AwayInfo, MaintenanceInfo, REMEDIES, RepairInfo};
 pub use repair_settings::{BeginAfter, RepairChange, RepairDeadline, RepairRate};
 
-use crate::Service;
+/// Shows and changes a cluster through the connections of a gateway.
+#[derive(Clone, Copy, Debug)]
+pub struct ClusterControl<'a> {
+    /// Queries the metadata.
+    pub path: &'a DataPath,
+    /// The sessions in which commands are sent.
+    pub sessions: &'a Arc<Sessions>,
+}
 
-impl Service {
+impl ClusterControl<'_> {
+    async fn enter(&self) -> Result<Entered, S3Error> {
+        self.sessions.enter().await.map_err(error::of_commit)
+    }
+
     /// Reads the row of the cluster.
     ///
     /// # Errors

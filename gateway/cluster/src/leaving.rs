@@ -9,7 +9,7 @@ use cairn_wire::metadata::entry::Command;
 
 use super::info::{is_ready, partitions_on, report_of};
 use super::{ClusterError, ClusterInfo, Obstacle};
-use crate::Service;
+use crate::ClusterControl;
 
 /// How a disk leaves the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub struct LeaveDisk {
     pub force: bool,
 }
 
-impl Service {
+impl ClusterControl<'_> {
     /// Lets a disk leave the cluster. Its partitions move to other disks.
     ///
     /// # Errors

@@ -9,7 +9,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
 use super::{ClusterError, Obstacle, RepairInfo};
-use crate::Service;
+use crate::ClusterControl;
 
 /// The shortest deadline and the shortest maintenance, in milliseconds.
 const DURATION_MS_MIN: u64 = 1_000;
@@ -54,7 +54,7 @@ pub struct RepairChange {
     pub begin_after: Option<BeginAfter>,
 }
 
-impl Service {
+impl ClusterControl<'_> {
     /// Changes the settings of the repair.
     ///
     /// # Errors
