@@ -20,6 +20,15 @@ use crate::session::Sessions;
 use crate::view::Views;
 use crate::{error, reader_row};
 
+/// What the names of the documents about logs of receipts begin with.
+pub const RECEIPT_LOGS: &str = "receipts/logs/";
+
+/// Returns the name of the document that a bucket has if receipts were enabled for it.
+#[must_use]
+pub fn receipt_logs_of(bucket: u64) -> String {
+    format!("{RECEIPT_LOGS}{bucket:016x}")
+}
+
 /// A document as it was last read or written.
 #[derive(Clone, Debug)]
 pub struct StoredDocument<T> {

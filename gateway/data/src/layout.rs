@@ -106,6 +106,8 @@ pub struct Layout {
     left: u64,
     /// Bytes of the range after the current encrypted body.
     after: u64,
+    /// The run that [`Layout::next_joined`] has read ahead.
+    held: Option<Box<Run>>,
 }
 
 impl Layout {
@@ -138,6 +140,7 @@ impl Layout {
             skip: range.start,
             left: range.end.saturating_sub(range.start),
             after: 0,
+            held: None,
         }
     }
 
@@ -171,6 +174,31 @@ impl Layout {
                     stored,
                 } => return Ok(Some(self.encrypted(body, length, stored))),
                 item => self.unfold(item).await?,
+            }
+        }
+    }
+
+    /// Like [`Layout::next`], but joins neighbouring runs of one chunk, which the parts of an earlier copy have divided.
+    /// A cursor uses only one of the two methods.
+    pub(crate) async fn next_joined(&mut self) -> Result<Option<Run>, QueryError> {
+        let first = match self.held.take() {
+            Some(held) => Some(*held),
+            None => self.next().await?,
+        };
+        let Some(Run::Chunk(mut run)) = first else {
+            return Ok(first);
+        };
+        loop {
+            match self.next().await? {
+                Some(Run::Chunk(next))
+                    if next.chunk == run.chunk && next.offset == run.offset + run.length =>
+                {
+                    run.length += next.length
+                }
+                other => {
+                    self.held = other.map(Box::new);
+                    return Ok(Some(Run::Chunk(run)));
+                }
             }
         }
     }
@@ -301,6 +329,30 @@ pub async fn find_part(
             return Ok(Some((start..end, part)));
         }
         start = end;
+    }
+    Ok(None)
+}
+
+/// Returns the part of a multipart object that has exactly the bytes of `range`, if there is one.
+///
+/// # Errors
+/// See [`Layout::next`].
+pub async fn part_at(
+    pages: &Pages,
+    list: &wire::PartPages,
+    range: Range<u64>,
+) -> Result<Option<wire::PartRead>, QueryError> {
+    let first = range.start;
+    let found = pages.find(&list.manifest, list.pages, move |end| end.bytes <= first);
+    let Some((at, before)) = found.await? else {
+        return Ok(None);
+    };
+    let mut start = before.bytes;
+    for part in pages.read(&list.manifest, at).await?.parts {
+        if range == (start..start + part.length) {
+            return Ok(Some(part));
+        }
+        start += part.length;
     }
     Ok(None)
 }

@@ -32,6 +32,7 @@ pub mod nodes;
 pub mod origin;
 pub mod pieces;
 mod proven;
+pub mod range_checksum;
 pub mod read_body;
 pub mod reader;
 pub mod reader_row;
@@ -83,6 +84,8 @@ pub struct DataPath {
     pub(crate) memory: MemoryPools,
     /// The chunks with proven cell tables.
     pub(crate) proven: proven::ProvenTables,
+    /// The checksums up to places inside of chunks.
+    pub(crate) cuts: range_checksum::KnownCuts,
     /// Limits how many responses read ahead of their clients.
     pub(crate) reading_ahead: Arc<Semaphore>,
     /// The responses that read in longer steps.
@@ -107,6 +110,7 @@ impl DataPath {
             uploading: Arc::default(),
             memory: MemoryPools::new(RequestMemory::default()),
             proven: proven::ProvenTables::default(),
+            cuts: range_checksum::KnownCuts::default(),
             reading_ahead: Arc::new(Semaphore::new(limits::READING_AHEAD_MAX)),
             reading_far_ahead: Arc::new(Semaphore::new(limits::READING_FAR_AHEAD_MAX)),
             metadata,

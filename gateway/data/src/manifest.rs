@@ -3,6 +3,8 @@
 //! A page is staged as soon as it is full, so a list of any length needs the memory of one page. An upload that takes
 //! long stages its extents each time it leaves a session.
 
+use std::collections::VecDeque;
+
 use bytes::Bytes;
 use cairn_model::{Incarnation, limits};
 use cairn_wire::metadata as wire;
@@ -14,6 +16,7 @@ use crate::content_digest::DigestFormat;
 use crate::layout::{ChunkRun, Layout, Run};
 use crate::metadata::{CommitError, QueryError};
 use crate::session::Entered;
+use crate::tuning;
 use crate::writer::{Stored, Written};
 
 /// The maximum length of the extents in one staging command, in bytes. The rest of the entry is reserved for its other
@@ -92,10 +95,10 @@ pub enum ReferError {
     Commit(#[from] CommitError),
 }
 
-/// Builds the content of a commit in `bucket` that refers to stored chunks instead of copying their bytes. `layout` has
+/// Begins the content of a commit in `bucket` that refers to stored chunks instead of copying their bytes. `layout` has
 /// the runs, whose chunks must belong to the domain of the bucket.
 ///
-/// Returns `None` if some of the bytes are inline or encrypted, or if there are more extents than a manifest can have. The caller
+/// Returns `None` if some of the bytes are encrypted, or if there are more extents than a manifest can have. The caller
 /// must then write the bytes again.
 ///
 /// # Errors
@@ -109,36 +112,115 @@ pub async fn refer(
 ) -> Result<Option<Referred>, ReferError> {
     let mut staged = Staged::new(stamp);
     let mut staging = Staging::new(session, bucket, &mut staged);
-    let mut whole = Some(Vec::new());
-    while let Some(run) = layout.next().await? {
+    let mut as_uploaded = Some(Vec::new());
+    let mut last_runs = VecDeque::new();
+    let mut inline_len = 0;
+    while let Some(run) = layout.next_joined().await? {
         match run {
-            Run::Chunk(run) if staging.has_room() => {
-                whole = whole.filter(|_| run.length == run.chunk_length);
-                if let Some(whole) = &mut whole {
-                    whole.push((run.chunk.sha256.0, run.length));
+            Run::Chunk(run) if staging.has_room() && inline_len == 0 => {
+                as_uploaded = as_uploaded.and_then(|chunks| continue_upload(chunks, &run));
+                last_runs.push_back(run);
+                if last_runs.len() > tuning::TAIL_RUNS
+                    && let Some(run) = last_runs.pop_front()
+                {
+                    staging.push(claim(&run)?).await?;
                 }
-                staging.push(claim(&run)?).await?;
             }
-            Run::Chunk(_) | Run::Inline { .. } | Run::Encrypted(_) => return Ok(None),
+            // Only the last part of an object is short enough to be inline.
+            Run::Inline { wanted, .. } => inline_len += wanted.len() as u64,
+            Run::Chunk(_) | Run::Encrypted(_) => return Ok(None),
         }
     }
-    let digest = whole.map(|whole| digests.of_chunks(whole.iter().copied()));
+    let tail_len = take_tail(&mut last_runs, inline_len);
+    for run in &last_runs {
+        staging.push(claim(run)?).await?;
+    }
+    if !staging.has_room() {
+        return Ok(None);
+    }
+    let as_uploaded = as_uploaded.filter(|_| inline_len == 0);
+    let digest = as_uploaded
+        .map(|chunks| digests.of_chunks(chunks.iter().map(|run| (run.chunk.sha256.0, run.length))));
     Ok(Some(Referred {
-        content: wire::Content {
-            place: Some(staging.finish().await?),
-            ..Default::default()
-        },
+        page: staging.page,
+        staged,
+        bucket,
+        tail_len,
         digest: digest.unwrap_or_default(),
     }))
 }
 
-/// Content that refers to the chunks of another object.
-#[derive(Clone, Debug, PartialEq)]
+/// Adds a run to the chunks that an upload of the same bytes would have. Returns `None` if it would cut them elsewhere.
+fn continue_upload(mut chunks: Vec<ChunkRun>, run: &ChunkRun) -> Option<Vec<ChunkRun>> {
+    let follows_full = chunks
+        .last()
+        .is_none_or(|last| last.length == limits::CHUNK_LEN_DEFAULT);
+    let is_whole = run.length == run.chunk_length && run.length <= limits::CHUNK_LEN_DEFAULT;
+    chunks.push(*run);
+    (follows_full && is_whole).then_some(chunks)
+}
+
+/// Removes the last runs if they are to become one chunk, together with the inline bytes after them. Returns its length.
+///
+/// Each append through a mount adds a short run. It takes in the chunks before it that are less than twice as long as it
+/// has become. A log then has few extents, and each byte is written only a few times.
+fn take_tail(runs: &mut VecDeque<ChunkRun>, inline_len: u64) -> u64 {
+    let mut length = inline_len;
+    let mut taken = 0;
+    for run in runs.iter().rev() {
+        let limit = if length == 0 {
+            limits::SMALL_CHUNK_LEN
+        } else {
+            2 * length
+        };
+        if run.length != run.chunk_length
+            || run.length >= limit
+            || length + run.length > tuning::TAIL_LEN
+        {
+            break;
+        }
+        length += run.length;
+        taken += 1;
+    }
+    if inline_len == 0 && taken == 1 {
+        return 0;
+    }
+    runs.truncate(runs.len() - taken);
+    length
+}
+
+/// Content that refers to the chunks of another object, except for its last bytes.
+#[derive(Debug)]
 pub struct Referred {
-    /// The content.
-    pub content: wire::Content,
-    /// Its [digest](crate::content_digest), or nothing if it has only a part of a chunk.
+    staged: Staged,
+    page: Page,
+    bucket: u64,
+    /// The number of last bytes that the caller must write as one chunk, or 0.
+    pub tail_len: u64,
+    /// The [digest](crate::content_digest) of an upload of the bytes, or nothing if the chunks do not tell it.
     pub digest: Bytes,
+}
+
+impl Referred {
+    /// Completes the content with the chunk of its last bytes, in the session in which it was begun.
+    ///
+    /// # Errors
+    /// See [`CommitError`]. Nothing has been published.
+    pub async fn finish(
+        mut self,
+        session: &Entered,
+        tail: Option<wire::ExtentWrite>,
+    ) -> Result<wire::Content, CommitError> {
+        let mut staging = Staging::new(session, self.bucket, &mut self.staged);
+        staging.page = self.page;
+        if let Some(tail) = tail {
+            staging.push(tail).await?;
+        }
+        Ok(wire::Content {
+            place: Some(staging.finish().await?),
+            ..Default::default()
+        })
+    }
 }
 
 /// Returns an extent that refers to a run of a stored chunk. The state machine adds the other fields from the chunk
@@ -265,7 +347,7 @@ impl<'a> Staging<'a> {
 }
 
 /// A page that is being filled. It always fits into one entry.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Page {
     extents: Vec<wire::ExtentWrite>,
     bytes: usize,
@@ -325,6 +407,37 @@ mod tests {
             .collect();
         pages.push(page.extents);
         pages
+    }
+
+    #[test]
+    fn many_appends_leave_few_extents_and_write_each_byte_a_few_times() {
+        let whole = |length| ChunkRun {
+            chunk: cairn_model::ChunkId {
+                domain: cairn_model::DomainId(1),
+                sha256: cairn_model::Sha256([0; 32]),
+            },
+            offset: 0,
+            length,
+            chunk_length: length,
+        };
+        for line in [80, 5_000] {
+            let mut runs = VecDeque::from([whole(limits::CHUNK_LEN_DEFAULT)]);
+            let mut written = 0;
+            for _ in 0..2_000 {
+                let is_inline = line <= limits::INLINE_LEN_MAX;
+                runs.extend((!is_inline).then(|| whole(line)));
+                let tail_len = take_tail(&mut runs, if is_inline { line } else { 0 });
+                runs.extend((tail_len > 0).then(|| whole(tail_len)));
+                written += tail_len;
+            }
+            let length: u64 = runs.iter().skip(1).map(|run| run.length).sum();
+            assert_eq!(length, 2_000 * line);
+            assert!(
+                runs.len() <= 16 && written <= 8 * length,
+                "{} {written}",
+                runs.len()
+            );
+        }
     }
 
     #[tokio::test]

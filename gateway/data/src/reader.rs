@@ -362,7 +362,11 @@ impl Open {
     }
 }
 
-fn inline(bytes: &Bytes, wanted: Range<usize>, crc: Option<u64>) -> Result<Bytes, ReadError> {
+pub(crate) fn inline(
+    bytes: &Bytes,
+    wanted: Range<usize>,
+    crc: Option<u64>,
+) -> Result<Bytes, ReadError> {
     if crc.is_some_and(|crc| checksum(Crc64Nvme, bytes) != crc) {
         tracing::error!("inline content does not match its CRC-64/NVME");
         return Err(ReadError::Lost);

@@ -106,3 +106,10 @@ pub(crate) const MEMORY_PATIENCE: Duration = Duration::from_secs(50);
 const _: () = assert!(PREPARE_PATIENCE.as_millis() < OPEN_PATIENCE.as_millis());
 const _: () = assert!(KEEP_ALIVE.as_secs() * 4 < limits::SESSION_EXPIRY_SECS);
 const _: () = assert!(LATE_BY.as_millis() < SHARD_FINISH_GRACE.as_millis());
+
+/// The longest chunk that a copy makes of the short runs at the end of its range.
+pub(crate) const TAIL_LEN: u64 = 4 << 20;
+/// The runs that such a chunk can replace.
+pub(crate) const TAIL_RUNS: usize = 32;
+/// The places inside of chunks up to which a gateway remembers the checksum.
+pub(crate) const CUTS_KNOWN: usize = 1_024;

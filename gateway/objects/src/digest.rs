@@ -21,7 +21,7 @@ use cairn_digest::{Crc64, Md5, Sha256};
 use sha1::{Digest as _, Sha1};
 
 pub use algorithm::{Algorithm, Checksum, ChecksumType, ObjectChecksum};
-pub use etag::{EtagKind, etag_digest, multipart_etag};
+pub use etag::{EtagKind, etag_digest, multipart_etag, of_crc64nvme as crc64nvme_etag};
 pub use expect::{Declared, Expect, invalid_checksum};
 pub use multipart::MultipartChecksum;
 

@@ -1,7 +1,7 @@
 //! What the metadata has about the logs of a bucket. A checkpoint is signed only for a size and a root that are here.
 
 use bytes::Bytes;
-use cairn_data::documents::StoredDocument;
+use cairn_data::documents::{RECEIPT_LOGS, StoredDocument, receipt_logs_of};
 use cairn_model::limits::RECEIPT_LOGS_KEPT;
 use cairn_service::Service;
 use cairn_tlog::tree::{self, Hash};
@@ -9,8 +9,6 @@ use cairn_tlog::{Purpose, Signer, decode_hash, encode_hash};
 use serde::{Deserialize, Serialize};
 
 use crate::{ReceiptError, random_id, tuning};
-
-const PREFIX: &str = "receipts/logs/";
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
@@ -247,7 +245,7 @@ pub(crate) fn problem_text(why: &str) -> String {
 }
 
 fn name_of(subject: LogSubject) -> String {
-    format!("{PREFIX}{:016x}", u64::from(subject))
+    receipt_logs_of(subject.into())
 }
 
 /// A row as it was last read or written.
@@ -261,7 +259,7 @@ impl StoredRow {
     }
 
     pub(crate) async fn all(service: &Service) -> Result<Vec<Self>, ReceiptError> {
-        let all = service.documents.list(PREFIX).await?;
+        let all = service.documents.list(RECEIPT_LOGS).await?;
         Ok(all.into_iter().map(Self).collect())
     }
 

@@ -13,6 +13,7 @@ mod annotations;
 mod body;
 mod object;
 mod part;
+mod range_digests;
 mod source;
 
 use cairn_objects::digest::ObjectChecksum;

@@ -19,6 +19,8 @@ struct Object {
     /// Further lines for the head of its answers.
     headers: String,
     tags: String,
+    /// An ETag that is not made of the MD5s of the parts.
+    other_etag: Option<String>,
 }
 
 /// A refusal of requests whose first line contains a text.
@@ -97,6 +99,10 @@ impl OldBucket {
         });
     }
 
+    pub(crate) fn set_etag(&self, key: &str, etag: &str) {
+        self.newest(key, |object| object.other_etag = Some(etag.to_owned()));
+    }
+
     /// Adds a line to the head of the answers about an object.
     pub(crate) fn describe(&self, key: &str, name: &str, value: &str) {
         self.newest(key, |object| {
@@ -163,11 +169,15 @@ fn object(parts: &[&str], millis: u64) -> Object {
         modified: Timestamp::from_millis(millis),
         headers: String::new(),
         tags: String::new(),
+        other_etag: None,
     }
 }
 
 impl Object {
     fn etag(&self) -> String {
+        if let Some(etag) = &self.other_etag {
+            return etag.clone();
+        }
         let digests: Vec<[u8; 16]> = self.parts.values().map(Md5::of).collect();
         match digests.as_slice() {
             [whole] => hex::encode(whole),

@@ -6,6 +6,13 @@
 
 use crc_fast::{CrcAlgorithm, Digest};
 
+/// The polynomial without its highest term. The lowest bit of a word is the highest power.
+const POLYNOMIAL: u64 = 0x9a6c_9329_ac4b_c9b5;
+/// The polynomials 1 and x, and the one whose product with x leaves the remainder 1.
+const ONE: u64 = 1 << 63;
+const X: u64 = ONE >> 1;
+const INVERSE_OF_X: u64 = POLYNOMIAL << 1 | 1;
+
 /// The CRC-64/NVME of the bytes added so far.
 #[derive(Clone, Copy, Debug)]
 pub struct Crc64 {
@@ -38,6 +45,49 @@ impl Crc64 {
     pub fn finish(&self) -> u64 {
         !self.state
     }
+
+    /// Returns the checksum of two pieces from those of the first and of the second, which has `second_len` bytes.
+    #[must_use]
+    pub fn of_both(first: u64, second: u64, second_len: u64) -> u64 {
+        shift(first, X, second_len) ^ second
+    }
+
+    /// Returns the checksum of the first of two pieces from those of both and of the second.
+    #[must_use]
+    pub fn of_first(both: u64, second: u64, second_len: u64) -> u64 {
+        shift(both ^ second, INVERSE_OF_X, second_len)
+    }
+
+    /// Returns the checksum of the second of two pieces from those of both and of the first.
+    #[must_use]
+    pub fn of_second(both: u64, first: u64, second_len: u64) -> u64 {
+        shift(first, X, second_len) ^ both
+    }
+}
+
+/// Multiplies a word by `factor` once for each bit of so many bytes. `crc-fast` squares matrices for this, which takes 64
+/// times the steps.
+fn shift(mut word: u64, mut factor: u64, bytes: u64) -> u64 {
+    let mut bits = u128::from(bytes) * 8;
+    while bits != 0 && word != 0 {
+        if bits & 1 == 1 {
+            word = product(word, factor);
+        }
+        factor = product(factor, factor);
+        bits >>= 1;
+    }
+    word
+}
+
+/// Returns the remainder of the product of two polynomials.
+fn product(mut left: u64, mut right: u64) -> u64 {
+    let mut sum = 0;
+    while left != 0 {
+        sum ^= (left >> 63) * right;
+        left <<= 1;
+        right = (right >> 1) ^ ((right & 1) * POLYNOMIAL);
+    }
+    sum
 }
 
 /// Returns the register after some more bytes.
@@ -62,12 +112,12 @@ mod vectors {
 
     use bytemuck::must_cast;
 
+    use super::POLYNOMIAL;
+
     /// Bytes in a group.
     const GROUP: usize = 256;
     /// Fewest groups for which folding them is worthwhile.
     const FEWEST: usize = 8;
-    /// The polynomial without its highest term. The lowest bit of a word is the highest power.
-    const POLYNOMIAL: u64 = 0x9a6c_9329_ac4b_c9b5;
 
     /// The remainder of x to the power of `exponent`.
     const fn power(exponent: usize) -> u64 {
@@ -143,6 +193,19 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn two_checksums_of_two_pieces_give_the_third() {
+        let bytes: Vec<u8> = (0..70_000_u32).map(|at| (at % 251) as u8).collect();
+        let of = |piece: &[u8]| crc_fast::checksum(CrcAlgorithm::Crc64Nvme, piece);
+        for cut in [0, 1, 4_464, 69_999, 70_000] {
+            let (first, second) = bytes.split_at(cut);
+            let length = second.len() as u64;
+            assert_eq!(Crc64::of_both(of(first), of(second), length), of(&bytes));
+            assert_eq!(Crc64::of_first(of(&bytes), of(second), length), of(first));
+            assert_eq!(Crc64::of_second(of(&bytes), of(first), length), of(second));
+        }
+    }
 
     #[test]
     fn the_check_value_of_the_standard_is_computed() {

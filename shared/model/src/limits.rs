@@ -201,6 +201,8 @@ pub const PUT_LEN_MAX: u64 = 5 * GIB;
 pub const PARTS_MAX: u32 = 10_000;
 /// Minimum length of a part, except for the last one.
 pub const PART_LEN_MIN: u64 = 5 * MIB;
+/// Longest object of which every copied range is read, so that its ETag is the MD5 as on AWS.
+pub const COPY_READ_LEN_MAX: u64 = 64 * MIB;
 /// Newer versions of a key among which the version is searched that an upload has become.
 pub const COMPLETED_VERSIONS_MAX: usize = 1_000;
 /// Maximum length of an object key in bytes.

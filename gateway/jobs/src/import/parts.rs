@@ -96,13 +96,18 @@ impl Transfer<'_> {
         let upload = upload.await?;
         // Only these ETags are made of the MD5 of the bytes.
         let is_plain = matches!(upload.encryption, None | Some(ShownEncryption::S3));
+        // The ETag of a part that Cairn has copied need not be its MD5. The checksum vouches for the bytes.
+        let is_cairn = described.get("server").is_some_and(|name| name == "Cairn");
         let parts = Parts {
             next,
             upload: &upload,
             pieces,
             described,
             checksum,
-            has_same_etag: is_original && is_plain && plan::has_md5(described),
+            has_same_etag: is_original
+                && is_plain
+                && plan::has_md5(described)
+                && !(is_cairn && checksum.is_some()),
         };
         let error = match self.complete(&parts).await.map_err(of_transfer) {
             // The next try goes on with the parts that are here. If a part has another number, it follows at once.

@@ -40,7 +40,8 @@ impl EtagKind {
 }
 
 /// Returns the ETag of a body without an MD5.
-pub(super) fn of_crc64nvme(crc64nvme: u64, length: u64) -> String {
+#[must_use]
+pub fn of_crc64nvme(crc64nvme: u64, length: u64) -> String {
     let mut bytes = [0; 16];
     let (first, second) = bytes.split_at_mut(8);
     first.copy_from_slice(&crc64nvme.to_be_bytes());

@@ -1,5 +1,7 @@
 //! Checksums of multipart objects.
 
+use cairn_digest::Crc64;
+
 use super::{Algorithm, Checksum, ChecksumType, Hasher, ObjectChecksum};
 use crate::error::{Code, S3Error};
 
@@ -105,6 +107,9 @@ impl MultipartChecksum {
                     let next = sum.to_crc()?;
                     match whole {
                         None => Some(next),
+                        Some(whole) if self.algorithm == Algorithm::Crc64Nvme => {
+                            Some(Crc64::of_both(whole, next, *length))
+                        }
                         Some(whole) => Some(crc_fast::checksum_combine(crc, whole, next, *length)),
                     }
                 });

@@ -11,6 +11,7 @@ use cairn_data::content_digest::DigestFormat;
 use cairn_data::metadata::CommitError;
 use cairn_data::writer::{Stored, Written};
 use cairn_data::{WriteError, error};
+use cairn_digest::Crc64;
 use cairn_model::{DomainId, Sha256, limits};
 use cairn_objects::digest::{Algorithm, Checksum, ObjectChecksum};
 use cairn_objects::object_headers::ObjectHeaders;
@@ -18,8 +19,6 @@ use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
-use crc_fast::CrcAlgorithm::Crc64Nvme;
-use crc_fast::checksum_combine;
 
 use super::ChunkError;
 use super::rows::{self, Rows};
@@ -252,10 +251,7 @@ fn gather(
             });
         }
         let more = u64::from(*length);
-        crc64nvme = match total {
-            0 => row.crc64nvme,
-            _ => checksum_combine(Crc64Nvme, crc64nvme, row.crc64nvme, more),
-        };
+        crc64nvme = Crc64::of_both(crc64nvme, row.crc64nvme, more);
         total += more;
         extents.push(rows::claim(*hash, *length));
     }

@@ -1,23 +1,22 @@
 //! Copies a range of an object into a part of a multipart upload.
 //!
-//! Inside a domain, the part refers to the chunks of the source. The range is still read once, for
-//! the ETag, the checksum and the digest of the part, unless the source is stored with them. If the
-//! source or the upload is encrypted, the bytes are written again.
+//! Inside a domain, the part refers to the chunks of the source, and [`range_digests`](super::range_digests) finds its
+//! ETag and its checksum. If the source or the upload is encrypted, the bytes are written again.
 
 use std::ops::Range;
 
-use bytes::Bytes;
-use cairn_data::content_digest::{DigestFormat, UploadDigest};
+use cairn_data::content_digest::DigestFormat;
 use cairn_data::manifest::{self, ReferError, Referred};
 use cairn_data::session::Entered;
 use cairn_data::{error, writer};
 use cairn_model::limits;
-use cairn_objects::digest::{Algorithm, Checksum, ObjectChecksum, etag_digest};
+use cairn_objects::digest::{Algorithm, ObjectChecksum};
 use cairn_objects::encryption::CustomerKey;
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
+use super::range_digests::{CopiedRange, RangeDigests};
 use super::source::{self, Failure, Source};
 use super::{CopyFrom, CopyOutput, OnTransfer};
 use crate::crypto::{self, ObjectEncryption};
@@ -46,14 +45,6 @@ pub struct CopyPart<'a> {
 struct To<'a> {
     upload: &'a Upload,
     encryption: Option<&'a ObjectEncryption>,
-}
-
-/// The digests of a range.
-struct RangeDigests {
-    etag: String,
-    checksum: Checksum,
-    /// The [digest of the content](cairn_data::content_digest).
-    content: Bytes,
 }
 
 /// A part that can be committed.
@@ -117,16 +108,14 @@ impl Service {
             }
         };
         let (session, part) = match referred {
-            Some(Referred { content, digest }) => {
-                let digests = self
-                    .range_digests(&session, source, range, algorithm, digest)
-                    .await?;
-                let checksum = ObjectChecksum::full(digests.checksum.clone());
-                let part = Part {
-                    content,
-                    digests,
-                    checksums: vec![attributes::to_row(&checksum)],
+            Some(referred) => {
+                let copied = CopiedRange {
+                    session: &session,
+                    source,
+                    range,
+                    algorithm,
                 };
+                let part = self.referring_part(access, copied, referred).await?;
                 (session, part)
             }
             None => {
@@ -182,34 +171,38 @@ impl Service {
         })
     }
 
-    /// Returns the digests of a range. They are known if the range is a whole object that was uploaded
-    /// in one piece, whose content has the digest `of_chunks`. Otherwise the range is read.
-    async fn range_digests(
+    /// Completes a part that refers to the chunks of a range.
+    async fn referring_part(
         &self,
-        session: &Entered,
-        source: &Source<'_>,
-        range: Range<u64>,
-        algorithm: Algorithm,
-        of_chunks: Bytes,
-    ) -> Result<RangeDigests, Failure> {
-        let row = source.attributes();
-        let stored = attributes::of_whole(&row.checksums, algorithm);
-        let is_whole = range == (0..source.object.length) && row.parts == 0;
-        if let (true, Some(_), Some(checksum)) = (is_whole, etag_digest(&row.etag), stored) {
-            return Ok(RangeDigests {
-                etag: row.etag,
-                checksum,
-                content: of_chunks,
-            });
+        access: &BucketAccess,
+        copied: CopiedRange<'_>,
+        referred: Referred,
+    ) -> Result<Part, Failure> {
+        let CopiedRange {
+            session, source, ..
+        } = copied;
+        let digests = self
+            .range_digests(access, &copied, referred.digest.clone())
+            .await?;
+        let mut tail = None;
+        if referred.tail_len > 0 {
+            let range = copied.range.end - referred.tail_len..copied.range.end;
+            let (_place, body) = self.read_source(source, session, range, Algorithm::Crc64Nvme)?;
+            let written = Box::pin(writer::write_chunk(
+                &self.path,
+                session,
+                access.domain(),
+                body,
+            ))
+            .await;
+            let (extent, _) = written.map_err(|error| Failure::Transfer(error::of_write(error)))?;
+            tail = Some(extent);
         }
-        let (_place, body) = self.read_source(source, session, range, algorithm)?;
-        let mut content = UploadDigest::default();
-        let verified = body.read_through(&self.path.hashing, |piece| content.update(piece));
-        let verified = verified.await.map_err(Failure::Transfer)?;
-        Ok(RangeDigests {
-            etag: verified.etag(),
-            checksum: verified.checksum().clone(),
-            content: content.finish(self.digest_format().await?),
+        let checksum = ObjectChecksum::full(digests.checksum.clone());
+        Ok(Part {
+            content: referred.finish(session, tail).await?,
+            digests,
+            checksums: vec![attributes::to_row(&checksum)],
         })
     }
 

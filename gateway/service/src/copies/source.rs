@@ -46,7 +46,7 @@ pub(super) struct Source<'a> {
     version: Version,
     pub(super) object: wire::Object,
     pub(super) encryption: Option<Box<ObjectEncryption>>,
-    on_transfer: OnTransfer<'a>,
+    pub(super) on_transfer: OnTransfer<'a>,
 }
 
 /// The reason why an attempt failed.

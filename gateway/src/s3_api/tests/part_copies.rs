@@ -183,7 +183,7 @@ async fn few_bytes_and_inline_ones_are_written_again() {
 }
 
 #[tokio::test]
-async fn a_source_with_an_inline_part_is_written_again_where_it_is_met() {
+async fn only_the_inline_part_of_a_source_is_written_again() {
     let site = Site::new(2, 1).with_bucket().await;
     let id = create(&site, &[]).await;
     let mut body = pattern(5 * MIB);
@@ -202,11 +202,12 @@ async fn a_source_with_an_inline_part_is_written_again_where_it_is_met() {
     let front = copy(&site, &id, 2, &front).await;
     assert_eq!(front.element("ETag"), quoted(&hex_md5(&body[..5 * MIB])));
     let claims = |place: &Place| match place {
-        Place::Extents(list) => list.extents.iter().all(|one| one.claim() == Claim::Live),
-        _ => false,
+        Place::Extents(list) => list.extents.iter().map(|one| one.claim()).collect(),
+        _ => Vec::new(),
     };
     let places = contents(&site);
-    assert_eq!((claims(&places[2]), claims(&places[3])), (false, true));
+    assert_eq!(claims(&places[2]), [Claim::Live, Claim::Written]);
+    assert_eq!(claims(&places[3]), [Claim::Live]);
     let done = complete(&site, &id, &[hex_md5(&body)]).await;
     assert_eq!(done.status, 200, "{}", done.text());
     let got = site.call(Method::GET, "/bucket/key", "").await;
@@ -398,4 +399,125 @@ async fn an_unreadable_source_cannot_become_a_part() {
         assert_eq!(made.refusal(), (503, "ServiceUnavailable".to_owned()));
     }
     assert!(contents(&site).is_empty());
+}
+
+const OF_KEY: (&str, &str) = ("x-amz-copy-source", "/bucket/key");
+
+/// Makes `key` an object of 13 equal parts of 5 MiB and a short one, too long to be read for a copy. Returns its bytes.
+async fn long_source(site: &Site) -> Vec<u8> {
+    let part = pattern(5 * MIB);
+    put(site, &part).await;
+    let id = create(site, &[]).await;
+    let mut etags = Vec::new();
+    for number in 1..=14 {
+        if number == 14 {
+            put(site, b"tail").await;
+        }
+        etags.push(copy(site, &id, number, &[]).await.element("ETag"));
+    }
+    assert_eq!(complete(site, &id, &etags).await.status, 200);
+    [&part.repeat(13)[..], b"tail"].concat()
+}
+
+fn last_digest(site: &Site) -> Bytes {
+    let digest = |command| match command {
+        Command::PutPart(part) => Some(part.digest),
+        _ => None,
+    };
+    site.metadata
+        .log()
+        .into_iter()
+        .rev()
+        .find_map(digest)
+        .unwrap()
+}
+
+#[tokio::test]
+async fn a_stored_part_keeps_its_etag_and_its_digest_without_being_read() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let body = long_source(&site).await;
+    let id = create(&site, &[]).await;
+    let before = site.disks.reads();
+    let made = copy(&site, &id, 1, &[OF_KEY, range("bytes=5242880-10485759")]).await;
+    assert_eq!(made.element("ETag"), quoted(&hex_md5(&body[..5 * MIB])));
+    assert!(last_digest(&site).starts_with(&cairn_digest::Sha256::of(&body[..5 * MIB])));
+    assert_eq!(site.disks.reads(), before);
+}
+
+#[tokio::test]
+async fn a_range_of_a_long_source_gets_its_checksum_from_the_chunks_and_their_edges() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let body = long_source(&site).await;
+    let id = create(&site, &[("x-amz-checksum-algorithm", "CRC64NVME")]).await;
+    for run in [
+        0..body.len(),
+        7..60 * MIB - 9,
+        5 * MIB - 70_000..40 * MIB + 1,
+        2 * MIB..2 * MIB + 5_000,
+        11..body.len() - 1,
+    ] {
+        let before = site.disks.reads_of(0);
+        let text = format!("bytes={}-{}", run.start, run.end - 1);
+        let made = copy(&site, &id, 1, &[OF_KEY, range(&text)]).await;
+        let mut sum = cairn_digest::Crc64::new();
+        sum.update(&body[run.clone()]);
+        let etag = format!("{:016x}{:016x}-1", sum.finish(), run.len());
+        assert_eq!(made.element("ETag"), quoted(&etag), "{text}");
+        let sum = Checksum::new(Algorithm::Crc64Nvme, &sum.finish().to_be_bytes());
+        assert_eq!(made.element("ChecksumCRC64NVME"), sum.unwrap().to_base64());
+        assert!(site.disks.reads_of(0) - before <= 4, "{text}");
+    }
+}
+
+#[tokio::test]
+async fn receipts_and_other_checksums_make_a_long_source_be_read() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let body = long_source(&site).await;
+    let headers = [OF_KEY, range("bytes=1-99999")];
+    let md5 = quoted(&hex_md5(&body[1..100_000]));
+    let id = create(&site, &[("x-amz-checksum-algorithm", "SHA256")]).await;
+    assert_eq!(copy(&site, &id, 1, &headers).await.element("ETag"), md5);
+    let id = create(&site, &[]).await;
+    assert_ne!(copy(&site, &id, 1, &headers).await.element("ETag"), md5);
+    site.call(Method::PUT, "/logs", "").await;
+    let enabled = site
+        .call(
+            Method::PUT,
+            "/v1/buckets/bucket/receipts",
+            r#"{"to":"logs"}"#,
+        )
+        .await;
+    assert_eq!(enabled.status, 200, "{}", enabled.text());
+    assert_eq!(copy(&site, &id, 1, &headers).await.element("ETag"), md5);
+    assert!(last_digest(&site).starts_with(&cairn_digest::Sha256::of(&body[1..100_000])));
+}
+
+#[tokio::test]
+async fn appends_as_a_mount_makes_them_write_only_the_last_lines() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let mut body = long_source(&site).await;
+    for number in 0..20 {
+        let line = format!("line {number}\n");
+        body.extend(line.bytes());
+        let id = create(&site, &[]).await;
+        let old = copy(&site, &id, 1, &[OF_KEY]).await.element("ETag");
+        let target = format!("/bucket/key?partNumber=2&uploadId={id}");
+        let new = site
+            .call(Method::PUT, &target, line)
+            .await
+            .header("etag")
+            .to_owned();
+        assert_eq!(complete(&site, &id, &[old, new]).await.status, 200);
+    }
+    let stored: u32 = site
+        .metadata
+        .chunks()
+        .iter()
+        .map(|chunk| chunk.length)
+        .sum();
+    assert!((stored as usize) < 5 * MIB + 1_000, "{stored}");
+    let end = site
+        .call_with(Method::GET, "/bucket/key", &[("range", "bytes=-9000")], "")
+        .await;
+    assert!(end.body == body[body.len() - 9_000..]);
 }

@@ -142,6 +142,24 @@ async fn an_object_arrives_in_its_parts_although_their_numbers_have_gaps() {
 }
 
 #[tokio::test]
+async fn the_checksum_vouches_for_parts_that_another_cairn_has_copied() {
+    use cairn_s3::digest::{Algorithm, Checksum};
+
+    let first = "a".repeat(5 << 20);
+    let mut sum = cairn_digest::Crc64::new();
+    sum.update(format!("{first}end").as_bytes());
+    let sum = Checksum::new(Algorithm::Crc64Nvme, &sum.finish().to_be_bytes()).unwrap();
+    let (site, old) = (site(), OldBucket::start(&[], false).await);
+    old.put("a", &[&first, "end"], 1_000);
+    old.set_etag("a", &format!("{:032}-2", 0));
+    old.describe("a", "Server", "Cairn");
+    old.describe("a", "x-amz-checksum-crc64nvme", &sum.to_base64());
+    let working = work(&site);
+    assert_eq!(import(&site, &old, "one").await, [1, 0, 0, (5 << 20) + 3]);
+    working.abort();
+}
+
+#[tokio::test]
 async fn a_quota_of_minio_is_taken_over() {
     let (site, old) = (site(), OldBucket::start(&["a"], false).await);
     old.set("quota", r#"{"quota":4096,"size":0,"quotatype":"hard"}"#);
