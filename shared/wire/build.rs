@@ -18,6 +18,11 @@ fn main() {
         // Every answer is moved through several functions, and these would be three times as large as the others.
         .boxed(".cairn.metadata.v1.FoundAnswer.object")
         .boxed(".cairn.metadata.v1.ObjectAnswer.object")
+        .boxed(".cairn.metadata.v1.FindObjects.from")
+        .boxed(".cairn.metadata.v1.FindObjects.filter")
+        .boxed(".cairn.metadata.v1.FindObjects.after")
+        .boxed(".cairn.metadata.v1.FindObjects.before")
+        .boxed(".cairn.metadata.v1.CatalogAnswer.next")
         .boxed(".cairn.metadata.v1.SharedRow.row.version")
         .boxed(".cairn.metadata.v1.ChangeSites.change.begin")
         .boxed(".cairn.metadata.v1.GetDelta.annotations")

@@ -247,6 +247,10 @@ queries! {
     objects(ListObjects) -> List: wire::ListAnswer;
     /// Returns a page of a listing of versions.
     versions(ListVersions) -> Versions: wire::VersionsAnswer;
+    /// Returns the sums and the best matches among the next rows of a bucket.
+    find_objects(FindObjects) -> Catalog: wire::CatalogAnswer;
+    /// Returns the attributes of some versions.
+    describe(DescribeObjects) -> Described: wire::DescribedObjects;
     /// Returns an annotation of a version, or a page of them.
     annotations(GetAnnotations) -> Annotations: wire::AnnotationsAnswer;
     /// Returns the changes after a position of the change log.

@@ -28,6 +28,7 @@ pub mod master_key;
 pub mod missing;
 pub mod node;
 pub mod object;
+pub mod object_details;
 pub mod partition;
 pub mod pin;
 pub mod recoding;

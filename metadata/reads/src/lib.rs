@@ -4,6 +4,7 @@
 //! because they share code with the commands. Every function fails if the store does, or if a row cannot be read.
 
 pub mod annotations;
+pub mod catalog;
 mod cursor;
 mod errors;
 pub mod jobs;

@@ -116,7 +116,7 @@ fn start(query: &ListObjects) -> Places {
 }
 
 /// The keys that have any version, in order.
-struct Keys<'a> {
+pub(super) struct Keys<'a> {
     rows: &'a Rows<'a>,
     bucket: u64,
     time_ms: u64,
@@ -125,7 +125,11 @@ struct Keys<'a> {
 }
 
 impl<'a> Keys<'a> {
-    fn open(rows: &'a Rows<'a>, query: &ListObjects, time_ms: u64) -> Result<Self, ApplyError> {
+    pub(super) fn open(
+        rows: &'a Rows<'a>,
+        query: &ListObjects,
+        time_ms: u64,
+    ) -> Result<Self, ApplyError> {
         let bucket = query.bucket;
         Ok(Self {
             rows,
@@ -136,7 +140,7 @@ impl<'a> Keys<'a> {
         })
     }
 
-    fn next_key(&mut self) -> Result<Option<Vec<u8>>, ApplyError> {
+    pub(super) fn next_key(&mut self) -> Result<Option<Vec<u8>>, ApplyError> {
         let newest = self.versions.newest.peek_key::<ObjectKey>()?;
         let older = self.versions.older.peek_key::<VersionKey>()?;
         Ok(match (newest.map(|at| at.key), older.map(|at| at.key)) {
@@ -146,14 +150,14 @@ impl<'a> Keys<'a> {
     }
 
     /// The number of rows that were read so far.
-    fn read(&self) -> u32 {
+    pub(super) fn read(&self) -> u32 {
         let (newest, older) = (&self.versions.newest, &self.versions.older);
         newest.read.saturating_add(older.read)
     }
 
     /// Moves past the next key. Returns the encoded row of the version that was its newest at the
     /// time, or `None` if the key did not exist then.
-    fn take(&mut self, key: &[u8]) -> Result<Option<Bytes>, ApplyError> {
+    pub(super) fn take(&mut self, key: &[u8]) -> Result<Option<Bytes>, ApplyError> {
         let mut found = None;
         let newest = ObjectKey::versions_of(self.bucket, key);
         if let Some((_, value)) = self.versions.newest.take_of(&newest)?

@@ -55,24 +55,24 @@ pub fn page(rows: &Rows<'_>, query: &ListVersions) -> Result<VersionsAnswer, Que
 }
 
 /// The versions in the order of a listing.
-struct Versions<'a> {
+pub(super) struct Versions<'a> {
     rows: VersionRows<'a>,
     /// The key of the last version.
-    key: Bytes,
+    pub(super) key: Bytes,
     /// The start of the `0x35` rows of that key. `None` if none of its versions was listed.
     older: Option<Vec<u8>>,
 }
 
 /// A version of the key [`Versions::key`].
-struct Next {
+pub(super) struct Next {
     /// The encoded row.
-    value: Bytes,
+    pub(super) value: Bytes,
     /// Whether it is the newest version, which can be a delete marker.
-    latest: bool,
+    pub(super) latest: bool,
 }
 
 impl<'a> Versions<'a> {
-    fn open(rows: &Rows<'a>, query: &ListVersions) -> Result<Self, QueryError> {
+    pub(super) fn open(rows: &Rows<'a>, query: &ListVersions) -> Result<Self, QueryError> {
         let (bucket, key, prefix) = (query.bucket, &query.after_key, &query.prefix);
         let (mut from, mut older) = (at_key(bucket, key), None);
         if let Some(version) = last_version(rows, query)? {
@@ -105,7 +105,7 @@ impl<'a> Versions<'a> {
         })
     }
 
-    fn next(&mut self) -> Result<Option<Next>, ApplyError> {
+    pub(super) fn next(&mut self) -> Result<Option<Next>, ApplyError> {
         let VersionRows { newest, older, .. } = &mut self.rows;
         if let Some(start) = &self.older
             && let Some((_, value)) = older.take_of(start)?
@@ -199,11 +199,11 @@ const MALFORMED: RowError = RowError {
     reason: "malformed row",
 };
 
-fn message<M: prost::Message + Default>(encoded: &[u8]) -> Result<M, RowError> {
+pub(super) fn message<M: prost::Message + Default>(encoded: &[u8]) -> Result<M, RowError> {
     M::decode(encoded).map_err(|_| MALFORMED)
 }
 
-fn text(bytes: &[u8]) -> Result<String, RowError> {
+pub(super) fn text(bytes: &[u8]) -> Result<String, RowError> {
     let text = std::str::from_utf8(bytes).map_err(|_| MALFORMED)?;
     Ok(text.to_owned())
 }

@@ -145,7 +145,7 @@ pub(super) fn earliest(rows: &Rows<'_>, bucket: &Bucket, time_ms: u64) -> Result
 }
 
 /// The version that was the newest at a point in time. It can be a delete marker.
-fn as_of(
+pub(super) fn as_of(
     rows: &Rows<'_>,
     bucket: u64,
     key: &[u8],

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cairn_model::limits;
 use cairn_reads::{
-    Rows, annotations, bucket, jobs, listing, objects, page_size, past, recodings, uploads, usage,
-    version_list, versions,
+    Rows, annotations, bucket, catalog, jobs, listing, objects, page_size, past, recodings,
+    uploads, usage, version_list, versions,
 };
 use cairn_store::View;
 use cairn_wire::metadata::answer::Answer as Kind;
@@ -62,6 +62,8 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         Asked::FindObject(query) => Kind::Found(objects::find(&rows, query)?),
         Asked::FindVersion(query) => Kind::Found(versions::find(&rows, query)?),
         Asked::ListVersions(query) => Kind::Versions(version_list::page(&rows, &query)?),
+        Asked::FindObjects(query) => Kind::Catalog(catalog::find(&rows, &query)?),
+        Asked::DescribeObjects(query) => Kind::Described(catalog::describe(&rows, &query)?),
         Asked::GetAnnotations(query) => Kind::Annotations(annotations::get(&rows, &query)?),
         Asked::GetChanges(query) => Kind::Changes(changes::get(&rows, &query)?),
         Asked::ListReaders(query) => Kind::Readers(changes::readers(&rows, query)?),

@@ -73,6 +73,8 @@ pub const LEVEL_OF_DIGEST_KINDS: u32 = 13;
 pub const LEVEL_OF_TARGET_LEASES: u32 = 13;
 /// From this level on, a cluster can have several partition tables, and disks have kinds.
 pub const LEVEL_OF_POOLS: u32 = 14;
+/// From this level on, all metadata nodes answer the queries of the catalog.
+pub const LEVEL_OF_CATALOG: u32 = 15;
 /// From this level on, the checks of the leader store their positions.
 pub const LEVEL_OF_CHECK_POSITIONS: u32 = 15;
 /// From this level on, snapshots are checkpoints of the store.

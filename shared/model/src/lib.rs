@@ -11,6 +11,7 @@ pub mod format_version;
 pub mod incarnation;
 pub mod kms_key;
 pub mod limits;
+pub mod name_pattern;
 pub mod node;
 pub mod planted;
 pub mod segments;

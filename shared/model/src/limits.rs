@@ -213,6 +213,28 @@ pub const BUCKET_NAME_LEN: (usize, usize) = (3, 63);
 pub const LIST_KEYS_MAX: u32 = 1_000;
 /// Buckets per listing page.
 pub const LIST_BUCKETS_MAX: u32 = 10_000;
+/// Rows that one query of the catalog reads. Other queries can wait for it.
+pub const CATALOG_ROWS_MAX: u32 = 512;
+/// Versions that one query describes.
+pub const CATALOG_DESCRIBED_MAX: usize = 250;
+/// Matches that a search can skip.
+pub const CATALOG_OFFSET_MAX: u32 = 10_000;
+/// Tags, and entries of user metadata, that a search can ask for.
+pub const CATALOG_PAIRS_MAX: usize = 10;
+/// Characters of a pattern from its first wildcard on, without the stars.
+pub const CATALOG_PATTERN_MAX: u32 = 127;
+/// Seconds for which one request scans.
+pub const CATALOG_SCAN_SECS: u64 = 5;
+/// Queries of the catalog that a gateway sends for one account at the same time.
+pub const CATALOG_SCANS_OF_ACCOUNT: usize = 2;
+/// Searches of one account that take turns at a gateway.
+pub const CATALOG_SEARCHES_OF_ACCOUNT_MAX: usize = 16;
+/// Searches of all accounts at a gateway.
+pub const CATALOG_SEARCHES_MAX: usize = 64;
+/// Bytes that a gateway keeps of sorted searches between their requests.
+pub const CATALOG_PAUSED_LEN_MAX: usize = 32 << 20;
+/// How often a sorted search begins again because a gateway does not know it.
+pub const CATALOG_RESTARTS_MAX: u32 = 64;
 /// Kinds of bucket settings. Each bucket has at most one setting of a kind.
 pub const BUCKET_SETTINGS_MAX: usize = 64;
 /// Maximum length of a setting, as it is stored.

@@ -8,6 +8,7 @@
 //! ```
 
 pub mod backup;
+pub mod catalog;
 mod chunk_key;
 mod coding;
 pub mod commands;
