@@ -22,7 +22,7 @@ use crate::query::Query;
 const META: &str = "x-amz-meta-";
 const REDIRECT: HeaderName = HeaderName::from_static("x-amz-website-redirect-location");
 /// The content type of an object without a stored one.
-pub(crate) const DEFAULT_CONTENT_TYPE: &str = "binary/octet-stream";
+pub const DEFAULT_CONTENT_TYPE: &str = "binary/octet-stream";
 
 impl FromHead for ObjectHeaders {
     /// Parses the headers to store.
@@ -67,7 +67,7 @@ pub(crate) fn redirect(head: &Head) -> Result<Option<String>, S3Error> {
 }
 
 /// Returns the stored headers except the user metadata, with their names.
-fn named(headers: &ObjectHeaders) -> [(HeaderName, &Option<String>); 7] {
+pub(crate) fn named(headers: &ObjectHeaders) -> [(HeaderName, &Option<String>); 7] {
     [
         (CONTENT_TYPE, &headers.content_type),
         (CACHE_CONTROL, &headers.cache_control),

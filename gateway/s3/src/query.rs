@@ -5,9 +5,9 @@ use crate::decimal::decimal;
 use crate::error::{Code, S3Error};
 use crate::{op, uri};
 
-/// The parameters that can be repeated, because they are lists: the events for which clients of MinIO listen, and the
-/// keys of `UntagResource`. No operation reads a single one of them.
-const LISTS: [&str; 2] = ["events", "tagKeys"];
+/// The parameters that can be repeated, because they are lists: the events for which clients of MinIO listen, the keys of
+/// `UntagResource`, and two filters of the catalog. No operation reads a single one of them.
+const LISTS: [&str; 4] = ["events", "tagKeys", "tag", "meta"];
 
 /// A parsed query. Names are unique, except for those of [`LISTS`] and those that nothing reads. With two values for one
 /// name, different parts of the code could use different ones.

@@ -250,6 +250,13 @@ impl Service {
         facts.check_any(actions, has_acls)
     }
 
+    /// Returns whether an action needs no decision for any object that the owner of the bucket owns.
+    #[must_use]
+    pub fn is_unlimited(&self, access: &BucketAccess, action: &str) -> bool {
+        self.facts(access, None, ObjectState::NotRead)
+            .is_unlimited(action)
+    }
+
     fn facts<'a>(
         &self,
         access: &'a BucketAccess,
@@ -270,7 +277,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
-    pub(crate) async fn allows(
+    pub async fn allows(
         &self,
         access: &BucketAccess,
         action: &str,

@@ -9,8 +9,8 @@ mod text;
 
 pub use attributes::{ObjectAttributes, ObjectPart, ObjectParts, PartRange, ReadAttributes};
 pub use delete::{DeleteObject, DeletedObject};
-pub use find::{Found, FoundFor, Version, shown_id, to_bytes};
-pub(crate) use find::{check_time, to_row_version, written_id};
+pub(crate) use find::written_id;
+pub use find::{Found, FoundFor, Version, check_time, shown_id, to_bytes, to_row_version};
 pub use get::{ObjectInfo, ReadObject};
 pub(crate) use put::StoredObject;
 pub use put::{PutObject, PutOutput};

@@ -47,7 +47,7 @@ impl Service {
     ///
     /// # Errors
     /// `InvalidRequest` for a missing, wrong or surplus key.
-    pub(crate) fn shown_encryption(
+    pub fn shown_encryption(
         &self,
         access: &BucketAccess,
         row: Option<&wire::Encryption>,

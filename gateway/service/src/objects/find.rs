@@ -55,7 +55,7 @@ impl Version {
 }
 
 /// Returns a version id in the form in which queries and commands contain it. The null version is empty.
-pub(crate) fn to_row_version(id: VersionId) -> Bytes {
+pub fn to_row_version(id: VersionId) -> Bytes {
     match id {
         VersionId::Null => Bytes::new(),
         VersionId::Id(version) => Bytes::copy_from_slice(&version.to_bytes()),
@@ -482,7 +482,7 @@ pub fn to_bytes(key: &ObjectKey) -> Bytes {
 
 /// Checks that the bucket knows the point in time that was asked for. `earliest_ms` is the first time that
 /// it knows, or 0 if it knows the other one.
-pub(crate) fn check_time(bucket: &wire::Bucket, earliest_ms: u64) -> Result<(), S3Error> {
+pub fn check_time(bucket: &wire::Bucket, earliest_ms: u64) -> Result<(), S3Error> {
     if earliest_ms == 0 {
         return Ok(());
     }

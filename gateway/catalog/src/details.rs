@@ -1,0 +1,116 @@
+//! Adds to listed objects the headers and the tags that the caller may read.
+
+use bytes::Bytes;
+use cairn_data::error;
+use cairn_model::format_version::LEVEL_OF_CATALOG;
+use cairn_model::limits::CATALOG_DESCRIBED_MAX;
+use cairn_objects::encryption::ShownEncryption;
+use cairn_objects::object_headers::ObjectHeaders;
+use cairn_objects::{ObjectKey, ObjectLock, ObjectTags, S3Error, Timestamp, VersionId};
+use cairn_service::objects::to_row_version;
+use cairn_service::{BucketAccess, attributes};
+use cairn_wire::metadata as wire;
+
+use crate::Catalog;
+use crate::permissions::{HEADERS, NamedVersion, ObjectPermissions, TAGS};
+
+/// An object or a version that a listing has shown.
+#[derive(Clone, Copy, Debug)]
+pub struct ListedName<'a> {
+    /// The key.
+    pub key: &'a str,
+    /// The ETag. An object that has got another one since is not described.
+    pub etag: &'a str,
+    /// The version, in a listing of versions.
+    pub version: Option<VersionId>,
+    /// Whether it is the current version.
+    pub is_current: bool,
+}
+
+/// What a caller may read about an object, beyond a listing.
+#[derive(Clone, Debug, Default)]
+pub struct ObjectDetails {
+    /// The stored headers, without the tags and the lock.
+    pub headers: Option<ObjectHeaders>,
+    /// How the object is encrypted.
+    pub encryption: Option<ShownEncryption>,
+    /// The SHA-256 of the bytes, or nothing.
+    pub sha256: Bytes,
+    /// The tags.
+    pub tags: Option<ObjectTags>,
+}
+
+impl Catalog {
+    /// Returns the details of each object of a listing that `access` has allowed. Below the feature level of the catalog
+    /// it returns none, as older releases do.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn details(
+        &self,
+        access: &BucketAccess,
+        names: &[ListedName<'_>],
+        as_of: Option<Timestamp>,
+    ) -> Result<Vec<ObjectDetails>, S3Error> {
+        let path = &self.service.path;
+        let mut all = Vec::new();
+        if !path.views.has_level(LEVEL_OF_CATALOG).await? {
+            return Ok(all);
+        }
+        let permissions = ObjectPermissions::new(&self.service, access);
+        for names in names.chunks(CATALOG_DESCRIBED_MAX) {
+            let query = wire::DescribeObjects {
+                bucket: access.bucket().id,
+                names: names.iter().map(described_name).collect(),
+                as_of_ms: as_of.map(Timestamp::millis),
+            };
+            let answer = path
+                .metadata
+                .describe(query)
+                .await
+                .map_err(error::of_query)?;
+            for (name, described) in names.iter().zip(answer.objects) {
+                let mut details = ObjectDetails::default();
+                if let Some(object) = &described.object
+                    && let Some(row) = &object.attributes
+                    && row.etag == name.etag
+                {
+                    let id = VersionId::of_row(object.versioned, &object.version);
+                    let version = NamedVersion {
+                        key: ObjectKey::parse(name.key.to_owned())?,
+                        object,
+                        is_current: name.is_current,
+                        id: (name.version.is_some() || as_of.is_some()).then_some(id),
+                    };
+                    details.tags = permissions
+                        .allows(TAGS, &version)
+                        .await?
+                        .then(|| attributes::tags(row));
+                    // With SSE-C this fails, as HeadObject does without the key.
+                    if let Ok(encryption) =
+                        self.service
+                            .shown_encryption(access, row.encryption.as_ref(), None)
+                        && permissions.allows(HEADERS, &version).await?
+                    {
+                        details.encryption = encryption;
+                        details.sha256 = described.sha256;
+                        details.headers = Some(ObjectHeaders {
+                            tags: ObjectTags::default(),
+                            lock: ObjectLock::default(),
+                            ..attributes::to_headers(row)
+                        });
+                    }
+                }
+                all.push(details);
+            }
+        }
+        Ok(all)
+    }
+}
+
+fn described_name(name: &ListedName<'_>) -> wire::DescribedName {
+    wire::DescribedName {
+        key: name.key.to_owned(),
+        version: name.version.map(to_row_version),
+    }
+}
