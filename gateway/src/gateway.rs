@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use axum::body::Body;
 use bytes::Bytes;
 use cairn_admin::{AdminState, Console, ConsoleSettings};
+use cairn_catalog::Catalog;
 use cairn_data::hashing::Hashing;
 use cairn_data::key_service::KeyService;
 use cairn_exchange::Exchange;
@@ -124,6 +125,7 @@ fn admin_state(
         authenticator: Arc::new(Authenticator::new(Arc::clone(service), verifier)),
         issuers: Arc::new(issuers),
         service: Arc::clone(service),
+        catalog: Catalog::new(Arc::clone(service)),
         jobs: Arc::new(jobs),
         import,
         notifications,

@@ -1,4 +1,4 @@
-//! The JSON API below `/v1`. Requests are signed as for S3. Those for jobs and changes can have a bearer token instead.
+//! The JSON API below `/v1`. Requests are signed as for S3. Those for jobs, changes and searches can have a bearer token instead.
 //!
 //! `openapi.json` describes it. Most routes are for the operator of the cluster. Every caller can ask for its identity
 //! and what it may do, manage its own account and its jobs as far as policies allow, and read the usage and the changes
@@ -7,6 +7,7 @@
 mod accounts;
 mod backup;
 mod caller;
+mod catalog;
 mod change_log;
 mod clock;
 mod cluster;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use cairn_catalog::Catalog;
 use cairn_exchange::Exchange;
 use cairn_jobs::{Import, Jobs, Notifications};
 use cairn_receipts::Receipts;
@@ -32,6 +33,8 @@ pub struct AdminState {
     pub issuers: Arc<Issuers>,
     /// The object service.
     pub service: Arc<Service>,
+    /// Finds and counts objects.
+    pub catalog: Catalog,
     /// The long-running work.
     pub jobs: Arc<Jobs>,
     /// The stores from which buckets are being imported.

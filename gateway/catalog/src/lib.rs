@@ -15,6 +15,8 @@ mod permissions;
 mod progress;
 mod request;
 mod search;
+#[cfg(test)]
+mod tests;
 mod token;
 mod turns;
 

@@ -43,6 +43,8 @@ pub enum Scope {
     Changes = 2,
     /// Jobs.
     Jobs = 4,
+    /// Searches.
+    Catalog = 8,
 }
 
 /// The scopes of a token.
@@ -63,6 +65,7 @@ impl Scopes {
             Scope::Chunks => "The token lacks the scope chunks.",
             Scope::Changes => "The token lacks the scope changes.",
             Scope::Jobs => "The token lacks the scope jobs.",
+            Scope::Catalog => "The token lacks the scope catalog.",
         };
         Err(S3Error::because(Code::AccessDenied, message))
     }

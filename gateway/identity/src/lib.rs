@@ -6,7 +6,7 @@
 //!        ├── users            accounts by their access keys, and the secret keys
 //!        ├── iam              users, groups, roles and policies of an account
 //!        ├── sts              temporary credentials, and sessions of the web console
-//!        ├── bearer_token     tokens for chunks, changes and jobs
+//!        ├── bearer_token     tokens for chunks, changes, jobs and the catalog
 //!        └── rates            rate limits of accounts and access keys
 //! ```
 //!

@@ -32,6 +32,7 @@ pub mod list_object_versions;
 pub mod list_objects;
 pub mod list_objects_v2;
 pub mod list_parts;
+mod listed_details;
 mod listing;
 pub mod object_annotation;
 pub mod object_lock;
@@ -46,6 +47,7 @@ pub mod upload_part_copy;
 
 pub use cairn_objects::Owner;
 pub use cairn_objects::parts::CompletedPart;
+pub use listed_details::ListedDetails;
 pub use listing::{ContinuationToken, Entry, ListRequest};
 
 /// A response with its complete body.

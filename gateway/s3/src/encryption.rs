@@ -205,7 +205,7 @@ pub fn described<B>(mut response: Response<B>, shown: Option<&ShownEncryption>) 
     response
 }
 
-fn write(shown: &ShownEncryption, headers: &mut HeaderMap) {
+pub(crate) fn write(shown: &ShownEncryption, headers: &mut HeaderMap) {
     let mut set = |name, value: &str| {
         if let Ok(value) = HeaderValue::from_str(value) {
             headers.insert(HeaderName::from_static(name), value);

@@ -2,6 +2,7 @@
 
 mod backup;
 mod caller;
+mod catalog;
 mod console;
 mod description;
 mod imports;

@@ -2,10 +2,10 @@
 
 use cairn_identity::DisplayNames;
 use cairn_s3::S3Error;
-use cairn_s3::api::Response;
 use cairn_s3::api::list_object_versions::{
     ListObjectVersions, ListObjectVersionsOutput, VersionEntry,
 };
+use cairn_s3::api::{ListedDetails, Response};
 use cairn_service::listings::ListedVersion;
 
 use super::listing;
@@ -22,10 +22,15 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
         .identities
         .display_names(&call.origin.user, &owners)
         .await?;
-    let versions = page.versions.decode()?.into_iter();
+    let versions = page.versions.decode()?;
+    let details = listing::details_of_versions(call, &versions).await?;
+    let mut details = details.iter();
     let output = ListObjectVersionsOutput {
         bucket: call.bucket_name()?.as_str().to_owned(),
-        versions: versions.map(|version| entry(version, &accounts)).collect(),
+        versions: versions
+            .into_iter()
+            .map(|version| entry(version, &accounts, details.next()))
+            .collect(),
         common_prefixes: page.common_prefixes,
         next: page.next.map(|marker| {
             let version_id = marker.version_id.map(|id| id.to_string());
@@ -36,7 +41,11 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
     Ok(output.into_response())
 }
 
-fn entry<'a>(version: ListedVersion<'a>, accounts: &'a DisplayNames) -> VersionEntry<'a> {
+fn entry<'a>(
+    version: ListedVersion<'a>,
+    accounts: &'a DisplayNames,
+    details: Option<&'a ListedDetails>,
+) -> VersionEntry<'a> {
     let (version_id, is_latest) = (version.version_id.to_string(), version.is_latest);
     if version.is_delete_marker {
         VersionEntry::DeleteMarker {
@@ -48,7 +57,7 @@ fn entry<'a>(version: ListedVersion<'a>, accounts: &'a DisplayNames) -> VersionE
         }
     } else {
         VersionEntry::Version {
-            entry: listing::entry(version.object, accounts),
+            entry: listing::entry(version.object, accounts, details),
             version_id,
             is_latest,
         }

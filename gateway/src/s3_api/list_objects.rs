@@ -24,7 +24,7 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
     let output = ListObjectsOutput {
         bucket: call.bucket_name()?.as_str().to_owned(),
         contents: objects
-            .map(|object| listing::entry(object, &accounts))
+            .map(|object| listing::entry(object, &accounts, None))
             .collect(),
         common_prefixes: page.common_prefixes,
         next_marker: page.next,

@@ -29,11 +29,13 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
         .identities
         .display_names(&call.origin.user, &owners)
         .await?;
+    let details = listing::details_of_objects(call, &page.objects, list.as_of).await?;
+    let mut details = details.iter();
     let objects = page.objects.decode()?;
     let output = ListObjectsV2Output {
         bucket: call.bucket_name()?.as_str().to_owned(),
         contents: objects
-            .map(|object| listing::entry(object, &accounts))
+            .map(|object| listing::entry(object, &accounts, details.next()))
             .collect(),
         common_prefixes: page.common_prefixes,
         next: page.next.map(ContinuationToken::after),

@@ -1,8 +1,12 @@
 //! Converts the input and the output of the three listings of objects.
 
+use cairn_catalog::ListedName;
 use cairn_identity::DisplayNames;
-use cairn_s3::api::{Entry, ListRequest};
-use cairn_service::listings::{ListObjects, ListedObject};
+use cairn_s3::api::{Entry, ListRequest, ListedDetails};
+use cairn_s3::{S3Error, Timestamp};
+use cairn_service::listings::{ListObjects, ListedObject, ListedObjects, ListedVersion};
+
+use crate::call::Call;
 
 /// Returns the input of the object service for a listing of the present. The page begins after the key or
 /// common prefix `after`.
@@ -17,7 +21,11 @@ pub(super) fn input<'a>(request: &'a ListRequest, after: &'a str) -> ListObjects
 }
 
 /// Returns the entry of an object in the response, with its owner if `accounts` contains it.
-pub(super) fn entry<'a>(object: ListedObject<'a>, accounts: &'a DisplayNames) -> Entry<'a> {
+pub(super) fn entry<'a>(
+    object: ListedObject<'a>,
+    accounts: &'a DisplayNames,
+    details: Option<&'a ListedDetails>,
+) -> Entry<'a> {
     Entry {
         key: object.key,
         last_modified: object.last_modified,
@@ -26,5 +34,75 @@ pub(super) fn entry<'a>(object: ListedObject<'a>, accounts: &'a DisplayNames) ->
         checksum: object.checksum,
         storage_class: object.storage_class,
         owner: accounts.get(object.owner),
+        details,
     }
+}
+
+/// Returns whether a client of MinIO asks for the headers and the tags of the listed objects.
+fn wants_details(call: &Call) -> bool {
+    call.head.query().get("metadata") == Some("true")
+}
+
+/// Returns the details of each object, or none if they are not asked for.
+pub(super) async fn details_of_objects(
+    call: &Call,
+    objects: &ListedObjects,
+    as_of: Option<Timestamp>,
+) -> Result<Vec<ListedDetails>, S3Error> {
+    if !wants_details(call) {
+        return Ok(Vec::new());
+    }
+    let names = objects
+        .decode()?
+        .map(|object| ListedName {
+            key: object.key,
+            etag: object.etag,
+            version: None,
+            is_current: as_of.is_none(),
+        })
+        .collect();
+    details(call, names, as_of).await
+}
+
+/// Returns the details of each version, or none if they are not asked for.
+pub(super) async fn details_of_versions(
+    call: &Call,
+    versions: &[ListedVersion<'_>],
+) -> Result<Vec<ListedDetails>, S3Error> {
+    if !wants_details(call) {
+        return Ok(Vec::new());
+    }
+    let names = versions
+        .iter()
+        .map(|version| ListedName {
+            key: version.object.key,
+            etag: version.object.etag,
+            version: Some(version.version_id),
+            is_current: version.is_latest,
+        })
+        .collect();
+    details(call, names, None).await
+}
+
+async fn details(
+    call: &Call,
+    names: Vec<ListedName<'_>>,
+    as_of: Option<Timestamp>,
+) -> Result<Vec<ListedDetails>, S3Error> {
+    // Boxed, because few listings need the memory for it.
+    let all = Box::pin(
+        call.gateway
+            .admin
+            .catalog
+            .details(call.access()?, &names, as_of),
+    )
+    .await?;
+    Ok(all
+        .into_iter()
+        .map(|one| ListedDetails {
+            headers: one.headers,
+            encryption: one.encryption,
+            tags: one.tags,
+        })
+        .collect())
 }

@@ -6,9 +6,9 @@ use axum::Router;
 use axum::routing::{any, delete, get, post, put};
 
 use super::{
-    accounts, backup, caller, change_log, clock, cluster, codings, description, disks, imports,
-    jobs, keys, limits, load, nodes, receipts, repair, replication, replication_targets, restore,
-    sites, storage_classes, targets, usage, users, witness,
+    accounts, backup, caller, catalog, change_log, clock, cluster, codings, description, disks,
+    imports, jobs, keys, limits, load, nodes, receipts, repair, replication, replication_targets,
+    restore, sites, storage_classes, targets, usage, users, witness,
 };
 use crate::state::AdminState;
 
@@ -50,6 +50,7 @@ routes! {
     post "/v1/keys/{*id}" keys::change;
     get "/v1/limits/{account}" limits::show;
     put "/v1/limits/{account}" limits::set;
+    get "/v1/catalog" catalog::search;
     get "/v1/buckets" usage::buckets;
     get "/v1/buckets/{bucket}/usage" usage::bucket;
     get "/v1/buckets/{bucket}/notification-targets" targets::list;

@@ -9,6 +9,7 @@ use cairn_model::limits::{KEY_LEN_MAX, LIST_KEYS_MAX};
 use cairn_objects::Owner;
 use cairn_objects::storage_class::is_archive;
 
+use super::ListedDetails;
 use crate::dates::Timestamp;
 use crate::digest::{Algorithm, ChecksumType};
 use crate::error::S3Error;
@@ -124,6 +125,8 @@ pub struct Entry<'a> {
     pub storage_class: &'a str,
     /// The owner, if the listing includes owners.
     pub owner: Option<&'a Owner>,
+    /// The headers and the tags, if the listing includes them.
+    pub details: Option<&'a ListedDetails>,
 }
 
 impl Entry<'_> {
@@ -164,6 +167,9 @@ impl Entry<'_> {
                 });
             }
             xml.text("StorageClass", self.storage_class);
+            if let Some(details) = self.details {
+                details.write(xml);
+            }
         });
     }
 }

@@ -37,6 +37,7 @@ fn entry(key: &str) -> Entry<'_> {
         checksum: Some((Algorithm::Crc64Nvme, ChecksumType::FullObject)),
         storage_class: "STANDARD",
         owner: None,
+        details: None,
     }
 }
 
