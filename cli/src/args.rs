@@ -6,6 +6,7 @@ mod bench;
 mod codings;
 mod console;
 mod cp;
+mod find;
 mod import;
 mod import_all;
 mod jobs;
@@ -50,6 +51,7 @@ pub(crate) use bench::{BenchArgs, Work};
 pub(crate) use codings::{CodingCommand, SetCodingArgs};
 pub(crate) use console::ConsoleArgs;
 pub(crate) use cp::{AccessArgs, CpArgs, LsArgs, Place, SyncArgs, TransferArgs};
+pub(crate) use find::{DuArgs, FindArgs, SearchArgs};
 pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};
 pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
 use machine::{FastDirArgs, MachineArgs};
@@ -113,6 +115,10 @@ pub(crate) enum Command {
     Sync(SyncArgs),
     /// List buckets or objects
     Ls(LsArgs),
+    /// Find objects by name, size, time, tags or metadata
+    Find(FindArgs),
+    /// Show the sizes of folders or buckets
+    Du(DuArgs),
     /// Get the proof that an object was stored, changed or deleted
     Receipt(AdminArgs<ReceiptCommand>),
     /// Check a receipt or the copy of a log, without the store. Exit code 1 if it proves nothing

@@ -1,6 +1,7 @@
-//! `cairn cp`, `cairn sync` and `cairn ls`. The crate `cairn-transfer` does the work; this module connects and prints.
+//! `cairn cp`, `sync`, `ls`, `find` and `du`. The crate `cairn-transfer` does the work; this module connects and prints.
 
 mod connection;
+mod find;
 mod keys;
 mod ls;
 mod output;
@@ -20,6 +21,7 @@ use cairn_transfer::{
 };
 
 use self::connection::SignedLine;
+pub(crate) use self::find::{find, show_sizes};
 pub(crate) use self::ls::list;
 use self::output::TerminalOutput;
 use crate::admin::printable;

@@ -76,6 +76,8 @@ fn main() -> ExitCode {
         Command::Cp(arguments) => cp::run(&arguments),
         Command::Sync(arguments) => cp::sync(&arguments),
         Command::Ls(arguments) => cp::list(&arguments),
+        Command::Find(arguments) => cp::find(&arguments),
+        Command::Du(arguments) => cp::show_sizes(&arguments),
         Command::Receipt(arguments) => admin::receipt::run(&arguments),
         Command::Verify(arguments) => verify::run(&arguments),
         Command::Witness(arguments) => {

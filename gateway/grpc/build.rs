@@ -1,6 +1,7 @@
 //! Compiles the `.proto` files with protox, so that `protoc` need not be installed.
 
-const FILES: [&str; 4] = [
+const FILES: [&str; 5] = [
+    "cairn/v1/catalog.proto",
     "cairn/v1/changes.proto",
     "cairn/v1/chunks.proto",
     "cairn/v1/jobs.proto",
@@ -8,7 +9,10 @@ const FILES: [&str; 4] = [
 ];
 
 /// The messages that are parsed from JSON answers.
-const PARSED: [&str; 9] = [
+const PARSED: [&str; 12] = [
+    "CatalogEntry",
+    "CatalogFolder",
+    "CatalogPage",
     "Change",
     "ConfirmedUpload",
     "DownloadPlan",

@@ -253,7 +253,7 @@ fn place(text: &str) -> Result<Place, String> {
 }
 
 /// Parses what is listed. A name without a bucket stands for all buckets.
-fn listed_prefix(text: &str) -> Result<ObjectName, String> {
+pub(super) fn listed_prefix(text: &str) -> Result<ObjectName, String> {
     match after_scheme(text) {
         Some("") => Ok(ObjectName {
             bucket: String::new(),

@@ -85,7 +85,7 @@ fn lines_of(page: &ListingPage, is_json: bool) -> String {
 }
 
 /// Returns whether anybody is still reading.
-fn print(lines: &str) -> Result<bool, Fatal> {
+pub(super) fn print(lines: &str) -> Result<bool, Fatal> {
     match console::output().write_all(lines.as_bytes()) {
         Ok(()) => Ok(true),
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(false),

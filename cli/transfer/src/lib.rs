@@ -10,6 +10,7 @@
 //! gives the reasons for the steps.
 
 mod attributes;
+mod catalog;
 mod comparison;
 mod content_types;
 mod download;
@@ -32,6 +33,7 @@ use std::io::{Read, Write};
 use std::path::Path;
 
 pub use attributes::WantedAttributes;
+pub use catalog::{CatalogEntry, CatalogFolder, CatalogPage, CatalogQuery};
 pub use filter::{NameFilter, NameRule};
 pub use folder::FolderOptions;
 pub use listing::{ListedBucket, ListedObject, ListingPage};

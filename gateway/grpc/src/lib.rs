@@ -1,4 +1,4 @@
-//! The gRPC services of the gateway: chunks, changes, jobs, health and reflection.
+//! The gRPC services of the gateway: chunks, changes, jobs, the catalog, health and reflection.
 //!
 //! ```text
 //!   call ── token ── message ──> counterpart: an HTTP request below /cas or /v1, in the same process
@@ -9,6 +9,7 @@
 //! audit log, the traces, the metrics and the rate limits see the counterpart.
 
 mod call;
+mod catalog;
 mod changes;
 mod chunks;
 mod counterpart;
@@ -108,6 +109,7 @@ impl Server {
             .unwrap_or_default();
         let call = IncomingCall::new(host, Arc::clone(&self.service), request);
         match service {
+            catalog::SERVICE => catalog::answer(call, method).await,
             chunks::SERVICE => chunks::answer(call, method).await,
             changes::SERVICE => changes::answer(call, method).await,
             jobs::SERVICE => jobs::answer(call, method).await,

@@ -14,14 +14,15 @@ use tower::ServiceExt as _;
 
 use crate::call::IncomingCall;
 use crate::reply::CallReply;
-use crate::{Body, changes, chunks, health, jobs, refusal};
+use crate::{Body, catalog, changes, chunks, health, jobs, refusal};
 
 pub(crate) const SERVICE: &str = "grpc.reflection.v1.ServerReflection";
 /// The name under which many clients still know it.
 pub(crate) const OLD_SERVICE: &str = "grpc.reflection.v1alpha.ServerReflection";
 
 /// All services.
-pub(crate) const SERVICES: [&str; 6] = [
+pub(crate) const SERVICES: [&str; 7] = [
+    catalog::SERVICE,
     changes::SERVICE,
     chunks::SERVICE,
     jobs::SERVICE,

@@ -1,0 +1,112 @@
+//! Arguments of `cairn find` and `cairn du`.
+
+use cairn_model::typed;
+use cairn_transfer::{CatalogQuery, ObjectName};
+use clap::builder::NonEmptyStringValueParser;
+use clap::{Args, Parser};
+
+use super::cp::{AccessArgs, listed_prefix};
+
+#[derive(Debug, Parser)]
+pub(crate) struct FindArgs {
+    /// The order of the objects
+    #[arg(long, value_name = "ORDER", default_value = "name", value_parser = ["name", "time", "size"])]
+    pub(crate) sort: String,
+    /// Begin with the last name, the newest or the largest object
+    #[arg(long)]
+    pub(crate) reverse: bool,
+    /// Print at most so many objects
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) limit: Option<u32>,
+    /// Print a JSON object in each line, also with the ETag, the type, the tags and the metadata
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) search: SearchArgs,
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct DuArgs {
+    /// Print only the total
+    #[arg(long, short)]
+    pub(crate) summarize: bool,
+    /// Print a JSON object in each line, with exact sizes
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) search: SearchArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SearchArgs {
+    /// A bucket or a prefix such as s3://photos/2026/. Without one, all buckets
+    #[arg(value_parser = listed_prefix, default_value = "s3://", hide_default_value = true)]
+    pub(crate) prefix: ObjectName,
+    /// Only keys that match as a whole, such as '*.jpg'. * and ? also match a slash
+    #[arg(long, value_name = "PATTERN", value_parser = filled())]
+    name: Option<String>,
+    /// Let --name match in any letter case
+    #[arg(long, short, requires = "name")]
+    ignore_case: bool,
+    /// Only objects of at least this size, such as 10MiB
+    #[arg(long, value_name = "SIZE", value_parser = typed::size)]
+    min_size: Option<u64>,
+    /// Only objects of at most this size
+    #[arg(long, value_name = "SIZE", value_parser = typed::size)]
+    max_size: Option<u64>,
+    /// Only objects written at this time or later, such as 2026-03-01 or 2026-03-01T12:00:00Z
+    #[arg(long, value_name = "TIME", value_parser = filled())]
+    after: Option<String>,
+    /// Only objects written before this time
+    #[arg(long, value_name = "TIME", value_parser = filled())]
+    before: Option<String>,
+    /// Only objects of this storage class
+    #[arg(long, value_name = "CLASS", value_parser = filled())]
+    storage_class: Option<String>,
+    /// Only objects of this content type, such as 'image/*'
+    #[arg(long, value_name = "PATTERN", value_parser = filled())]
+    content_type: Option<String>,
+    /// Only objects with this tag: KEY or KEY=VALUE. It may be given several times
+    #[arg(long, value_name = "PAIR", value_parser = filled())]
+    tag: Vec<String>,
+    /// Only objects with this metadata: NAME or NAME=VALUE. It may be given several times
+    #[arg(long, value_name = "PAIR", value_parser = filled())]
+    metadata: Vec<String>,
+    /// Only objects with this ETag
+    #[arg(long, value_parser = filled())]
+    etag: Option<String>,
+    /// Only objects that are known to have this SHA-256
+    #[arg(long, value_name = "HASH", value_parser = filled())]
+    sha256: Option<String>,
+    /// Include older versions and delete markers
+    #[arg(long, conflicts_with = "as_of")]
+    versions: bool,
+    #[command(flatten)]
+    pub(crate) access: AccessArgs,
+}
+
+/// An empty variable in a script must not select everything.
+fn filled() -> NonEmptyStringValueParser {
+    NonEmptyStringValueParser::new()
+}
+
+impl SearchArgs {
+    pub(crate) fn query(&self) -> CatalogQuery {
+        CatalogQuery::default()
+            .with("bucket", [&self.prefix.bucket])
+            .with("prefix", [&self.prefix.key])
+            .with("name", &self.name)
+            .with("ignore_case", [self.ignore_case])
+            .with("min_size", self.min_size)
+            .with("max_size", self.max_size)
+            .with("after", &self.after)
+            .with("before", &self.before)
+            .with("class", &self.storage_class)
+            .with("content_type", &self.content_type)
+            .with("tag", &self.tag)
+            .with("meta", &self.metadata)
+            .with("etag", &self.etag)
+            .with("sha256", &self.sha256)
+            .with("versions", [self.versions])
+    }
+}
