@@ -160,7 +160,7 @@ func (s credentialSearch) fromRole(role values, source provider) provider {
 			result = &reply.OfToken
 		}
 		headers := values{"content-type": "application/x-www-form-urlencoded"}
-		wanted := call{method: "POST", path: "/", headers: headers, body: []byte(canonicalQuery(form))}
+		wanted := call{method: "POST", path: "/", headers: headers, body: []byte(canonicalQuery(form, nil))}
 		err := client.document(ctx, wanted, form["Action"]+"Response", &reply)
 		return *result, err
 	})

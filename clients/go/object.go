@@ -94,7 +94,7 @@ func (o object) address() string { return "s3:/" + o.path() }
 
 // asBase returns the header that lets a reader of this object use its chunks from an offset on.
 func (o object) asBase(offset int64) values {
-	query := canonicalQuery(values{"versionId": o.version, "offset": strconv.FormatInt(offset, 10)})
+	query := canonicalQuery(values{"versionId": o.version, "offset": strconv.FormatInt(offset, 10)}, nil)
 	return values{"x-cairn-base": escapePath(o.path())[1:] + "?" + query}
 }
 

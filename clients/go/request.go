@@ -21,6 +21,8 @@ type call struct {
 	method, path   string
 	query, headers values
 	body           []byte
+	// lists has the parameters that are repeated.
+	lists map[string][]string
 	// hasAlternative says that the caller has another way, so that a few attempts are enough.
 	hasAlternative bool
 }
@@ -109,7 +111,7 @@ func (c *Client) prepare(ctx context.Context, wanted call) (*http.Request, error
 	if err != nil {
 		return nil, err
 	}
-	request.URL.RawQuery = canonicalQuery(wanted.query)
+	request.URL.RawQuery = canonicalQuery(wanted.query, wanted.lists)
 	for name, value := range wanted.headers {
 		request.Header.Set(name, value)
 	}

@@ -21,12 +21,17 @@ func escape(text string) string { return strings.ReplaceAll(url.QueryEscape(text
 func escapePath(path string) string { return strings.ReplaceAll(escape(path), "%2F", "/") }
 
 // canonicalQuery leaves out the parameters without a value, except for "uploads", which never has one.
-func canonicalQuery(query values) string {
+func canonicalQuery(query values, lists url.Values) string {
 	all := url.Values{}
 	for name, value := range query {
 		if value != "" || name == "uploads" {
 			all.Set(name, value)
 		}
+	}
+	for name, list := range lists {
+		sorted := append([]string{}, list...)
+		sort.Slice(sorted, func(i, j int) bool { return escape(sorted[i]) < escape(sorted[j]) })
+		all[name] = sorted
 	}
 	return strings.ReplaceAll(all.Encode(), "+", "%20")
 }

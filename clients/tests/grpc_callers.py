@@ -39,7 +39,7 @@ def over_http(method, target, headers, body=b""):
     return response.status, response.getheader("x-cairn-error-code") or json.loads(content)["error"]["code"], content
 
 
-def token(keys=ROOT, scopes=("chunks", "changes", "jobs")):
+def token(keys=ROOT, scopes=("chunks", "changes", "jobs", "catalog")):
     request = AWSRequest("POST", f"http://{ADDRESS}/cas/token", data=json.dumps({"scopes": scopes}).encode())
     S3SigV4Auth(Credentials(*keys), "s3", "us-east-1").add_auth(request)
     status, _, content = over_http("POST", "/cas/token", dict(request.headers), request.data)
@@ -71,7 +71,7 @@ class Caller:
 
     def __init__(self):
         self.channel, self.token, self.methods, self.stubs = grpc.insecure_channel(ADDRESS), token(), {}, {}
-        for name in ["Chunks", "Changes", "Jobs"]:
+        for name in ["Chunks", "Changes", "Jobs", "Catalog"]:
             module = f"cairn.v1.{name.lower()}_pb2"
             self.methods |= importlib.import_module(module).DESCRIPTOR.services_by_name[name].methods_by_name
             self.stubs[name] = getattr(importlib.import_module(f"{module}_grpc"), f"{name}Stub")(self.channel)

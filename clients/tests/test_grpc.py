@@ -307,3 +307,16 @@ def test_a_download_costs_the_server_little_more_than_a_get(call):
     medians = {name: round(statistics.median(values), 3) for name, values in costs.items()}
     print(type(call).__name__, "ns per byte:", medians)
     assert medians["gRPC"] <= 1.3 * medians["HTTP/2"]
+
+
+def test_the_catalog_is_read_page_by_page_with_its_own_scope(call, s3, bucket):
+    for key, body in {"a/1": b"", "a/2": b"", "b": b"xy"}.items():
+        s3.put_object(Bucket=bucket, Key=key, Body=body, Tagging="k=v&l=w")
+    search = {"bucket": bucket, "max_size": 0, "tag": ["k=v", "l"], "limit": 1, "count": True, "details": True}
+    first = call("QueryCatalog", search).one
+    assert (first.total_count, first.entries[0].key, first.entries[0].tags["l"]) == (2, "a/1", "w")
+    last = call("QueryCatalog", search | {"token": first.token}).one
+    assert (last.entries[0].key, last.token, last.complete) == ("a/2", "", True)
+    sizes = call("QueryCatalog", {"bucket": bucket, "group": "/"}).one
+    assert (sizes.total_bytes, [(one.prefix, one.count) for one in sizes.folders]) == (2, [("a/", 2)])
+    assert call("QueryCatalog", search, authorization=token(scopes=["jobs"])).refusal == (403, "AccessDenied")

@@ -1,5 +1,6 @@
 import { Attributes, type ObjectOptions } from "./attributes.js";
 import { type Bytes, text } from "./bytes.js";
+import { du, type Filter, type FindOptions, type FoundObject, find, type Sizes } from "./catalog.js";
 import { Changes } from "./changes.js";
 import { Download, type Target } from "./download.js";
 import { Jobs } from "./jobs.js";
@@ -76,6 +77,16 @@ export class Client {
     const source = StoredObject.at(this.store, url, options.versionId);
     await new Download(source, { old: sourceOf(content), replace }, new Counter(options)).run();
     return content;
+  }
+
+  /** Iterates over the objects with a prefix such as `s3://bucket/2026/`, or in all buckets. */
+  find(url?: string, options: FindOptions = {}): AsyncGenerator<FoundObject> {
+    return find(this.store, url, options);
+  }
+
+  /** Adds up what `find` finds, also for each folder or bucket. */
+  du(url?: string, filter: Filter = {}): Promise<Sizes> {
+    return du(this.store, url, filter);
   }
 
   /** Iterates over the changes after a position, or after `"now"`. Without `follow`, it ends at the end of the log. */

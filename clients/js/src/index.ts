@@ -1,3 +1,4 @@
+export type { Filter, FindOptions, FoundObject, Sizes } from "./catalog.js";
 export { type Change, Changes } from "./changes.js";
 export { Client, type DownloadOptions, type ReceiptOptions, type UploadOptions } from "./client.js";
 export { chunks } from "./cutting.js";

@@ -35,7 +35,7 @@ export interface Settings {
   signal?: AbortSignal;
 }
 
-export type Values = Record<string, string | number | undefined>;
+export type Values = Record<string, string | string[] | number | boolean | undefined>;
 
 export interface Call {
   query?: Values;
@@ -57,16 +57,22 @@ function connectionError(endpoint: string, error: unknown): CairnError {
   return new CairnError(isUntrusted ? "UntrustedCertificate" : "ConnectionFailed", `${endpoint}: ${cause}`);
 }
 
+/** A signature has the values of one name in the order of their encoded forms. */
+function sorted(value: Values[string]): string[] {
+  if (!Array.isArray(value)) return value === undefined ? [] : [String(value)];
+  return value.map(percentEncoded).sort().map(decodeURIComponent);
+}
+
 const given = (values: Values = {}): [string, string][] =>
   Object.keys(values)
     .sort()
-    .flatMap((name) => (values[name] === undefined ? [] : [[name, String(values[name])]]));
+    .flatMap((name) => sorted(values[name]).map((value): [string, string] => [name, value]));
 
 /** Signs and sends requests, and repeats those that fail on the way. */
 export class Store {
   constructor(
     readonly settings: Settings,
-    private readonly asOf?: string,
+    readonly asOf?: string,
   ) {
     allowOnly(settings, ["endpoint", "credentials", "timeout", "maxAttempts", "fetch", "signal"]);
     if (!((settings.maxAttempts ?? 1) >= 1)) throw new CairnError("InvalidSettings", "max_attempts must be at least 1");

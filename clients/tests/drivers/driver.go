@@ -45,6 +45,22 @@ func changes(reader *cairnstore.Changes) any {
 	}
 }
 
+func find(ctx context.Context, client *cairnstore.Client, url string) any {
+	filter := cairnstore.Filter{Name: "*.JPG", IgnoreCase: true, MinSize: 2, Tags: []string{"aä", "a z=1+1"}}
+	sizes, folders, found := must(client.Du(ctx, url, filter)), map[string]int64{}, []any{}
+	for _, folder := range sizes.Folders {
+		folders[folder.Prefix] = folder.Count
+	}
+	search := client.Find(url, cairnstore.FindOptions{Filter: filter, Order: "size", Descending: true, Limit: 2, Details: true})
+	for {
+		one, err := search.Next(ctx)
+		if err == io.EOF {
+			return []any{found, sizes.Bytes, folders}
+		}
+		found = append(found, []any{must(one, err).Key, one.Metadata})
+	}
+}
+
 func call(o order) any {
 	ctx, client := context.Background(), must(cairnstore.New(cairnstore.Config{Timeout: o.Timeout * time.Second}))
 	if o.AsOf != nil {
@@ -55,6 +71,8 @@ func call(o order) any {
 	switch o.Do {
 	case "verify":
 		return must(cairnstore.Verify(o.Receipt, o.Key, cairnstore.VerifyOptions{File: o.Path, Witnesses: o.Witnesses, Salt: o.Salt})).Key
+	case "find":
+		return find(ctx, client, o.URL)
 	case "salt":
 		return must(client.Salt(ctx, o.URL, ""))
 	case "receipt":

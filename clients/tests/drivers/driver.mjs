@@ -11,6 +11,13 @@ async function call({ do: what, path, url, bucket, ...order }) {
   const client = order.as_of ? now.asOf(order.as_of) : now;
   if (what === "receipt") return client.receipt(url);
   if (what === "salt") return client.salt(url);
+  if (what === "find") {
+    const filter = { name: "*.JPG", ignoreCase: true, minSize: 2, tags: { "a z": "1+1", aä: null } };
+    const [found, sizes] = [[], await client.du(url, filter)];
+    const largest = { ...filter, order: "size", descending: true, limit: 2, details: true };
+    for await (const one of client.find(url, largest)) found.push([one.key, one.metadata]);
+    return [found, sizes.bytes, Object.fromEntries(sizes.folders.map((one) => [one.prefix, one.count]))];
+  }
   if (what === "changes") {
     const [changes, keys] = [client.changes(bucket, { after: order.after, follow: false }), []];
     for await (const { key } of changes) if (key) keys.push(key);

@@ -24,6 +24,12 @@ def call(order):
     elif order["do"] == "changes":
         changes = client.changes(order["bucket"], after=order.get("after"), follow=False)
         return {"keys": [change["key"] for change in changes if "key" in change], "position": changes.position}
+    elif order["do"] == "find":
+        filters = {"name": "*.JPG", "ignore_case": True, "min_size": 2, "tags": {"a z": "1+1", "aä": None}}
+        found = client.find(order["url"], order="size", descending=True, limit=2, details=True, **filters)
+        sizes = client.du(order["url"], **filters)
+        folders = {one["prefix"]: one["count"] for one in sizes["folders"]}
+        return [[[one["key"], one["metadata"]] for one in found], sizes["bytes"], folders]
     elif order["do"] == "salt":
         return client.salt(order["url"])
     elif order["do"] == "receipt":

@@ -96,6 +96,7 @@ func main() {
 	clients := map[string]any{
 		"Chunks":  cairnv1.NewChunksClient(connection),
 		"Changes": cairnv1.NewChangesClient(connection),
+		"Catalog": cairnv1.NewCatalogClient(connection),
 		"Jobs":    cairnv1.NewJobsClient(connection),
 	}
 	input, output := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout)

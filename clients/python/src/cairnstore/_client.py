@@ -3,14 +3,15 @@
 import copy
 import os
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from . import _files, _settings
+from . import _catalog, _files, _settings
 from ._attributes import ENCRYPTION, KMS_KEY, STORAGE_CLASS, Attributes
 from ._batch import FileTask, run_all
 from ._changes import Changes
@@ -125,6 +126,33 @@ class Client:
         if failures := run_all(tasks):
             raise TransferError(failures, counter.total)
         return counter.total
+
+    def find(
+        self,
+        url: str | None = None,
+        *,
+        order: str = "key",
+        descending: bool = False,
+        limit: int | None = None,
+        details: bool = False,
+        **filters: Any,
+    ) -> Iterator[dict[str, Any]]:
+        """Iterate over the objects with a prefix, or in all buckets, by `key`, `time` or `size`.
+
+        The filters are `name`, `ignore_case`, `min_size`, `max_size`, `after`, `before`, `storage_class`,
+        `content_type`, `tags`, `metadata`, `etag`, `sha256` and `versions`. Tags and metadata are dictionaries, in
+        which `None` stands for any value.
+        """
+        size = min(limit or _catalog.PAGE_MAX, _catalog.PAGE_MAX)
+        options = {"order": order, "descending": descending, "limit": size, "details": details}
+        pages = _catalog.pages(self._store, url, filters, **options)
+        return islice((entry for page in pages for entry in page["entries"]), limit)
+
+    def du(self, url: str | None = None, **filters: Any) -> dict[str, Any]:
+        """Return the `count` and the `bytes` of what `find` finds, and those of its `folders` or buckets."""
+        pages = list(_catalog.pages(self._store, url, filters, group="/"))
+        folders = [folder for page in pages for folder in page["folders"]]
+        return {"count": pages[-1]["total_count"], "bytes": pages[-1]["total_bytes"], "folders": folders}
 
     def changes(
         self,

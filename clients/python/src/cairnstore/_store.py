@@ -24,7 +24,7 @@ _ANSWER_MAX = 64 << 20
 _NOT_UTF8 = "a name that is not UTF-8 cannot be a key"
 
 Json = dict[str, Any]
-Query = Mapping[str, str | int | None]
+Query = Mapping[str, Any]
 
 
 @dataclass(frozen=True)
@@ -123,7 +123,8 @@ class Store:
         """Send a request until it gets an answer that another attempt would not change."""
         given = {name: value for name, value in (query or {}).items() if value is not None}
         try:
-            url = self.settings.endpoint + quote(path) + ("?" + urlencode(given, quote_via=quote) if given else "")
+            encoded = urlencode(given, doseq=True, quote_via=quote)
+            url = self.settings.endpoint + quote(path) + (f"?{encoded}" if encoded else "")
         except UnicodeError as error:
             raise CairnError("InvalidArgument", _NOT_UTF8) from error
         headers = dict(headers or {})
