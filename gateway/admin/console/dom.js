@@ -56,6 +56,7 @@ const ICONS = {
   cluster: 'M3 4h14v5H3z M3 11h14v5H3z M6 6.5h.01 M6 13.5h.01',
   sites: 'M10 3a7 7 0 1 0 0 14 7 7 0 0 0 0-14z M3 10h14 M10 3c-4 4-4 10 0 14 M10 3c4 4 4 10 0 14',
   folder: 'M3 5h5l2 2h7v9H3z',
+  tree: 'M3 4h8 M5 4v11h4 M5 9.5h4 M12 9.5h5 M12 15h5',
   file: 'M5 3h7l3 3v11H5z M12 3v3h3',
   upload: 'M10 13V4 M6 8l4-4 4 4 M4 16h12',
   download: 'M10 4v9 M6 9l4 4 4-4 M4 16h12',

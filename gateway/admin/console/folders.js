@@ -1,7 +1,7 @@
 // The path to a folder, and the rows of what is in it.
 
 import { h, icon } from './dom.js'
-import { bytes, time } from './format.js'
+import { bytes, plural, time } from './format.js'
 import { nameOf } from './names.js'
 
 // Returns the address of a folder, and of a time in its past.
@@ -18,12 +18,13 @@ export const crumbs = (bucket, prefix, at) => {
       index === places.length - 1 ? h('h1', {}, name) : h('a', { href: address(bucket, place, at) }, name)))))
 }
 
-// Creates the row of an item in the folder `prefix`.
-export const row = (prefix) => (item) => {
+// Creates the row of an item in the folder `prefix`. `sizes` has the sums of the folders that are measured.
+export const row = (prefix, sizes) => (item) => {
   const name = nameOf(item).slice(prefix.length)
   const isFolder = item.folder !== undefined
+  const sum = sizes.get(item.folder)
   return h('div', { class: item.gone ? 'row gone' : 'row' },
     h('span', { class: 'name' }, icon(isFolder ? 'folder' : 'file'), h('span', { title: name }, name)),
-    h('span', { class: 'size' }, isFolder || item.gone ? '' : bytes(item.size)),
-    h('span', { class: 'time' }, isFolder ? '' : item.gone ? 'deleted' : time(item.time)))
+    h('span', { class: 'size' }, sum ? bytes(sum.bytes) : isFolder || item.gone ? '' : bytes(item.size)),
+    h('span', { class: 'time' }, sum ? plural(sum.count, 'object') : isFolder ? '' : item.gone ? 'deleted' : time(item.time)))
 }

@@ -2,6 +2,7 @@
 
 import { allowed, link } from './api.js'
 import { downloadArchive } from './archives.js'
+import { Matches, measure } from './catalog.js'
 import { button, empty, fail, h, icon, show, sure, tell } from './dom.js'
 import { deleteObjects, restoreObjects } from './deletions.js'
 import { details } from './details.js'
@@ -33,10 +34,12 @@ class Browser {
     this.text = prefix.slice(this.folder.length)
     this.asOf = parameters.get('at') ?? undefined
     this.versions = false
+    this.isDeep = false
+    this.sizes = new Map()
     this.order = { by: 'name', isDown: false }
     this.list = new VirtualList({
       label: 'Objects',
-      render: row(this.folder),
+      render: row(this.folder, this.sizes),
       open: (item) => this.open(item),
       more: () => this.more(),
       changed: () => this.select(),
@@ -44,6 +47,7 @@ class Browser {
     signal.addEventListener('abort', () => {
       this.list.observer.disconnect()
       this.names?.stop()
+      this.measuring?.abort()
     })
     this.bar = h('div', { class: 'bar' })
     this.nothing = h('div', { class: 'nothing', hidden: true })
@@ -63,7 +67,7 @@ class Browser {
     const sort = (by) => () => {
       this.order = { by, isDown: this.order.by === by && !this.order.isDown }
       drawTitles()
-      return this.reload()
+      return this.readNames()
     }
     const titles = [['name', 'Name'], ['size', 'Size'], ['time', 'Last modified']].map(([by, label]) => {
       const arrow = h('span', { 'aria-hidden': 'true' })
@@ -86,11 +90,24 @@ class Browser {
     return this.select()
   }
 
-  // Starts to read the names again.
-  async reload() {
+  // Starts to read the names again after a change, which also outdates the sizes of the folders.
+  reload() {
+    this.measuring?.abort()
+    this.measuring = undefined
+    this.sizes.clear()
+    return this.readNames()
+  }
+
+  // The list is of use without the sizes, which a user who may list only single folders does not get.
+  measureFolders() {
+    this.measuring = new AbortController()
+    measure(this, this.sizes, () => this.list.draw(), this.measuring.signal).catch(() => undefined)
+  }
+
+  async readNames() {
     this.names?.stop()
     const { bucket, folder, text, versions, asOf, order } = this
-    this.names = new Names({ bucket, folder, text, versions: versions && !asOf, asOf, order })
+    this.names = new (this.isDeep ? Matches : Names)({ bucket, folder, text, versions: versions && !asOf, asOf, order })
     this.busy = false
     this.problem = undefined
     this.isOld = false
@@ -109,6 +126,7 @@ class Browser {
       if (names !== this.names || this.signal.aborted) return
       this.busy = false
       list.add(found)
+      if (!this.measuring && found.some((item) => item.folder !== undefined)) this.measureFolders()
     } catch (error) {
       if (names !== this.names) return
       this.busy = false
@@ -136,7 +154,9 @@ class Browser {
     const { names, text, problem } = this
     const isEmpty = !this.list.items.length && !this.busy && !names.next
     this.nothing.hidden = !isEmpty && !problem
-    if (problem?.code === 'AccessDenied') {
+    if (problem?.code === 'AccessDenied' && this.isDeep) {
+      show(this.nothing, empty('You may not list all subfolders of this folder.'))
+    } else if (problem?.code === 'AccessDenied') {
       show(this.nothing, empty('You may not list these objects. If you may list some of them, type the beginning of their names.'))
     } else if (problem) {
       show(this.nothing, empty(problem.message, button('Try again', () => this.reload())))
@@ -179,13 +199,15 @@ class Browser {
     const { names, list, may, asOf, session } = this
     const { length } = list.items
     const count = `${plural(length, 'item')}${names.next ? ' so far' : ''}`
+    const total = names.total && `${plural(names.total.count, 'object')} with ${bytes(names.total.bytes)}`
     const isFull = length >= NAMES_MAX && names.next
     const loading = this.loaded ? `Loading… ${number(this.loaded)}` : 'Loading…'
-    const hint = isFull ? `The first ${count.replace(' so far', '')}. Type a part of a name to see others.` : this.busy ? loading : count
+    const hint = isFull ? `The first ${count.replace(' so far', '')}. Type a part of a name to see others.` : this.busy ? loading : total ?? count
+    const lacking = names.isImporting ? ' (only those that are imported)' : ''
     const mayRead = may.has(asOf ? 's3:GetObjectVersion' : 's3:GetObject')
     const canRestore = asOf && may.has('s3:PutObject') && session.allowed.newJobs && !session.caller.temporary
     return [
-      h('span', { class: 'quiet grow', role: 'status' }, this.problem ? '' : hint),
+      h('span', { class: 'quiet grow', role: 'status' }, this.problem ? '' : hint + lacking),
       this.isOld && button('Show new objects', () => this.reload()),
       canRestore && button('Restore everything', () => restoreFolderAt(this.bucket, this.folder, asOf)),
       length > 0 && !this.text && mayRead && button('Download all', () => this.archive([{ folder: this.folder }]), { kind: 'plain', picture: 'download' }),
@@ -275,7 +297,7 @@ class Browser {
       typing = setTimeout(() => {
         this.text = search.value
         this.remember()
-        this.reload()
+        this.readNames()
       }, 250)
     })
     search.addEventListener('keydown', ({ key }) => key === 'ArrowDown' && this.list.element.focus())
@@ -322,6 +344,11 @@ class Browser {
       deleted.setAttribute('aria-pressed', this.versions)
       return this.reload()
     }, { 'aria-pressed': 'false', kind: 'plain toggle', picture: 'trash', title: 'Show deleted' })
+    const deep = button(label('Subfolders'), () => {
+      this.isDeep = !this.isDeep
+      deep.setAttribute('aria-pressed', this.isDeep)
+      return this.readNames()
+    }, { 'aria-pressed': 'false', kind: 'plain toggle', picture: 'tree', title: 'Find in all subfolders' })
     const before = button(label('Past'), () => this.togglePast(before), { 'aria-pressed': 'false', kind: 'plain toggle', picture: 'clock', title: 'Past' })
     const pick = (folders) => async () => {
       if (this.asOf) return this.upload([])
@@ -334,7 +361,7 @@ class Browser {
     this.past = before
     return [
       this.path,
-      h('div', { class: 'tools' }, this.search(),
+      h('div', { class: 'tools' }, this.search(), deep,
         may.has('s3:ListBucketVersions') && [deleted, before],
         // Other users find the changes in the menu.
         may.has('cairn:ReadChanges') && !this.session.allowed.changes && goTo('changes', 'Changes'),

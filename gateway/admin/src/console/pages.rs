@@ -44,6 +44,7 @@ files! {
     "/api.js"
     "/archives.js"
     "/buckets.js"
+    "/catalog.js"
     "/changes.js"
     "/charts.js"
     "/cluster.js"
