@@ -23,9 +23,9 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// totals of partitions, releases of moved slots, the sizes of disks, and repair without an operator. Level 13: sites
 /// merge accounts part by part, and give united buckets the stricter settings; leases count towards quotas, and can have
 /// a target. Level 14: pools, so that codings can change, and kinds of disks. Level 15: snapshots are checkpoints of the
-/// store, and checks store their positions.
+/// store, checks store their positions, and there is a catalog.
 ///
-/// All levels up to 14 have been released, so whatever changes the outcome of their entries needs a new level.
+/// All levels up to 15 have been released, so whatever changes the outcome of their entries needs a new level.
 pub const FEATURE_LEVEL: u32 = 15;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
