@@ -222,12 +222,17 @@ fn segment_len(disk: u64) -> u64 {
 }
 
 /// Takes snapshots less often on large disks, because each one copies tables that merges would soon have replaced. The
-/// journal then has about 256 MiB, all of which a start reads.
+/// journal then has about 256 MiB, all of which a start reads. It keeps its files if they take less than a 64th of the disk.
 fn space_out_snapshots(settings: &mut RaftSettings, disk: u64) {
     const MOST: u64 = 2;
     let times = (disk / 256 / (128 * limits::MIB)).clamp(1, MOST);
     settings.snapshot_segments *= usize::try_from(times).unwrap_or(1);
     settings.snapshot_entries *= times;
+    // The log goes on growing while a checkpoint is made.
+    let files = settings.snapshot_segments * 5 / 4;
+    if files as u64 * settings.journal.segment_len < disk / 64 {
+        settings.journal.segments_kept = files;
+    }
 }
 
 /// Opens a metadata replica. The caller decides whether it may be empty.

@@ -43,6 +43,8 @@ pub struct JournalSettings {
     pub segment_len: u64,
     /// The number of segment files while the log is short, at least 2.
     pub segments: u32,
+    /// Up to this many files stay after a purge. A new file is filled with zeros first, which doubles what the log writes.
+    pub segments_kept: usize,
     /// Most payload bytes in one entry.
     pub entry_len_max: usize,
     /// Most payload bytes in one group.
@@ -65,6 +67,7 @@ impl JournalSettings {
             node_id,
             segment_len: SEGMENT_LEN,
             segments: SEGMENTS,
+            segments_kept: 0,
             // The encoding of an entry adds at most 4 KiB to its payload.
             entry_len_max: (limits::ENTRY_LEN_MAX + 4 * limits::KIB) as usize,
             group_len: GROUP_LEN,

@@ -301,6 +301,22 @@ fn the_journal_grows_while_no_segment_is_free_and_shrinks_again() {
     assert_eq!(journal.state().entries, 1);
 }
 
+#[test]
+fn purged_files_are_kept_for_the_next_entries_up_to_a_limit() {
+    let keeping = JournalSettings {
+        segments_kept: 8,
+        ..settings()
+    };
+    let journal = open_with(&SimDisk::new(8), keeping).unwrap();
+    for index in 0..50 {
+        run(&journal, &Change::Append(vec![entry(1, index, 3_000)])).unwrap();
+        if index >= 40 {
+            run(&journal, &Change::Purge(entry(1, index - 1, 0).position)).unwrap();
+        }
+    }
+    assert_eq!(journal.usage().segments, 8);
+}
+
 /// Zeroing the whole segment at once would delay the next group.
 #[test]
 fn the_next_segment_is_prepared_in_parts_between_groups() {
