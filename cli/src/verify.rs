@@ -156,7 +156,7 @@ fn check_file(path: &Path, entry: &Entry, args: &VerifyArgs) -> Result<(), Fatal
     };
     if entry.digest.is_empty() {
         return Err(failed(
-            &"the entry has no digest of its content: it is about a delete marker, or the content was written below feature level 13",
+            &"the entry has no digest of its content: it is about a delete marker, or the content was written below feature level 13 or copied in parts into a bucket without receipts",
         ));
     }
     let found = path.metadata().map_err(|error| failed(&error))?;

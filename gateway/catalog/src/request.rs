@@ -42,6 +42,19 @@ const OF_PAGE: [&str; 3] = ["limit", "details", "token"];
 /// The parameters that are about entries.
 const OF_ENTRIES: [&str; 5] = ["order", "descending", "offset", "limit", "details"];
 
+/// The filters that would select everything if they were empty, as from a variable that is not set.
+const NEVER_EMPTY: [&str; 9] = [
+    "name",
+    "min_size",
+    "max_size",
+    "after",
+    "before",
+    "class",
+    "content_type",
+    "etag",
+    "sha256",
+];
+
 /// A request of a search.
 #[derive(Debug)]
 pub struct SearchRequest {
@@ -172,7 +185,12 @@ fn filter(query: &Query) -> Result<CatalogFilter, S3Error> {
 
 /// Refuses parameters that would have no effect. A misspelt filter would select too much.
 fn check_names(query: &Query) -> Result<(), S3Error> {
-    for (name, _) in query.pairs() {
+    for (name, value) in query.pairs() {
+        if NEVER_EMPTY.contains(&name) && value.is_empty() {
+            return Err(invalid(format!(
+                "{name} is empty: give it a value, or leave it out"
+            )));
+        }
         let is_general = name.to_ascii_lowercase().starts_with("x-amz-") || name == as_of::AS_OF;
         if !(is_general || OF_SEARCH.contains(&name) || OF_PAGE.contains(&name)) {
             return Err(invalid(format!(

@@ -343,6 +343,8 @@ async fn a_refusal_names_its_parameter() {
         "limit=1001",
         "offset=10001",
         "min_size=-1",
+        "sha256=",
+        "name=",
         "after=today",
         "order=colour",
         "sha256=00",
