@@ -37,7 +37,10 @@ pub(super) fn convert(
         let bytes = old.lsm.disk_space();
         tracing::info!(bytes, "moving the small objects into blob files");
         match copy(home, old, kind, next) {
-            Ok(new) => trees.replace_apart(kind, new),
+            Ok(new) => {
+                close_tables(old);
+                trees.replace_apart(kind, new);
+            }
             Err(error) if is_shortage(&error) => {
                 tracing::warn!(%error, "the small objects stay in their tables until the next start");
                 return Ok(remove(home, kind, ValueLayout::InBlobFiles)?);
@@ -47,6 +50,15 @@ pub(super) fn convert(
         Checkpoint::save(home, trees, next.get())?;
     }
     Ok(remove(home, kind, ValueLayout::InTables)?)
+}
+
+/// The trees share their open files, and a removed table keeps its space while it is among them.
+fn close_tables(tree: &Tree) {
+    if let Some(open) = &tree.lsm.tree_config().descriptor_table {
+        for table in tree.lsm.current_version().iter_tables() {
+            open.remove_for_table(&(tree.lsm.id(), table.id()).into());
+        }
+    }
 }
 
 fn copy(

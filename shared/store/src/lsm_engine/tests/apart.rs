@@ -62,5 +62,8 @@ fn the_values_of_an_earlier_build_move_into_blob_files() {
         assert_eq!(rows(&*store.saved_view().unwrap()), expected);
         assert_eq!(store.0.engine.trees.of(b"a").lsm.blob_file_count(), 1);
         assert!(!home.join("kind-61").exists() && !home.join("kept/kind-61").exists());
+        let descriptors = files::list(Path::new("/proc/self/fd")).unwrap();
+        let mut open = descriptors.iter().filter_map(|link| link.read_link().ok());
+        assert!(!open.any(|file| file.starts_with(home.join("kind-61"))));
     }
 }
