@@ -17,6 +17,7 @@ use cairn_world::real::{OsEntropy, RealDisk};
 use cairn_world::{Disk, DiskLock, Entropy as _};
 
 use crate::backup_file::BackupFile;
+use crate::data_dirs::SHARDS;
 use crate::{Fatal, files};
 
 const SOURCE: &str = "cairn-backup";
@@ -79,6 +80,12 @@ impl BackupDir {
                 "it has a folder {FOLDER}, but no valid file {SOURCE}: name a new directory, or one with an incremental backup"
             );
             return Err(Fatal::new(path.display(), why));
+        }
+        if path.join(SHARDS).is_dir() {
+            return Err(Fatal::new(
+                path.display(),
+                "it is a data directory: name a directory on another disk",
+            ));
         }
         files::create_dir(path)?;
         let disk = RealDisk::open(path).map_err(fail)?;

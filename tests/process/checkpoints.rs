@@ -94,7 +94,7 @@ fn an_incremental_backup_transfers_only_what_it_lacks_and_restores_the_store() {
 }
 
 #[test]
-fn the_first_directory_is_lost_while_a_table_in_the_second_is_damaged_or_missing() {
+fn the_first_directory_is_lost_while_the_checkpoints_in_the_second_are_damaged_or_missing() {
     for is_missing in [false, true] {
         let mut site = Site::new(3);
         let server = site.start();
@@ -118,12 +118,30 @@ fn the_first_directory_is_lost_while_a_table_in_the_second_is_damaged_or_missing
         fs::remove_dir_all(site.directories.remove(0)).unwrap();
         let table = largest_table(&site.directories[0].join("metadata"));
         if is_missing {
-            fs::remove_file(table).unwrap();
+            fs::remove_dir_all(table.parent().unwrap()).unwrap();
         } else {
             damage(&table);
+            for file in files(table.parent().unwrap())
+                .iter()
+                .filter(|file| text(file).contains("/checkpoint-"))
+            {
+                fs::write(file, vec![0; used(file) as usize]).unwrap();
+            }
         }
         objects.must_be_there(&site.start().client, PATIENCE, "from the other directories");
     }
+}
+
+#[test]
+fn a_read_that_meets_a_damaged_table_has_it_repaired_without_a_restart() {
+    let site = Site::new(1);
+    let server = site.start();
+    let objects = small_objects(&server, 20);
+    back_up(&server, &site.home().join("backup"));
+    server.stop();
+    damage(&site.directories[0].join("metadata/gen-1/values-34/blobs/0"));
+    objects.must_be_there(&site.start().client, PATIENCE, "after the repair");
+    assert!(site.printed().contains("repaired from a checkpoint"));
 }
 
 #[test]

@@ -297,7 +297,7 @@ pub(crate) fn peak_memory_kib() -> u64 {
 }
 
 /// Returns each voter with the index of its last applied entry and a hash of its rows, except those of the
-/// Raft host.
+/// Raft host. All of its snapshots must be complete.
 pub(crate) fn voters(cluster: &Cluster) -> Result<Vec<(u64, u64, [u8; 32])>, String> {
     let mut found = Vec::new();
     for (id, node) in &cluster.nodes {
@@ -305,6 +305,11 @@ pub(crate) fn voters(cluster: &Cluster) -> Result<Vec<(u64, u64, [u8; 32])>, Str
             continue;
         };
         let host = metadata.host();
+        for snapshot in host.shelf().snapshots() {
+            snapshot
+                .verify()
+                .map_err(|error| format!("voter {id}: {error}"))?;
+        }
         let applied = host.metrics().applied.map_or(0, |position| position.index);
         let view = host.stale_view();
         let mut digest = Sha256::new();

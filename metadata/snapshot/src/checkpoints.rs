@@ -50,6 +50,7 @@ impl Shelf {
         self.tables.expect(&manifest);
         self.tables.set_interrupted(None);
         self.tables.sweep()?;
+        self.tables.note_missing()?;
         lens.retain(|sum, _| !self.tables.has(*sum));
         if !self.has_room(lens.values().sum()) {
             return Err(SnapshotError::in_file(&self.dir)(

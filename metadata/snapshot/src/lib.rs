@@ -23,8 +23,8 @@ mod writer;
 pub use incoming::Incoming;
 pub use manifest::{CheckpointManifest, CheckpointOrigin};
 pub use reader::SnapshotHandle;
-pub use shelf::{Shelf, checkpoint_number};
-pub use tables::{table_name, table_sum};
+pub use shelf::{Shelf, checkpoint_number, is_finished_file};
+pub use tables::table_name;
 pub use writer::RowStream;
 
 use cairn_journal::LogPosition;

@@ -5,7 +5,7 @@ use cairn_store::View;
 use cairn_world::{Access, Disk, OpenMode, lock};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use crate::tables::TableFolder;
+use crate::tables::{TableFolder, table_sum};
 use crate::unfinished::{self, INCOMING, UnfinishedFile};
 use crate::{Incoming, RowStream, SnapshotError, SnapshotHandle, SnapshotMeta};
 
@@ -22,6 +22,12 @@ pub fn checkpoint_number(path: &str) -> Option<u64> {
         .next()?
         .parse()
         .ok()
+}
+
+/// Whether this is the name of a table, a manifest or a file of rows. Such a file was complete when it got its name.
+#[must_use]
+pub fn is_finished_file(name: &str) -> bool {
+    name.starts_with(ROWS) || name.starts_with(CHECKPOINT) || table_sum(name).is_some()
 }
 
 /// The snapshots of a member. Clones share them.
@@ -112,10 +118,20 @@ impl Shelf {
         Ok(shelf)
     }
 
+    /// Opens a snapshot. If its header or manifest is damaged, that of a replica is taken.
     fn open_file(&self, name: &str) -> Result<SnapshotHandle, SnapshotError> {
-        let file = self.disk.open(name, OpenMode::Existing, Access::Buffered);
-        let file = file.map_err(SnapshotError::in_file(name))?;
-        SnapshotHandle::open(name.to_owned(), file, self)
+        let open = |disk: &Arc<dyn Disk>| {
+            let file = disk.open(name, OpenMode::Existing, Access::Buffered);
+            let file = file.map_err(SnapshotError::in_file(name))?;
+            SnapshotHandle::open(name.to_owned(), file, self)
+        };
+        open(&self.disk).or_else(|error| {
+            let replicas = self.disk.replicas();
+            replicas
+                .iter()
+                .find_map(|disk| open(disk).ok())
+                .ok_or(error)
+        })
     }
 
     /// Makes new snapshots fail before less than `bytes` of the disk are free. A store on a full disk fails for good.

@@ -25,8 +25,7 @@ pub fn table_name(sum: TableSum) -> String {
 }
 
 /// The table in the file with this name. `None` for other files.
-#[must_use]
-pub fn table_sum(name: &str) -> Option<TableSum> {
+pub(crate) fn table_sum(name: &str) -> Option<TableSum> {
     let sum = TableSum(u128::from_str_radix(name.strip_prefix(PREFIX)?, 16).ok()?);
     (table_name(sum) == name).then_some(sum)
 }
@@ -115,6 +114,19 @@ impl TableFolder {
             .iter()
             .copied()
             .find(|sum| manifest.has(*sum))
+    }
+
+    /// Notes the tables whose files were removed by somebody else.
+    pub(crate) fn note_missing(&self) -> Result<(), SnapshotError> {
+        let _naming = lock(&self.naming);
+        let files = self
+            .disk
+            .list(&self.dir)
+            .map_err(SnapshotError::in_file(&self.dir))?;
+        let listed: BTreeSet<TableSum> = files.iter().filter_map(|name| table_sum(name)).collect();
+        let state = &mut *lock(&self.state);
+        state.damaged.extend(state.present.difference(&listed));
+        Ok(())
     }
 
     /// All tables that have a file.
@@ -239,7 +251,8 @@ impl TableFolder {
         }) {
             Ok(file) => Ok(Some(file)),
             Err(error) if is_damage(&error) => {
-                tracing::warn!(?disk, path, %error, "a table of a checkpoint is damaged");
+                let path = disk.path(&path).unwrap_or_else(|| path.into());
+                tracing::warn!(path = %path.display(), %error, "a table of a checkpoint is damaged");
                 Ok(None)
             }
             Err(error) => Err(SnapshotError::in_file(&path)(error)),

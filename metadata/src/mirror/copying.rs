@@ -6,7 +6,7 @@ use std::io;
 use cairn_world::{Access, AlignedBuf, Disk, DiskFile, OpenMode};
 
 use super::{Folders, superblock};
-use crate::snapshot::table_sum;
+use crate::snapshot::is_finished_file;
 
 /// Bytes that are compared and written at a time.
 const BLOCK_LEN: usize = 1 << 20;
@@ -99,15 +99,19 @@ pub(super) fn copy(
     Ok(())
 }
 
-/// Gives `to` the tables that it has lost or that are too short there. Otherwise making the other copies equal to it would
-/// destroy theirs too. Tables that no checkpoint needs are removed again later.
-pub(super) fn complete_tables(from: &dyn Disk, to: &dyn Disk, folders: &Folders) -> io::Result<()> {
-    let is_table = |path: &&String| path.rsplit('/').next().and_then(table_sum).is_some();
-    for name in files(from, &folders.snapshots)?.iter().filter(is_table) {
-        let table = open(from, name)?;
-        if open(to, name).and_then(|file| file.len()).unwrap_or(0) < table.len()? {
+/// Gives `to` the files of snapshots that it has lost or that are too short there. Otherwise making the other copies equal to it would
+/// destroy theirs too. Those that are not needed are removed again later.
+pub(super) fn complete_snapshots(
+    from: &dyn Disk,
+    to: &dyn Disk,
+    folders: &Folders,
+) -> io::Result<()> {
+    let is_finished = |path: &&String| path.rsplit('/').next().is_some_and(is_finished_file);
+    for name in files(from, &folders.snapshots)?.iter().filter(is_finished) {
+        let good = open(from, name)?;
+        if open(to, name).and_then(|file| file.len()).unwrap_or(0) < good.len()? {
             to.create_dir(&folders.snapshots)?;
-            copy_file(table.as_ref(), to, name, false)?;
+            copy_file(good.as_ref(), to, name, false)?;
         }
     }
     Ok(())

@@ -158,8 +158,8 @@ impl Replicas {
             .filter(|replica| !is_equal(replica))
             .collect();
         for replica in stale.iter().filter(|replica| replica.is_complete()) {
-            if let Err(error) = copying::complete_tables(replica.disk.as_ref(), first, folders) {
-                tracing::warn!(disk = ?replica.disk, %error, "the tables of this copy of the metadata could not be compared");
+            if let Err(error) = copying::complete_snapshots(replica.disk.as_ref(), first, folders) {
+                tracing::warn!(disk = ?replica.disk, %error, "the snapshots of this copy of the metadata could not be compared");
             }
         }
         for replica in &others {

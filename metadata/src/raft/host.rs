@@ -174,12 +174,21 @@ impl RaftHost {
         let host = Self {
             inner: Arc::new(inner),
         };
-        tokio::spawn(Comparer::new(host.weak()).run());
-        tokio::spawn(watch_clocks(host.weak()));
-        tokio::spawn(stall::watch(host.weak()));
-        tokio::spawn(scrubbing::run(host.weak()));
+        host.start_tasks();
         host.lead_if_alone().await;
         Ok(host)
+    }
+
+    fn start_tasks(&self) {
+        tokio::spawn(Comparer::new(self.weak()).run());
+        tokio::spawn(watch_clocks(self.weak()));
+        tokio::spawn(stall::watch(self.weak()));
+        let doubted = self.inner.stores.doubted.clone();
+        tokio::spawn(scrubbing::run(
+            self.weak(),
+            self.inner.clock.clone(),
+            doubted,
+        ));
     }
 
     /// Makes a single voter begin its election at once.

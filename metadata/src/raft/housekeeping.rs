@@ -27,12 +27,16 @@ const SNAPSHOTS_KEPT: usize = 2;
 /// How long after a checkpoint, and then how often, the space of the checkpoints is compared with that of the store.
 const COMPARE_SPACE_EVERY: Duration = Duration::from_secs(30);
 
+/// The same while the disk is short of room.
+const COMPARE_SHORT_SPACE_EVERY: Duration = Duration::from_secs(5);
+
 /// What the housekeeper remembers about snapshots.
 #[derive(Default)]
 struct Schedule {
     /// A failure moves this to a later time.
     not_before: Duration,
-    next_comparison: Duration,
+    /// The time of the last snapshot or comparison of space.
+    compared: Duration,
     /// The fewest segments that the log has had since the last snapshot.
     segments: usize,
 }
@@ -135,19 +139,30 @@ impl Housekeeper {
             return;
         }
         schedule.segments = segments;
-        schedule.next_comparison = now + COMPARE_SPACE_EVERY;
+        schedule.compared = now;
         self.stores.shelf.distrust_damaged();
         let _ = self.raft.trigger().snapshot().await;
     }
 
     /// Removes a replaced store. Returns whether a new checkpoint would displace a file of rows, or a checkpoint with much that
-    /// the store has dropped.
+    /// the store has dropped, or would shorten the log on a full disk.
     async fn frees_space(&self, schedule: &mut Schedule) -> bool {
         let now = self.clock.monotonic();
-        if now < schedule.next_comparison {
+        let is_short = self.is_short_of_room();
+        let pause = if is_short {
+            COMPARE_SHORT_SPACE_EVERY
+        } else {
+            COMPARE_SPACE_EVERY
+        };
+        if now < schedule.compared + pause {
             return false;
         }
-        schedule.next_comparison = now + COMPARE_SPACE_EVERY;
+        schedule.compared = now;
+        let shortens_log = is_short && self.journal.usage().live > 1 && {
+            let snapshots = self.stores.shelf.snapshots();
+            let older = snapshots.get(SNAPSHOTS_KEPT - 1);
+            older.and_then(|older| older.meta().position) < self.stores.applied()
+        };
         let stores = self.stores.clone();
         let compare = move || {
             if let Err(error) = stores.remove_replaced() {
@@ -163,9 +178,18 @@ impl Housekeeper {
                 snapshot.manifest().is_none()
                     || len > 0 && checkpoints::is_wasteful(snapshot.len(), len)
             };
-            Ok(stores.makes_checkpoints() && stores.shelf.snapshots().iter().any(is_wasteful))
+            Ok(stores.makes_checkpoints()
+                && (shortens_log || stores.shelf.snapshots().iter().any(is_wasteful)))
         };
         blocking(self.stores.inline, compare).await.unwrap_or(false)
+    }
+
+    /// Whether clients may wait for space. Then every purged segment counts.
+    fn is_short_of_room(&self) -> bool {
+        !self
+            .stores
+            .shelf
+            .has_room(self.settings.keep_free + self.stores.snapshot_expected())
     }
 
     /// `grown` has the new segments of the log if snapshots are checkpoints.
@@ -203,12 +227,7 @@ impl Housekeeper {
         let worth = newest.map_or(0, |snapshot| {
             2 * snapshot.len() / self.settings.journal.segment_len
         });
-        // On a full disk every purged segment counts, because clients may wait for the space.
-        let is_short = !self
-            .stores
-            .shelf
-            .has_room(self.settings.keep_free + self.stores.snapshot_expected());
-        let worth = if is_short {
+        let worth = if self.is_short_of_room() {
             0
         } else {
             usize::try_from(worth).unwrap_or(usize::MAX)

@@ -3,10 +3,12 @@
 
 use std::io;
 use std::ops::Bound;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_store::TableSum;
-use cairn_world::{Disk, is_shortage};
+use cairn_world::{Clock, Disk, is_shortage};
+use tokio::sync::Notify;
 
 use super::host::{RaftHost, WeakHost};
 use super::stores::Stores;
@@ -23,16 +25,20 @@ const PAUSE_MIN: Duration = Duration::from_secs(20);
 const PAUSE_MAX: Duration = Duration::from_secs(3_600);
 
 /// Runs until the host stops.
-pub(super) async fn run(host: WeakHost) {
-    let Some(clock) = host.get().map(|host| host.inner.clock.clone()) else {
-        return;
-    };
+pub(super) async fn run(host: WeakHost, clock: Arc<dyn Clock>, doubted: Arc<Notify>) {
     let mut pause = PAUSE_MIN;
     loop {
-        clock.sleep(pause).await;
+        let is_doubted = tokio::select! {
+            biased;
+            () = doubted.notified() => true,
+            () = clock.sleep(pause) => false,
+        };
         let Some(host) = host.get().filter(|host| !host.is_stopped()) else {
             return;
         };
+        if is_doubted {
+            host.repair_store().await;
+        }
         match host.scrub_next_table().await {
             Ok(tables) => {
                 pause = PERIOD
@@ -48,6 +54,24 @@ pub(super) async fn run(host: WeakHost) {
 }
 
 impl RaftHost {
+    /// Looks for damage in all tables of the store without pauses, because clients get errors.
+    async fn repair_store(&self) {
+        for table in self.inner.stores.tables() {
+            if self.is_stopped() {
+                return;
+            }
+            let shelf = self.shelf().clone();
+            let repair = move || {
+                table
+                    .verify()
+                    .or_else(|_| Ok(shelf.scrub(table.sum(), Some(table.as_ref()))?))
+            };
+            if let Err(error) = self.blocking(repair).await {
+                tracing::error!(%error, "a table of the store cannot be repaired before the next start");
+            }
+        }
+    }
+
     /// Verifies and repairs all copies of the next table, as a background task does. Returns the number of tables.
     ///
     /// # Errors

@@ -7,6 +7,7 @@ use openraft::{EntryPayload, StoredMembership};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
+use tokio::sync::Notify;
 
 use super::checkpoints;
 use super::commit::{self, Commit, Effect};
@@ -55,6 +56,8 @@ pub(super) struct Stores {
     /// Locked while a checkpoint is built, so that later ones have later tables.
     building: Mutex<()>,
     pub(super) gate: InstallGate,
+    /// Signals that the store could not be read for the first time.
+    pub(super) doubted: Arc<Notify>,
     node_id: u64,
     allows_checkpoints: fn(&dyn View) -> bool,
     /// Locked during a full sync.
@@ -96,6 +99,7 @@ impl Stores {
             expected: AtomicU64::new(0),
             building: Mutex::default(),
             gate: InstallGate::default(),
+            doubted: Arc::default(),
             node_id: settings.node_id,
             allows_checkpoints: settings.allows_checkpoints,
             inline: settings.inline,
@@ -256,7 +260,7 @@ impl Stores {
         if generations.is_doubted() {
             return;
         }
-        match generations.doubt() {
+        match generations.doubt().inspect(|()| self.doubted.notify_one()) {
             Ok(()) => tracing::error!(
                 "the store could not be read: the next start checks it and repairs it"
             ),

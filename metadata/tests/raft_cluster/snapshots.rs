@@ -137,3 +137,21 @@ fn the_length_of_the_journal_does_not_follow_that_of_the_store() {
         assert!(host.shelf().newest_len() > 10 * segment_len);
     });
 }
+
+#[test]
+fn a_short_log_is_purged_too_if_the_disk_has_little_room() {
+    run(async {
+        let mut cluster = Cluster::new(81);
+        cluster.add_machine(1);
+        let machine = cluster.machines.get_mut(&1).unwrap();
+        machine.settings.keep_free = 4 << 20;
+        machine.disk.set_capacity(4 << 20);
+        cluster.start(1).await;
+        let host = cluster.hosts[&1].clone();
+        host.initialize(vec![member(1)]).await.unwrap();
+        cluster.propose_all(0..100).await;
+        assert!(host.metrics().journal.live > 3);
+        pause(15_000).await;
+        assert_eq!(host.metrics().journal.live, 1);
+    });
+}

@@ -186,3 +186,15 @@ fn a_crash_at_any_operation_leaves_only_complete_checkpoints() {
         }
     }
 }
+
+#[test]
+fn the_next_checkpoint_replaces_all_tables_that_were_removed() {
+    let store = store(300);
+    let disk = SimDisk::new(1);
+    let shelf = shelf(&disk);
+    build(&shelf, &store, 1).unwrap();
+    for sum in shelf.tables() {
+        disk.remove(&shelf.tables.path(sum)).unwrap();
+    }
+    build(&shelf, &store, 2).unwrap().verify().unwrap();
+}
