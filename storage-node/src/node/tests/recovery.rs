@@ -151,6 +151,24 @@ fn a_disk_with_a_segment_that_was_cut_short_asks_for_a_recheck() {
 }
 
 #[test]
+fn records_that_an_open_segment_has_lost_in_a_crash_leave_the_index() {
+    use cairn_world::{Access, OpenMode};
+    let rig = Rig::new(1);
+    let names = [0, 1, 2].map(|counter| Name::new(counter, SMALL));
+    for name in names {
+        rig.put(name).unwrap();
+    }
+    let (segment, at, _len) = rig.place(names[1]);
+    let file = Disk::open(&rig.sim, &segment, OpenMode::Existing, Access::Buffered).unwrap();
+    file.set_len(at + 100).unwrap();
+    let rig = rig.kill(u64::MAX);
+    assert_eq!(
+        names.map(|name| rig.get(name)),
+        [Found::Exact, Found::Missing, Found::Missing]
+    );
+}
+
+#[test]
 fn another_disks_index_and_garbage_are_rebuilt() {
     let (rig, names) = filled();
     let other = Rig::open(SimDisk::new(99), MemoryStore::new()).unwrap();

@@ -55,10 +55,20 @@ fn remove_dead(index: &Index, gone: &[Entry]) -> Result<(), StoreError> {
 
 fn live(index: &Index, found: &mut Recovered) -> Result<(), IndexProblem> {
     let mut live: BTreeMap<u64, u64> = BTreeMap::new();
+    let mut is_cut = false;
     index.each_live(None, |entry| {
+        let segment = found.ledger.segments.get(&entry.place.segment);
+        let end = u64::from(entry.place.unit) + u64::from(entry.place.units);
+        is_cut |= segment.is_some_and(|segment| end > segment.units.into());
         *live.entry(entry.place.segment).or_default() += u64::from(entry.place.units);
         true
     })?;
+    // The disk would go on listing such records, so no check would miss them.
+    if is_cut {
+        return Err(IndexProblem::Wrong(
+            "it names a record after the end of its segment",
+        ));
+    }
     for segment in found.ledger.segments.values_mut() {
         segment.live = 0;
     }
