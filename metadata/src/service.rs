@@ -202,6 +202,7 @@ impl Metadata {
         StatusAnswer {
             mark: self.audit_status(),
             checks,
+            stalled: self.host.stalled_members(),
             raft: Some(raft_status(&metrics)),
             work,
             change_log,

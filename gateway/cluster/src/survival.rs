@@ -64,7 +64,7 @@ pub(super) fn of(
             failed_directories,
         },
         shared: places.shared(&disks),
-        voters: (!is_server).then(|| voters(nodes, &missing)),
+        voters: (!is_server).then(|| voters(nodes, &missing, &status.stalled)),
     })
 }
 
@@ -80,19 +80,23 @@ fn counted_spare(repair: &wire::RepairAnswer, missing: &[&DiskInfo]) -> Option<i
 }
 
 /// The metadata nodes. Each of them gets a vote, up to a limit, unless its zone has enough.
-fn voters(nodes: &[NodeInfo], missing_disks: &[&DiskInfo]) -> Voters {
+fn voters(nodes: &[NodeInfo], missing_disks: &[&DiskInfo], stalled: &[u64]) -> Voters {
     let knows_votes = nodes.iter().any(|node| node.votes);
     let nodes = nodes.iter().filter(|node| node.roles.contains(&"metadata"));
     let nodes = nodes.filter(|node| node.votes || node.zone.is_empty() || !knows_votes);
     let is_unheard = |node: &NodeInfo| {
         node.silent_ms.is_none() && missing_disks.iter().any(|disk| disk.node == node.id)
     };
-    let missing = nodes
-        .clone()
-        .filter(|node| node.is_silent() || is_unheard(node));
+    let missing = nodes.clone().filter_map(|node| {
+        if node.is_silent() || is_unheard(node) {
+            return Some(node.name());
+        }
+        let is_stalled = stalled.contains(&node.id);
+        is_stalled.then(|| format!("{} (it runs, but is behind)", node.name()))
+    });
     Voters {
         all: nodes.count().min(limits::VOTERS_MAX),
-        missing: missing.map(|node| node.name()).collect(),
+        missing: missing.collect(),
     }
 }
 
@@ -318,6 +322,16 @@ pub(super) mod tests {
         assert_eq!(
             survival(&store).missing,
             ["/srv/d3", "1 of /srv/d4, /srv/old"]
+        );
+    }
+
+    #[test]
+    fn a_voter_that_takes_no_entries_is_missing_although_it_reports() {
+        let mut store = store("node", &["n1", "n2", "n3", "n4"]);
+        store.1.stalled = vec![store.1.nodes[3].node];
+        assert_eq!(
+            survival(&store).voters.unwrap().missing,
+            ["n4 (it runs, but is behind)"]
         );
     }
 

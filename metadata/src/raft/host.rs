@@ -563,6 +563,7 @@ fn peers<T: RaftTransport>(
         room: Others::default(),
         levels: Levels::default(),
         receivers: Reported::default(),
+        offered: Reported::default(),
     })
 }
 

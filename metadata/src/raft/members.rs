@@ -141,6 +141,20 @@ impl RaftHost {
         self.change(&Step::Demote(id)).await
     }
 
+    /// The voters that have taken no entries of this leader for as long as makes a node silent, for example because their
+    /// disk is full. They may answer, but no commit can count on them.
+    #[must_use]
+    pub fn stalled_members(&self) -> Vec<u64> {
+        let now = self.inner.clock.monotonic();
+        let is_stalled = |id: &u64| {
+            let since = self.inner.peers.offered.of(*id, now).flatten();
+            since.is_some_and(|since| {
+                now.saturating_sub(since).as_millis() >= cairn_model::limits::NODE_SILENT_MS.into()
+            })
+        };
+        self.inner.raft.voter_ids().filter(is_stalled).collect()
+    }
+
     /// Whether a member answers the leader and has enough of the log to vote.
     pub(crate) fn keeps_up(&self, id: u64) -> bool {
         self.behind(id).is_ok_and(|entries| entries <= PROMOTE_LAG)

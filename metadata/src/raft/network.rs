@@ -88,12 +88,19 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         let (message, cut) = messages::write_append(&request);
+        let has_entries = !request.entries.is_empty();
+        if has_entries {
+            self.peers.note_offer(self.target.id);
+        }
         let answer = self.ask(Call::Append(message)).await;
         let response = match answer.map_err(unreachable)? {
             Answer::Appended(message) => {
                 let (peers, now) = (&self.peers, self.peers.clock.monotonic());
                 peers.room.note(self.target.id, message.lack, now);
                 peers.levels.note(self.target.id, message.level, now);
+                if has_entries {
+                    peers.offered.note(self.target.id, None, now);
+                }
                 messages::read_appended(&message).map_err(unreachable)?
             }
             _ => return Err(unreachable("another answer than asked").into()),

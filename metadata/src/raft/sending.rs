@@ -73,6 +73,7 @@ impl Peer {
                 at,
                 data,
             };
+            self.peers.note_offer(self.target.id);
             let answer = self.send_piece(piece).await?;
             let index = position.map_or(0, |position| position.index);
             self.peers

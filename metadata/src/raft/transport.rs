@@ -45,9 +45,18 @@ pub(super) struct Peers {
     pub(super) levels: Levels,
     /// The members that receive a snapshot, with its last index.
     pub(super) receivers: Reported<u64>,
+    /// Since when each member has been offered entries or a snapshot without taking them.
+    pub(super) offered: Reported<Option<Duration>>,
 }
 
 impl Peers {
+    /// Notes an attempt to bring a member up to date.
+    pub(super) fn note_offer(&self, member: u64) {
+        let now = self.clock.monotonic();
+        let since = self.offered.of(member, now).flatten().unwrap_or(now);
+        self.offered.note(member, Some(since), now);
+    }
+
     /// Calls `target`. A refusal is an error.
     pub(super) async fn ask(&self, target: &Member, call: Call) -> Result<Answer, TransportError> {
         match self.call(target, call).await? {

@@ -155,3 +155,26 @@ fn a_short_log_is_purged_too_if_the_disk_has_little_room() {
         assert_eq!(host.metrics().journal.live, 1);
     });
 }
+
+#[test]
+fn a_voter_without_room_for_a_checkpoint_is_stalled_until_it_has_room() {
+    run(async {
+        let mut cluster = Cluster::new(83);
+        cluster.found(3).await;
+        let away = cluster.followers()[0];
+        cluster.crash(away, 1, 0).await;
+        let acknowledged = cluster.propose_all(0..100).await;
+        cluster.forget_the_past().await;
+        let disk = cluster.machines[&away].disk.clone();
+        let space = disk.space().unwrap();
+        disk.set_capacity(space.total - space.free);
+        cluster.start(away).await;
+        pause(15_000).await;
+        let leader = cluster.hosts[&cluster.led().await].clone();
+        assert_eq!(leader.stalled_members(), [away]);
+        disk.set_capacity(space.total);
+        cluster.settle(&acknowledged, "with room").await;
+        pause(6_000).await;
+        assert!(leader.stalled_members().is_empty());
+    });
+}
