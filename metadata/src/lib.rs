@@ -15,7 +15,6 @@ mod builds;
 mod dating;
 mod disk_health;
 pub mod keys;
-pub mod mirror;
 mod older_gateways;
 pub mod planner;
 pub mod raft;
@@ -28,6 +27,7 @@ mod status;
 mod tests;
 
 pub use cairn_journal as journal;
+pub use cairn_mirror as mirror;
 pub use cairn_snapshot as snapshot;
 pub use planner::Planner;
 pub use secrets::{KeyError, recorded_check};

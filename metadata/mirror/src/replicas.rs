@@ -10,7 +10,7 @@ use cairn_world::{Capabilities, Disk, Entropy, lock};
 use super::superblock::{self, Superblock};
 use super::writer_thread::{Job, WriterThread};
 use super::{Folders, copying};
-use crate::journal::two_slot::TwoSlot;
+use cairn_journal::two_slot::TwoSlot;
 
 /// How long an operation of a disk may take before the mirror continues without the disk.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -159,7 +159,7 @@ impl Replicas {
             .collect();
         for replica in stale.iter().filter(|replica| replica.is_complete()) {
             if let Err(error) = copying::complete_snapshots(replica.disk.as_ref(), first, folders) {
-                tracing::warn!(disk = ?replica.disk, %error, "the snapshots of this copy of the metadata could not be compared");
+                tracing::warn!(target: crate::LOG_TARGET, disk = ?replica.disk, %error, "the snapshots of this copy of the metadata could not be compared");
             }
         }
         for replica in &others {
@@ -177,7 +177,7 @@ impl Replicas {
                 continue;
             }
             if let Err(error) = copying::clear(replica.disk.as_ref(), folders) {
-                tracing::warn!(disk = ?replica.disk, %error, "an old copy of the metadata could not be removed");
+                tracing::warn!(target: crate::LOG_TARGET, disk = ?replica.disk, %error, "an old copy of the metadata could not be removed");
             }
         }
         Ok(())
@@ -189,7 +189,7 @@ impl Replicas {
         let was_complete = replica.is_complete.swap(false, Ordering::AcqRel);
         self.announce()?;
         if let Err(error) = self.copy_to(replica, was_complete) {
-            tracing::error!(disk = ?replica.disk, %error, "this disk gets no copy of the metadata");
+            tracing::error!(target: crate::LOG_TARGET, disk = ?replica.disk, %error, "this disk gets no copy of the metadata");
             let _ = copying::clear(replica.disk.as_ref(), &self.folders);
             return Ok(false);
         }
@@ -249,7 +249,7 @@ impl Replicas {
         let is_left_out = |one: &&Replica| !complete.contains(&one.number);
         for replica in self.all.iter().filter(is_left_out) {
             if replica.is_complete.swap(false, Ordering::AcqRel) {
-                tracing::error!(disk = ?replica.disk, "this disk's copy of the metadata is incomplete from now on: the next start copies it again");
+                tracing::error!(target: crate::LOG_TARGET, disk = ?replica.disk, "this disk's copy of the metadata is incomplete from now on: the next start copies it again");
             }
         }
         Ok(())
@@ -293,10 +293,10 @@ impl Replicas {
         lock(&self.announced).is_first_complete = false;
         match done.and_then(|()| self.announce()) {
             Ok(()) => {
-                tracing::error!(disk = ?self.first, "the metadata's disk failed: the next start reads the copy on another disk");
+                tracing::error!(target: crate::LOG_TARGET, disk = ?self.first, "the metadata's disk failed: the next start reads the copy on another disk");
             }
             Err(error) => {
-                tracing::error!(%error, "the metadata's disk failed, and no copy can replace it");
+                tracing::error!(target: crate::LOG_TARGET, %error, "the metadata's disk failed, and no copy can replace it");
             }
         }
     }

@@ -10,7 +10,7 @@ use bytes::{Buf, BufMut};
 use cairn_world::{Disk, Entropy};
 
 use super::MirrorError;
-use crate::journal::two_slot::TwoSlot;
+use cairn_journal::two_slot::TwoSlot;
 
 /// Name of the superblock's file.
 pub(super) const FILE: &str = "mirror";
@@ -294,6 +294,6 @@ mod tests {
         assert_eq!(Superblock::decode(&[bytes, vec![0]].concat()), None);
         assert_eq!(Superblock::decode(&[0xff; 64]), None);
         let most = HISTORY_MAX + COMPLETE_MAX + 3;
-        assert!(most * 8 <= crate::journal::two_slot::VALUE_LEN_MAX);
+        assert!(most * 8 <= cairn_journal::two_slot::VALUE_LEN_MAX);
     }
 }

@@ -6,7 +6,7 @@ use std::io;
 use cairn_world::{Access, AlignedBuf, Disk, DiskFile, OpenMode};
 
 use super::{Folders, superblock};
-use crate::snapshot::is_finished_file;
+use cairn_snapshot::is_finished_file;
 
 /// Bytes that are compared and written at a time.
 const BLOCK_LEN: usize = 1 << 20;

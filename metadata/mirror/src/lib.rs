@@ -31,6 +31,9 @@ use mirrored::Mirrored;
 use replicas::{Replica, Replicas};
 use superblock::{Found, Superblock};
 
+/// The name by which filters in `CAIRN_LOG` select the lines of this crate.
+const LOG_TARGET: &str = "cairn_metadata::mirror";
+
 /// The lock file on each disk of a mirror.
 const LOCK: &str = "mirror-lock";
 
@@ -176,7 +179,7 @@ pub fn open(
         match Replica::open(Arc::clone(disk), at, is_complete, entropy.as_ref()) {
             Ok(replica) => replicas.add(replica, number + 1 < copies),
             Err(error) => {
-                tracing::error!(?disk, %error, "this disk gets no copy of the metadata");
+                tracing::error!(target: LOG_TARGET, ?disk, %error, "this disk gets no copy of the metadata");
             }
         }
     }
@@ -225,7 +228,7 @@ fn read_superblocks(
     for (at, disk) in disks.iter().enumerate() {
         let one = Found::on(disk.as_ref(), &folders.log);
         if let Err(error) = &one {
-            tracing::error!(?disk, %error, "this disk cannot be read, so its copy of the metadata is not used");
+            tracing::error!(target: LOG_TARGET, ?disk, %error, "this disk cannot be read, so its copy of the metadata is not used");
         } else {
             readable.push(at);
         }
@@ -263,7 +266,7 @@ fn source(
         match ends(Arc::clone(disk)) {
             Ok(end) => best = best.max(Some((is_readable, end, Reverse(at)))),
             Err(error) => {
-                tracing::error!(?disk, error, "the metadata here is damaged");
+                tracing::error!(target: LOG_TARGET, ?disk, error, "the metadata here is damaged");
                 why = error;
             }
         }
