@@ -207,6 +207,9 @@ def counterparts(bucket, content):
     for asked in [{"bucket": bucket}, {"bucket": "absent"}, {"bucket": bucket, "after": "x"}, {}]:
         target = "/v1/changes?" + "&".join(f"{name}={value}" for name, value in asked.items())
         cases += [(name, [asked], "GET", target, b"") for name in ["ListChanges", "WatchChanges"]]
+    for asked in [{"bucket": bucket}, {"bucket": "absent"}, {"bucket": bucket, "token": "x"}]:
+        target = "/v1/catalog?" + "&".join(f"{name}={value}" for name, value in asked.items())
+        cases += [("QueryCatalog", [asked], "GET", target, b"")]
     for kind, name in [("verify", bucket), ("verify", "absent"), ("other", bucket)]:
         order = {"kind": kind, "specification": {"objects": {"bucket": name, "prefix": "none"}}}
         cases += [
@@ -225,7 +228,7 @@ def test_each_call_is_refused_exactly_when_its_http_counterpart_is(call, bucket)
     iam = boto3.client("iam", endpoint_url=os.environ["CAIRN_ENDPOINT"])
     iam.create_user(UserName=bucket)
     key = iam.create_access_key(UserName=bucket)["AccessKey"]
-    powerless = token((key["AccessKeyId"], key["SecretAccessKey"]), ["changes", "jobs"])
+    powerless = token((key["AccessKeyId"], key["SecretAccessKey"]), ["catalog", "changes", "jobs"])
     tokens = [call.token, token(scopes=["chunks"]), token(new_account(f"other-{bucket}")), powerless, "Bearer forged"]
     cases, seen = counterparts(bucket, content), set()
     assert {case[0] for case in cases} == set(call.methods)
