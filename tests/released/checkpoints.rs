@@ -1,4 +1,4 @@
-//! Blob files, checkpoints and both kinds of backups: the data of feature level 15.
+//! Blob files, checkpoints, the position of a check and both kinds of backups: the data of feature level 15.
 //!
 //! `level-15/checkpoints.tar.gz` has the directories that [`a_new_store_makes_checkpoints_and_backups`] leaves. With an
 //! absolute path in `CAIRN_ARCHIVE`, the test packs them into this file. The log is purged, so a lost store needs a checkpoint.
@@ -43,6 +43,15 @@ fn a_new_store_makes_checkpoints_and_backups() {
     let backups = site.home().join("backups");
     let server = site.start();
     s3::make_bucket(&server.client, "small");
+    server.kill_nine();
+    let server = site.start();
+    eventually("the disk is checked", Duration::from_secs(60), || {
+        let printed = site.printed();
+        printed
+            .contains("checking disks in doubt")
+            .then_some(())
+            .ok_or(printed)
+    });
     for number in OBJECTS {
         s3::must_put(&server.client, &format!("small/{number}"), &content(number));
         if number % 30 == 29 {
