@@ -23,10 +23,10 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// totals of partitions, releases of moved slots, the sizes of disks, and repair without an operator. Level 13: sites
 /// merge accounts part by part, and give united buckets the stricter settings; leases count towards quotas, and can have
 /// a target. Level 14: pools, so that codings can change, and kinds of disks. Level 15: snapshots are checkpoints of the
-/// store, checks store their positions, and there is a catalog.
+/// store, checks store their positions, and there is a catalog. Level 16: renames, atomic changes, and snapshots of buckets.
 ///
-/// All levels up to 15 have been released, so whatever changes the outcome of their entries needs a new level.
-pub const FEATURE_LEVEL: u32 = 15;
+/// All levels up to 16 have been released, so whatever changes the outcome of their entries needs a new level.
+pub const FEATURE_LEVEL: u32 = 16;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -79,6 +79,10 @@ pub const LEVEL_OF_CATALOG: u32 = 15;
 pub const LEVEL_OF_CHECK_POSITIONS: u32 = 15;
 /// From this level on, snapshots are checkpoints of the store.
 pub const LEVEL_OF_CHECKPOINTS: u32 = 15;
+/// From this level on, one entry can change several objects of a bucket, and objects can be renamed.
+pub const LEVEL_OF_ATOMIC_CHANGES: u32 = 16;
+/// From this level on, buckets can have snapshots.
+pub const LEVEL_OF_BUCKET_SNAPSHOTS: u32 = 16;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].
