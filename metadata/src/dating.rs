@@ -49,6 +49,7 @@ impl TimeNeed {
             Command::StagePage(page) if page.bucket == 0 => Self::Any,
             Command::PutObject(_)
             | Command::CopyObject(_)
+            | Command::Commit(_)
             | Command::CreateUpload(_)
             | Command::PutPart(_)
             | Command::CompleteUpload(_)

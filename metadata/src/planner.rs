@@ -19,6 +19,7 @@
 //! | [`count_objects`] | counts the objects of buckets that are older than the usage counters |
 //! | [`site_upkeep`] | purges the tombstones of a site, and completes the sums of its buckets |
 //! | [`trim_changes`] | deletes old changes from the change log |
+//! | [`expire_tokens`] | deletes the records of commits that can no longer be repeated |
 //! | [`delete_keys`] | deletes encryption keys at their scheduled time |
 //! | [`metadata_audit`] | on every voter: counts all rows once a day and reports discrepancies |
 //! | [`unfreeze_deletion`] | after a restore: checks all rows and disks, then allows deletion again |
@@ -37,6 +38,7 @@ use tokio::sync::watch;
 use crate::service::Metadata;
 use count_objects::CountObjects;
 use delete_keys::DeleteKeys;
+use expire_tokens::TokenExpiry;
 use find_orphans::FindOrphans;
 use index_chunks::IndexChunks;
 use leader_task::{LeaderTask, Runner};
@@ -62,6 +64,7 @@ pub(crate) mod coding_plan;
 mod count_objects;
 mod delete_keys;
 mod disk_walk;
+mod expire_tokens;
 mod find_orphans;
 pub mod garbage;
 mod index_chunks;
@@ -165,6 +168,7 @@ impl Planner {
                 run(&metadata, &stop, secret_keys),
                 run(&metadata, &stop, count),
                 run(&metadata, &stop, trim),
+                run(&metadata, &stop, TokenExpiry::new(Arc::clone(&metadata))),
                 run(&metadata, &stop, WeighDisks::new(Arc::clone(&metadata))),
                 run(&metadata, &stop, PoolUpkeep::new(Arc::clone(&metadata))),
                 run(&metadata, &stop, keys),

@@ -18,6 +18,9 @@ fn main() {
         // Every answer is moved through several functions, and these would be three times as large as the others.
         .boxed(".cairn.metadata.v1.FoundAnswer.object")
         .boxed(".cairn.metadata.v1.ObjectAnswer.object")
+        .boxed(".cairn.metadata.v1.Reply.commit")
+        .boxed(".cairn.metadata.v1.CommitOperation.operation.put")
+        .boxed(".cairn.metadata.v1.CommitOperation.operation.complete")
         .boxed(".cairn.metadata.v1.FindObjects.from")
         .boxed(".cairn.metadata.v1.FindObjects.filter")
         .boxed(".cairn.metadata.v1.FindObjects.after")

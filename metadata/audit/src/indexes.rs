@@ -11,6 +11,7 @@ use cairn_keyspace::bucket::{BucketKey, BucketNameKey, BucketSettingKey};
 use cairn_keyspace::check::CheckKey;
 use cairn_keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
 use cairn_keyspace::chunk_index::TotalKey;
+use cairn_keyspace::commit_token::CommitTokenKey;
 use cairn_keyspace::condemned::CondemnedKey;
 use cairn_keyspace::lease::{LeaseEndKey, LeaseKey, LeaseRow, TargetLeaseEndKey, TargetLeaseKey};
 use cairn_keyspace::missing::{MissingDiskKey, MissingKey, MissingSlotKey, RepairKey};
@@ -61,6 +62,7 @@ impl Audit {
                 let (ChunkKey(chunk), row) = decode::<ChunkKey>(key, value)?;
                 self.check_chunk(view, chunk, &row)?;
             }
+            CommitTokenKey::PREFIX => drop(decode::<CommitTokenKey>(key, value)?),
             TotalKey::PREFIX => self.check_total(key, value)?,
             CondemnedKey::PREFIX => self.check_condemned(view, key, value)?,
             LeaseKey::PREFIX

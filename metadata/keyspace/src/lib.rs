@@ -17,6 +17,7 @@ pub mod check;
 pub mod chunk;
 pub mod chunk_index;
 pub mod cluster;
+pub mod commit_token;
 pub mod condemned;
 pub mod deletion;
 pub mod encryption_key;

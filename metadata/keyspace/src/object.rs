@@ -71,12 +71,13 @@ pub struct ObjectRow {
 
 impl ObjectRow {
     /// When the version was written, as clients see it. Another store may have written an imported version long before
-    /// its commit.
+    /// its commit, and a renamed object keeps its time.
     #[must_use]
     pub fn shown_ms(&self) -> u64 {
-        match self.attributes.as_ref().map(|row| row.original_ms) {
+        let attributes = self.attributes.as_ref();
+        match attributes.map(|row| row.original_ms.max(row.kept_ms)) {
             None | Some(0) => self.modified_ms,
-            Some(original_ms) => original_ms,
+            Some(earlier_ms) => earlier_ms,
         }
     }
 
@@ -142,6 +143,8 @@ pub struct ListedRow<'a> {
     pub modified_ms: u64,
     /// When another store wrote the version, or 0.
     pub original_ms: u64,
+    /// The time that the object had before it was renamed, or 0.
+    pub kept_ms: u64,
     /// The storage class.
     pub storage_class: &'a [u8],
     /// The ETag.
@@ -188,9 +191,9 @@ impl<'a> ListedRow<'a> {
     /// As [`ObjectRow::shown_ms`].
     #[must_use]
     pub fn shown_ms(&self) -> u64 {
-        match self.original_ms {
+        match self.original_ms.max(self.kept_ms) {
             0 => self.modified_ms,
-            original_ms => original_ms,
+            earlier_ms => earlier_ms,
         }
     }
 
@@ -220,6 +223,7 @@ impl<'a> ListedRow<'a> {
                 (9, Value::Bytes(lock)) => self.lock = Some(lock),
                 (30, Value::Bytes(encryption)) => self.encryption = Some(encryption),
                 (40, Value::Number(original_ms)) => self.original_ms = original_ms,
+                (80, Value::Number(kept_ms)) => self.kept_ms = kept_ms,
                 _ => {}
             }
         }
@@ -334,6 +338,7 @@ mod tests {
                 ..Encryption::default()
             }),
             original_ms: 6,
+            kept_ms: 4,
             ..Attributes::default()
         };
         let row = ObjectRow {
@@ -359,6 +364,7 @@ mod tests {
             length: 7,
             modified_ms: 8,
             original_ms: 6,
+            kept_ms: 4,
             storage_class: b"STANDARD_IA",
             etag: b"e",
             checksum_algorithm: b"crc64nvme",

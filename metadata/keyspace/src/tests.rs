@@ -243,6 +243,7 @@ fn no_two_kinds_share_a_prefix() {
         UploadKey::PREFIX,
         PartKey::PREFIX,
         DeadUploadKey::PREFIX,
+        crate::commit_token::CommitTokenKey::PREFIX,
         ManifestKey::PREFIX,
         PageKey::PREFIX,
         ReleaseKey::PREFIX,

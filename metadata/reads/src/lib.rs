@@ -5,6 +5,7 @@
 
 pub mod annotations;
 pub mod catalog;
+pub mod commit_tokens;
 mod cursor;
 mod errors;
 pub mod jobs;

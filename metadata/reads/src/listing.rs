@@ -139,6 +139,7 @@ impl Filling<'_> {
             let mut row = ListedRow::of(value)?;
             if self.query.commit_times {
                 row.original_ms = 0;
+                row.kept_ms = 0;
             }
             self.objects.push(&listed(&self.key, row));
             self.last = Last::Key;

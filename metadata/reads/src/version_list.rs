@@ -191,6 +191,7 @@ fn listed(key: Bytes, version: &Next) -> Result<ListedVersion, RowError> {
         bucket_key: encryption.bucket_key,
         lock: row.lock.map(message).transpose()?,
         multipart: row.multipart,
+        renamed_ms: if row.kept_ms == 0 { 0 } else { row.modified_ms },
     })
 }
 

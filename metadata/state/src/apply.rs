@@ -4,7 +4,7 @@
 //!  entry ── session open? ── applied before? ──> command ──> row changes
 //!              │ no             │ yes              │
 //!        SessionEnded     the stored reply         ├── buckets  settings  users  accounts  encryption_keys
-//!                                                  ├── objects  copies  uploads  deletions  annotations
+//!                                                  ├── objects  copies  uploads  deletions  annotations  commits
 //!                                                  │      └── versions  locks  usage  changes  lifecycle
 //!                                                  ├── manifests ── chunks <── leases
 //!                                                  ├── garbage    Condemned ──> Deleting ──> gone
@@ -44,6 +44,7 @@ mod chunk_index;
 mod chunks;
 mod clock;
 mod cluster;
+mod commits;
 mod conditions;
 mod copies;
 mod deletions;
@@ -113,6 +114,7 @@ pub(crate) fn malformed<T>(what: &str) -> Result<T, Stop> {
 }
 
 /// What a command needs besides its own fields.
+#[derive(Clone)]
 pub(crate) struct Context {
     /// The session that the entry names, or 0.
     pub(crate) session: u64,
@@ -124,6 +126,8 @@ pub(crate) struct Context {
     pub(crate) salt: Bytes,
     /// The cluster row, or `None` before `InitCluster`.
     pub(crate) cluster: Option<Arc<ClusterRow>>,
+    /// Whether quotas are checked at the end of the command, and not for each key.
+    pub(crate) defers_quotas: bool,
 }
 
 impl Context {
@@ -211,6 +215,7 @@ fn apply_entry(txn: &mut Transaction<'_>, bytes: &Bytes) -> Result<Reply, ApplyE
         stamp_ms,
         salt: salt.slice(..salt.len().min(limits::SALT_LEN)),
         cluster,
+        defers_quotas: false,
     };
     let outcome = OutcomeKey { session, operation };
     if session != 0 {
@@ -296,6 +301,8 @@ fn carry_out(
         Command::PutObjectAcl(command) => objects::put_acl(txn, context, command),
         Command::DeleteObjects(command) => deletions::delete(txn, context, &command),
         Command::CopyObject(command) => copies::copy(txn, context, command),
+        Command::Commit(command) => commits::commit(txn, context, command),
+        Command::ExpireTokens(command) => commits::expire_tokens(txn, context, &command),
         Command::StagePage(command) => manifests::stage(txn, context, command),
         Command::ReleasePage(command) => manifests::release_page(txn, &command),
         Command::CreateUpload(command) => uploads::create(txn, context, command),

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cairn_model::limits;
 use cairn_reads::{
-    Rows, annotations, bucket, catalog, jobs, listing, objects, page_size, past, recodings,
-    uploads, usage, version_list, versions,
+    Rows, annotations, bucket, catalog, commit_tokens, jobs, listing, objects, page_size, past,
+    recodings, uploads, usage, version_list, versions,
 };
 use cairn_store::View;
 use cairn_wire::metadata::answer::Answer as Kind;
@@ -67,6 +67,7 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         Asked::GetAnnotations(query) => Kind::Annotations(annotations::get(&rows, &query)?),
         Asked::GetChanges(query) => Kind::Changes(changes::get(&rows, &query)?),
         Asked::ListReaders(query) => Kind::Readers(changes::readers(&rows, query)?),
+        Asked::GetCommit(query) => Kind::Commit(commit_tokens::find(&rows, &query)?),
         Asked::GetReader(query) => Kind::Reader(changes::reader(&rows, query)?),
         Asked::ListJobs(query) => Kind::Jobs(jobs::list(&rows, &query)?),
         Asked::GetJob(query) => Kind::Job(jobs::get(&rows, query)?),
@@ -202,6 +203,14 @@ pub fn has_accounts(view: &dyn View) -> Result<bool, ApplyError> {
 /// The store fails, or a row cannot be read.
 pub fn changes_to_trim(view: &dyn View) -> Result<Option<Bytes>, ApplyError> {
     changes::to_trim(&Rows(view))
+}
+
+/// The encoded keys of the next expired tokens of commits, after such a key.
+///
+/// # Errors
+/// The store fails, or a row cannot be read.
+pub fn expired_tokens(view: &dyn View, after: Option<&[u8]>) -> Result<Vec<Bytes>, ApplyError> {
+    commit_tokens::expired(&Rows(view), after)
 }
 
 /// The ID of an encryption key that is due for deletion.

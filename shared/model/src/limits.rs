@@ -148,6 +148,16 @@ pub const MANIFEST_PAGES_MAX: usize = 4_096;
 pub const STAGE_EXTENTS_MAX: usize = 1_024;
 /// Keys per DeleteObjects entry. Longer requests are split.
 pub const DELETE_KEYS_PER_ENTRY: usize = 64;
+/// The operations of one commit.
+pub const COMMIT_OPERATIONS_MAX: usize = 256;
+/// The encoded operations of one commit, in bytes. The rest of the entry is for its other fields.
+pub const COMMIT_LEN_MAX: u64 = ENTRY_LEN_MAX - 8 * KIB;
+/// The JSON document of a commit, in bytes. It has room for [`PARTS_MAX`] parts.
+pub const COMMIT_DOCUMENT_LEN_MAX: u64 = 2 * MIB;
+/// The token with which a client can repeat a commit, in bytes.
+pub const COMMIT_TOKEN_LEN_MAX: usize = 64;
+/// The records of expired tokens that one entry deletes.
+pub const COMMIT_TOKENS_PER_ENTRY: usize = 1_024;
 /// The number of groups into which a metadata audit sorts the rows it compares, as a power of two.
 /// The audit compares one checksum per group.
 pub const MARK_GROUP_BITS: u32 = 14;

@@ -104,6 +104,10 @@ bugs! {
     BypassIgnoresHolds = "bypass-ignores-holds",
     /// A retention ends by a jump of the clock that no operator has accepted.
     RetentionEndsInClockJump = "retention-ends-in-clock-jump",
+    /// A rename copies the object in one entry and deletes its source in another.
+    RenameInTwoEntries = "rename-in-two-entries",
+    /// A refused commit keeps the operations before the one that was refused.
+    CommitKeptInPart = "commit-kept-in-part",
     /// The deletion of a version is not in the change log.
     DeletionNotLogged = "deletion-not-logged",
     /// A change of an existing version is logged at the position of the version and not at the end.

@@ -1,7 +1,8 @@
 //! The properties of the metadata commands, one line for each command.
 
+use crate::metadata::commit_operation::Operation;
 use crate::metadata::entry::Command;
-use crate::metadata::{Claim, Content, content::Place};
+use crate::metadata::{Claim, Commit, Content, content::Place};
 
 /// What is known of a command without its fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,6 +85,8 @@ commands! {
     DeleteObjects        0  Deletes  Gateway  Bucket
     StagePage            0  Rows     Gateway  Bucket
     CopyObject           0  Rows     Gateway  Bucket
+    Commit               16 Contents Gateway  Bucket
+    ExpireTokens         16 Deletes  Leader   Bucket
     PutBucketSetting     4  Rows     Gateway  Bucket
     DeleteBucketSetting  4  Deletes  Gateway  Bucket
     PutObjectAcl         5  Rows     Gateway  Bucket
@@ -178,6 +181,7 @@ pub fn space(command: &Command) -> Space {
     };
     let needs_most = match command {
         Command::PutObject(put) => is_inline(&put.content),
+        Command::Commit(commit) => return space_of_commit(commit),
         Command::PutPart(put) => is_inline(&put.content),
         Command::PutAnnotation(put) => is_inline(&put.content),
         // Tags, permissions and records can be taken away on a full disk.
@@ -196,6 +200,15 @@ pub fn space(command: &Command) -> Space {
         Space::Contents => Space::Rows,
         Space::Rows | Space::Deletes => Space::Deletes,
     }
+}
+
+fn space_of_commit(commit: &Commit) -> Space {
+    let spaces = commit.operations.iter().map(|one| match one.operation {
+        Some(Operation::Put(_)) => Space::Contents,
+        Some(Operation::Copy(_) | Operation::Rename(_)) => Space::Rows,
+        _ => Space::Deletes,
+    });
+    spaces.max().unwrap_or(Space::Deletes)
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ pub mod catalog;
 mod chunk_key;
 mod coding;
 pub mod commands;
+pub mod commits;
 pub mod frame;
 pub mod jobs;
 pub mod listing;

@@ -64,7 +64,7 @@ impl<'a> Cause<'a> {
         }
     }
 
-    fn of_client(origin: Option<&'a Origin>) -> Self {
+    pub(super) fn of_client(origin: Option<&'a Origin>) -> Self {
         Self {
             origin,
             bypass_governance: false,

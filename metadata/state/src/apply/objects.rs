@@ -140,6 +140,7 @@ pub(super) fn attributes(
         awaits_newer: attributes.awaits_newer && original_ms != 0,
         replica_of: None,
         by_lifecycle: false,
+        kept_ms: 0,
         ..attributes
     }))
 }

@@ -135,6 +135,26 @@ pub(super) fn note(txn: &mut Transaction<'_>, bucket: u64, key: &[u8], version: 
     }
 }
 
+/// Whether a version waits for the coding of its storage class.
+pub(super) fn is_noted(
+    txn: &Transaction<'_>,
+    bucket: u64,
+    key: &[u8],
+    version: &[u8],
+) -> Result<bool, Stop> {
+    let Some(version) = RowVersion::from_bytes(version) else {
+        return Ok(false);
+    };
+    let key = key.to_vec();
+    Ok(txn
+        .get(&RecodingKey {
+            bucket,
+            key,
+            version,
+        })?
+        .is_some())
+}
+
 /// Gives a chunk the incarnation with another coding that a gateway has written.
 pub(super) fn recode(
     txn: &mut Transaction<'_>,

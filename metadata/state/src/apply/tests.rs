@@ -8,6 +8,7 @@ mod changes;
 mod chunk_index;
 mod claims;
 mod clock;
+mod commits;
 mod copies;
 mod disk_removal;
 mod disk_states;

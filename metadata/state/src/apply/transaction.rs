@@ -208,6 +208,12 @@ impl<'a> Transaction<'a> {
         Ok(rows)
     }
 
+    /// The number of rows of one kind that the command has changed.
+    pub(crate) fn changed_rows<K: KeyKind>(&self) -> usize {
+        let bounds = (Bound::Included(vec![K::PREFIX]), prefix_end(&[K::PREFIX]));
+        self.open.range(bounds).count()
+    }
+
     /// The highest key that was written, for a kind whose highest row is deleted last.
     pub(crate) fn last_key<K: KeyKind>(&self) -> Result<Option<K>, ApplyError> {
         let (from, end) = (Bound::Included(vec![K::PREFIX]), prefix_end(&[K::PREFIX]));

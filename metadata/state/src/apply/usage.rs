@@ -99,6 +99,10 @@ pub(super) fn record(
     let Some(row) = txn.get(&bucket_key)?.filter(|row| row.includes(key)) else {
         return Ok(()); // not counted yet
     };
+    let delta = Delta {
+        is_unlimited: delta.is_unlimited || context.defers_quotas,
+        ..delta
+    };
     let row = add(row, delta, "bucket")?;
     txn.put(&bucket_key, &row);
     let account_key = AccountUsageKey(bucket.domain);
@@ -119,6 +123,37 @@ fn add(row: UsageRow, delta: Delta, whose: &str) -> Result<UsageRow, Stop> {
     }
     let usage = Some(usage);
     Ok(UsageRow { usage, ..row })
+}
+
+/// The counters before a command that checks the quotas only for the sum of its changes.
+pub(super) struct UsageBefore {
+    bucket: UsageRow,
+    account: UsageRow,
+}
+
+impl UsageBefore {
+    pub(super) fn read(txn: &Transaction<'_>, bucket: &Bucket) -> Result<Self, Stop> {
+        Ok(Self {
+            bucket: txn.get(&BucketUsageKey(bucket.id))?.unwrap_or_default(),
+            account: of_account(txn, bucket.domain)?,
+        })
+    }
+
+    /// Refuses the command if what it has added since exceeds a quota.
+    pub(super) fn check_quotas(self, txn: &Transaction<'_>, bucket: &Bucket) -> Result<(), Stop> {
+        let before = self.bucket.usage.unwrap_or_default();
+        let after = txn.get(&BucketUsageKey(bucket.id))?;
+        let after = after.and_then(|row| row.usage).unwrap_or_default();
+        let added = |after: u64, before: u64| after.checked_signed_diff(before).unwrap_or(i64::MAX);
+        let delta = Delta {
+            bytes: added(after.bytes, before.bytes),
+            versions: added(after.versions, before.versions),
+            ..Delta::default()
+        };
+        add(self.bucket, delta, "bucket")?;
+        add(self.account, delta, "account")?;
+        Ok(())
+    }
 }
 
 /// The counters of the account with a domain.

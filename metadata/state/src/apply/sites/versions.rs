@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use cairn_model::digest_kind::StoredDigest;
+use cairn_model::format_version::LEVEL_OF_ATOMIC_CHANGES;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::Row as _;
 use cairn_wire::metadata::content::Place;
@@ -270,6 +271,12 @@ pub(super) fn merge(
 ) -> Result<SharedBucketKey, Stop> {
     if context.has_digest_kinds() && !message.digest_with_kind.is_empty() {
         message.digest = message.digest_with_kind.clone();
+    }
+    if let Some(attributes) = &mut message.attributes
+        && !context.cluster()?.has_level(LEVEL_OF_ATOMIC_CHANGES)
+    {
+        // Voters of older builds do not know the field.
+        attributes.kept_ms = 0;
     }
     let creation = message.bucket_creation.clone();
     let (key, received) = of_message(message)?;

@@ -1,0 +1,216 @@
+//! The operations of a commit.
+
+use cairn_model::{RowVersion, limits};
+use cairn_wire::metadata::commit_operation::Operation;
+use cairn_wire::metadata::{
+    Attributes, Bucket, ChangeEvent, ChangeRecord, CommitCopy, CommitOperation, CompleteUpload,
+    Conditions, DeleteItem, Origin, PutObject, Refusal,
+};
+
+use crate::apply::deletions::{self, Cause};
+use crate::apply::{
+    ApplyError, Context, Stop, Transaction, annotations, conditions, malformed, manifests, objects,
+    recodings, refuse, uploads,
+};
+use crate::keyspace::change::ChangeKey;
+use crate::keyspace::object::ObjectRow;
+
+/// What the operations of a commit have in common.
+pub(super) struct OpenCommit<'a> {
+    pub(super) context: Context,
+    pub(super) bucket: &'a Bucket,
+    pub(super) origin: Option<&'a Origin>,
+}
+
+/// A change that an operation has logged. The commit completes the record and writes it again.
+pub(super) struct LoggedChange {
+    pub(super) position: RowVersion,
+    pub(super) record: ChangeRecord,
+}
+
+impl OpenCommit<'_> {
+    /// Carries out an operation, and returns its changes.
+    pub(super) fn apply(
+        &self,
+        txn: &mut Transaction<'_>,
+        operation: CommitOperation,
+    ) -> Result<Vec<LoggedChange>, Stop> {
+        let before = txn.logged;
+        match operation.operation {
+            Some(Operation::Put(put)) => self.put(txn, *put)?,
+            Some(Operation::Complete(complete)) => self.complete(txn, *complete)?,
+            Some(Operation::Copy(copy)) => self.copy(txn, &copy)?,
+            Some(Operation::Rename(rename)) => return self.rename(txn, rename),
+            Some(Operation::Delete(item)) => self.delete(txn, item)?,
+            Some(Operation::Check(item)) => self.check(txn, &item.key, item.conditions)?,
+            None => return malformed("unknown operation"),
+        }
+        if txn.logged == before {
+            Ok(Vec::new())
+        } else {
+            Ok(vec![last_change(txn)?])
+        }
+    }
+
+    fn check(
+        &self,
+        txn: &Transaction<'_>,
+        key: &[u8],
+        asked: Option<Conditions>,
+    ) -> Result<(), Stop> {
+        let Some(asked) = asked else { return Ok(()) };
+        let current = objects::current(txn, self.bucket.id, key)?;
+        conditions::check_etags(&asked, current.as_ref())
+    }
+
+    fn put(&self, txn: &mut Transaction<'_>, mut put: PutObject) -> Result<(), Stop> {
+        self.check(txn, &put.key, put.conditions.take())?;
+        put.bucket = self.bucket.id;
+        put.origin = self.origin.cloned();
+        objects::put(txn, &self.context, put).map(drop)
+    }
+
+    fn complete(
+        &self,
+        txn: &mut Transaction<'_>,
+        mut complete: CompleteUpload,
+    ) -> Result<(), Stop> {
+        self.check(txn, &complete.key, complete.conditions.take())?;
+        complete.bucket = self.bucket.id;
+        complete.origin = self.origin.cloned();
+        let before = txn.logged;
+        uploads::complete(txn, &self.context, complete)?;
+        if txn.logged == before {
+            // Another request has completed the upload, so its object was visible before this commit.
+            return refuse(Refusal::NoSuchUpload);
+        }
+        Ok(())
+    }
+
+    fn delete(&self, txn: &mut Transaction<'_>, mut item: DeleteItem) -> Result<(), Stop> {
+        self.check(txn, &item.key, item.conditions.take())?;
+        let cause = Cause::of_client(self.origin);
+        let outcome = deletions::delete_one(txn, &self.context, self.bucket, &item, &cause)?;
+        match outcome.refusal() {
+            Refusal::None => Ok(()),
+            refusal => refuse(refusal),
+        }
+    }
+
+    fn copy(&self, txn: &mut Transaction<'_>, copy: &CommitCopy) -> Result<(), Stop> {
+        let mut source = self.source(txn, copy)?;
+        source.owner = objects::owner(&self.context, self.bucket, copy.owner.clone());
+        source.attributes.get_or_insert_default().acl = None;
+        self.write_copy(txn, copy, source)
+    }
+
+    /// The new name is logged first, so that a reader of the log always has the object under one of both.
+    fn rename(
+        &self,
+        txn: &mut Transaction<'_>,
+        rename: CommitCopy,
+    ) -> Result<Vec<LoggedChange>, Stop> {
+        let source = self.source(txn, &rename)?;
+        self.write_copy(txn, &rename, source)?;
+        let mut created = last_change(txn)?;
+        let item = DeleteItem {
+            key: rename.source_key.clone(),
+            conditions: None,
+        };
+        self.delete(txn, item)?;
+        let mut deleted = last_change(txn)?;
+        created.record.renamed_from = rename.source_key;
+        deleted.record.renamed_to = rename.key;
+        Ok(vec![created, deleted])
+    }
+
+    fn source(&self, txn: &Transaction<'_>, copy: &CommitCopy) -> Result<ObjectRow, Stop> {
+        if !(1..=limits::KEY_LEN_MAX).contains(&copy.key.len()) || copy.key == copy.source_key {
+            return malformed("the key of a copy");
+        }
+        match objects::current(txn, self.bucket.id, &copy.source_key)? {
+            Some(row) if row.version == copy.source_version => Ok(row),
+            _ => refuse(Refusal::SourceChanged),
+        }
+    }
+
+    /// Writes a new version with the content and the attributes of `source`, but without its lock.
+    fn write_copy(
+        &self,
+        txn: &mut Transaction<'_>,
+        copy: &CommitCopy,
+        source: ObjectRow,
+    ) -> Result<(), Stop> {
+        let bucket = self.bucket;
+        let current = objects::current(txn, bucket.id, &copy.key)?;
+        check_replaced(copy, current.as_ref())?;
+        let content = objects::content(txn, &source)?;
+        if let Some(content) = &content {
+            manifests::share(txn, content)?;
+        }
+        let has_chunks = content.as_ref().and_then(manifests::manifest_of).is_some();
+        let is_recoded =
+            has_chunks && recodings::is_noted(txn, bucket.id, &copy.source_key, &source.version)?;
+        let annotations = annotations::share(txn, &source)?;
+        let attributes = Attributes {
+            kept_ms: if copy.keeps_time {
+                source.shown_ms()
+            } else {
+                0
+            },
+            lock: None,
+            original_ms: 0,
+            awaits_newer: false,
+            ..source.attributes.unwrap_or_default()
+        };
+        let row = ObjectRow {
+            length: source.length,
+            modified_ms: self.context.now_ms,
+            attributes: Some(attributes),
+            content,
+            owner: source.owner,
+            annotations,
+            digest: source.digest,
+            ..ObjectRow::default()
+        };
+        let write = objects::Write {
+            bucket,
+            key: &copy.key,
+            current,
+            event: ChangeEvent::ObjectCopied,
+            origin: self.origin,
+        };
+        let reply = objects::replace(txn, &self.context, write, row)?;
+        if is_recoded {
+            recodings::note(txn, bucket.id, &copy.key, &reply.version);
+        }
+        Ok(())
+    }
+}
+
+/// Checks the conditions on the object that a copy replaces. HTTP dates have a resolution of one second.
+fn check_replaced(copy: &CommitCopy, current: Option<&ObjectRow>) -> Result<(), Stop> {
+    if let Some(asked) = &copy.conditions {
+        conditions::check_etags(asked, current)?;
+    }
+    let Some(current) = current else {
+        return Ok(());
+    };
+    let is_newer = |since_ms: u64| current.shown_ms() / 1_000 > since_ms / 1_000;
+    if copy.if_unmodified_since_ms.is_some_and(is_newer) {
+        return conditions::failed("If-Unmodified-Since");
+    }
+    if !copy.if_modified_since_ms.is_none_or(is_newer) {
+        return conditions::failed("If-Modified-Since");
+    }
+    Ok(())
+}
+
+fn last_change(txn: &Transaction<'_>) -> Result<LoggedChange, Stop> {
+    if let Some(position) = txn.logged
+        && let Some(record) = txn.get(&ChangeKey(position))?
+    {
+        return Ok(LoggedChange { position, record });
+    }
+    Err(ApplyError::Inconsistent("a change without its record").into())
+}
