@@ -257,6 +257,8 @@ queries! {
     changes(GetChanges) -> Changes: wire::ChangesAnswer;
     /// Returns where a reader of the change log is.
     reader(GetReader) -> Reader: wire::ReaderAnswer;
+    /// Returns the commit that has used a token.
+    earlier_commit(GetCommit) -> Commit: wire::CommitAnswer;
     /// Returns a page of the rows of readers.
     readers(ListReaders) -> Readers: wire::ReadersAnswer;
     /// Returns a page of the jobs.

@@ -109,9 +109,9 @@ pub fn note_caller<P: Principal + 'static>(caller: &Arc<P>) {
         .ok();
 }
 
-/// Notes the position in the reply to a command, if it has one.
-pub(crate) fn note_position(reply: &wire::Reply) {
-    let Some(position) = RowVersion::from_bytes(&reply.position) else {
+/// Notes the position of a change that the request has made. It can be empty.
+pub fn note_position(position: &[u8]) {
+    let Some(position) = RowVersion::from_bytes(position) else {
         return;
     };
     let note = |cause: &Arc<Cause>| {
@@ -161,6 +161,7 @@ fn field(command: &mut Command) -> Option<&mut Option<wire::Origin>> {
         Command::PutLockConfiguration(command) => &mut command.origin,
         Command::PutObject(command) => &mut command.origin,
         Command::CopyObject(command) => &mut command.origin,
+        Command::Commit(command) => &mut command.origin,
         Command::CompleteUpload(command) => &mut command.origin,
         Command::PutObjectAcl(command) => &mut command.origin,
         Command::PutObjectTags(command) => &mut command.origin,

@@ -242,7 +242,9 @@ impl Entered {
         poll_fn(|context| {
             let ended = resolving.poll_unpin(context);
             match outcome.try_recv() {
-                Ok(outcome) => Poll::Ready(outcome.inspect(origin::note_position)),
+                Ok(outcome) => {
+                    Poll::Ready(outcome.inspect(|reply| origin::note_position(&reply.position)))
+                }
                 Err(_) => ended.map(|()| Err(CommitError::Unknown)),
             }
         })

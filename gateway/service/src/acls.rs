@@ -69,7 +69,7 @@ pub fn of_object(object: &wire::Object) -> Acl {
 }
 
 /// Returns the list that is stored in a row of this owner.
-fn of_stored(owner: &str, stored: Option<&wire::Acl>) -> Acl {
+pub(crate) fn of_stored(owner: &str, stored: Option<&wire::Acl>) -> Acl {
     let grants = match stored {
         Some(list) => list.grants.iter().filter_map(of_row).collect(),
         None => vec![of_owner(owner)],

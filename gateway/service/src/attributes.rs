@@ -53,13 +53,14 @@ pub(crate) fn from_headers(mut headers: ObjectHeaders) -> wire::Attributes {
 }
 
 /// Returns when a version was written, as clients see it. Another store may have written an imported version long before
-/// its commit.
+/// its commit, and a renamed object keeps its time.
 #[must_use]
 pub fn modified(object: &wire::Object) -> Timestamp {
-    let original = object.attributes.as_ref().map_or(0, |row| row.original_ms);
-    Timestamp::from_millis(match original {
+    let attributes = object.attributes.as_ref();
+    let earlier_ms = attributes.map_or(0, |row| row.original_ms.max(row.kept_ms));
+    Timestamp::from_millis(match earlier_ms {
         0 => object.modified_ms,
-        original_ms => original_ms,
+        earlier_ms => earlier_ms,
     })
 }
 

@@ -7,7 +7,7 @@
 //!        ├── buckets, listings,       require a `BucketAccess`
 //!        │   settings, objects,
 //!        │   tags, locks, annotations,
-//!        │   uploads, copies
+//!        │   uploads, copies, commits
 //!        ├── crypto                   the encryption of objects, and KMS keys
 //!        ├── changes                  the change log
 //!        ├── notifications            the events that targets are notified of
@@ -42,6 +42,7 @@ mod change_version;
 pub mod changes;
 pub mod chunks;
 mod cluster_control;
+pub mod commits;
 pub mod copies;
 pub mod crypto;
 pub mod document_lease;

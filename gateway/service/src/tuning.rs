@@ -21,6 +21,8 @@ pub(crate) const CHUNK_ROWS_FOUND: u32 = 8;
 
 /// The maximum number of attempts at a copy whose source is being changed.
 pub const COPY_TRIES: u32 = 8;
+/// The operations of a commit that are prepared at the same time.
+pub const PREPARED_AT_ONCE: usize = 32;
 /// The maximum number of attempts to read or change what is stored with an object that is being replaced, besides its
 /// content.
 pub const AMEND_TRIES: u32 = 4;

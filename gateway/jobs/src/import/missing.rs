@@ -277,7 +277,7 @@ impl Transfer<'_> {
                 if version.object.key == key.as_str() {
                     held.push(Held {
                         id: version.version_id,
-                        modified: version.object.last_modified,
+                        modified: version.written,
                         length: version.object.size,
                         etag: version.object.etag.to_owned(),
                         hides_md5: version.hides_md5,

@@ -311,7 +311,7 @@ impl Report {
     /// yet. `seen` is the last key whose newest version was found.
     fn select(&self, version: &wire::ListedVersion, key: &str, seen: &mut String) -> Option<bool> {
         // What a null version has replaced is gone, so the report has the new one.
-        if version.versioned && version.modified_ms > self.time_ms {
+        if version.versioned && version.modified_ms.max(version.renamed_ms) > self.time_ms {
             return None;
         }
         let is_latest = seen != key;

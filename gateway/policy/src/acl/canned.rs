@@ -41,6 +41,18 @@ impl CannedAcl {
         Some(names.find(|(_, known)| *known == name)?.0)
     }
 
+    /// Returns the name of the list of an object, if it has one.
+    #[must_use]
+    pub fn name_of(acl: &Acl, bucket_owner: &str) -> Option<&'static str> {
+        let has_same_grants = |named: Acl| {
+            named.grants.iter().all(|grant| acl.grants.contains(grant))
+                && acl.grants.iter().all(|grant| named.grants.contains(grant))
+        };
+        Self::NAMES.into_iter().find_map(|(canned, name)| {
+            has_same_grants(canned.for_object(&acl.owner, bucket_owner)?).then_some(name)
+        })
+    }
+
     /// Returns the list for a bucket of this owner. The lists for the owner of the bucket are then
     /// the same as `private`.
     #[must_use]

@@ -228,6 +228,7 @@ fn copied(object: &wire::Object) -> wire::Attributes {
     wire::Attributes {
         lock: None,
         original_ms: 0,
+        kept_ms: 0,
         ..object.attributes.clone().unwrap_or_default()
     }
 }

@@ -26,6 +26,14 @@ struct Line<'a> {
     etag: &'a str,
     #[serde(skip_serializing_if = "str::is_empty")]
     annotation: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    renamed_from: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    renamed_to: &'a str,
+    #[serde(skip_serializing_if = "is_zero")]
+    commit_index: u64,
+    #[serde(skip_serializing_if = "is_zero")]
+    commit_count: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     node: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -144,6 +152,8 @@ fn write(change: &ChangeRecord, salt: &[u8], out: &mut Vec<u8>) {
     let digest = StoredDigest::split(&change.digest);
     // With SSE-S3 the ETag is the MD5, which would tell readers of a log what the salted digest hides.
     let hides_etag = !salt.is_empty() && digest.is_salted();
+    // An entry in a log of receipts is shown and erased by its key, so it must not contain another one.
+    let other_key = |key| String::from_utf8_lossy(if salt.is_empty() { key } else { &[] });
     let line = Line {
         position: Hex(&change.position),
         event: event_name(change.event()),
@@ -155,6 +165,10 @@ fn write(change: &ChangeRecord, salt: &[u8], out: &mut Vec<u8>) {
         size: is_object.then_some(change.length),
         etag: if hides_etag { "" } else { &change.etag },
         annotation: &change.annotation,
+        renamed_from: &other_key(&change.renamed_from),
+        renamed_to: &other_key(&change.renamed_to),
+        commit_index: change.commit_index.into(),
+        commit_count: change.commit_count.into(),
         node: (change.node != 0).then(|| format!("{:016x}", change.node)),
         disk: Hex::of(&change.disk),
         principal: &change.principal,

@@ -175,7 +175,7 @@ impl Service {
 
     /// Returns the ARN by which responses name a KMS key, also if the request had its ID. Every account can use every
     /// key, so it is named as one of the owner of the bucket.
-    pub(super) fn kms_arn(&self, access: &BucketAccess, key: &str) -> String {
+    pub(crate) fn kms_arn(&self, access: &BucketAccess, key: &str) -> String {
         let bucket = access.bucket();
         self.arn_in(owner_of(bucket), key)
     }

@@ -49,6 +49,8 @@ pub struct ListedVersion<'a> {
     pub version_id: VersionId,
     /// Whether this is the newest version.
     pub is_latest: bool,
+    /// When the key got this version. After a rename this is later than the time that clients see.
+    pub written: Timestamp,
     /// Whether this is a delete marker.
     pub is_delete_marker: bool,
     /// Whether the object is encrypted so that its ETag tells nothing about its bytes.
@@ -93,6 +95,7 @@ impl ListedVersions {
             owner: self.owner(row),
         };
         Ok(ListedVersion {
+            written: Timestamp::from_millis(row.modified_ms.max(row.renamed_ms)),
             object,
             version_id: VersionId::of_row(row.versioned, &row.version),
             is_latest: row.latest,

@@ -12,13 +12,13 @@ use crate::{BucketAccess, Service};
 
 /// A body in memory.
 #[derive(Debug)]
-struct Text {
+pub(crate) struct MemoryBody {
     length: u64,
     rest: Bytes,
     digests: Digests,
 }
 
-impl Source for Text {
+impl Source for MemoryBody {
     type Proof = Verified;
 
     fn length(&self) -> u64 {
@@ -70,12 +70,16 @@ impl Service {
         put: PutObject<'_>,
         bytes: Bytes,
     ) -> Result<PutOutput, S3Error> {
-        let body = Text {
+        self.put_object(access, put, self.memory_body(bytes)).await
+    }
+
+    /// Returns bytes as the body of an upload.
+    pub(crate) fn memory_body(&self, bytes: Bytes) -> MemoryBody {
+        MemoryBody {
             length: u64::try_from(bytes.len()).unwrap_or(u64::MAX),
             rest: bytes,
             digests: Digests::new(Expect::nothing(Algorithm::Crc64Nvme)).with_etag(self.etags),
-        };
-        self.put_object(access, put, body).await
+        }
     }
 }
 

@@ -156,6 +156,21 @@ impl Service {
         Err(S3Error::new(Code::OperationAborted))
     }
 
+    /// Returns the command that completes an upload as a part of a commit.
+    pub(crate) async fn completion(
+        &self,
+        access: &BucketAccess,
+        complete: &CompleteUpload<'_>,
+        upload: Option<Upload>,
+    ) -> Result<wire::CompleteUpload, S3Error> {
+        let upload = upload.ok_or_else(|| id::no_such_upload(complete.upload_id))?;
+        let parts = self.all_parts(&upload).await?;
+        let selection = Selection::new(complete, &upload, &parts)?;
+        let controls = self.ownership_of(Some(access)).await?;
+        let new = acls::of_upload(&controls, &access.bucket().owner, &upload.row);
+        selection.to_command(access.bucket().id, complete, upload.row, new)
+    }
+
     /// Selects the parts that the client lists, and checks that they are the object that it expects.
     async fn select<'p>(
         &self,

@@ -30,7 +30,7 @@ impl Comparison<'_> {
                 let versions: &mut Vec<Own> = versions.or_default();
                 versions.push(Own {
                     id: listed.version_id,
-                    modified: listed.object.last_modified,
+                    modified: listed.written,
                     length: listed.object.size,
                     etag: listed.object.etag.to_owned(),
                     is_delete_marker: listed.is_delete_marker,

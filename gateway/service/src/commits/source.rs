@@ -1,0 +1,199 @@
+//! Prepares copies and renames: finds the source, and authorizes what it brings to the new key.
+
+use cairn_objects::conditions::ReadOutcome;
+use cairn_objects::{Code, ObjectKey, S3Error, Timestamp};
+use cairn_policy::Acl;
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::commit_operation::Operation;
+
+use super::equivalent_request::EquivalentRequest;
+use super::operation::invalid;
+use super::{CommitOperation, CommitSource};
+use crate::access::ObjectState;
+use crate::objects::{Version, to_bytes};
+use crate::{BucketAccess, Service, acls, attributes};
+
+/// A source that the caller may read.
+struct FoundSource<'a> {
+    /// The access for decisions on the source.
+    access: BucketAccess,
+    key: &'a ObjectKey,
+    object: wire::Object,
+}
+
+impl Service {
+    pub(super) async fn prepare_copy(
+        &self,
+        access: &BucketAccess,
+        operation: &CommitOperation,
+        source: &CommitSource,
+    ) -> Result<Operation, S3Error> {
+        let found = self
+            .find_commit_source(access, source, "x-amz-copy-source")
+            .await?;
+        let copy = self
+            .authorize_destination(access, operation, &found, None)
+            .await?;
+        let is_plain = found
+            .object
+            .attributes
+            .is_none_or(|row| row.encryption.is_none());
+        if is_plain && self.chosen_encryption(access.settings(), None)?.is_some() {
+            return Err(invalid(
+                "The bucket encrypts new objects, and the source is not encrypted. Copy it with CopyObject.",
+            ));
+        }
+        let owner = self.new_object(access, &operation.key, None).await?.owner;
+        Ok(Operation::Copy(wire::CommitCopy { owner, ..copy }))
+    }
+
+    pub(super) async fn prepare_rename(
+        &self,
+        access: &BucketAccess,
+        operation: &CommitOperation,
+        source: &CommitSource,
+    ) -> Result<Operation, S3Error> {
+        let found = self
+            .find_commit_source(access, source, "x-amz-rename-source")
+            .await?;
+        self.check_deletion(&found.access, found.key, None).await?;
+        let row = found.object.attributes.as_ref();
+        let has_acl =
+            row.is_some_and(|row| row.acl.is_some()) && self.has_acls(access.settings()).await?;
+        let acl = has_acl.then(|| acls::of_object(&found.object));
+        let copy = self
+            .authorize_destination(access, operation, &found, acl.as_ref())
+            .await?;
+        Ok(Operation::Rename(wire::CommitCopy {
+            // The listings of a live import show the object of the store in which it has the later time.
+            keeps_time: access.settings().import_source.is_none(),
+            ..copy
+        }))
+    }
+
+    /// Returns the newest version of a key without its bytes, unless that is a delete marker.
+    pub(super) async fn newest_row(
+        &self,
+        access: &BucketAccess,
+        key: &ObjectKey,
+    ) -> Result<Option<wire::Object>, S3Error> {
+        // Only a request that may read the object causes its transfer.
+        if access.settings().import_source.is_some() {
+            self.check(access, &["s3:GetObject"], Some(key), ObjectState::NotRead)
+                .await?;
+            self.fetch_missing(access, key).await?;
+        }
+        let row = self
+            .named_row(access, to_bytes(key), Version::Newest)
+            .await?;
+        Ok(row.filter(|row| !row.delete_marker))
+    }
+
+    /// Finds a source and checks the conditions on it. The names of their headers begin with `header`.
+    async fn find_commit_source<'a>(
+        &self,
+        access: &BucketAccess,
+        source: &'a CommitSource,
+        header: &str,
+    ) -> Result<FoundSource<'a>, S3Error> {
+        let access = EquivalentRequest::new(access, &source.conditions).into_access(access);
+        for key in [&source.key].into_iter().chain(&source.alternatives) {
+            let Some(object) = self.newest_row(&access, key).await? else {
+                continue;
+            };
+            self.check(
+                &access,
+                &["s3:GetObject"],
+                Some(key),
+                ObjectState::Found(&object),
+            )
+            .await?;
+            let etag = object.attributes.as_ref().map_or("", |row| &row.etag);
+            // A write must not ignore a date in the future, as a read does.
+            let now = source
+                .conditions
+                .if_modified_since
+                .unwrap_or(Timestamp::from_millis(0));
+            return match source
+                .conditions
+                .evaluate(etag, attributes::modified(&object), now)
+            {
+                ReadOutcome::Proceed => Ok(FoundSource {
+                    access,
+                    key,
+                    object,
+                }),
+                ReadOutcome::Failed(condition) | ReadOutcome::NotModified(condition) => {
+                    let condition = format!("{header}-{condition}");
+                    Err(S3Error::new(Code::PreconditionFailed).with("Condition", condition))
+                }
+            };
+        }
+        self.check(
+            &access,
+            &["s3:GetObject"],
+            Some(&source.key),
+            ObjectState::Missing,
+        )
+        .await?;
+        Err(S3Error::new(Code::NoSuchKey).with("Key", source.key.as_str()))
+    }
+
+    /// Authorizes the new object, which gets the attributes of the source and the list `acl`.
+    async fn authorize_destination(
+        &self,
+        access: &BucketAccess,
+        operation: &CommitOperation,
+        source: &FoundSource<'_>,
+        acl: Option<&Acl>,
+    ) -> Result<wire::CommitCopy, S3Error> {
+        let CommitOperation {
+            key, conditions, ..
+        } = operation;
+        if key == source.key {
+            return Err(invalid(
+                "The source and the destination are the same object.",
+            ));
+        }
+        let none = wire::Attributes::default();
+        let row = source.object.attributes.as_ref().unwrap_or(&none);
+        let mut reads = Vec::new();
+        let mut writes = Vec::new();
+        if !row.tags.is_empty() {
+            reads.push("s3:GetObjectTagging");
+            writes.push("s3:PutObjectTagging");
+        }
+        if source.object.annotations.is_some() {
+            reads.push("s3:GetObjectAnnotation");
+            writes.push("s3:PutObjectAnnotation");
+        }
+        if acl.is_some_and(acls::is_shared) {
+            writes.push("s3:PutObjectAcl");
+        }
+        self.check(
+            &source.access,
+            &reads,
+            Some(source.key),
+            ObjectState::Found(&source.object),
+        )
+        .await?;
+        let access = &EquivalentRequest::new(access, conditions)
+            .writing(self, access, row)
+            .copying(access, source.key.as_str())
+            .sharing(access, acl)
+            .into_access(access);
+        self.check(access, &["s3:PutObject"], Some(key), ObjectState::NotRead)
+            .await?;
+        self.check(access, &writes, Some(key), ObjectState::New)
+            .await?;
+        Ok(wire::CommitCopy {
+            source_key: to_bytes(source.key),
+            source_version: source.object.version.clone(),
+            key: to_bytes(key),
+            conditions: attributes::conditions(&operation.etags()),
+            if_modified_since_ms: conditions.if_modified_since.map(Timestamp::millis),
+            if_unmodified_since_ms: conditions.if_unmodified_since.map(Timestamp::millis),
+            ..Default::default()
+        })
+    }
+}
