@@ -242,6 +242,14 @@ async fn authorize(
             return Ok((access, None));
         }
         Op::PutObject => return Ok((service.authorize_write(request).await?, None)),
+        // The service decides when it has read the source.
+        Op::RenameObject => {
+            let request = AccessRequest {
+                actions: &[],
+                ..*request
+            };
+            return Ok((service.authorize_write(&request).await?, None));
+        }
         Op::DeleteObject | Op::AbortMultipartUpload | Op::ListParts => {
             let access = Box::pin(authorize_owner(service, head, request));
             return Ok((access.await?, None));

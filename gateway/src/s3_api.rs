@@ -34,6 +34,7 @@ mod object_tagging;
 mod passed_on;
 pub(crate) mod post_object;
 mod put_object;
+mod rename_object;
 mod restore_object;
 mod unconfigured;
 mod update_object_encryption;
@@ -96,6 +97,10 @@ pub(crate) async fn dispatch(
             let (document, _room) = call.document(body).await?;
             let deleted = Box::pin(delete_objects::delete(call, document)).await;
             deleted.map(whole)
+        }
+        Op::RenameObject => {
+            call.document(body).await?.0.finish()?;
+            Box::pin(rename_object::rename(call)).await.map(whole)
         }
         Op::ListenBucketNotification | Op::ListenNotification => {
             call.document(body).await?.0.finish()?;

@@ -13,7 +13,7 @@ const OPERATIONS: &[(&str, &str, &str)] = &[
     ("PUT", "b", "intelligent-tiering&id"),
     ("GET", "b", "metadataTable"),
     ("PUT", "b", "metrics&id"),
-    ("PUT", "b/k", "renameObject"),
+    ("PUT", "b", "abac"),
     ("POST", "b/k", "select&select-type"),
     ("GET", "b/k", "torrent"),
     ("PUT", "b", "no-such-subresource"),
@@ -22,7 +22,8 @@ const OPERATIONS: &[(&str, &str, &str)] = &[
 ];
 
 /// Headers of PutObject with an unsupported effect.
-const EFFECTS: [(&str, &str); 3] = [
+const EFFECTS: [(&str, &str); 4] = [
+    ("x-amz-rename-source", "other"),
     ("x-amz-server-side-encryption", "aws:kms:dsse"),
     ("x-amz-object-lock-event-hold", "ON"),
     ("x-amz-write-offset-bytes", "0"),

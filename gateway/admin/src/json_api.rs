@@ -12,6 +12,7 @@ mod change_log;
 mod clock;
 mod cluster;
 mod codings;
+mod commit;
 mod description;
 mod disks;
 mod imports;

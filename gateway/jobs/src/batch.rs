@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   objects    a prefix of a bucket, or a list ──> items, a page at a time
-//!   operation  copy, delete, tag, restore, verify ──> an outcome for each item
+//!   operation  copy, move, delete, tag, restore, verify ──> an outcome for each item
 //! ```
 //!
 //! The cursor of a step is the place after its last item. A step can be repeated, so each operation recognizes what it
@@ -14,6 +14,7 @@ mod delete;
 mod inventory;
 mod manifest;
 mod objects;
+mod rename;
 mod restore;
 mod tag;
 mod verify;
@@ -44,6 +45,7 @@ pub(super) fn kinds() -> Vec<Arc<dyn Kind>> {
     vec![
         Arc::new(BatchKind::<copy::Specification>(PhantomData)),
         Arc::new(BatchKind::<delete::Specification>(PhantomData)),
+        Arc::new(BatchKind::<rename::Specification>(PhantomData)),
         Arc::new(BatchKind::<restore::Specification>(PhantomData)),
         Arc::new(BatchKind::<tag::Specification>(PhantomData)),
         Arc::new(BatchKind::<verify::Specification>(PhantomData)),

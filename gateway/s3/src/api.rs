@@ -39,6 +39,7 @@ pub mod object_lock;
 pub mod object_tagging;
 pub mod post_object;
 pub mod put_object;
+pub mod rename_object;
 mod reply;
 pub mod restore_object;
 pub mod update_object_encryption;

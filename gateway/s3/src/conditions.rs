@@ -49,7 +49,8 @@ pub fn of_copy_source(head: &Head) -> Result<ReadConditions, S3Error> {
     )
 }
 
-fn read(head: &Head, names: [&str; 4]) -> Result<ReadConditions, S3Error> {
+/// Parses the headers with these names, which are in the order of the fields.
+pub(crate) fn read(head: &Head, names: [&str; 4]) -> Result<ReadConditions, S3Error> {
     let [matches, none_match, modified, unmodified] = names;
     let date = |name| {
         head.header(name)

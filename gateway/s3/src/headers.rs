@@ -52,7 +52,8 @@ pub fn check(head: &Head) -> Result<Demands, S3Error> {
             Rule::Read | Rule::Harmless => {}
             Rule::OnlyDelete if head.method() == Method::DELETE => {}
             Rule::Missing | Rule::OnlyDelete => return Err(missing(name, value(head, name)?)),
-            Rule::Secret => return Err(missing(name, "")),
+            Rule::OnlyRename if head.query().has("renameObject") => {}
+            Rule::Secret | Rule::OnlyRename => return Err(missing(name, "")),
             Rule::ExpectedOwner => {
                 demands.expected_bucket_owner = head.header(name)?.map(str::to_owned);
             }

@@ -9,7 +9,7 @@
 //!   PUT /b/k                                    PutObject
 //!   PUT /b/k    x-amz-copy-source               CopyObject
 //!   PUT /b/k    ?partNumber&uploadId            UploadPart
-//!   PUT /b/k    ?renameObject                   501 RenameObject (in the table, not implemented)
+//!   GET /b/k    ?torrent                        501 GetObjectTorrent (in the table, not implemented)
 //!   PUT /b/k    ?invented                       501 invented
 //!   GET /b/k    ?invented                       GetObject
 //! ```

@@ -6,9 +6,9 @@ use axum::Router;
 use axum::routing::{any, delete, get, post, put};
 
 use super::{
-    accounts, backup, caller, catalog, change_log, clock, cluster, codings, description, disks,
-    imports, jobs, keys, limits, load, nodes, receipts, repair, replication, replication_targets,
-    restore, sites, storage_classes, targets, usage, users, witness,
+    accounts, backup, caller, catalog, change_log, clock, cluster, codings, commit, description,
+    disks, imports, jobs, keys, limits, load, nodes, receipts, repair, replication,
+    replication_targets, restore, sites, storage_classes, targets, usage, users, witness,
 };
 use crate::state::AdminState;
 
@@ -54,6 +54,7 @@ routes! {
     get "/v1/buckets" usage::buckets;
     get "/v1/buckets/{bucket}/usage" usage::bucket;
     get "/v1/buckets/{bucket}/notification-targets" targets::list;
+    post "/v1/buckets/{bucket}/commit" commit::commit;
     put "/v1/buckets/{bucket}/quota" usage::limit_bucket;
     post "/v1/buckets/{bucket}/restore" restore::restore;
     get "/v1/buckets/{bucket}/replication" replication::bucket;

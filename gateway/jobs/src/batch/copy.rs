@@ -29,7 +29,7 @@ pub(super) struct Specification {
     storage_class: Option<String>,
 }
 
-fn yes() -> bool {
+pub(super) fn yes() -> bool {
     true
 }
 

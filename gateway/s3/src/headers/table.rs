@@ -1,6 +1,6 @@
 //! The table of `x-amz-*` request headers.
 
-use Rule::{Already, ExpectedOwner, Harmless, Missing, OnlyDelete, Read, Secret};
+use Rule::{Already, ExpectedOwner, Harmless, Missing, OnlyDelete, OnlyRename, Read, Secret};
 
 use crate::error::Code;
 
@@ -18,6 +18,8 @@ pub(super) enum Rule {
     Already(&'static [&'static str], &'static [&'static str], Code),
     /// The header is allowed in deletions only.
     OnlyDelete,
+    /// The header is allowed in renames only. A plain PUT that ignored it would empty the destination.
+    OnlyRename,
     /// The header is not supported, whatever its value.
     Missing,
     /// The header is not supported, and its value must not appear in messages or logs.
@@ -145,7 +147,12 @@ pub(super) const TABLE: &[(&str, Rule)] = &[
     ("server-side-encryption-customer-key", Read),
     ("server-side-encryption-customer-key-md5", Read),
     // Conditions, appends and renames of directory buckets.
-    ("client-token", Secret),
+    ("client-token", OnlyRename),
+    ("rename-source", OnlyRename),
+    ("rename-source-if-match", OnlyRename),
+    ("rename-source-if-modified-since", OnlyRename),
+    ("rename-source-if-none-match", OnlyRename),
+    ("rename-source-if-unmodified-since", OnlyRename),
     ("if-match-initiated-time", Missing),
     ("if-match-last-modified-time", OnlyDelete),
     ("if-match-size", OnlyDelete),

@@ -186,7 +186,7 @@ ops! {
     PutObjectLegalHold: PUT Object &["legal-hold"], &["versionId"], None, &["s3:PutObjectLegalHold"], &[], built;
     PutObjectRetention: PUT Object &["retention"], &["versionId"], None, &["s3:PutObjectRetention"], &[], built;
     PutObjectTagging: PUT Object &["tagging"], &["versionId"], None, &["s3:PutObjectTagging"], &["s3:PutObjectVersionTagging"], built;
-    RenameObject: PUT Object &["renameObject"], &[], None, &["s3:PutObject", "s3:DeleteObject"], &[], absent;
+    RenameObject: PUT Object &["renameObject"], &[], None, &["s3:PutObject", "s3:GetObject", "s3:DeleteObject"], &[], built;
     RestoreObject: POST Object &["restore"], &["versionId"], None, &["s3:RestoreObject"], &[], built;
     SelectObjectContent: POST Object &["select", "select-type"], &[], None, &["s3:GetObject"], &[], absent;
     UpdateObjectEncryption: PUT Object &["encryption"], &["versionId"], None, &["s3:UpdateObjectEncryption"], &[], built;

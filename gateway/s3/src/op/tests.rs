@@ -72,6 +72,7 @@ fn every_built_operation_is_found() {
             Op::GetObjectRetention,
         ),
         ("PUT", "/bkt/k?retention", Op::PutObjectRetention),
+        ("PUT", "/bkt/k?renameObject", Op::RenameObject),
         ("PUT", "/bkt/k?encryption", Op::UpdateObjectEncryption),
         ("PUT", "/bkt/k?legal-hold", Op::PutObjectLegalHold),
         ("PUT", "/bkt?object-lock", Op::PutObjectLockConfiguration),
@@ -127,7 +128,7 @@ fn an_unknown_sub_resource_never_becomes_a_plain_write() {
             assert!(known, "{method} {target}: {error}");
         }
     }
-    for target in ["/bkt/k?renameObject", "/bkt?accelerate"] {
+    for target in ["/bkt?abac", "/bkt?accelerate"] {
         assert_eq!(code("PUT", target), Code::NotImplemented, "{target}");
     }
     let error = resolve("PUT", "/bkt/k?invented", None).unwrap_err();
@@ -212,7 +213,7 @@ fn a_parameter_of_another_listing_or_version_is_invalid() {
 #[test]
 fn operations_that_are_not_built_are_named() {
     for (method, target, header, name) in [
-        ("PUT", "/bkt/k?renameObject", None, "RenameObject"),
+        ("GET", "/bkt/k?torrent", None, "GetObjectTorrent"),
         (
             "POST",
             "/bkt/k?select&select-type=2",

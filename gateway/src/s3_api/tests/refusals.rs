@@ -215,7 +215,7 @@ async fn unbuilt_operations_answer_501_with_their_name() {
     let site = Site::new(1, 0).with_bucket().await;
     site.call(Method::PUT, "/bucket/key", "kept").await;
     for (method, target, name) in [
-        (Method::PUT, "/bucket/key?renameObject=", "RenameObject"),
+        (Method::GET, "/bucket/key?torrent=", "GetObjectTorrent"),
         (Method::PUT, "/bucket/key?invented=", "invented"),
         (
             Method::PUT,
@@ -232,7 +232,7 @@ async fn unbuilt_operations_answer_501_with_their_name() {
         assert!(got.text().contains(name), "{}", got.text());
     }
     let copy = [("x-amz-copy-source", "/bucket/key")];
-    let target = "/bucket/other?renameObject=";
+    let target = "/bucket/other?invented=";
     let got = site.call_with(Method::PUT, target, &copy, "").await;
     assert_eq!(got.status, 501);
     assert_eq!(site.call(Method::GET, "/bucket/key", "").await.body, "kept");
