@@ -1,6 +1,7 @@
 //! Fault tests with a cluster of `cairn` processes. Each file has one scenario.
 
 mod changes;
+mod commits;
 mod gateway_dies;
 mod hung_disk;
 mod kill_nine_cluster;

@@ -1,4 +1,4 @@
-//! What runs beside the S3 clients: requests about versions, and jobs.
+//! What runs beside the S3 clients: requests about versions, commits, and jobs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,18 +6,21 @@ use std::time::Duration;
 use cairn_tests::simulated::transport::Transport;
 
 use crate::cluster::Cluster;
+use crate::commits::{CommitClients, CommitStorm};
 use crate::focus::Focus;
 use crate::jobs::{self, Jobs};
 use crate::versions::{self, Versions};
 
 /// What lasts from storm to storm. A run with a planted bug has only what the bug needs.
 pub(crate) struct Beside {
+    commits: Option<CommitClients>,
     versions: Option<Versions>,
     pub(crate) jobs: Option<Jobs>,
 }
 
 /// What runs in a storm.
 pub(crate) struct Storm {
+    commits: Option<CommitStorm>,
     versions: Option<versions::Storm>,
     jobs: Option<jobs::Storm>,
 }
@@ -32,10 +35,12 @@ impl Beside {
     ) -> Result<Self, String> {
         let has_versions = focus.is_none_or(|focus| focus.versions);
         let has_jobs = focus.is_none_or(|focus| focus.jobs);
-        if has_versions || has_jobs {
+        let has_commits = focus.is_none_or(|focus| focus.commits);
+        if has_versions || has_jobs || has_commits {
             cluster.until_level().await?;
         }
         Ok(Self {
+            commits: has_commits.then(|| CommitClients::new(transport, seed)),
             versions: if has_versions {
                 Some(Versions::begin(cluster, seed).await?)
             } else {
@@ -52,6 +57,10 @@ impl Beside {
         lasting: Duration,
     ) -> Result<Storm, String> {
         Ok(Storm {
+            commits: match &mut self.commits {
+                Some(commits) => Some(commits.storm().await?),
+                None => None,
+            },
             versions: match &mut self.versions {
                 Some(versions) => Some(versions.storm(cluster).await?),
                 None => None,
@@ -72,6 +81,9 @@ impl Beside {
         has_leapt: bool,
     ) -> Result<Vec<String>, String> {
         let mut wrong = Vec::new();
+        if let Some(storm) = storm.commits {
+            wrong.extend(storm.settle().await.err());
+        }
         if let (Some(versions), Some(storm)) = (&mut self.versions, storm.versions) {
             wrong.extend(versions.settle(cluster, storm, has_leapt).await?);
         }
@@ -92,6 +104,7 @@ impl Beside {
 
 impl Storm {
     pub(crate) fn request_end(&self) {
+        self.commits.iter().for_each(CommitStorm::request_end);
         self.versions.iter().for_each(versions::Storm::request_end);
         self.jobs.iter().for_each(jobs::Storm::request_end);
     }

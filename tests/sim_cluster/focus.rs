@@ -24,6 +24,8 @@ pub(crate) struct Focus {
     pub(crate) parts: bool,
     /// Uploads that take minutes.
     pub(crate) slow: bool,
+    /// Renames and atomic changes. Runs without a planted bug always include them.
+    pub(crate) commits: bool,
     /// A restore from a backup after each storm.
     pub(crate) restore: bool,
     /// A chunk that is damaged beyond repair, tested at the end.
@@ -56,6 +58,7 @@ impl Focus {
         calm: false,
         parts: false,
         slow: false,
+        commits: false,
         restore: false,
         ruin: false,
         late: false,
@@ -222,6 +225,12 @@ impl Focus {
     /// Bugs in versions, locks and the change log.
     fn of_versions(bug: Bug) -> Option<Self> {
         let kinds: &[Kind] = match bug {
+            Bug::RenameInTwoEntries | Bug::CommitKeptInPart => {
+                return Some(Self {
+                    commits: true,
+                    ..Self::NONE
+                });
+            }
             Bug::RetentionEndsInClockJump => &[Kind::ClockJump],
             Bug::OverwriteLosesVersion
             | Bug::BypassIgnoresHolds

@@ -16,6 +16,7 @@
 //!        ├─ truth     what the disks really hold, against which releases and the state of protection are checked
 //!        ├─ clients   HTTP without sockets
 //!        ├─ beside    what runs beside the S3 clients
+//!        │   ├─ commits   renames and atomic changes
 //!        │   ├─ versions  requests about versions, and a reader of the change log
 //!        │   └─ jobs      batch jobs and a lifecycle rule, also in situations that are rare in storms
 //!        ├─ replication  copies a bucket during faults of its own, at the end of some runs
@@ -37,6 +38,7 @@ mod clients;
 mod clock;
 mod cluster;
 mod codings;
+mod commits;
 mod console;
 mod faults;
 mod focus;

@@ -42,6 +42,7 @@
 //! - `CAIRN_SKIP_LOG`: the file to which skipped tests write their reason.
 //! - `CI`: if `true`, missing clients and tools are failures.
 
+pub mod bank;
 pub mod binary;
 pub mod cluster;
 pub mod collector;
