@@ -432,3 +432,28 @@ fn a_private_address_needs_permission() {
     server.stop();
     source.stop();
 }
+
+#[test]
+fn an_object_whose_time_has_gone_back_in_the_old_store_differs_and_is_imported_again() {
+    let old = Site::new(1);
+    let source = old.start();
+    make_bucket(&source.client, "photos");
+    must_put(&source.client, "photos/staged", b"the release");
+    std::thread::sleep(Duration::from_millis(1_100));
+    must_put(&source.client, "photos/served", b"stale");
+    let mut site = Site::new(1);
+    site.arguments = vec!["--import-private-addresses".to_owned()];
+    let server = site.start();
+    must_run(&mut import(&server, &source, &[]));
+    let rename = Call::new("PUT", "photos/served").query("renameObject", "");
+    must(
+        &source.client,
+        &rename.header("x-amz-rename-source", "staged"),
+    );
+    let compared = import(&server, &source, &["--compare"]).output();
+    let compared = compared.expect("the command starts");
+    assert_eq!(compared.status.code(), Some(1), "{compared:?}");
+    must_run(&mut import(&server, &source, &[]));
+    assert_eq!(object(&server.client, "served").1, b"the release");
+    must_run(&mut import(&server, &source, &["--compare"]));
+}

@@ -44,6 +44,8 @@ pub(super) struct History {
     pub(super) done: usize,
     /// Whether the key was written or deleted here after its newest version there. Then it is left alone.
     pub(super) is_ahead: bool,
+    /// What `done` would be otherwise.
+    pub(super) done_unless_ahead: usize,
     stand_ins: Vec<StandIn>,
     /// The positions here of the versions of the other store.
     present: Vec<Option<usize>>,
@@ -63,6 +65,7 @@ impl History {
         let newest_there = there.last().map(|version| version.modified);
         let newest_here = here.last().map(|version| version.modified);
         history.is_ahead = is_own && newest_here > newest_there;
+        history.done_unless_ahead = history.done;
         if history.is_ahead {
             history.done = there.len();
         }
@@ -91,7 +94,8 @@ impl History {
         found.is_some()
     }
 
-    fn is_present(&self, at: usize) -> bool {
+    /// Returns whether the version at this position there is here.
+    pub(super) fn is_present(&self, at: usize) -> bool {
         self.present.get(at).is_some_and(Option::is_some)
     }
 

@@ -93,6 +93,15 @@ impl Transfer<'_> {
             (held, history) = self.compare(&access, &key, versions).await?;
         }
         let mut done = history.done;
+        // The time of an object there can go back, for example by a rename. Only what applications wrote here is ahead.
+        let is_replaced =
+            history.is_ahead && !last.is_delete_marker && !history.is_present(versions.len() - 1);
+        if is_replaced
+            && let Some(newest) = held.last()
+            && self.was_imported(&access, &key, newest).await?
+        {
+            done = history.done_unless_ahead;
+        }
         if let ([listed], Some(newest)) = (versions, held.last())
             && history::differs_in_etag(listed, newest)
             && self.hides_md5(listed).await

@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use cairn_data::error;
+use cairn_model::RowVersion;
 use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_objects::digest::Algorithm;
 use cairn_objects::{Code, S3Error, Timestamp, VersionId};
@@ -51,6 +52,8 @@ pub struct ListedVersion<'a> {
     pub is_latest: bool,
     /// When the key got this version. After a rename this is later than the time that clients see.
     pub written: Timestamp,
+    /// Whether another store wrote it before its commit. This is known from feature level 8 on.
+    pub is_imported: bool,
     /// Whether this is a delete marker.
     pub is_delete_marker: bool,
     /// Whether the object is encrypted so that its ETag tells nothing about its bytes.
@@ -94,8 +97,11 @@ impl ListedVersions {
             storage_class: storage_classes::shown(&row.storage_class),
             owner: self.owner(row),
         };
+        let written_ms = row.modified_ms.max(row.renamed_ms);
+        let commit = RowVersion::from_bytes(&row.version).and_then(RowVersion::timed);
         Ok(ListedVersion {
-            written: Timestamp::from_millis(row.modified_ms.max(row.renamed_ms)),
+            written: Timestamp::from_millis(written_ms),
+            is_imported: commit.is_some_and(|commit| commit.time_ms > written_ms),
             object,
             version_id: VersionId::of_row(row.versioned, &row.version),
             is_latest: row.latest,

@@ -31,6 +31,7 @@ impl Comparison<'_> {
                 versions.push(Own {
                     id: listed.version_id,
                     modified: listed.written,
+                    is_imported: listed.is_imported,
                     length: listed.object.size,
                     etag: listed.object.etag.to_owned(),
                     is_delete_marker: listed.is_delete_marker,

@@ -9,6 +9,7 @@ pub(super) struct Own {
     pub(super) id: VersionId,
     /// When it was written, in the other store if it was imported.
     pub(super) modified: Timestamp,
+    pub(super) is_imported: bool,
     pub(super) length: u64,
     pub(super) etag: String,
     pub(super) is_delete_marker: bool,
@@ -115,7 +116,9 @@ fn match_objects<'a>(there: &'a [StoredVersion], here: &'a [Own]) -> Matched<'a>
                 matched.findings.push(Finding::Pair(version, held));
             }
             // It was written or deleted here since.
-            Some(held) if held.modified > version.modified => matched.only_here += 1,
+            Some(held) if !held.is_imported && held.modified > version.modified => {
+                matched.only_here += 1
+            }
             _ => matched.findings.push(Finding::Missing(version)),
         }
     }
@@ -144,6 +147,7 @@ mod tests {
     fn here(times: &[u64]) -> Vec<Own> {
         let version = |time: &u64| Own {
             id: VersionId::Null,
+            is_imported: false,
             modified: Timestamp::from_millis(*time),
             length: 1,
             etag: String::new(),
