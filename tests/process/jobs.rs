@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, xml};
 use cairn_tests::oracle::Observation;
+use cairn_tests::patience::eventually;
 use cairn_tests::s3::{list_all, make_bucket, must_put, observe};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::must_run;
@@ -31,7 +32,7 @@ fn fill(client: &Client) {
 
 /// Returns what `cairn admin job show` says about a job: the value behind a name.
 fn shown(server: &Server<'_>, name: &str) -> String {
-    let text = must_run(&mut server.admin(&["job", "show", "copy-all"]));
+    let text = must_run(&mut server.admin(&["job", "show", "all"]));
     let mut lines = text.lines().filter_map(|line| line.split_once('\t'));
     let found = lines.find(|(found, _)| *found == name);
     found.map(|(_, value)| value.to_owned()).unwrap_or_default()
@@ -63,7 +64,7 @@ fn a_copy_is_exact_although_the_server_is_killed_twice() {
     assert_eq!(enabled.status, 200, "{}", enabled.text());
     fill(&server.client);
     let submit = ["job", "submit", "copy", "s3://from", "s3://copies/new/"];
-    let options = ["--name", "copy-all", "--share", "10"];
+    let options = ["--name", "all", "--share", "10"];
     must_run(&mut server.admin(&[&submit[..], &options].concat()));
     for copies in [1, OBJECTS / 2] {
         wait_for_copies(&server, copies);
@@ -90,6 +91,48 @@ fn a_copy_is_exact_although_the_server_is_killed_twice() {
     }
     // A repeated copy would have added a version.
     assert_eq!(versions(&server.client), OBJECTS);
+    server.stop();
+}
+
+#[test]
+fn a_move_counts_each_object_once_although_the_server_is_killed() {
+    let site = Site::new(1);
+    let server = site.start();
+    make_bucket(&server.client, "from");
+    fill(&server.client);
+    must_put(&server.client, "from/new/0/700", b"taken");
+    let job = r#"{"kind": "move", "name": "all", "share": 20, "specification":
+        {"objects": {"bucket": "from", "prefix": "00"}, "to": {"prefix": "new/"}, "overwrite": false}}"#;
+    let submitted = server.client.send(&Call::new("POST", "v1/jobs").body(job));
+    assert_eq!(submitted.expect("the server answers").status, 201);
+    let patience = Duration::from_secs(180);
+    eventually("the first object is moved", patience, || {
+        let seen = observe(&server.client, "from/new/0/0")?;
+        let is_moved = matches!(seen, Observation::Present { .. });
+        is_moved.then_some(()).ok_or_else(String::new)
+    });
+    server.kill_nine();
+    let server = site.start();
+    eventually("the job ends", patience, || {
+        std::thread::sleep(Duration::from_millis(200));
+        let status = shown(&server, "status");
+        (status == "done").then_some(()).ok_or(status)
+    });
+    let job = server.client.send(&Call::new("GET", "v1/jobs/all"));
+    let job: serde_json::Value =
+        serde_json::from_slice(&job.expect("the server answers").body).expect("a job");
+    assert_eq!(
+        [&job["objects"], &job["skipped"], &job["failures"]],
+        [OBJECTS - 1, 1, 0],
+        "{job}"
+    );
+    let all = list_all(&server.client, "from", 1_000).expect("the bucket can be listed");
+    let left = all
+        .iter()
+        .map(|one| one.key.as_str())
+        .filter(|key| !key.starts_with("new/"));
+    assert_eq!(left.collect::<Vec<_>>(), ["000/700"]);
+    assert_eq!(all.len(), OBJECTS + 1);
     server.stop();
 }
 

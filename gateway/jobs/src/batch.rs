@@ -126,6 +126,11 @@ impl From<Result<Self, S3Error>> for Outcome {
 trait Operation: Sync {
     /// Carries out the operation. Returns one outcome for each item.
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome>;
+
+    /// Returns what interrupted steps have done, if the operation does not meet these items again.
+    async fn uncounted(&self, _batch: &Batch<'_>) -> Result<Tally, S3Error> {
+        Ok(Tally::default())
+    }
 }
 
 /// What all items of a job have in common.
@@ -133,6 +138,8 @@ struct Batch<'a> {
     work: &'a Work<'a>,
     /// The access to the bucket. It allows nothing by itself: each item is checked.
     access: BucketAccess,
+    /// The objects that the job has processed before these items.
+    counted: u64,
 }
 
 impl Batch<'_> {
@@ -158,12 +165,16 @@ async fn step(
     operation: &dyn Operation,
 ) -> Result<Step, S3Error> {
     let access = objects.access(work.service, work.origin).await?;
-    let batch = Batch { work, access };
+    let mut batch = Batch {
+        work,
+        access,
+        counted: work.counted,
+    };
     let mut cursor = match work.cursor()? {
         Some(cursor) => cursor,
         None => objects.begin(),
     };
-    let mut tally = Tally::default();
+    let mut tally = operation.uncounted(&batch).await?;
     loop {
         let page = match objects.page(&batch, &cursor).await {
             Ok(page) => page,
@@ -172,6 +183,7 @@ async fn step(
         };
         tally.expected = page.expected.or(tally.expected);
         for items in page.items.chunks(AT_ONCE) {
+            batch.counted = work.counted + tally.objects;
             let outcomes = operation.apply(&batch, items).await;
             if work.troubles < TRIES
                 && let Some(error) = outcomes.iter().find_map(passing_error)

@@ -135,6 +135,7 @@ impl Held<'_> {
             submitted: self.submitted,
             is_repeated: self.progress.is_partial,
             troubles: self.troubles,
+            counted: self.progress.objects,
             specification: &self.order.specification,
             cursor: &self.progress.cursor,
             pace: Pace::new(share, tuning::JOB_STEP, service.clock.as_ref()),

@@ -142,6 +142,8 @@ pub struct Work<'a> {
     pub is_repeated: bool,
     /// How often this step has failed in a row.
     pub troubles: u32,
+    /// The objects that earlier steps have counted as processed.
+    pub(super) counted: u64,
     pub(super) specification: &'a Value,
     pub(super) cursor: &'a Value,
     pub(super) pace: Pace,

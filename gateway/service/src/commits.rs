@@ -165,9 +165,29 @@ impl Service {
         if hashes.token.is_empty() {
             return Err(refused);
         }
+        self.find_commit(hashes).await?.ok_or(refused)
+    }
+
+    /// Returns the commit of this caller that has used a token, whatever its parameters were.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn earlier_commit(
+        &self,
+        access: &BucketAccess,
+        token: &ClientToken,
+    ) -> Result<Option<wire::CommitRecord>, S3Error> {
+        self.find_commit(&token.hashes(access)).await
+    }
+
+    async fn find_commit(
+        &self,
+        hashes: &TokenHashes,
+    ) -> Result<Option<wire::CommitRecord>, S3Error> {
         let token = hashes.token.clone();
-        let answer = self.path.metadata.earlier_commit(wire::GetCommit { token });
-        answer.await.map_err(error::of_query)?.record.ok_or(refused)
+        let query = wire::GetCommit { token };
+        let answer = self.path.metadata.earlier_commit(query).await;
+        Ok(answer.map_err(error::of_query)?.record)
     }
 
     async fn read_bucket_again(&self, access: &BucketAccess) -> Result<BucketAccess, S3Error> {

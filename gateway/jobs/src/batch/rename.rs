@@ -6,12 +6,12 @@ use cairn_model::format_version::LEVEL_OF_ATOMIC_CHANGES;
 use cairn_objects::conditions::{EtagMatch, ReadConditions};
 use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_service::Service;
-use cairn_service::commits::{CommitAction, CommitOperation, CommitSource};
-use futures_util::future::join_all;
+use cairn_service::commits::{ClientToken, CommitAction, CommitOperation, CommitSource};
 use serde::{Deserialize, Serialize};
 
 use super::objects::{Item, Objects, Versions, invalid};
-use super::{Batch, Operation, Outcome, Specified};
+use super::{Batch, Operation, Outcome, Specified, passing_error};
+use crate::kind::{Tally, Work};
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -65,53 +65,92 @@ impl Specification {
     }
 }
 
-/// Commits renames, and returns the same kind of outcome for each.
-async fn commit(batch: &Batch<'_>, renames: &[CommitOperation]) -> Result<Vec<Outcome>, S3Error> {
-    let committed = batch
-        .work
-        .service
-        .commit_operations(&batch.access, renames, None);
-    let record = committed.await.map_err(|refused| refused.error)?;
-    let outcomes = record.outcomes.iter();
-    Ok(outcomes.map(|one| Outcome::Done(one.length)).collect())
+/// Returns the token of the commit that follows `counted` moved objects. Those are not listed again, so a step that follows
+/// an interrupted one counts them by these tokens.
+fn token(work: &Work<'_>, counted: u64, renames: &[CommitOperation]) -> ClientToken {
+    let keys = renames.iter().map(|one| one.key.as_str().as_bytes());
+    ClientToken::of_job(
+        work.name,
+        work.submitted,
+        counted,
+        &keys.collect::<Vec<_>>(),
+    )
 }
 
-async fn rename_alone(batch: &Batch<'_>, planned: Result<CommitOperation, Outcome>) -> Outcome {
-    let committed = match planned {
-        Ok(rename) => commit(batch, &[rename]).await,
-        Err(outcome) => return outcome,
-    };
-    match committed {
-        Ok(mut outcomes) => outcomes.pop().unwrap_or(Outcome::Skipped),
-        // The new name is taken, or the object was deleted since it was listed.
-        Err(error) if matches!(error.code(), Code::PreconditionFailed | Code::NoSuchKey) => {
-            Outcome::Skipped
+/// Commits renames in their order, as many at once as possible. Returns an outcome for each.
+async fn rename_all(batch: &Batch<'_>, renames: &[CommitOperation]) -> Vec<Outcome> {
+    let mut outcomes = Vec::with_capacity(renames.len());
+    let mut counted = batch.counted;
+    let mut most = renames.len();
+    while let Some(next) = renames
+        .get(outcomes.len()..)
+        .and_then(|rest| rest.chunks(most.max(1)).next())
+    {
+        let token = token(batch.work, counted, next);
+        let committed = batch
+            .work
+            .service
+            .commit_operations(&batch.access, next, Some(&token));
+        match committed.await {
+            Ok(record) => {
+                for one in record.outcomes {
+                    outcomes.push(Outcome::Done(one.length));
+                    counted += 1;
+                }
+                most = 2 * next.len();
+            }
+            Err(refused) => {
+                let outcome = outcome_of(refused.error);
+                if passing_error(&outcome).is_some() {
+                    outcomes.resize(renames.len(), outcome);
+                } else if next.len() == 1 {
+                    outcomes.push(outcome);
+                }
+                // An object that cannot be moved must not hold up the others.
+                most = refused.operation.unwrap_or(1);
+            }
         }
-        Err(error) => Outcome::Failed(error),
+    }
+    outcomes
+}
+
+fn outcome_of(refusal: S3Error) -> Outcome {
+    match refusal.code() {
+        // The new name is taken, or the object was deleted since it was listed.
+        Code::PreconditionFailed | Code::NoSuchKey => Outcome::Skipped,
+        Code::IdempotencyParameterMismatch => {
+            let message = "a commit of an interrupted step has arrived late";
+            Outcome::Failed(S3Error::because(Code::ServiceUnavailable, message))
+        }
+        _ => Outcome::Failed(refusal),
     }
 }
 
 #[async_trait]
 impl Operation for Specification {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
-        let renames: Result<Vec<_>, _> = items.iter().map(|item| self.plan(item)).collect();
-        if let Ok(renames) = renames {
-            match commit(batch, &renames).await {
-                Ok(outcomes) => return outcomes,
-                // The commit may have been applied, so the step has to list the objects again.
-                Err(error) if error.code() == Code::InternalError => {
-                    return vec![Outcome::Failed(error); items.len()];
-                }
-                Err(_) => {}
+        let plans: Vec<_> = items.iter().map(|item| self.plan(item)).collect();
+        let renames: Vec<_> = plans.iter().flatten().cloned().collect();
+        let mut renamed = rename_all(batch, &renames).await.into_iter();
+        let plans = plans.into_iter();
+        plans
+            .filter_map(|plan| plan.err().or_else(|| renamed.next()))
+            .collect()
+    }
+
+    async fn uncounted(&self, batch: &Batch<'_>) -> Result<Tally, S3Error> {
+        let mut tally = Tally::default();
+        loop {
+            let token = token(batch.work, batch.counted + tally.objects, &[]);
+            let found = batch.work.service.earlier_commit(&batch.access, &token);
+            let Some(record) = found.await? else {
+                return Ok(tally);
+            };
+            for one in record.outcomes {
+                tally.objects += 1;
+                tally.bytes += one.length;
             }
         }
-        // An object that cannot be moved must not hold up the others.
-        join_all(
-            items
-                .iter()
-                .map(|item| rename_alone(batch, self.plan(item))),
-        )
-        .await
     }
 }
 

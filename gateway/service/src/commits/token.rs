@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cairn_digest::Sha256;
 use cairn_model::limits::COMMIT_TOKEN_LEN_MAX;
-use cairn_objects::{Code, S3Error};
+use cairn_objects::{Code, S3Error, Timestamp};
 
 use crate::BucketAccess;
 
@@ -39,6 +39,15 @@ impl ClientToken {
             // The token is a salt here, because the parameters can contain the bytes of an encrypted object.
             parameters: hash(&[&[text.as_bytes()], parameters].concat()),
         })
+    }
+
+    /// Returns the token of a commit of a job. It has blanks, so no client can use it.
+    #[must_use]
+    pub fn of_job(name: &str, submitted: Timestamp, number: u64, parameters: &[&[u8]]) -> Self {
+        Self {
+            text: format!("{name} {} {number}", submitted.millis()),
+            parameters: hash(parameters),
+        }
     }
 
     pub(super) fn hashes(&self, access: &BucketAccess) -> TokenHashes {
