@@ -14,6 +14,7 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from botocore.exceptions import ClientError
+from programs import cairn
 
 ENDPOINT = os.environ["CAIRN_ENDPOINT"]
 PAST = datetime(2020, 1, 1, tzinfo=UTC)
@@ -226,3 +227,11 @@ def test_a_commit_has_up_to_256_operations(bucket, names):
     assert len(names()) == 256
     commit(bucket, *({"delete": {"key": key}} for key in names()))
     assert names() == []
+
+
+def test_a_copy_needs_the_permissions_for_its_kms_key(s3, bucket, become_user):
+    cairn("admin", "kms-key", "create", bucket)
+    s3.put_object(Bucket=bucket, Key="a", Body=b"secret", ServerSideEncryption="aws:kms", SSEKMSKeyId=bucket)
+    assert commit(bucket, {"copy": {"from": "a", "key": "b"}})["results"][0]["size"] == 6
+    become_user("s3:*")
+    assert refusal(commit(bucket, {"copy": {"from": "a", "key": "c"}})) == ("AccessDenied", 0)

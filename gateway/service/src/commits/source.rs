@@ -34,11 +34,10 @@ impl Service {
         let copy = self
             .authorize_destination(access, operation, &found, None)
             .await?;
-        let is_plain = found
-            .object
-            .attributes
-            .is_none_or(|row| row.encryption.is_none());
-        if is_plain && self.chosen_encryption(access.settings(), None)?.is_some() {
+        let encryption = found.object.attributes.and_then(|row| row.encryption);
+        if let Some(encryption) = &encryption {
+            self.check_shared_key(access, encryption).await?;
+        } else if self.chosen_encryption(access.settings(), None)?.is_some() {
             return Err(invalid(
                 "The bucket encrypts new objects, and the source is not encrypted. Copy it with CopyObject.",
             ));
@@ -136,7 +135,11 @@ impl Service {
             ObjectState::Missing,
         )
         .await?;
-        Err(S3Error::new(Code::NoSuchKey).with("Key", source.key.as_str()))
+        let message = format!(
+            "The source {} is no object of this bucket.",
+            source.key.as_str()
+        );
+        Err(S3Error::because(Code::NoSuchKey, message).with("Key", source.key.as_str()))
     }
 
     /// Authorizes the new object, which gets the attributes of the source and the list `acl`.

@@ -139,6 +139,21 @@ impl Service {
         }
     }
 
+    /// Authorizes a copy that gets the encrypted data key of its source as it is.
+    ///
+    /// # Errors
+    /// Those that a copy with the same encryption would have, and `InvalidRequest` for SSE-C.
+    pub(crate) async fn check_shared_key(
+        &self,
+        access: &BucketAccess,
+        row: &wire::Encryption,
+    ) -> Result<(), S3Error> {
+        let refused = "An object with SSE-C can only be copied with its key. Use CopyObject.";
+        self.open_without_customer_key(access, Some(row), refused)
+            .await?;
+        self.check_kms(access, "kms:GenerateDataKey", super::kms_key(row))
+    }
+
     async fn decrypt_with_kms(
         &self,
         access: &BucketAccess,

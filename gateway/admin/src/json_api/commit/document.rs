@@ -121,9 +121,16 @@ fn operation(mut members: Map<String, Value>) -> Result<CommitOperation, S3Error
         Action::Check { key } => (CommitAction::Check, key),
     };
     Ok(CommitOperation {
-        key: ObjectKey::parse(key)?,
+        key: object_key(key)?,
         conditions,
         action,
+    })
+}
+
+fn object_key(text: String) -> Result<ObjectKey, S3Error> {
+    ObjectKey::parse(text).map_err(|error| match error.code() {
+        Code::InvalidURI => invalid("A key cannot be empty or contain NUL."),
+        _ => error,
     })
 }
 
@@ -151,7 +158,7 @@ impl Part {
 impl Names {
     fn source(&self) -> Result<CommitSource, S3Error> {
         Ok(CommitSource {
-            key: ObjectKey::parse(self.from.clone())?,
+            key: object_key(self.from.clone())?,
             alternatives: Vec::new(),
             conditions: ReadConditions {
                 if_match: etags(self.from_if_match.as_ref())?,
