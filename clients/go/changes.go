@@ -16,6 +16,12 @@ type Change struct {
 	Time                                  time.Time
 	// DigestKind says how the digest is computed.
 	DigestKind string `json:"digest_kind"`
+	// RenamedFrom and RenamedTo have the other key, in the two lines of a rename.
+	RenamedFrom string `json:"renamed_from"`
+	RenamedTo   string `json:"renamed_to"`
+	// CommitIndex is the place of this line among the CommitCount lines of its commit, counted from 1.
+	CommitIndex int `json:"commit_index"`
+	CommitCount int `json:"commit_count"`
 	// Line has all members.
 	Line json.RawMessage `json:"-"`
 }

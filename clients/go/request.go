@@ -39,6 +39,8 @@ type refusal struct {
 	Details       struct {
 		AcceptsChunks *bool `json:"accepts_chunks"`
 		Missing       []string
+		Operation     *int
+		Condition     string
 	}
 }
 

@@ -20,11 +20,11 @@ func escape(text string) string { return strings.ReplaceAll(url.QueryEscape(text
 
 func escapePath(path string) string { return strings.ReplaceAll(escape(path), "%2F", "/") }
 
-// canonicalQuery leaves out the parameters without a value, except for "uploads", which never has one.
+// canonicalQuery leaves out the parameters without a value, except for those that name an operation.
 func canonicalQuery(query values, lists url.Values) string {
 	all := url.Values{}
 	for name, value := range query {
-		if value != "" || name == "uploads" {
+		if value != "" || name == "uploads" || name == "renameObject" {
 			all.Set(name, value)
 		}
 	}

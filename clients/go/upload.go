@@ -233,45 +233,29 @@ func (u upload) atOnce(ctx context.Context) error {
 
 // multipart runs a multipart upload. send gets the index and the query of a part, and returns its ETag.
 func (u upload) multipart(ctx context.Context, parts int, send func(int, values) (string, error)) error {
-	var begun struct{ UploadId string }
-	begin := call{method: "POST", path: u.path(), query: values{"uploads": ""}, headers: u.headers}
-	err := u.client.document(ctx, begin, "InitiateMultipartUploadResult", &begun)
-	if err != nil {
-		return err
-	}
-	elements, query := make([]any, parts), values{"uploadId": begun.UploadId}
-	err = each(elements, func(index int, _ any) error {
-		etag, err := send(index, values{"uploadId": begun.UploadId, "partNumber": strconv.Itoa(index + 1)})
-		elements[index] = fmt.Sprintf("<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>", index+1, etag)
-		return err
-	})
-	if err == nil {
-		err = u.checkUnchanged()
-	}
-	if err == nil {
+	return u.withUpload(ctx, u.headers, func(uploadID string) error {
+		elements := make([]any, parts)
+		err := each(elements, func(index int, _ any) error {
+			etag, err := send(index, values{"uploadId": uploadID, "partNumber": strconv.Itoa(index + 1)})
+			elements[index] = fmt.Sprintf("<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>", index+1, etag)
+			return err
+		})
+		if err == nil {
+			err = u.checkUnchanged()
+		}
+		if err != nil {
+			return err
+		}
 		document := "<CompleteMultipartUpload>" + fmt.Sprint(elements...) + "</CompleteMultipartUpload>"
-		end := call{method: "POST", path: u.path(), query: query, body: []byte(document)}
-		err = u.client.document(ctx, end, "CompleteMultipartUploadResult", &struct{}{})
-	}
-	if err != nil {
-		// A lifecycle rule can abort the upload too.
-		_, _ = u.client.send(context.Background(), call{method: "DELETE", path: u.path(), query: query, hasAlternative: true})
-	}
-	return err
+		end := call{method: "POST", path: u.path(), query: values{"uploadId": uploadID}, body: []byte(document)}
+		return u.client.document(ctx, end, "CompleteMultipartUploadResult", &struct{}{})
+	})
 }
 
 func (u upload) inParts(ctx context.Context) error {
 	parts := spans(u.opened.Size(), partLengthFor(u.opened.Size()))
 	return u.multipart(ctx, len(parts), func(index int, query values) (string, error) {
-		content, err := readAt(u.file, parts[index].Offset, parts[index].Length)
-		if err != nil {
-			return "", err
-		}
-		got, err := u.client.send(ctx, call{method: "PUT", path: u.path(), query: query, body: content})
-		if err == nil {
-			u.count.add(Progress{Bytes: parts[index].Length, Transferred: parts[index].Length})
-		}
-		return got.headers.Get("etag"), err
+		return u.sendPart(ctx, u.file, parts[index], query, u.count)
 	})
 }
 

@@ -6,7 +6,7 @@ const ENTITIES: Record<string, string> = { amp: "&", lt: "<", gt: ">", quot: '"'
 interface Refusal {
   code?: string;
   message?: string;
-  details?: { accepts_chunks?: boolean; missing?: string[] };
+  details?: { accepts_chunks?: boolean; missing?: string[]; operation?: number; condition?: string };
 }
 
 export class Answer {
@@ -35,8 +35,9 @@ export class Answer {
   }
 
   failure(): CairnError {
-    const { code = "Refused", message = `the store answers ${this.status}` } = this.refusal();
-    return new CairnError(code, message, this.status);
+    const { code = "Refused", message = `the store answers ${this.status}`, details } = this.refusal();
+    const condition = details?.condition ?? this.elements("Condition")[0];
+    return Object.assign(new CairnError(code, message, this.status), { operation: details?.operation, condition });
   }
 
   get fields(): Record<string, string> {

@@ -8,6 +8,9 @@ export const hex = (bytes: Bytes): string => Array.from(bytes, (byte) => byte.to
 
 export const fromBase64 = (encoded: string): Bytes => Uint8Array.from(atob(encoded), (letter) => letter.charCodeAt(0));
 
+export const toBase64 = (bytes: Uint8Array): string =>
+  btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+
 export function concat(parts: Bytes[]): Bytes {
   if (parts.length === 1 && parts[0]) return parts[0];
   const whole = new Uint8Array(parts.reduce((length, part) => length + part.length, 0));

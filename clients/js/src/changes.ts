@@ -13,6 +13,13 @@ export interface Change {
   etag?: string;
   digest?: string;
   digest_kind?: string;
+  /** The old key, in the line that a rename has for the new one. */
+  renamed_from?: string;
+  /** The new key, in the line that a rename has for the old one. */
+  renamed_to?: string;
+  /** The place of this line among the `commit_count` lines of its commit, counted from 1. */
+  commit_index?: number;
+  commit_count?: number;
   [member: string]: unknown;
 }
 

@@ -2,6 +2,18 @@ import { Attributes, type ObjectOptions } from "./attributes.js";
 import { type Bytes, text } from "./bytes.js";
 import { du, type Filter, type FindOptions, type FoundObject, find, type Sizes } from "./catalog.js";
 import { Changes } from "./changes.js";
+import {
+  type CommitOptions,
+  type CommitResult,
+  type CompleteOperation,
+  commit,
+  discard,
+  type Operation,
+  type RenameOptions,
+  rename,
+  type StageOptions,
+  stage,
+} from "./commits.js";
 import { Download, type Target } from "./download.js";
 import { Jobs } from "./jobs.js";
 import { StoredObject } from "./object.js";
@@ -77,6 +89,30 @@ export class Client {
     const source = StoredObject.at(this.store, url, options.versionId);
     await new Download(source, { old: sourceOf(content), replace }, new Counter(options)).run();
     return content;
+  }
+
+  /**
+   * Renames an object inside of its bucket. With versioning, it returns the ID of the new version.
+   *
+   * An object at the new name is replaced, unless `ifNoneMatch` is `*`.
+   */
+  async rename(url: string, newUrl: string, options: RenameOptions = {}): Promise<string | undefined> {
+    return rename(StoredObject.at(this.store, url), StoredObject.at(this.store, newUrl), options);
+  }
+
+  /** Carries out all operations or none. A call takes effect once, however often its request is repeated. */
+  commit(bucket: string, operations: Iterable<Operation>, options: CommitOptions = {}): Promise<CommitResult> {
+    return commit(this.store, bucket, operations, options);
+  }
+
+  /** Uploads a content, and returns the operation with which `commit` makes it an object. */
+  async stage(content: Blob | Source, url: string, options: StageOptions = {}): Promise<CompleteOperation> {
+    return stage(sourceOf(content), StoredObject.at(this.store, url), options);
+  }
+
+  /** Frees what `stage` has uploaded, unless it was committed. */
+  discard(bucket: string, staged: CompleteOperation): Promise<void> {
+    return discard(this.store, bucket, staged);
   }
 
   /** Iterates over the objects with a prefix such as `s3://bucket/2026/`, or in all buckets. */

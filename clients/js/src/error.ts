@@ -3,6 +3,10 @@ import type { Progress } from "./progress.js";
 /** A refusal of the store, a failed connection, or data that is not what it should be. */
 export class CairnError extends Error {
   override readonly name = "CairnError";
+  /** The index of the operation for which a commit was refused. */
+  declare readonly operation?: number;
+  /** The condition that has failed, such as `If-Match`. */
+  declare readonly condition?: string;
 
   constructor(
     readonly code: string,

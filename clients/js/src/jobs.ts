@@ -3,7 +3,7 @@ import type { Store } from "./store.js";
 import { pause } from "./workers.js";
 
 export interface Submission {
-  kind: "copy" | "delete" | "tag" | "restore" | "verify";
+  kind: "copy" | "move" | "delete" | "tag" | "restore" | "verify";
   specification: object;
   name?: string;
   share?: number;

@@ -8,6 +8,7 @@ import {
   UPLOAD_OPTIONS,
   type UploadOptions,
 } from "./client.js";
+import type { CompleteOperation, StageOptions } from "./commits.js";
 import { Download } from "./download.js";
 import { CairnError } from "./error.js";
 import { filesBelow, inside, replaceFile, statIfAny, withFile } from "./files.js";
@@ -52,6 +53,11 @@ export class Client extends BlobClient {
       tasks.push({ name: file, size, run: () => (error ? Promise.reject(error) : upload(file, target.folder + name)) });
     }
     return runAll(tasks, counter);
+  }
+
+  /** Like `stage`, for a file. */
+  stagePath(path: string, url: string, options: StageOptions = {}): Promise<CompleteOperation> {
+    return withFile(path, (source) => this.stage(source, url, options));
   }
 
   /** Downloads an object, or everything below a URL that ends with a slash. */

@@ -3,6 +3,7 @@ import { type Bytes, sha256, utf8 } from "./bytes.js";
 import { fits, hasAllChunks, isEqual, likelyPartLengths, PART_MIN } from "./comparison.js";
 import { CHUNK_MIN, chunks } from "./cutting.js";
 import { CairnError } from "./error.js";
+import { withUpload } from "./multipart.js";
 import { DENIED, type Listing, obstacleIn, PART_LENGTH, type Piece, type StoredObject } from "./object.js";
 import type { Counter } from "./progress.js";
 import { PASSING } from "./retries.js";
@@ -154,12 +155,8 @@ export class Upload {
   /** Runs a multipart upload. `send` gets a part and its query, and returns its ETag. */
   async #multipart<T>(parts: T[], send: (part: T, query: Values) => Promise<string | null>): Promise<void> {
     const { store, path } = this.target;
-    const begun = await store.send("POST", path, {
-      query: { uploads: "" },
-      headers: this.#headers,
-    });
-    const query = { uploadId: begun.document("InitiateMultipartUploadResult").elements("UploadId")[0] };
-    try {
+    await withUpload(this.target, this.#headers, async (uploadId) => {
+      const query = { uploadId };
       const etags = await each(parts, (part, index) => send(part, { ...query, partNumber: index + 1 }));
       await this.source.checkUnchanged?.();
       const elements = etags.map(
@@ -168,11 +165,7 @@ export class Upload {
       const body = utf8(`<CompleteMultipartUpload>${elements.join("")}</CompleteMultipartUpload>`);
       const answer = await store.send("POST", path, { query, body });
       answer.document("CompleteMultipartUploadResult");
-    } catch (error) {
-      // A lifecycle rule can abort the upload too.
-      await store.send("DELETE", path, { query, hasAlternative: true }).catch(() => undefined);
-      throw error;
-    }
+    });
   }
 
   #inParts(): Promise<void> {

@@ -2,9 +2,28 @@
 
 from ._changes import Changes
 from ._client import Client
+from ._commits import Check, CommitResult, Complete, Copy, Delete, Operation, OperationResult, Part, Put, Rename
 from ._errors import CairnError, TransferError
 from ._jobs import Jobs
 from ._progress import Progress
 from ._receipts import verify
 
-__all__ = ["CairnError", "Changes", "Client", "Jobs", "Progress", "TransferError", "verify"]
+__all__ = [
+    "CairnError",
+    "Changes",
+    "Check",
+    "Client",
+    "CommitResult",
+    "Complete",
+    "Copy",
+    "Delete",
+    "Jobs",
+    "Operation",
+    "OperationResult",
+    "Part",
+    "Progress",
+    "Put",
+    "Rename",
+    "TransferError",
+    "verify",
+]

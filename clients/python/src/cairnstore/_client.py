@@ -3,7 +3,7 @@
 import copy
 import os
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -11,10 +11,11 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from . import _catalog, _files, _settings
+from . import _catalog, _commits, _files, _settings
 from ._attributes import ENCRYPTION, KMS_KEY, STORAGE_CLASS, Attributes
 from ._batch import FileTask, run_all
 from ._changes import Changes
+from ._commits import CommitResult, Complete, Operation
 from ._download import Download
 from ._errors import CairnError, TransferError
 from ._jobs import Jobs
@@ -126,6 +127,57 @@ class Client:
         if failures := run_all(tasks):
             raise TransferError(failures, counter.total)
         return counter.total
+
+    def rename(
+        self,
+        url: str,
+        new_url: str,
+        *,
+        if_match: str | None = None,
+        if_none_match: str | None = None,
+        source_if_match: str | None = None,
+        token: str | None = None,
+    ) -> str | None:
+        """Rename an object inside of its bucket. With versioning, return the ID of the new version.
+
+        An object at the new name is replaced, unless `if_none_match` is `*`. `token` is as for `commit`.
+        """
+        conditions = {
+            "if-match": if_match,
+            "if-none-match": if_none_match,
+            "x-amz-rename-source-if-match": source_if_match,
+        }
+        return Object.at(self._store, new_url).rename_from(Object.at(self._store, url), conditions, token)
+
+    def commit(self, bucket: str, operations: Iterable[Operation], *, token: str | None = None) -> CommitResult:
+        """Carry out all operations or none.
+
+        A call takes effect once, however often its request is repeated. So do several calls with the same `token`.
+        """
+        return _commits.commit(self._store, bucket, operations, token)
+
+    def stage(
+        self,
+        content: bytes | str | os.PathLike[str],
+        url: str,
+        *,
+        if_match: str | None = None,
+        if_none_match: str | None = None,
+        content_type: str | None = None,
+        metadata: Mapping[str, str] | None = None,
+        storage_class: str | None = None,
+        encryption: str | None = None,
+        kms_key_id: str | None = None,
+    ) -> Complete:
+        """Upload bytes, or the file at a path, and return the operation with which `commit` makes them an object."""
+        headers = {"content-type": content_type, STORAGE_CLASS: storage_class}
+        attributes = Attributes.of(headers | {ENCRYPTION: encryption, KMS_KEY: kms_key_id}, metadata)
+        staged = _commits.stage(content, Object.at(self._store, url), attributes.for_new_content({}))
+        return replace(staged, if_match=if_match, if_none_match=if_none_match)
+
+    def discard(self, bucket: str, staged: Complete) -> None:
+        """Free what `stage` has uploaded, unless it was committed."""
+        _commits.discard(self._store, bucket, staged)
 
     def find(
         self,

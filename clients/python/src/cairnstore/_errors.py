@@ -6,7 +6,13 @@ from ._progress import Progress
 
 
 class CairnError(Exception):
-    """A refusal of the store, a failed connection, or data that is not what it should be."""
+    """A refusal of the store, a failed connection, or data that is not what it should be.
+
+    `operation` is the index of the operation for which a commit was refused, and `condition` names one that has failed.
+    """
+
+    operation: int | None = None
+    condition: str | None = None
 
     def __init__(self, code: str, message: str, status: int | None = None) -> None:
         super().__init__(code, message, status)

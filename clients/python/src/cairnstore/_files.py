@@ -60,6 +60,20 @@ def open_regular(path: Path) -> IO[bytes]:
     return path.open("rb")
 
 
+def status_before_upload(file: IO[bytes]) -> os.stat_result:
+    opened = os.fstat(file.fileno())
+    # The files of /proc claim to be empty.
+    if not opened.st_size and Shared(file).read(0, 1):
+        raise CairnError("InvalidArgument", f"{file.name}: its length is not known")
+    return opened
+
+
+def check_unchanged(file: IO[bytes], opened: os.stat_result) -> None:
+    now = os.fstat(file.fileno())
+    if (now.st_size, now.st_mtime_ns) != (opened.st_size, opened.st_mtime_ns):
+        raise CairnError("FileChanged", f"{file.name}: the file has changed during the upload")
+
+
 class FolderScan:
     """The sizes of all files in a folder, and the errors of what cannot be read. It follows links."""
 

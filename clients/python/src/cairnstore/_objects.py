@@ -1,5 +1,6 @@
 """Reads objects and listings."""
 
+import secrets
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from urllib.parse import quote, unquote_plus
@@ -132,6 +133,22 @@ class Object:
         name = quote(source.path) + (f"?versionId={quote(source.version_id)}" if source.version_id else "")
         headers = {**headers, "x-amz-copy-source": name, "x-amz-copy-source-if-match": etag}
         self.store.send("PUT", self.path, None, headers).document("CopyObjectResult")
+
+    def rename_from(self, source: "Object", conditions: Mapping[str, str | None], token: str | None) -> str | None:
+        """Return the ID of the new version, in a bucket with versioning."""
+        # The store would take the name of another bucket for the beginning of a key.
+        if source.bucket != self.bucket or not source.key or not self.key:
+            raise CairnError("InvalidArgument", "a rename needs two keys in one bucket")
+        headers = {name: value for name, value in conditions.items() if value is not None}
+        headers["x-amz-client-token"] = secrets.token_hex(16) if token is None else token
+        if not all(value.strip() and value.isascii() and value.isprintable() for value in headers.values()):
+            raise CairnError("InvalidArgument", "a condition or a token must be printable ASCII, and not empty")
+        headers["x-amz-rename-source"] = encoded_path(source.path)
+        answer = self.store.send("PUT", self.path, {"renameObject": ""}, headers).success()
+        # The page of a proxy has a body, and a store that takes the request for an upload sends an ETag.
+        if answer.body or "etag" in answer.headers:
+            raise CairnError("InvalidAnswer", "the answer is not that of a rename")
+        return answer.headers.get("x-amz-version-id")
 
     def range(self, etag: str, offset: int, length: int) -> bytes:
         """Read a range, if the object still has this ETag."""

@@ -10,7 +10,7 @@ from pathlib import Path
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
-from . import _upload, cutting
+from . import _multipart, _upload, cutting
 from ._comparison import likely_part_lengths
 from ._digests import STORE_CHUNK, checked_salt, of_kind
 from ._errors import CairnError
@@ -147,7 +147,7 @@ def _digests(path: Path, etag: str, part_size: int | None) -> Iterator[str]:
 
         yield part(0, size).hex()
         steps = [part_size] if part_size else likely_part_lengths(size, etag)
-        for step in steps or [_upload.part_length(size)]:
+        for step in steps or [_multipart.part_length(size)]:
             yield _hash(*(part(start, min(start + step, size)) for start in range(0, max(size, 1), step))).hex()
         file.seek(0)
         yield hashlib.file_digest(file, "sha256").hexdigest()

@@ -54,7 +54,10 @@ class Answer:
         error, element = self.json().get("error", {}), self.xml()
         code = error.get("code") or element.findtext("Code") or "Refused"
         message = error.get("message") or element.findtext("Message") or f"the store answers {self.status}"
-        return CairnError(code, message, self.status)
+        refusal = CairnError(code, message, self.status)
+        refusal.operation = self.detail("operation")
+        refusal.condition = self.detail("condition") or element.findtext("Condition")
+        return refusal
 
     def success(self) -> "Answer":
         if self.status >= 300:

@@ -1,6 +1,5 @@
 """Uploads one file."""
 
-import os
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
@@ -10,7 +9,8 @@ from . import cutting
 from ._attributes import ENCRYPTION, Attributes
 from ._comparison import PART_MIN, fits, is_equal, likely_part_lengths
 from ._errors import CairnError
-from ._files import Shared, sha256
+from ._files import Shared, check_unchanged, sha256, status_before_upload
+from ._multipart import begin_upload, send_parts
 from ._objects import DENIED, PART_LENGTH, Object
 from ._progress import Counter
 from ._retries import PASSING
@@ -19,15 +19,9 @@ from ._workers import each
 
 OBJECT_CHUNKS_MAX = 10_000
 PART_CHUNKS = 1_000
-_PARTS_MAX = 10_000
 _BASE_CHUNKS_MAX = 100_000
 # The store names first the chunks that the user cannot reach, and then those that it has lost.
 _COMMIT_REPEATS = 2
-
-
-def part_length(size: int) -> int:
-    """Return the length of the parts of a file that is uploaded through S3."""
-    return max(PART_LENGTH, -(-size // (_PARTS_MAX << 20)) << 20)
 
 
 class Upload:
@@ -41,11 +35,8 @@ class Upload:
         self._attributes = attributes
         self._counter = counter
         self._conditions = {"if-none-match": "*"} if is_exclusive else {}
-        self._opened = os.fstat(file.fileno())
+        self._opened = status_before_upload(file)
         self._size = self._opened.st_size
-        # The files of /proc claim to be empty.
-        if not self._size and self._shared.read(0, 1):
-            raise CairnError("InvalidArgument", f"{file.name}: its length is not known")
         self._lease = target.as_target(self._size)
         self._done_in_chunks = 0
         self._listing = target.listing()
@@ -128,9 +119,7 @@ class Upload:
         return None
 
     def _check_unchanged(self) -> None:
-        now = os.fstat(self._file.fileno())
-        if (now.st_size, now.st_mtime_ns) != (self._size, self._opened.st_mtime_ns):
-            raise CairnError("FileChanged", f"{self._file.name}: the file has changed during the upload")
+        check_unchanged(self._file, self._opened)
 
     def _is_stored(self) -> bool:
         if self._has_hashes:
@@ -166,30 +155,15 @@ class Upload:
 
     def _multipart(self, send: Callable[[Query], list[str]]) -> None:
         path = self._target.path
-        begun = self._store.send("POST", path, {"uploads": ""}, self._headers).document("InitiateMultipartUploadResult")
-        upload = {"uploadId": begun.findtext("{*}UploadId")}
-        try:
+        with begin_upload(self._target, self._headers) as upload:
             etags = enumerate(send(upload), 1)
             parts = "".join(f"<Part><PartNumber>{n}</PartNumber><ETag>{etag}</ETag></Part>" for n, etag in etags)
             document = f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>"
             answer = self._store.send("POST", path, upload, self._conditions, document.encode())
             answer.document("CompleteMultipartUploadResult")
-        except BaseException:
-            # A lifecycle rule can abort the upload too.
-            with suppress(CairnError):
-                self._store.send("DELETE", path, upload, has_alternative=True)
-            raise
 
     def _send_parts(self, upload: Query) -> list[str]:
-        step = part_length(self._size)
-
-        def send(offset: int) -> str:
-            content, query = self._shared.read(offset, step), {**upload, "partNumber": offset // step + 1}
-            answer = self._store.send("PUT", self._target.path, query, None, content).success()
-            self._counter.add(done=len(content), transferred=len(content))
-            return answer.headers["etag"]
-
-        etags = each(range(0, self._size, step), send)
+        etags = send_parts(self._target, upload, self._shared, self._size, self._counter)
         self._check_unchanged()
         return etags
 
