@@ -72,6 +72,19 @@ class Proxy(ThreadingHTTPServer):
         taken, self.bytes = self.bytes, 0
         return taken
 
+    def lose_first_answer(self, text):
+        """Break the connection after the first request with this text. Return a list for the statuses of all such."""
+        statuses = []
+
+        def lose(exchange):
+            if text in f"{exchange.command} {exchange.path}":
+                statuses.append(exchange.status)
+                if len(statuses) == 1:
+                    raise ConnectionError
+
+        self.after = lose
+        return statuses
+
     def handle_error(self, *_):
         """Clients that are killed leave broken connections behind."""
 

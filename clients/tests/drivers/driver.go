@@ -4,6 +4,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"io"
 	"log"
 	"os"
@@ -23,6 +24,11 @@ type order struct {
 	Encryption   string
 	StorageClass string `json:"storage_class"`
 	KMSKeyID     string `json:"kms_key_id"`
+
+	To, Etag, Token string
+	IfMatch         string `json:"if_match"`
+	IfNoneMatch     string `json:"if_none_match"`
+	SourceIfMatch   string `json:"source_if_match"`
 }
 
 func must[T any](value T, err error) T {
@@ -61,6 +67,45 @@ func find(ctx context.Context, client *cairnstore.Client, url string) any {
 	}
 }
 
+func commit(ctx context.Context, client *cairnstore.Client, o order) (results []any) {
+	file := must(os.Open(o.Path))
+	options := cairnstore.UploadOptions{ContentType: "a/large"}
+	staged := must(client.Stage(ctx, file, must(file.Stat()).Size(), "s3://"+o.Bucket+"/large", options))
+	staged.IfNoneMatch = "*"
+	committed, err := client.Commit(ctx, o.Bucket, []cairnstore.Operation{
+		cairnstore.Check{Key: "schema", IfMatch: o.Etag},
+		staged,
+		cairnstore.Copy{Source: "latest", Key: "previous", SourceIfMatch: o.Etag},
+		cairnstore.Put{
+			Key: "latest", Content: []byte{255, 0}, ContentType: "a/b",
+			Metadata: map[string]string{"m": "1"}, Tags: map[string]string{"t": "2"},
+		},
+		cairnstore.Rename{Source: "draft", Key: "notes", SourceIfMatch: o.Etag},
+		cairnstore.Delete{Key: "lock"},
+	}, cairnstore.CommitOptions{})
+	must(0, client.Discard(ctx, o.Bucket, staged))
+	var refused *cairnstore.OperationError
+	if errors.As(err, &refused) {
+		return []any{refused.Err.Code, refused.Index, refused.Condition}
+	}
+	for _, one := range must(committed, err).Results {
+		results = append(results, []any{one.Key, one.Size, one.DeleteMarker})
+	}
+	return results
+}
+
+func renames(reader *cairnstore.Changes) (lines []any) {
+	for {
+		one, err := reader.Next(context.Background())
+		if err == io.EOF {
+			return lines
+		}
+		if must(one, err).CommitCount > 0 {
+			lines = append(lines, []any{one.RenamedFrom, one.RenamedTo, one.CommitIndex, one.CommitCount})
+		}
+	}
+}
+
 func call(o order) any {
 	ctx, client := context.Background(), must(cairnstore.New(cairnstore.Config{Timeout: o.Timeout * time.Second}))
 	if o.AsOf != nil {
@@ -73,6 +118,16 @@ func call(o order) any {
 		return must(cairnstore.Verify(o.Receipt, o.Key, cairnstore.VerifyOptions{File: o.Path, Witnesses: o.Witnesses, Salt: o.Salt})).Key
 	case "find":
 		return find(ctx, client, o.URL)
+	case "commit":
+		return commit(ctx, client, o)
+	case "put":
+		operations := []cairnstore.Operation{cairnstore.Put{Key: o.Key}}
+		return must(client.Commit(ctx, o.Bucket, operations, cairnstore.CommitOptions{Token: o.Token})).Results[0].VersionID
+	case "rename":
+		options := cairnstore.RenameOptions{IfMatch: o.IfMatch, IfNoneMatch: o.IfNoneMatch, SourceIfMatch: o.SourceIfMatch, Token: o.Token}
+		return must(client.Rename(ctx, o.URL, o.To, options))
+	case "renames":
+		return renames(client.Changes(o.Bucket, "", false))
 	case "salt":
 		return must(client.Salt(ctx, o.URL, ""))
 	case "receipt":

@@ -2,6 +2,25 @@
 import assert from "node:assert/strict";
 import { Client, verify, withFile } from "cairnstore/node";
 
+async function commit(client, bucket, path, etag) {
+  const staged = await client.stagePath(path, `s3://${bucket}/large`, { contentType: "a/large", ifNoneMatch: "*" });
+  try {
+    const { results } = await client.commit(bucket, [
+      { type: "check", key: "schema", ifMatch: etag },
+      staged,
+      { type: "copy", source: "latest", key: "previous", sourceIfMatch: etag },
+      { type: "put", key: "latest", content: Uint8Array.of(255, 0), contentType: "a/b", metadata: { m: "1" }, tags: { t: "2" } },
+      { type: "rename", source: "draft", key: "notes", sourceIfMatch: etag },
+      { type: "delete", key: "lock" },
+    ]);
+    return results.map((one) => [one.key, one.size ?? 0, one.delete_marker]);
+  } catch (error) {
+    return [error.code, error.operation, error.condition];
+  } finally {
+    await client.discard(bucket, staged);
+  }
+}
+
 async function call({ do: what, path, url, bucket, ...order }) {
   if (what === "verify") {
     const check = (content) => verify(order.receipt, order.key, { content, witnesses: order.witnesses, salt: order.salt });
@@ -11,6 +30,22 @@ async function call({ do: what, path, url, bucket, ...order }) {
   const client = order.as_of ? now.asOf(order.as_of) : now;
   if (what === "receipt") return client.receipt(url);
   if (what === "salt") return client.salt(url);
+  if (what === "commit") return commit(client, bucket, path, order.etag);
+  if (what === "put") {
+    const { results } = await client.commit(bucket, [{ type: "put", key: order.key, content: "" }], { token: order.token });
+    return results[0].version_id;
+  }
+  if (what === "rename") {
+    const { if_match: ifMatch, if_none_match: ifNoneMatch, source_if_match: sourceIfMatch, token } = order;
+    return client.rename(url, order.to, { ifMatch, ifNoneMatch, sourceIfMatch, token });
+  }
+  if (what === "renames") {
+    const lines = [];
+    for await (const one of client.changes(bucket, { follow: false })) {
+      if (one.commit_count) lines.push([one.renamed_from ?? "", one.renamed_to ?? "", one.commit_index, one.commit_count]);
+    }
+    return lines;
+  }
   if (what === "find") {
     const filter = { name: "*.JPG", ignoreCase: true, minSize: 2, tags: { "a z": "1+1", aä: null } };
     const [found, sizes] = [[], await client.du(url, filter)];

@@ -7,6 +7,25 @@ import sys
 import cairnstore
 
 
+def commit(client, order):
+    bucket = order["bucket"]
+    staged = client.stage(order["path"], f"s3://{bucket}/large", content_type="a/large", if_none_match="*")
+    operations = [
+        cairnstore.Check("schema", if_match=order["etag"]),
+        staged,
+        cairnstore.Copy("latest", "previous", source_if_match=order["etag"]),
+        cairnstore.Put("latest", b"\xff\x00", content_type="a/b", metadata={"m": "1"}, tags={"t": "2"}),
+        cairnstore.Rename("draft", "notes", source_if_match=order["etag"]),
+        cairnstore.Delete("lock"),
+    ]
+    try:
+        return [[one.key, one.size or 0, one.delete_marker] for one in client.commit(bucket, operations).results]
+    except cairnstore.CairnError as error:
+        return [error.code, error.operation, error.condition]
+    finally:
+        client.discard(bucket, staged)
+
+
 def call(order):
     if order["do"] == "verify":
         options = {"witnesses": order.get("witnesses", []), "salt": order.get("salt")}
@@ -30,6 +49,20 @@ def call(order):
         sizes = client.du(order["url"], **filters)
         folders = {one["prefix"]: one["count"] for one in sizes["folders"]}
         return [[[one["key"], one["metadata"]] for one in found], sizes["bytes"], folders]
+    elif order["do"] == "commit":
+        return commit(client, order)
+    elif order["do"] == "put":
+        operations = [cairnstore.Put(order["key"], b"")]
+        return client.commit(order["bucket"], operations, token=order.get("token")).results[0].version_id
+    elif order["do"] == "rename":
+        options = {name: order.get(name) for name in ["if_match", "if_none_match", "source_if_match", "token"]}
+        return client.rename(order["url"], order["to"], **options)
+    elif order["do"] == "renames":
+        lines = [line for line in client.changes(order["bucket"], follow=False) if "commit_count" in line]
+        return [
+            [one.get("renamed_from", ""), one.get("renamed_to", ""), one["commit_index"], one["commit_count"]]
+            for one in lines
+        ]
     elif order["do"] == "salt":
         return client.salt(order["url"])
     elif order["do"] == "receipt":
