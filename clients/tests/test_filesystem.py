@@ -93,8 +93,34 @@ def test_a_move_into_itself_loses_nothing(files, bucket, fill, keys):
     assert keys() == ["d/old/a", "d/old/b"]
 
 
-def test_a_move_deletes_only_what_it_has_copied(files, proxy, s3, bucket, fill, keys):
+def test_a_move_renames_with_one_request_for_each_file(files, proxy, bucket, fill, keys, stored):
+    fill("d/", "d/a %41+", "d/s/b", "e/")
+    statuses = proxy.lose_first_answer("/b?renameObject")
+    files.mv(f"{bucket}/d", f"{bucket}/e", recursive=True)
+    assert keys() == ["e/", "e/d/", "e/d/a %41+", "e/d/s/b"] and statuses == [200, 200]
+    assert [line for line in proxy.requests if "/a%20" in line] == [f"PUT /{bucket}/e/d/a%20%2541%2B?renameObject="]
+    files.mv(f"{bucket}/e/d/s/b", bucket)
+    assert stored("b") == b"d/s/b"
+    with pytest.raises(FileNotFoundError):
+        files.mv([f"{bucket}/absent"], [f"{bucket}/b"])
+    with pytest.raises(IsADirectoryError):
+        files.mv([f"{bucket}/e"], [f"{bucket}/b"])
+
+
+def test_a_move_copies_for_other_attributes_or_another_bucket(files, proxy, s3, bucket, fill, keys):
+    fill("a")
+    s3.create_bucket(Bucket=f"{bucket}-other")
+    files.mv(f"{bucket}/a", f"{bucket}/b", ContentType="a/b")
+    files.mv(f"{bucket}/b", f"{bucket}-other/c")
+    assert s3.head_object(Bucket=f"{bucket}-other", Key="c")["ContentType"] == "a/b"
+    assert keys() == [] and "renameObject" not in str(proxy.requests)
+
+
+@pytest.mark.parametrize("status", [404, 501])
+def test_a_move_without_renames_deletes_only_what_it_has_copied(status, files, proxy, s3, bucket, fill, keys):
     def interfere(exchange):
+        if "renameObject" in exchange.path:
+            exchange.reply(status, b"")
         if exchange.path.endswith("/e/refused"):
             exchange.reply(403, b"")
         if "?delete" in exchange.path:

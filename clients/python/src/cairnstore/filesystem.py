@@ -560,8 +560,17 @@ class CairnFileSystem(AbstractFileSystem):
 
         _raise_all(_transfer(self._copy_pairs(path1, path2, recursive, maxdepth), step, callback))
 
+    def _rename_object(self, pair: _Pair) -> bool:
+        """Rename a file and return true, if its target is another key in its bucket."""
+        source = _tree.object_at(self._store, pair.source.name)
+        target = _tree.object_at(self._store, pair.target)
+        if source.bucket != target.bucket or source.key == source.folder or target.key in ("", source.key):
+            return False
+        target.rename_from(source, {}, None)
+        return True
+
     def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **options: Any) -> None:
-        """Copy, and delete each source that was copied and has not changed since."""
+        """Rename each file. Where that cannot be done, copy it, and delete it if it has not changed since."""
         attributes = self._attributes(options)
         if self._strip_protocol(_texts(path1)) == self._strip_protocol(_texts(path2)) and not options:
             return
@@ -572,8 +581,20 @@ class CairnFileSystem(AbstractFileSystem):
             if pair.source.is_folder and pair.target.startswith(pair.source.name):
                 raise OSError(errno.EINVAL, "a folder cannot be moved into itself", pair.source.path)
         copied: dict[str, str | None] = {}
+        # Only a copy can give an object other attributes.
+        tries_renames = attributes.is_empty
 
         def step(pair: _Pair, _: Any) -> None:
+            nonlocal tries_renames
+            try:
+                if tries_renames and self._rename_object(pair):
+                    return
+            except CairnError as error:
+                if error.status not in (404, 405, 501):
+                    raise
+                # The copy also tells a missing file from a folder.
+                if error.code != "NoSuchKey":
+                    tries_renames = False
             etag = self._copy_object(pair, attributes)
             if etag is None and not pair.source.is_folder:
                 raise IsADirectoryError(errno.EISDIR, "a folder is moved only with recursive=True, and to one target")
