@@ -50,7 +50,9 @@ pub(crate) use admin::{
 pub(crate) use bench::{BenchArgs, Work};
 pub(crate) use codings::{CodingCommand, SetCodingArgs};
 pub(crate) use console::ConsoleArgs;
-pub(crate) use cp::{AccessArgs, CpArgs, LsArgs, Place, SyncArgs, TransferArgs};
+pub(crate) use cp::{
+    AccessArgs, CpArgs, LsArgs, MvArgs, OutputArgs, Place, SyncArgs, TransferArgs,
+};
 pub(crate) use find::{DuArgs, FindArgs, SearchArgs};
 pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};
 pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
@@ -113,6 +115,8 @@ pub(crate) enum Command {
     Cp(CpArgs),
     /// Make a prefix equal to a folder, or a folder equal to a prefix
     Sync(SyncArgs),
+    /// Rename an object or a folder inside of its bucket, without copying. Exit code 1 if an object stays behind
+    Mv(MvArgs),
     /// List buckets or objects
     Ls(LsArgs),
     /// Find objects by name, size, time, tags or metadata

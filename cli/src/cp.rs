@@ -1,9 +1,10 @@
-//! `cairn cp`, `sync`, `ls`, `find` and `du`. The crate `cairn-transfer` does the work; this module connects and prints.
+//! `cairn cp`, `sync`, `mv`, `ls`, `find` and `du`. The crate `cairn-transfer` does the work; this module connects and prints.
 
 mod connection;
 mod find;
 mod keys;
 mod ls;
+mod mv;
 mod output;
 mod profiles;
 mod proxy;
@@ -23,6 +24,7 @@ use cairn_transfer::{
 use self::connection::SignedLine;
 pub(crate) use self::find::{find, show_sizes};
 pub(crate) use self::ls::list;
+pub(crate) use self::mv::rename;
 use self::output::TerminalOutput;
 use crate::admin::printable;
 use crate::args::{AccessArgs, CpArgs, Place, SyncArgs, TransferArgs};
@@ -196,7 +198,7 @@ impl Order<'_> {
         };
         output.clear_status();
         copied.map_err(|error| fatal(&error))?;
-        if !self.args.quiet && !matches!(self.to, Place::Stream) {
+        if !self.args.output.quiet && !matches!(self.to, Place::Stream) {
             output.result(&run.summary());
         }
         match run.failures() {

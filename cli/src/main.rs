@@ -75,6 +75,7 @@ fn main() -> ExitCode {
         Command::Site(arguments) => admin::sites::run(arguments),
         Command::Cp(arguments) => cp::run(&arguments),
         Command::Sync(arguments) => cp::sync(&arguments),
+        Command::Mv(arguments) => cp::rename(&arguments),
         Command::Ls(arguments) => cp::list(&arguments),
         Command::Find(arguments) => cp::find(&arguments),
         Command::Du(arguments) => cp::show_sizes(&arguments),

@@ -1,4 +1,4 @@
-"""What only `cairn cp`, `cairn sync` and `cairn ls` do."""
+"""What only `cairn cp`, `cairn sync`, `cairn mv` and `cairn ls` do."""
 
 import base64
 import json
@@ -435,3 +435,70 @@ def test_a_deletion_needs_a_real_source_and_a_real_answer(command, proxy, s3, bu
     proxy.before = lambda _: None
     command("sync", "d", url, "--delete")
     assert keys() == {"a", partial}
+
+
+def put_names(s3, bucket, *keys):
+    for key in keys:
+        s3.put_object(Bucket=bucket, Key=key, Body=key.encode())
+
+
+def test_mv_renames_an_object_once_and_says_what_it_does_not_do(command, proxy, s3, bucket, url, keys, stored):
+    put_names(s3, bucket, "d/ä +%41?", "taken")
+    statuses = proxy.lose_first_answer("renameObject")
+    assert command("mv", f"{url}d/ä +%41?", f"{url}e/").stdout.decode().endswith(f" to {url}e/ä +%41?\n")
+    assert statuses == [200, 200] and len(proxy.requests) == 2
+    source = f"{url}e/ä +%41?"
+    for why, arguments in {
+        f"{url}taken exists": ["-n", source, f"{url}taken"],
+        "`cairn cp`": [source, "file"],
+        "job submit copy": [source, "s3://other/"],
+        "A folder needs --recursive": [f"{url}e", f"{url}f"],
+        "a prefix needs --recursive": [f"{url}e/", f"{url}f/"],
+        "no object has this prefix": ["-r", f"{url}taken", f"{url}f"],
+        "the same": ["-r", f"{url}e", f"{url}e/"],
+        "--as-of": ["--as-of=2026-01-01T00:00:00Z", source, url],
+    }.items():
+        assert why in command("mv", *arguments, code=1).stderr
+    assert command("mv", "-q", source, f"{url}taken").stdout == b""
+    assert keys() == {"taken"} and stored("taken").decode() == "d/ä +%41?"
+
+
+@pytest.mark.parametrize("on_jobs", [[], ["s3:CreateJob"], ["s3:DescribeJob"], ["s3:CreateJob", "s3:DescribeJob"]])
+def test_mv_moves_a_folder_alike_with_and_without_a_job(on_jobs, command, become_user, s3, bucket, url, keys, stored):
+    put_names(s3, bucket, "d/", "d/a", "d/e/b c", "d/taken", "d2", "e/taken")
+    become_user(["s3:GetObject", "s3:PutObject", "s3:DeleteObject", "s3:ListBucket", *on_jobs])
+    done = command("mv", "-rn", "--progress", f"{url}d", f"{url}e", code=1)
+    assert b"moved: 3 objects, 12 bytes" in done.stdout and "3 moved" in done.stderr
+    assert f"{url}d/taken stayed behind" in done.stderr and stored("e/taken") == b"e/taken"
+    assert ("may not run a job" in done.stderr) == (len(on_jobs) < 2)
+    command("mv", "-r", f"{url}d/", f"{url}e/")
+    errors = command("mv", "-r", f"{url}e/", url, code=1).stderr
+    assert f"failed: {url}e/e/b c: InvalidArgument: the new name" in errors and "1 failed" in errors
+    assert keys() == {"a", "d2", "e/", "e/e/b c", "taken"} and stored("taken") == b"d/taken"
+    command("mv", "-r", url, f"{url}e")
+    assert keys() == {"e/", "e/a", "e/d2", "e/e/b c", "e/taken"}
+
+
+def test_mv_submits_one_job_and_tells_the_truth_about_its_end(command, proxy, s3, bucket, url, keys):
+    def write_at_the_end(exchange):
+        if "list-type" in exchange.path and statuses:
+            put_names(s3, bucket, "d/late")
+
+    def cancel(exchange):
+        exchange.reply(exchange.status, exchange.answer.replace(b'"done"', b'"cancelled"'))
+
+    put_names(s3, bucket, "d/a")
+    statuses = proxy.lose_first_answer("POST /v1/jobs")
+    proxy.before = write_at_the_end
+    assert f"{url}d/late stayed behind" in command("mv", "-r", f"{url}d", f"{url}e", code=1).stderr
+    assert statuses == [201, 409] and keys() == {"d/late", "e/a"}
+    proxy.after = cancel
+    assert "ended as cancelled" in command("mv", "-r", f"{url}e", f"{url}f", code=1).stderr
+
+
+def test_a_submitted_move_stays_in_its_bucket_and_can_keep_objects(command, s3, bucket, url, keys):
+    put_names(s3, bucket, "d/a", "d/taken", "e/taken")
+    move = ["admin", "job", "submit", "move", f"{url}d/"]
+    assert "one bucket" in command(*move, "s3://other/e/", code=1).stderr
+    assert b"1 done, 3 bytes, 1 skipped" in command(*move, f"{url}e/", "--keep-existing", "--wait").stdout
+    assert keys() == {"d/taken", "e/a", "e/taken"}

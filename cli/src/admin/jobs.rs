@@ -99,6 +99,13 @@ fn print(job: &Job) -> Result<(), Fatal> {
 }
 
 fn submit(client: &Client, operation: Operation) -> Result<(), Fatal> {
+    if let Operation::Move { job, to, .. } = &operation
+        && job.objects.bucket != to.bucket
+    {
+        let why =
+            "both sides must be in one bucket. `cairn admin job submit copy` copies to another one";
+        return Err(Fatal::new("move", why));
+    }
     let (args, kind, mut specification) = specify(operation);
     specify_objects(&args, &mut specification)?;
     let is_whole = args.list.is_none() && args.objects.prefix.is_empty();
@@ -204,6 +211,15 @@ fn specify(operation: Operation) -> (JobArgs, &'static str, Value) {
                 "to": location(&to), "overwrite": !keep_existing, "storage_class": storage_class,
             });
             (job, "copy", specification)
+        }
+        Operation::Move {
+            job,
+            to,
+            keep_existing,
+        } => {
+            let specification =
+                json!({ "to": { "prefix": to.prefix }, "overwrite": !keep_existing });
+            (job, "move", specification)
         }
         Operation::Delete {
             job,

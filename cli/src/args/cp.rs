@@ -1,4 +1,4 @@
-//! Arguments of `cairn cp`, `cairn sync` and `cairn ls`.
+//! Arguments of `cairn cp`, `cairn sync`, `cairn mv` and `cairn ls`.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -47,6 +47,27 @@ pub(crate) struct SyncArgs {
 }
 
 #[derive(Debug, Parser)]
+#[command(mut_arg("as_of", |option| option.hide(true)))]
+pub(crate) struct MvArgs {
+    /// An object such as s3://photos/draft.jpg, or with --recursive a folder
+    #[arg(value_parser = place)]
+    pub(crate) from: Place,
+    /// Its new name in the same bucket. If this ends with a slash, an object keeps the last part of its name
+    #[arg(value_parser = place)]
+    pub(crate) to: Place,
+    /// Move everything in the first folder into the second one
+    #[arg(long, short)]
+    pub(crate) recursive: bool,
+    /// Leave an object where it is if its new name is taken
+    #[arg(long, short)]
+    pub(crate) no_clobber: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
+    #[command(flatten)]
+    pub(crate) access: AccessArgs,
+}
+
+#[derive(Debug, Parser)]
 pub(crate) struct LsArgs {
     /// A bucket or a prefix such as s3://photos/2026/. Without one, the buckets are listed
     #[arg(value_parser = listed_prefix, default_value = "s3://", hide_default_value = true)]
@@ -80,12 +101,7 @@ pub(crate) struct AccessArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct TransferArgs {
-    #[command(flatten)]
-    pub(crate) filter: FilterArgs,
-    /// Print the changes without making them
-    #[arg(long, alias = "dryrun")]
-    pub(crate) dry_run: bool,
+pub(crate) struct OutputArgs {
     /// Print only warnings and failures
     #[arg(long, short, alias = "only-show-errors")]
     pub(crate) quiet: bool,
@@ -95,6 +111,17 @@ pub(crate) struct TransferArgs {
     /// Show no progress
     #[arg(long)]
     pub(crate) no_progress: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct TransferArgs {
+    #[command(flatten)]
+    pub(crate) filter: FilterArgs,
+    /// Print the changes without making them
+    #[arg(long, alias = "dryrun")]
+    pub(crate) dry_run: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputArgs,
     /// Leave out the symbolic links in an uploaded folder
     #[arg(long)]
     pub(crate) no_follow_symlinks: bool,

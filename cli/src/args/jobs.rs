@@ -57,6 +57,21 @@ pub(crate) enum Operation {
         #[arg(long, value_name = "CLASS")]
         storage_class: Option<String>,
     },
+    /// Rename the objects with a prefix inside of their bucket
+    #[command(
+        mut_arg("list", |option| option.hide(true)),
+        mut_arg("keys", |option| option.hide(true))
+    )]
+    Move {
+        #[command(flatten)]
+        job: JobArgs,
+        /// The new prefix, for example s3://photos/archive/2026/
+        #[arg(value_parser = parse::location)]
+        to: Location,
+        /// Leave an object where it is if its new name is taken. It counts as skipped
+        #[arg(long)]
+        keep_existing: bool,
+    },
     /// Delete objects. What is written after the submission stays
     Delete {
         #[command(flatten)]

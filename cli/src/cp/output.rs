@@ -5,7 +5,7 @@ use std::io::IsTerminal as _;
 use cairn_transfer::{TransferError, TransferOutput};
 
 use crate::admin::printable;
-use crate::args::TransferArgs;
+use crate::args::{OutputArgs, TransferArgs};
 use crate::console;
 
 #[derive(Default, PartialEq, Eq)]
@@ -25,6 +25,15 @@ pub(super) struct TerminalOutput {
 
 impl TerminalOutput {
     pub(super) fn new(args: &TransferArgs, lists_changes: bool) -> Self {
+        Self {
+            lists_changes: lists_changes && !args.output.quiet,
+            is_dry: args.dry_run,
+            ..Self::of_changes(&args.output)
+        }
+    }
+
+    /// Returns an output that lists each change, unless it is quiet.
+    pub(super) fn of_changes(args: &OutputArgs) -> Self {
         let style = if std::io::stderr().is_terminal() && !args.quiet && !args.no_progress {
             StatusStyle::LastLine
         } else if args.progress {
@@ -34,8 +43,8 @@ impl TerminalOutput {
         };
         Self {
             style,
-            lists_changes: lists_changes && !args.quiet,
-            is_dry: args.dry_run,
+            lists_changes: !args.quiet,
+            is_dry: false,
         }
     }
 

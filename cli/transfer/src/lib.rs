@@ -1,4 +1,5 @@
-//! Copies files and folders to and from a store, for `cairn cp`, `cairn sync` and `cairn ls`.
+//! Copies files and folders to and from a store, for `cairn cp`, `cairn sync` and `cairn ls`, and renames objects for
+//! `cairn mv`.
 //!
 //! ```text
 //!   folder    walk and list ─ filter ─ for each file: upload or download ─ delete what the source lacks
@@ -22,6 +23,7 @@ mod head;
 mod listing;
 mod plain;
 mod progress;
+mod rename;
 mod retries;
 mod store;
 mod upload;
@@ -38,6 +40,7 @@ pub use filter::{NameFilter, NameRule};
 pub use folder::FolderOptions;
 pub use listing::{ListedBucket, ListedObject, ListingPage};
 pub use progress::TransferOutput;
+pub use rename::{MoveOrder, MovedFolder};
 pub use store::{
     FaultKind, HeaderList, LineFault, ObjectName, RemoteStore, StoreAnswer, StoreLine,
     StoreOptions, StoreRequest, escaped,

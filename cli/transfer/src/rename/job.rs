@@ -1,0 +1,152 @@
+//! Submits the job that moves a folder, and follows it.
+
+use std::time::Duration;
+
+use percent_encoding::percent_decode_str;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{MoveOrder, MovedFolder, random_text};
+use crate::store::NO_HEADERS;
+use crate::{Result, StoreAnswer, TransferError};
+
+/// The pauses between two requests for the state of a job grow, so that a small folder is done soon.
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
+
+pub(super) enum JobSubmission {
+    Accepted { name: String },
+    Denied(TransferError),
+}
+
+#[derive(Deserialize)]
+struct Job {
+    status: String,
+    ended: Option<String>,
+    objects: u64,
+    bytes: u64,
+    skipped: u64,
+    failures: u64,
+    problem: Option<String>,
+}
+
+impl Job {
+    fn state(&self) -> String {
+        match &self.problem {
+            Some(problem) => format!("{} ({problem})", self.status),
+            None => self.status.clone(),
+        }
+    }
+}
+
+impl MoveOrder<'_> {
+    fn get_job(&self, path: &str) -> Result<StoreAnswer> {
+        self.store
+            .send("GET", &format!("/v1/jobs/{path}"), NO_HEADERS, &[])
+    }
+
+    pub(super) fn submit_job(&self) -> Result<JobSubmission> {
+        // With a name, a request that is repeated cannot submit a second job.
+        let name = format!("move-{}", random_text());
+        // A user who may submit a job but not see it would never learn its result.
+        let described = self.get_job(&name)?;
+        if described.status == 403 {
+            return Ok(JobSubmission::Denied(described.refusal()));
+        }
+        let specification = json!({
+            "objects": { "bucket": self.from.bucket, "prefix": self.from.key },
+            "to": { "prefix": self.to.key },
+            "overwrite": self.overwrites,
+        });
+        let job = json!({ "kind": "move", "name": name, "specification": specification });
+        let answer = self
+            .post("/v1/jobs", &job)
+            .map_err(|error| out_of_sight(&name, &error))?;
+        match answer.success() {
+            Err(error) if error.is_denied() => Ok(JobSubmission::Denied(error)),
+            Err(error) if error.what != "JobExists" => {
+                Err(TransferError::new("the store refuses the job", error))
+            }
+            _ => Ok(JobSubmission::Accepted { name }),
+        }
+    }
+
+    pub(super) fn follow_job(&self, name: &str) -> Result<MovedFolder> {
+        let output = self.store.output;
+        output.change(
+            "job",
+            &format!("{name}, which goes on if this command is stopped"),
+        );
+        let job = self
+            .wait_for_job(name)
+            .map_err(|error| out_of_sight(name, &error))?;
+        if job.failures > 0
+            && let Err(error) = self.report_failures(name)
+        {
+            output.note(&format!("the failures of {name} cannot be read: {error}"));
+        }
+        let problem =
+            (job.status != "done").then(|| format!("the job {name} has ended as {}", job.state()));
+        Ok(MovedFolder {
+            objects: job.objects,
+            bytes: job.bytes,
+            problems: problem.into_iter().collect(),
+            failures: job.failures,
+        })
+    }
+
+    fn wait_for_job(&self, name: &str) -> Result<Job> {
+        let output = self.store.output;
+        let mut pause = PAUSE_MIN;
+        let mut was_paused = false;
+        loop {
+            let job: Job = serde_json::from_slice(&self.get_job(name)?.success()?.body)
+                .map_err(|error| TransferError::new("the answer", error))?;
+            output.status(&format!(
+                "{}: {} moved, {} skipped, {} failed",
+                job.state(),
+                job.objects,
+                job.skipped,
+                job.failures
+            ));
+            if job.ended.is_some() {
+                return Ok(job);
+            }
+            let is_paused = job.status == "paused";
+            if is_paused && !was_paused {
+                output.note(&format!(
+                    "the job is paused until `cairn admin job resume {name}`"
+                ));
+            }
+            was_paused = is_paused;
+            std::thread::sleep(pause);
+            pause = PAUSE_MAX.min(pause * 2);
+        }
+    }
+
+    fn report_failures(&self, name: &str) -> Result<()> {
+        let report = self.get_job(&format!("{name}/failures"))?.success()?;
+        for line in String::from_utf8_lossy(&report.body).lines().skip(1) {
+            // Keys are percent-encoded, so only the message can have a comma.
+            let columns: Vec<_> = line.splitn(5, ',').collect();
+            if let [_bucket, key, _version, code, message] = columns.as_slice() {
+                let object = self.object(&percent_decode_str(key).decode_utf8_lossy());
+                let unquoted = message
+                    .strip_prefix('"')
+                    .and_then(|rest| rest.strip_suffix('"'));
+                let message = unquoted.unwrap_or(message).replace("\"\"", "\"");
+                self.store
+                    .output
+                    .failure(&TransferError::new(object, format!("{code}: {message}")));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn out_of_sight(name: &str, error: &TransferError) -> TransferError {
+    TransferError::new(
+        format!("the job may still be running (`cairn admin job show {name}`)"),
+        error,
+    )
+}
