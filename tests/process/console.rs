@@ -1,6 +1,7 @@
 //! The web console: a user signs in with a browser and works on a bucket.
 
 mod buckets;
+mod renames;
 mod search;
 mod sites;
 mod users;
@@ -188,8 +189,7 @@ fn check_stored_headers(browser: &Browser, client: &Client) {
     );
 }
 
-/// Checks that the pages offer nothing to a user without policies that the server would refuse.
-fn check_few_rights(browser: &Browser, server: &Server<'_>, console: &str) {
+fn sign_in_as_new_user(browser: &Browser, server: &Server<'_>, console: &str) {
     let created = must_run(&mut server.admin(&["user", "add", "anna", "--account", "root"]));
     let value = |name: &str| {
         let found = created.lines().find_map(|line| line.strip_prefix(name));
@@ -197,6 +197,11 @@ fn check_few_rights(browser: &Browser, server: &Server<'_>, console: &str) {
     };
     sign_in(browser, console, &value("access key"), &value("secret key"));
     browser.find("//main[contains(., 'You may not list buckets.')]");
+}
+
+/// Checks that the pages offer nothing to a user without policies that the server would refuse.
+fn check_few_rights(browser: &Browser, server: &Server<'_>, console: &str) {
+    sign_in_as_new_user(browser, server, console);
     let script =
         "return [...document.querySelectorAll('nav a, main button')].map((one) => one.textContent)";
     assert_eq!(

@@ -25,9 +25,15 @@ const choices = async (session, wanted) => {
   return session.caller.operator ? [['', 'All buckets'], ...names] : names
 }
 
+const happened = ({ event, renamed_from: from, renamed_to: to }) => {
+  if (from) return h('span', { class: 'wrap' }, `renamed from ${from}`)
+  if (to) return h('span', { class: 'wrap' }, `renamed to ${to}`)
+  return EVENTS[event] ?? event
+}
+
 const row = (change) => h('tr', {},
   h('td', { class: 'quiet' }, change.time ? moment(change.time) : ''),
-  h('td', {}, EVENTS[change.event] ?? change.event),
+  h('td', {}, happened(change)),
   h('td', { class: 'name' }, [change.bucket, change.key].filter(Boolean).join('/') || change.disk || change.node),
   h('td', { class: 'number' }, change.size !== undefined && change.event.startsWith('ObjectCreated') ? bytes(change.size) : ''),
   h('td', { class: 'quiet wrap' }, change.principal?.split(':').slice(4).join(':')))

@@ -1,15 +1,14 @@
 // Deletes objects, folders and the content of buckets, and restores deleted objects.
 
-import { checksum, json, s3, unless, xml } from './api.js'
+import { checksum, json, s3, xml } from './api.js'
 import { ask, check, field, h, show, sure, tell } from './dom.js'
 import { plural } from './format.js'
+import { jobEnd } from './jobs.js'
 import { count, history, readPage } from './listing.js'
 import { all, text, write } from './xml.js'
 
 // Keys in one request.
 const KEYS_MAX = 1_000
-const LOOK_EVERY = 1_000
-const ENDED = ['done', 'failed', 'cancelled']
 
 // Deletes objects, each an object with `key` and perhaps `version`. Throws the first reason why one stays.
 export const deleteKeys = async (bucket, objects) => {
@@ -36,12 +35,7 @@ const deleteBelow = async (bucket, prefix, versions) => {
 
 // Waits for the end of a job that deletes something, as long as its page is open. Returns whether everything is deleted.
 const follow = async (name, what, noun, signal) => {
-  let job
-  do {
-    await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY))
-    if (signal.aborted) return false
-    job = await unless(['AccessDenied'], json('GET', `/v1/jobs/${name}`, undefined, signal))
-  } while (job && !ENDED.includes(job.status))
+  const job = await jobEnd(name, signal)
   const isDone = job?.status === 'done' && !job.failures
   if (isDone) tell(`${plural(job.objects, noun)} deleted`)
   else if (job) tell(`${what} could not be deleted completely. The job ${name} has the reasons.`, 'bad')

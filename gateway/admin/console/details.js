@@ -54,7 +54,7 @@ const preview = async ({ bucket, key, version }, headers) => {
 const facts = (pairs) => h('dl', { class: 'facts' },
   pairs.filter(([, value]) => value).map(([name, value]) => [h('dt', {}, name), h('dd', {}, value)]))
 
-const overview = async (object, { may, changed, remove }) => {
+const overview = async (object, { may, changed, rename, remove }) => {
   const { bucket, key, version } = object
   if (!may.has(version ? 's3:GetObjectVersion' : 's3:GetObject')) return h('p', { class: 'quiet' }, 'You may not read this object.')
   const { headers } = await s3('HEAD', bucket, key, { query: { versionId: version } })
@@ -76,6 +76,7 @@ const overview = async (object, { may, changed, remove }) => {
   preview(object, headers).then((made) => made && show(place, made), (error) => show(place, h('p', { class: 'quiet' }, error.message)))
   const download = async () => h('a', { href: await link('download', bucket, key, { version }), download: '' }).click()
   return [h('div', { class: 'actions' }, button('Download', download, { kind: 'main', picture: 'download' }),
+    !version && rename && button('Rename', rename, { picture: 'rename' }),
     !version && may.has('s3:DeleteObject') && button('Delete', remove, { kind: 'danger', picture: 'trash' })),
   place, known, await tags(object, may), await protection(object, headers, { may, changed }), metadata(object, headers, { may, changed })]
 }
@@ -176,7 +177,7 @@ const share = ({ bucket, key, version }, { caller }) => {
 }
 
 // Creates the panel of an object, or of one of its versions.
-export const details = ({ bucket, item, version, may, session, close, changed, remove }) => {
+export const details = ({ bucket, item, version, may, session, close, changed, rename, remove }) => {
   const object = { bucket, key: item.key, version }
   const inspect = (id) => {
     object.version = id
@@ -185,7 +186,7 @@ export const details = ({ bucket, item, version, may, session, close, changed, r
   // Draws the tab and the list again.
   const again = (name) => () => Promise.all([parts.open(name), changed()])
   const all = [
-    !item.gone && ['overview', 'Overview', () => overview(object, { may, changed: again('overview'), remove })],
+    !item.gone && ['overview', 'Overview', () => overview(object, { may, changed: again('overview'), rename, remove })],
     may.has('s3:ListBucketVersions') && ['versions', 'Versions', () => versions(object, { may, changed: again('versions'), inspect })],
     !item.gone && may.has('s3:GetObject') && ['share', 'Share', () => share(object, session)],
   ].filter(Boolean)

@@ -66,6 +66,7 @@ const ICONS = {
   theme: 'M10 3a7 7 0 1 0 0 14z M10 3a7 7 0 0 1 0 14',
   leave: 'M8 4H4v12h4 M12 7l3 3-3 3 M15 10H8',
   copy: 'M7 7h9v9H7z M4 13V4h9',
+  rename: 'M4 16l1-4 8-8 3 3-8 8z M11 6l3 3',
   pause: 'M7 5v10M13 5v10',
   play: 'M7 5l8 5-8 5z',
   trash: 'M4 6h12 M8 6V4h4v2 M6 6l.5 10h7L14 6',

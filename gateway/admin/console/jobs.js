@@ -1,12 +1,30 @@
 // Long-running work, with its progress.
 
-import { json, plain } from './api.js'
+import { json, plain, unless } from './api.js'
 import { ask, button, empty, h, refresh, show, sure, table, tell } from './dom.js'
 import { bytes, duration, number, plural, time } from './format.js'
 
 const EVERY = 2_000
+const LOOK_EVERY = 1_000
 const KINDS = { done: 'good', failed: 'bad', cancelled: '', running: 'warn' }
 const ENDED = ['done', 'failed', 'cancelled']
+
+// Returns a job once it has ended, or undefined if the page is left before or the user may not see it.
+export const jobEnd = async (name, signal) => {
+  let job
+  do {
+    await new Promise((resolve) => setTimeout(resolve, LOOK_EVERY))
+    if (signal.aborted) return undefined
+    job = await unless(['AccessDenied'], json('GET', `/v1/jobs/${name}`, undefined, signal))
+  } while (job && !ENDED.includes(job.status))
+  return job
+}
+
+const kind = (job) => {
+  if (job.kind !== 'move') return job.kind
+  const { objects, to } = job.specification
+  return ['move', h('div', { class: 'quiet small wrap' }, `${objects.bucket}/${objects.prefix ?? ''} → ${objects.bucket}/${to.prefix}`)]
+}
 
 // Tells the state of a job. One that is done can have failed for some objects.
 const state = ({ status, failures }) => {
@@ -33,7 +51,8 @@ const progress = (job) => {
   const count = job.expected ? `${number(looked)} of ${plural(job.expected, 'object')}` : plural(looked, 'object')
   const left = job.status === 'running' && job.expected > looked && job.objects_per_second > 0
     ? `${duration((job.expected - looked) / job.objects_per_second)} left` : ''
-  const more = [job.bytes > 0 && bytes(job.bytes), job.failures > 0 && `${number(job.failures)} failed`, left].filter(Boolean)
+  const skipped = job.kind === 'move' && job.skipped > 0 && `${number(job.skipped)} skipped`
+  const more = [job.bytes > 0 && bytes(job.bytes), skipped, job.failures > 0 && `${number(job.failures)} failed`, left].filter(Boolean)
   return h('div', { class: 'usage' }, h('span', {}, [count, ...more].join(' · ')),
     job.expected > 0 && !ENDED.includes(job.status) && h('progress', { max: job.expected, value: String(looked), 'aria-label': count }),
     job.problem && h('span', { class: 'small bad wrap' }, job.problem))
@@ -75,7 +94,7 @@ export const open = async ({ main, signal }) => {
   }
   const columns = [
     ['Name', (job) => button(job.name, () => details(job), { kind: 'link' }), 'name'],
-    ['Kind', (job) => job.kind],
+    ['Kind', kind],
     ['State', state],
     ['Progress', progress],
     ['Actions', actions, 'number'],

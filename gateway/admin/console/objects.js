@@ -11,6 +11,7 @@ import { address, crumbs, row } from './folders.js'
 import { bytes, exactTime, number, plural } from './format.js'
 import { NAMES_MAX, nameOf, Names } from './names.js'
 import { restoreFolderAt, restoreObjectsAt, timeChooser, versionAt } from './past.js'
+import { mayRename, renameFolder, renameObject } from './renames.js'
 import { upload } from './uploads.js'
 import { VirtualList } from './virtual_list.js'
 
@@ -190,6 +191,7 @@ class Browser {
       stored.length > 0 && mayRead && button('Download', () => this.download(stored), { picture: 'download' }),
       asOf && files.length > 0 && may.has('s3:PutObject') && button('Restore', () => this.restoreOld(files)),
       gone.length > 0 && may.has('s3:DeleteObjectVersion') && button('Restore', () => this.restore(gone)),
+      !asOf && found.length === 1 && !gone.length && mayRename(may) && button('Rename', () => this.rename(found[0]), { picture: 'rename' }),
       !asOf && stored.length > 0 && may.has('s3:DeleteObject') && button('Delete', () => this.remove(stored), { kind: 'danger', picture: 'trash' }),
       button('Clear', () => { list.chosen.clear(); list.draw(); this.select() }, { kind: 'plain' }),
     ]
@@ -235,6 +237,7 @@ class Browser {
     this.panel = details({
       bucket: this.bucket, item, version, may, session: this.session, close: () => this.close(),
       changed: () => this.reload(), remove: () => this.remove([item]),
+      rename: !this.asOf && mayRename(may) && (() => this.rename(item)),
     })
     this.place.append(this.panel)
     this.place.classList.add('open')
@@ -257,6 +260,16 @@ class Browser {
     const below = (item) => nameOf(item).slice(folder.length)
     const [folders, objects] = [items.filter((item) => item.folder !== undefined), items.filter((item) => item.key)]
     return downloadArchive({ bucket, folder, asOf, ...(isAll ? { folders: [''] } : { folders: folders.map(below), objects: objects.map(below) }) })
+  }
+
+  async rename(item) {
+    const { bucket, session, signal } = this
+    const changed = () => !signal.aborted && this.reload()
+    const name = nameOf(item)
+    const renaming = name.endsWith('/') ? renameFolder(bucket, name, { session, signal, changed }) : renameObject(bucket, name)
+    if (!await renaming) return
+    this.close()
+    await changed()
   }
 
   async remove(items) {

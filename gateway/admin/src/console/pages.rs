@@ -71,6 +71,7 @@ files! {
     "/preview.html"
     "/preview.js"
     "/protection.js"
+    "/renames.js"
     "/repair.js"
     "/rights.js"
     "/settings.js"
