@@ -238,6 +238,33 @@ impl Ledger {
         })
     }
 
+    /// Returns the units to add to a short segment in which a client record of `needed` units then fits: up to `room`,
+    /// and up to a length of `whole`. The segment is not sealed before [`Ledger::end_extension`].
+    pub(crate) fn begin_extension(&mut self, needed: u32, room: u32, whole: u32) -> Option<Place> {
+        let class = Class::of(needed);
+        let number = *self.active.get(&class)?;
+        let segment = self.segments.get_mut(&number)?;
+        let added = room.min(whole.saturating_sub(segment.units));
+        let left = segment.units.saturating_sub(segment.next);
+        if added == 0 || left + added < needed + class.kept_from_clients(0) {
+            return None;
+        }
+        segment.open += 1;
+        Some(Place {
+            segment: number,
+            unit: segment.units,
+            units: added,
+        })
+    }
+
+    /// Ends an extension, by which the file of a segment has got `added` more units.
+    pub(crate) fn end_extension(&mut self, number: u64, added: u32) {
+        if let Some(segment) = self.segments.get_mut(&number) {
+            segment.open = segment.open.saturating_sub(1);
+            segment.units += added;
+        }
+    }
+
     /// Adds a segment. If it is to be filled, it replaces the current segment of its class.
     pub(crate) fn install(&mut self, number: u64, segment: Segment) {
         if let Phase::Filling(class) = segment.phase

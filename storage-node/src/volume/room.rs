@@ -11,7 +11,7 @@ use cairn_rpc::ShardError;
 use cairn_world::{Space, lock};
 
 use super::Volume;
-use crate::tuning::{SEGMENT_UNITS_MIN, SHORT_SEGMENT_PART, UNIT_U64};
+use crate::tuning::{SEGMENT_UNITS_MIN, UNIT_U64};
 
 /// One measurement of a disk. All numbers are bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -95,12 +95,10 @@ impl Volume {
         self.for_new_segments(space) + self.ledger().client_room(self.lacking_units(space))
     }
 
-    /// The bytes that new segments of clients may take. A very short segment is not created: a full disk on which
-    /// objects come and go would end up with a file for each.
+    /// The bytes that clients may take for a new segment, or to extend one.
     pub(super) fn for_new_segments(&self, space: Space) -> u64 {
-        let shortest = (self.settings.segment_units() / SHORT_SEGMENT_PART).max(SEGMENT_UNITS_MIN);
         let free = self.above_headroom(space);
-        if free < u64::from(shortest) * UNIT_U64 {
+        if free < u64::from(SEGMENT_UNITS_MIN) * UNIT_U64 {
             return 0;
         }
         free

@@ -1,4 +1,4 @@
-//! Creates, seals and removes segments. Apart from hole punching, only this module changes how much
+//! Creates, extends, seals and removes segments. Apart from hole punching, only this module changes how much
 //! file system space the store uses.
 
 use std::io;
@@ -53,7 +53,7 @@ impl Volume {
         }
     }
 
-    /// Creates the segment that `purpose` needs. After this, the next reservation succeeds.
+    /// Creates or extends the segment that `purpose` needs. After this, the next reservation succeeds.
     fn grow(&self, purpose: Purpose) -> Result<(), ShardError> {
         self.check()?;
         let units = self.settings.segment_units();
@@ -76,17 +76,46 @@ impl Volume {
     }
 
     /// Creates a segment for clients. They leave headroom for deletes, compaction and repair, so the last
-    /// segment of a disk is shorter.
+    /// segment of a disk is shorter. It is extended when space comes back: with new segments, a full disk on
+    /// which objects come and go would end up with a file for each.
     fn grow_for_client(&self, needed: u32, units: u32) -> Result<(), ShardError> {
         if needed + TOMBSTONE_RESERVE >= units {
             return Err(ShardError::Refused("the record is longer than a segment"));
         }
         let room = self.for_new_segments(self.space()?) / UNIT_U64;
         let most = u32::try_from(room).map_or(units, |room| room.min(units));
+        let extension = self.ledger().begin_extension(needed, most, units);
+        if let Some(place) = extension {
+            let extended = self.extend_file(place);
+            let added = if extended.is_ok() { place.units } else { 0 };
+            self.ledger().end_extension(place.segment, added);
+            return extended.map_err(|error| self.write_failed("extending a segment", &error));
+        }
         if needed + TOMBSTONE_RESERVE >= most {
             return Err(ShardError::Full);
         }
         self.make(Class::of(needed), most)
+    }
+
+    /// Adds `place` to the end of its file. The commit of the first record in it makes the new length durable.
+    fn extend_file(&self, place: Place) -> io::Result<()> {
+        let file = self.files.get(place.segment)?;
+        let extended = self.allocate_end(file.as_ref(), place.offset(), place.len());
+        if extended.as_ref().is_err_and(is_full) {
+            // Some file systems keep the blocks that they have found.
+            file.set_len(place.offset())?;
+        }
+        extended
+    }
+
+    /// Adds `len` bytes to a file that ends at `offset`.
+    fn allocate_end(&self, file: &dyn DiskFile, offset: u64, len: u64) -> io::Result<()> {
+        if self.disk().capabilities().allocate {
+            file.allocate(offset, len)
+        } else {
+            // Filling the file with zeros would take longer than the uploads wait, and write everything twice.
+            file.set_len(offset + len)
+        }
     }
 
     /// Creates a segment for compaction. If a full one would take space that is reserved for the
@@ -200,13 +229,7 @@ impl Volume {
     }
 
     fn write_new(&self, file: &dyn DiskFile, header: &SegmentHeader) -> io::Result<()> {
-        let len = u64::from(header.units) * UNIT_U64;
-        if self.disk().capabilities().allocate {
-            file.allocate(0, len)?;
-        } else {
-            // Filling the file with zeros would take longer than the uploads wait, and write everything twice.
-            file.set_len(len)?;
-        }
+        self.allocate_end(file, 0, u64::from(header.units) * UNIT_U64)?;
         file.write_at(header.encode().as_slice(), 0)?;
         file.sync().map_err(never_full)?;
         self.disk().sync_dir(DIR).map_err(never_full)

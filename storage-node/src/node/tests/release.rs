@@ -226,7 +226,8 @@ fn full_disk(punch: bool, length: u64) -> (Rig, Vec<Name>) {
         alignment: 4_096,
     };
     let sim = SimDisk::with_capabilities(1, can);
-    sim.set_capacity(16 << 20);
+    // The ends of the open segments can waste the room of two large records, so a twentieth must be many more.
+    sim.set_capacity(if length == LARGE { 32 << 20 } else { 16 << 20 });
     let rig = Rig::open(sim, MemoryStore::new()).unwrap();
     let names = (0..).map(|counter| Name::new(counter, length));
     let stored = names.take_while(|name| rig.put(*name).is_ok()).collect();

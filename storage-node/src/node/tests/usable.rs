@@ -1,12 +1,13 @@
 //! Tests of the usable room that a node reports, and that clients can fill it.
 
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use cairn_model::DiskId;
 use cairn_rpc::ShardService;
 use cairn_store::MemoryStore;
 use cairn_world::sim::{SimDisk, SimEntropy};
-use cairn_world::{Disk, Entropy};
+use cairn_world::{Capabilities, Disk, Entropy};
 
 use super::rig::*;
 use crate::volume::Purpose;
@@ -17,6 +18,7 @@ const SMALL: u64 = 9_000;
 const LARGE: u64 = 270_000;
 /// No multiple of the length of a segment.
 const CAPACITY: u64 = 5 * SEGMENT + SEGMENT * 3 / 4;
+const LONG_SEGMENT: u64 = 8 << 20;
 
 fn report(rig: &Rig) -> DiskReport {
     rig.node.report().remove(0)
@@ -116,4 +118,65 @@ fn directories_on_one_device_have_the_same_usable_room_whatever_they_hold() {
     let [one, other] = <[DiskReport; 2]>::try_from(node.report()).unwrap();
     assert_eq!(one.usable, other.usable);
     assert!(one.usable.abs_diff(alone / 2) <= SEGMENT / 2, "{one:?}");
+}
+
+/// A disk that is full of large records, each of which is much shorter than an eighth of a segment.
+fn full_of_long_segments(allocate: bool) -> (Rig, Vec<Name>) {
+    let can = Capabilities {
+        direct: true,
+        allocate,
+        punch: true,
+        alignment: 4_096,
+    };
+    let sim = SimDisk::with_capabilities(1, can);
+    sim.set_capacity(2 * LONG_SEGMENT + LONG_SEGMENT / 4);
+    let store = MemoryStore::new();
+    let index = Box::new(store.clone());
+    let rig = Rig::open_long(sim, store, index, LONG_SEGMENT).unwrap();
+    let stored = fill(&rig, 0, LARGE);
+    (rig, stored)
+}
+
+#[test]
+fn clients_can_fill_the_little_room_that_comes_back_to_a_full_disk() {
+    for allocate in [true, false] {
+        let (rig, stored) = full_of_long_segments(allocate);
+        let (gone, kept) = stored.split_at(5);
+        gone.iter().for_each(|name| rig.delete(*name).unwrap());
+        rig.maintenance();
+        // The tombstones have taken some of the room.
+        assert!(report(&rig).free >= 4 * LARGE / 2, "{:?}", report(&rig));
+        let added = fill(&rig, 1_000, LARGE);
+        assert!(added.len() >= 4, "{} records", added.len());
+        assert!(Disk::space(&rig.sim).unwrap().free >= 2 * LONG_SEGMENT);
+        let rig = rig.crash(1, 0);
+        let mut all = kept.iter().chain(&added);
+        assert!(all.all(|name| rig.get(*name) == Found::Exact));
+    }
+}
+
+#[test]
+fn records_that_come_and_go_on_a_full_disk_share_their_files() {
+    let (rig, stored) = full_of_long_segments(true);
+    let mut stored = VecDeque::from(stored);
+    // This leaves room for the tombstones.
+    for name in stored.drain(..2) {
+        rig.delete(name).unwrap();
+    }
+    let mut files = BTreeSet::new();
+    // Together these records are longer than a segment.
+    for counter in 1_000..1_080 {
+        rig.delete(stored.pop_front().unwrap()).unwrap();
+        rig.maintenance();
+        let name = Name::new(counter, LARGE);
+        rig.put(name).unwrap();
+        stored.push_back(name);
+        for (number, segment) in &rig.volume().ledger().segments {
+            assert!(u64::from(segment.units) * 4_096 <= LONG_SEGMENT);
+            files.extend((segment.live > 0).then_some(*number));
+        }
+    }
+    assert_eq!(files.len(), 2);
+    let rig = rig.lose_index();
+    assert!(stored.iter().all(|name| rig.get(*name) == Found::Exact));
 }
