@@ -223,6 +223,12 @@ pub enum Discrepancy {
         /// The id of the bucket.
         id: u64,
     },
+    /// A bucket has another number of snapshots than its row says, or it lacks versioning. Held versions could be deleted.
+    #[error("bucket {bucket} and its snapshots do not agree")]
+    BucketSnapshots {
+        /// The id of the bucket.
+        bucket: u64,
+    },
     /// A setting belongs to a bucket that does not exist or has no settings.
     #[error("bucket {bucket} does not know its setting of kind {kind}")]
     SettingAlone {

@@ -49,6 +49,7 @@ use cairn_store::{StoreError, View};
 
 mod annotations;
 mod balances;
+mod bucket_snapshots;
 mod chunk_index;
 mod discrepancy;
 mod indexes;
@@ -261,6 +262,9 @@ impl Audit {
         }
         if taken.is_ok() && self.is_first_pass() {
             taken = self.check_row(view, kind, key, value);
+        }
+        if taken.is_ok() && self.is_first_pass() {
+            taken = self.check_bucket_snapshots(view, kind, key, value);
         }
         match taken {
             Ok(()) => Ok(()),

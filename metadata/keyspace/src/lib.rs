@@ -12,6 +12,7 @@ use bytes::{Buf, Bytes};
 
 pub mod annotation;
 pub mod bucket;
+pub mod bucket_snapshot;
 pub mod change;
 pub mod check;
 pub mod chunk;

@@ -10,6 +10,7 @@ use cairn_keyspace::KeyKind as _;
 use cairn_keyspace::bucket::BucketKey;
 use cairn_keyspace::object::ObjectKey;
 use cairn_keyspace::object_details::RowDetails;
+use cairn_model::bucket_snapshot::GONE_MS;
 use cairn_model::limits;
 use cairn_wire::metadata::{
     CatalogAnswer, CatalogPlace, DescribeObjects, DescribedObject, DescribedObjects, FindObjects,
@@ -19,9 +20,9 @@ use cairn_wire::metadata::{
 use self::filter::RowFilter;
 use self::page::ScannedPage;
 use crate::listing::not_before;
-use crate::past::Keys;
+use crate::past::{Keys, PastState};
 use crate::version_list::Versions;
-use crate::{ApplyError, QueryError, Rows, objects, versions};
+use crate::{ApplyError, QueryError, Rows, bucket_snapshots, objects, versions};
 
 /// The sums and the best matches of the next rows.
 pub fn find(rows: &Rows<'_>, query: &FindObjects) -> Result<CatalogAnswer, QueryError> {
@@ -29,7 +30,15 @@ pub fn find(rows: &Rows<'_>, query: &FindObjects) -> Result<CatalogAnswer, Query
         return Err(QueryError::Malformed("a search has a filter and a place"));
     };
     let mut page = ScannedPage::new(query, &from.bucket, RowFilter::new(filter)?);
-    if let Some(time_ms) = query.as_of_ms {
+    if let Some(id) = &query.snapshot {
+        let Some(state) = PastState::of_snapshot(rows, query.bucket, id)? else {
+            return Ok(CatalogAnswer {
+                earliest_ms: GONE_MS,
+                ..CatalogAnswer::default()
+            });
+        };
+        scan_past(rows, from, state, &mut page)?;
+    } else if let Some(time_ms) = query.as_of_ms {
         let Some(bucket) = rows.get(&BucketKey(query.bucket))? else {
             return Ok(CatalogAnswer::default());
         };
@@ -40,7 +49,7 @@ pub fn find(rows: &Rows<'_>, query: &FindObjects) -> Result<CatalogAnswer, Query
                 ..CatalogAnswer::default()
             });
         }
-        scan_past(rows, from, time_ms, &mut page)?;
+        scan_past(rows, from, PastState::at(rows, time_ms)?, &mut page)?;
     } else if query.versions {
         scan_versions(rows, from, &mut page)?;
     } else {
@@ -97,7 +106,7 @@ fn scan_versions(
 fn scan_past(
     rows: &Rows<'_>,
     from: &CatalogPlace,
-    time_ms: u64,
+    state: PastState,
     page: &mut ScannedPage<'_>,
 ) -> Result<(), ApplyError> {
     let listing = ListObjects {
@@ -106,12 +115,13 @@ fn scan_past(
         after: from.key.clone().into(),
         ..ListObjects::default()
     };
-    let mut keys = Keys::open(rows, &listing, time_ms)?;
+    let mut keys = Keys::open(rows, &listing, state);
     while !page.is_full()
         && let Some(key) = keys.next_key()?
     {
         if let Some(value) = keys.take(&key)? {
-            page.see(&key, &value, false)?;
+            // Under its alias, the objects of a snapshot are the current ones.
+            page.see(&key, &value, page.query.snapshot.is_some())?;
         }
         // Keys that did not exist then, and other versions, take time too.
         if keys.read() > 2 * limits::CATALOG_ROWS_MAX {
@@ -127,9 +137,19 @@ pub fn describe(rows: &Rows<'_>, query: &DescribeObjects) -> Result<DescribedObj
         return Err(QueryError::Malformed("too many objects in one query"));
     }
     let mut answer = DescribedObjects::default();
+    let border = query
+        .snapshot
+        .as_ref()
+        .map(|id| bucket_snapshots::border(rows, query.bucket, id))
+        .transpose()?
+        .flatten();
     for name in &query.names {
         let key = name.key.as_bytes();
         let row = match (&name.version, query.as_of_ms) {
+            _ if query.snapshot.is_some() => match &border {
+                Some(border) => border.object(rows, query.bucket, key)?,
+                None => None,
+            },
             (Some(id), _) if id.is_empty() => versions::null(rows, query.bucket, key)?,
             (Some(id), _) => versions::by_id(rows, query.bucket, key, id)?,
             (None, Some(time_ms)) => versions::as_of(rows, query.bucket, key, time_ms)?,

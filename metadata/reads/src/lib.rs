@@ -4,6 +4,7 @@
 //! because they share code with the commands. Every function fails if the store does, or if a row cannot be read.
 
 pub mod annotations;
+pub mod bucket_snapshots;
 pub mod catalog;
 pub mod commit_tokens;
 mod cursor;

@@ -29,7 +29,7 @@ use crate::keyspace::version::VersionKey;
 /// A point in state-machine time, and what is known about the entries around it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
-    time_ms: u64,
+    pub(super) time_ms: u64,
     /// Versions of this entry and of earlier ones existed.
     existed: u128,
     /// Versions of this entry and of later ones did not exist yet.

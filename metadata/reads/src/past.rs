@@ -1,4 +1,4 @@
-//! Lists the objects of a bucket as they were at a point in time.
+//! Lists the objects of a bucket as they were at a point in time, or as a snapshot shows them.
 //!
 //! ```text
 //!   0x30   newest versions           ┐
@@ -11,10 +11,12 @@
 //! and the gateway continues with another query.
 
 use bytes::Bytes;
+use cairn_model::bucket_snapshot::GONE_MS;
 use cairn_model::limits;
 use cairn_wire::listing::ObjectList;
-use cairn_wire::metadata::{ListAnswer, ListObjects};
+use cairn_wire::metadata::{BucketSnapshotId, ListAnswer, ListObjects};
 
+use super::bucket_snapshots::{self, BucketSnapshotBorder};
 use super::listing::{self, PASSED_OVER, group_of, listed};
 use super::moment::Moment;
 use super::version_rows::{Places, VersionRows, after_entry, at_key};
@@ -27,7 +29,7 @@ use crate::keyspace::object::{ListedRow, ObjectKey};
 use crate::keyspace::version::VersionKey;
 
 /// The number of rows after which a page ends early. A seek counts as [`PASSED_OVER`] rows.
-const READ_MAX: u32 = 20_000;
+pub(super) const READ_MAX: u32 = 20_000;
 
 /// One page of the objects of a bucket as of a point in time.
 pub fn objects(
@@ -60,13 +62,37 @@ pub fn page(
     time_ms: u64,
     most: u32,
 ) -> Result<ListAnswer, QueryError> {
+    page_of(rows, query, PastState::at(rows, time_ms)?, most)
+}
+
+/// One page of the objects of a snapshot.
+pub fn of_snapshot(
+    rows: &Rows<'_>,
+    query: &ListObjects,
+    id: &BucketSnapshotId,
+) -> Result<ListAnswer, QueryError> {
+    match PastState::of_snapshot(rows, query.bucket, id)? {
+        Some(state) => page_of(rows, query, state, READ_MAX),
+        None => Ok(ListAnswer {
+            earliest_ms: GONE_MS,
+            ..ListAnswer::default()
+        }),
+    }
+}
+
+fn page_of(
+    rows: &Rows<'_>,
+    query: &ListObjects,
+    state: PastState,
+    most: u32,
+) -> Result<ListAnswer, QueryError> {
     let limit = page_size(query.limit, limits::LIST_KEYS_MAX);
     let mut answer = ListAnswer::default();
     if limit == 0 {
         return Ok(answer);
     }
     let mut objects = ObjectList::default();
-    let mut keys = Keys::open(rows, query, time_ms)?;
+    let mut keys = Keys::open(rows, query, state);
     let mut is_first = true;
     while let Some(key) = keys.next_key()? {
         if keys.read() > most && !is_first {
@@ -115,29 +141,64 @@ fn start(query: &ListObjects) -> Places {
     }
 }
 
+/// An earlier state of a bucket.
+pub(super) enum PastState {
+    Time(Moment),
+    Snapshot(Box<BucketSnapshotBorder>),
+}
+
+impl PastState {
+    pub(super) fn at(rows: &Rows<'_>, time_ms: u64) -> Result<Self, ApplyError> {
+        Moment::new(rows, time_ms).map(Self::Time)
+    }
+
+    /// Returns `None` if the snapshot does not exist.
+    pub(super) fn of_snapshot(
+        rows: &Rows<'_>,
+        bucket: u64,
+        id: &BucketSnapshotId,
+    ) -> Result<Option<Self>, ApplyError> {
+        Ok(bucket_snapshots::border(rows, bucket, id)?
+            .map(|border| Self::Snapshot(Box::new(border))))
+    }
+
+    /// Whether the version in a `0x30` row existed.
+    fn had_newest(&self, value: &Bytes) -> Result<bool, ApplyError> {
+        match self {
+            Self::Time(moment) => Ok(ListedRow::of(value)?.modified_ms <= moment.time_ms),
+            Self::Snapshot(border) => border.covers_encoded(value),
+        }
+    }
+
+    /// Whether the version in a `0x35` row existed.
+    fn had_older(&mut self, place: &[u8], value: &Bytes) -> Result<bool, ApplyError> {
+        match self {
+            Self::Time(moment) => Ok(moment.learn(
+                VersionKey::decode(place)?.version,
+                ListedRow::of(value)?.modified_ms,
+            )),
+            Self::Snapshot(border) => border.covers_encoded(value),
+        }
+    }
+}
+
 /// The keys that have any version, in order.
 pub(super) struct Keys<'a> {
     rows: &'a Rows<'a>,
     bucket: u64,
-    time_ms: u64,
-    moment: Moment,
+    state: PastState,
     versions: VersionRows<'a>,
 }
 
 impl<'a> Keys<'a> {
-    pub(super) fn open(
-        rows: &'a Rows<'a>,
-        query: &ListObjects,
-        time_ms: u64,
-    ) -> Result<Self, ApplyError> {
+    pub(super) fn open(rows: &'a Rows<'a>, query: &ListObjects, state: PastState) -> Self {
         let bucket = query.bucket;
-        Ok(Self {
+        Self {
             rows,
             bucket,
-            time_ms,
-            moment: Moment::new(rows, time_ms)?,
+            state,
             versions: VersionRows::open(rows, bucket, &query.prefix, start(query)),
-        })
+        }
     }
 
     pub(super) fn next_key(&mut self) -> Result<Option<Vec<u8>>, ApplyError> {
@@ -161,7 +222,7 @@ impl<'a> Keys<'a> {
         let mut found = None;
         let newest = ObjectKey::versions_of(self.bucket, key);
         if let Some((_, value)) = self.versions.newest.take_of(&newest)?
-            && ListedRow::of(&value)?.modified_ms <= self.time_ms
+            && self.state.had_newest(&value)?
         {
             found = Some(value);
         }
@@ -183,13 +244,14 @@ impl<'a> Keys<'a> {
             let Some((at, value)) = self.versions.older.take_of(older)? else {
                 return Ok(None);
             };
-            let version = VersionKey::decode(&at)?.version;
-            let modified_ms = ListedRow::of(&value)?.modified_ms;
-            if self.moment.learn(version, modified_ms) {
+            if self.state.had_older(&at, &value)? {
                 return Ok(Some(value));
             }
         }
-        let row = self.moment.newest_of(self.rows, self.bucket, key)?;
+        let row = match &mut self.state {
+            PastState::Time(moment) => moment.newest_of(self.rows, self.bucket, key)?,
+            PastState::Snapshot(border) => border.object(self.rows, self.bucket, key)?,
+        };
         Ok(row.map(|row| VersionKey::encode_row(&row)))
     }
 }

@@ -170,7 +170,7 @@ fn is_begun(
     Ok(newest >= Some(version))
 }
 
-fn listed(key: Bytes, version: &Next) -> Result<ListedVersion, RowError> {
+pub(super) fn listed(key: Bytes, version: &Next) -> Result<ListedVersion, RowError> {
     let row = ListedRow::of(&version.value)?;
     let encryption: Option<Encryption> = row.encryption.map(message).transpose()?;
     let encryption = encryption.unwrap_or_default();

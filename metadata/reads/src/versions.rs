@@ -1,12 +1,13 @@
 //! Answers with a version of an object: by its id, or as of a point in time.
 
 use bytes::Bytes;
+use cairn_model::bucket_snapshot::GONE_MS;
 use cairn_model::{Incarnation, RowVersion, limits};
 use cairn_wire::metadata::find_version::Which;
 use cairn_wire::metadata::{Bucket, FindVersion, FoundAnswer, Versioning};
 
 use super::moment::Moment;
-use super::{QueryError, Rows, objects};
+use super::{QueryError, Rows, bucket_snapshots, objects};
 use crate::ApplyError;
 use crate::keyspace::cluster::CountersKey;
 use crate::keyspace::object::{ObjectKey, ObjectRow};
@@ -34,6 +35,13 @@ pub fn find(rows: &Rows<'_>, query: FindVersion) -> Result<FoundAnswer, QueryErr
                 0 => as_of(rows, bucket.id, &query.key, *time_ms)?,
                 _ => None,
             }
+        }
+        Some(Which::Snapshot(id)) => {
+            let Some(border) = bucket_snapshots::border(rows, bucket.id, id)? else {
+                found.earliest_ms = GONE_MS;
+                return Ok(found);
+            };
+            border.object(rows, bucket.id, &query.key)?
         }
         Some(Which::Upload(upload)) => completed(rows, bucket.id, &query.key, upload)?,
     };

@@ -36,6 +36,7 @@ use crate::keyspace::session::OutcomeKey;
 mod accounts;
 mod adoptions;
 mod annotations;
+mod bucket_snapshots;
 mod buckets;
 mod changes;
 mod checks;
@@ -364,6 +365,8 @@ fn carry_out(
         Command::PurgeTombstones(command) => sites::tombstones::purge(txn, context, &command),
         Command::SumVersions(_) => sites::sums::add_next(txn),
         Command::PutSiteOptions(command) => sites::buckets::put_options(txn, context, command),
+        Command::CreateBucketSnapshot(command) => bucket_snapshots::create(txn, context, command),
+        Command::DeleteBucketSnapshot(command) => bucket_snapshots::delete(txn, context, command),
         Command::IndexChunks(_) => chunk_index::add_next(txn, context),
         Command::RecordMoves(command) => moves::record(txn, command),
         Command::RecordChecks(command) => checks::record(txn, context, &command),

@@ -6,15 +6,15 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cairn_model::limits;
 use cairn_reads::{
-    Rows, annotations, bucket, catalog, commit_tokens, jobs, listing, objects, page_size, past,
-    recodings, uploads, usage, version_list, versions,
+    Rows, annotations, bucket, bucket_snapshots as snapshots, catalog, commit_tokens, jobs,
+    listing, objects, page_size, past, recodings, uploads, usage, version_list, versions,
 };
 use cairn_store::View;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    Answer, BucketSetting, BucketsAnswer, ChangeLogStatus, ClusterAnswer, GetBucket, Query,
-    SessionsAnswer, User, WorkStatus,
+    Answer, BucketSetting, BucketsAnswer, ChangeLogStatus, ClusterAnswer, GetBucket, ListAnswer,
+    ListObjects, Query, SessionsAnswer, User, WorkStatus,
 };
 
 use crate::apply::ApplyError;
@@ -89,10 +89,11 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         Asked::ListConflicts(query) => Kind::Conflicts(sites::conflicts::list(view, &query)?),
         Asked::GetUsage(query) => Kind::Usage(usage::get(&rows, query)?),
         Asked::ListUsage(query) => Kind::UsagePage(usage::list(&rows, &query)?),
-        Asked::ListObjects(query) => Kind::List(match query.as_of_ms {
-            None => listing::objects(&rows, &query)?,
-            Some(time_ms) => past::objects(&rows, &query, time_ms)?,
-        }),
+        Asked::ListObjects(query) => Kind::List(list_objects(&rows, &query)?),
+        Asked::GetBucketSnapshots(query) => Kind::BucketSnapshots(snapshots::get(&rows, query)?),
+        Asked::DiffBucketSnapshot(query) => {
+            Kind::BucketSnapshotDiff(snapshots::diff(&rows, &query)?)
+        }
         Asked::GetPages(query) => Kind::Pages(objects::pages(&rows, &query)?),
         Asked::GetChunks(query) => Kind::Chunks(objects::chunks(&rows, &query)?),
         Asked::GetUpload(query) => Kind::Uploads(uploads::get(&rows, &query)?),
@@ -242,6 +243,14 @@ pub fn next_uncounted(view: &dyn View, after: u64, most: usize) -> Result<Uncoun
 /// The store fails, or a row cannot be read.
 pub fn users_in_clear_text(view: &dyn View, limit: usize) -> Result<Vec<User>, ApplyError> {
     users::in_clear_text(&Rows(view), limit)
+}
+
+fn list_objects(rows: &Rows<'_>, query: &ListObjects) -> Result<ListAnswer, QueryError> {
+    match (&query.snapshot, query.as_of_ms) {
+        (Some(id), _) => past::of_snapshot(rows, query, id),
+        (None, Some(time_ms)) => past::objects(rows, query, time_ms),
+        (None, None) => listing::objects(rows, query),
+    }
 }
 
 /// The bucket with a name, and its settings if the query does not name their revision.

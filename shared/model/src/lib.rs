@@ -4,6 +4,7 @@
 //! on no other crate of Cairn. In debug builds, [`planted`] holds the switches with which the
 //! simulation turns off one safety rule.
 
+pub mod bucket_snapshot;
 pub mod chunk;
 pub mod coding;
 pub mod digest_kind;

@@ -245,6 +245,12 @@ pub const CATALOG_SEARCHES_MAX: usize = 64;
 pub const CATALOG_PAUSED_LEN_MAX: usize = 32 << 20;
 /// How often a sorted search begins again because a gateway does not know it.
 pub const CATALOG_RESTARTS_MAX: u32 = 64;
+/// Snapshots of a bucket at which a cluster makes no further one. Those of other sites are always taken.
+pub const BUCKET_SNAPSHOTS_MAX: u32 = 1_000;
+/// Maximum length of the names of a bucket and of its snapshot together. Their alias must be a valid bucket name.
+pub const BUCKET_SNAPSHOT_NAMES_LEN_MAX: usize = 53;
+/// Snapshots that a refusal names.
+pub const BUCKET_SNAPSHOTS_NAMED_MAX: usize = 10;
 /// Kinds of bucket settings. Each bucket has at most one setting of a kind.
 pub const BUCKET_SETTINGS_MAX: usize = 64;
 /// Maximum length of a setting, as it is stored.

@@ -118,6 +118,8 @@ bugs! {
     ClockCounterOverflows = "clock-counter-overflows",
     /// A read of the past leaves out the versions of the last millisecond.
     PastBorderOffByOne = "past-border-off-by-one",
+    /// A snapshot of a bucket holds a version only while that is the newest one of its key.
+    BucketSnapshotLosesVersion = "bucket-snapshot-loses-version",
     /// A change of annotations that a copy shares with its source also changes the other one of both.
     SharedAnnotationsChanged = "shared-annotations-changed",
 

@@ -153,6 +153,8 @@ commands! {
     PurgeTombstones      10 Deletes  Leader   Cluster
     SumVersions          10 Deletes  Leader   Bucket
     PutSiteOptions       10 Deletes  Gateway  Bucket
+    CreateBucketSnapshot 16 Rows     Gateway  Bucket
+    DeleteBucketSnapshot 16 Deletes  Gateway  Bucket
     IndexChunks          12 Rows     Leader   Bucket
     RecordMoves          12 Deletes  Leader   Cluster
     RecordChecks         15 Deletes  Leader   Cluster

@@ -6,8 +6,8 @@ use cairn_wire::metadata::{
 };
 
 use super::{
-    Context, Stop, Transaction, changes, malformed, refuse, replication, settings, sites, stamps,
-    usage, versions,
+    Context, Stop, Transaction, bucket_snapshots, changes, malformed, refuse, replication,
+    settings, sites, stamps, usage, versions,
 };
 use crate::keyspace::bucket::{BucketKey, BucketNameKey, BucketNameRow, DeadBucketKey};
 use crate::keyspace::object::ObjectKey;
@@ -114,7 +114,8 @@ pub(super) fn delete(
     if command.bucket != 0 && command.bucket != id {
         return refuse(Refusal::NoSuchBucket);
     }
-    if has_versions(txn, id)? {
+    bucket_snapshots::require_none(txn, &require(txn, id)?)?;
+    if has_content(txn, id)? {
         return refuse(Refusal::BucketNotEmpty);
     }
     if versions::exist(context) {
@@ -131,8 +132,14 @@ pub(super) fn delete(
     Ok(Reply::default())
 }
 
-/// Whether a bucket has versions or delete markers.
-pub(super) fn has_versions(txn: &Transaction<'_>, id: u64) -> Result<bool, Stop> {
+/// Whether a bucket has versions, delete markers or snapshots.
+pub(super) fn has_content(txn: &Transaction<'_>, id: u64) -> Result<bool, Stop> {
+    if txn
+        .get(&BucketKey(id))?
+        .is_some_and(|bucket| bucket.snapshots > 0)
+    {
+        return Ok(true);
+    }
     let objects = txn.scan::<ObjectKey>(&ObjectKey::keys_with(id, b""), 1)?;
     let older = txn.scan::<VersionKey>(&VersionKey::keys_with(id, b""), 1)?;
     Ok(!objects.is_empty() || !older.is_empty())

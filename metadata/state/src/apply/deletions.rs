@@ -10,8 +10,8 @@ use cairn_wire::metadata::{
 use super::usage::Delta;
 use super::versions::{Deletion, Found};
 use super::{
-    Context, Stop, Transaction, buckets, changes, conditions, imports, locks, malformed, objects,
-    sites, targets, usage, versions,
+    Context, Stop, Transaction, bucket_snapshots, buckets, changes, conditions, imports, locks,
+    malformed, objects, sites, targets, usage, versions,
 };
 
 /// Deletes keys. Deleting a missing key succeeds.
@@ -127,6 +127,11 @@ pub(super) fn delete_one(
 /// The outcome of a refused item. The others in the entry are carried out.
 fn refused(stop: Stop) -> Result<DeleteOutcome, Stop> {
     match stop {
+        Stop::Refused(Refusal::HeldBySnapshot, held_by) => Ok(DeleteOutcome {
+            refusal: Refusal::HeldBySnapshot.into(),
+            held_by,
+            ..DeleteOutcome::default()
+        }),
         Stop::Refused(refusal, _) => Ok(DeleteOutcome {
             refusal: refusal.into(),
             ..DeleteOutcome::default()
@@ -186,7 +191,7 @@ fn delete_version(
     }
 }
 
-/// Deletes a version for good, unless a lock protects it. The caller completes the deletion.
+/// Deletes a version for good, unless a lock or a snapshot protects it. The caller completes the deletion.
 pub(super) fn remove_version(
     txn: &mut Transaction<'_>,
     context: &Context,
@@ -198,6 +203,9 @@ pub(super) fn remove_version(
 ) -> Result<DeleteOutcome, Stop> {
     let row = &found.row;
     if let Err(stop) = locks::check_removal(txn, context, row, cause.bypass_governance) {
+        return refused(stop);
+    }
+    if let Err(stop) = bucket_snapshots::check_removal(txn, bucket, key, &found) {
         return refused(stop);
     }
     let record = changes::of_object(cause.deleted, bucket, key, row);
@@ -214,6 +222,7 @@ pub(super) fn remove_version(
         version: row.version.clone(),
         versioned: row.versioned,
         delete_marker: row.delete_marker,
+        held_by: String::new(),
     };
     versions::remove(txn, bucket, key, found, deletion)?;
     Ok(outcome)

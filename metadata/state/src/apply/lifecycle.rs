@@ -153,6 +153,6 @@ fn change_class(
         existed: true,
         version: found.row.version.clone(),
         versioned: found.row.versioned,
-        delete_marker: false,
+        ..DeleteOutcome::default()
     })
 }

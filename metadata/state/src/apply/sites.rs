@@ -4,6 +4,7 @@
 pub(crate) mod account_row;
 pub(crate) mod accounts;
 pub(crate) mod annotations;
+pub(crate) mod bucket_snapshots;
 pub(crate) mod buckets;
 pub(crate) mod conflicts;
 pub(crate) mod encoding;
@@ -112,6 +113,9 @@ pub(super) fn merge(
     } = merge_rows(txn, context, &mut exchange, &head, delta.rows)?;
     if let Some(reached) = delta.extent.filter(|_| is_complete) {
         exchange.hear(&head, encoding::vector(&message.positions)?);
+        if bucket_snapshots::exist(context) {
+            exchange.levels.insert(head.from, message.sender_level);
+        }
         if let Some(extent) = extent(&mut exchange, &head, reached)? {
             exchange.progress.applied(&head, &extent);
         }
@@ -169,7 +173,10 @@ fn merge_rows(
             Some(Row::Annotation(row)) => {
                 is_complete = is_complete && annotations::merge(txn, context, source, *row)?
             }
-            None => return malformed("a row of an unknown kind"),
+            Some(Row::BucketSnapshot(row)) if bucket_snapshots::exist(context) => {
+                touched.insert(bucket_snapshots::merge(txn, context, source, *row)?);
+            }
+            Some(Row::BucketSnapshot(_)) | None => return malformed("a row of an unknown kind"),
         }
     }
     Ok(MergedRows {

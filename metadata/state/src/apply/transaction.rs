@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_STAMPS;
 use cairn_model::{RowVersion, TimedVersion};
+use cairn_reads::bucket_snapshots::BucketSnapshotBorders;
 use cairn_store::{Batch, Change, View, prefix_end};
 
 use super::ApplyError;
@@ -38,6 +39,8 @@ pub(crate) struct Transaction<'a> {
     ordinal: u16,
     /// The position of the last change that the command has logged.
     pub(crate) logged: Option<RowVersion>,
+    /// The snapshots that the command has read last. It can delete many versions of one bucket.
+    pub(crate) borders: Option<BucketSnapshotBorders>,
 }
 
 /// What the row versions of an entry consist of, besides their ordinals.
@@ -86,6 +89,7 @@ impl<'a> Transaction<'a> {
             numbering: Numbering::Counted { generation: 0 },
             ordinal: 0,
             logged: None,
+            borders: None,
         };
         txn.counters = txn.get(&CountersKey)?.unwrap_or_default();
         txn.counters_stored = txn.counters;
@@ -321,6 +325,7 @@ impl<'a> Transaction<'a> {
     pub(crate) fn discard(&mut self) {
         self.open.clear();
         self.logged = None;
+        self.borders = None;
         self.counters = self.counters_kept;
     }
 

@@ -25,8 +25,8 @@ use cairn_wire::metadata::{
 use super::stamps::Part;
 use super::usage::Delta;
 use super::{
-    ApplyError, Context, Stop, Transaction, buckets, changes, locks, malformed, objects, refuse,
-    replication, settings, sites, stamps, usage,
+    ApplyError, Context, Stop, Transaction, bucket_snapshots, buckets, changes, locks, malformed,
+    objects, refuse, replication, settings, sites, stamps, usage,
 };
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::object::ObjectRow;
@@ -57,7 +57,10 @@ pub(super) fn put_versioning(
         Ok(Versioning::Suspended) if replication::has_rules(txn, bucket.id)? => {
             return refuse(Refusal::InUse);
         }
-        Ok(Versioning::Suspended) => bucket.versioned_since_ms = 0,
+        Ok(Versioning::Suspended) => {
+            bucket_snapshots::require_none(txn, &bucket)?;
+            bucket.versioned_since_ms = 0;
+        }
         Ok(Versioning::None) | Err(_) => return malformed("versioning"),
     }
     bucket.versioning = command.versioning;

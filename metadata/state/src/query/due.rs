@@ -13,6 +13,7 @@ use std::ops::{Bound, ControlFlow};
 
 use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
+use cairn_reads::bucket_snapshots;
 use cairn_store::{Row, StoreError, prefix_end};
 use cairn_wire::metadata::{
     ConfiguredAnswer, DueAnswer, DueCondition, DueCursor, DueVersion, FindDue, ListConfigured,
@@ -37,6 +38,9 @@ pub(super) fn find(rows: &Rows<'_>, query: &FindDue) -> Result<DueAnswer, QueryE
     } else {
         newest(rows, query, most)?
     };
+    if query.older {
+        answer.versions = bucket_snapshots::spare_held(rows, query.bucket, answer.versions)?;
+    }
     if let Some(progress) = rows.get(&ProgressKey)? {
         answer
             .versions

@@ -120,7 +120,7 @@ proptest! {
             }),
             Asked::ListObjects(ListObjects {
                 bucket: 1, prefix: b.clone(), delimiter: a.clone(), after: b.clone(), limit, as_of_ms: Some(u64::from(limit)),
-                from: a.clone(), commit_times: limit % 2 == 0,
+                from: a.clone(), commit_times: limit % 2 == 0, snapshot: None,
             }),
             Asked::ListVersions(ListVersions {
                 bucket, prefix: b.clone(), delimiter: a.clone(), after_key: a.clone(), after_version: Some(b.clone()), limit,

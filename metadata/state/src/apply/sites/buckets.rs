@@ -295,7 +295,7 @@ pub(super) fn remove_if_emptied(
 ) -> Result<(), Stop> {
     let key = SharedBucketKey::of(bucket);
     if deleted_at(txn, &key)?.is_some()
-        && !buckets::has_versions(txn, bucket.id)?
+        && !buckets::has_content(txn, bucket.id)?
         && let Some(shared) = read(txn, &key)?
     {
         write(txn, context, &key, &shared, source.sender.0, false)?;
@@ -326,7 +326,7 @@ pub(super) fn keep_if_needed(
         return Ok(false);
     };
     let is_kept =
-        shared.must_be_kept(progress, timed(position)) && buckets::has_versions(txn, bucket.id)?;
+        shared.must_be_kept(progress, timed(position)) && buckets::has_content(txn, bucket.id)?;
     if is_kept {
         shared.keep(timed(txn.next_version()));
         write(txn, context, key, &shared, 0, true)?;
@@ -366,11 +366,11 @@ pub(super) fn write(
     gets_version: bool,
 ) -> Result<(), Stop> {
     let (before, position) = (local(txn, key)?, txn.next_version());
-    let has_versions = before
+    let has_content = before
         .as_ref()
-        .map(|bucket| buckets::has_versions(txn, bucket.id))
+        .map(|bucket| buckets::has_content(txn, bucket.id))
         .transpose()?;
-    let is_local = !shared.is_tombstone() || gets_version || has_versions == Some(true);
+    let is_local = !shared.is_tombstone() || gets_version || has_content == Some(true);
     let (event, bucket) = match (before, is_local) {
         (Some(bucket), true) => (ChangeEvent::BucketChanged, bucket),
         (Some(bucket), false) => (ChangeEvent::BucketDeleted, bucket),

@@ -19,6 +19,8 @@ pub(crate) struct Exchange {
     pub(super) comparisons: BTreeMap<Member, Comparison<Bytes>>,
     /// The vector and the positions in the last delta of each peer.
     heard: BTreeMap<Member, (Bytes, Bytes)>,
+    /// The feature level in the last delta of each peer, or 0 if that is below 16.
+    pub(super) levels: BTreeMap<Member, u32>,
     /// As [`SiteProgress::summed`].
     summed: Bytes,
 }
@@ -29,6 +31,7 @@ impl Exchange {
             progress,
             comparisons: BTreeMap::new(),
             heard: BTreeMap::new(),
+            levels: BTreeMap::new(),
             summed: Bytes::new(),
         }
     }
@@ -55,6 +58,7 @@ impl Exchange {
                 member: member.0,
                 confirmed: vector_bytes(&peer.confirmed),
                 is_awaited: peer.is_awaited,
+                level: self.levels.get(member).copied().unwrap_or_default(),
                 cursor,
                 compared: vector_bytes(&compared),
             }
@@ -90,6 +94,7 @@ impl Exchange {
                 is_awaited: stored.is_awaited,
             };
             exchange.progress.peers.insert(member, peer);
+            exchange.levels.insert(member, stored.level);
             exchange
                 .heard
                 .insert(member, (stored.heard, stored.positions));

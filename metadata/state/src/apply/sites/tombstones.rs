@@ -12,6 +12,7 @@ use super::encoding::{stamp, timed};
 use super::{buckets, progress};
 use crate::apply::{Context, Stop, Transaction, stamps};
 use crate::keyspace::KeyKind;
+use crate::keyspace::bucket_snapshot::BucketSnapshotTombstoneKey;
 use crate::keyspace::site::{
     FormerBucketKey, HistoryKey, PurgeKey, PurgeRow, RegisterKey, RegisterRow, SharedBucketKey,
     TombstoneKey,
@@ -75,6 +76,11 @@ pub(in crate::apply) fn purge(
         match row.key.first() {
             Some(&TombstoneKey::PREFIX) => {
                 delete_if::<TombstoneKey>(txn, &row.key, |row| row.position == stored)?
+            }
+            Some(&BucketSnapshotTombstoneKey::PREFIX) => {
+                delete_if::<BucketSnapshotTombstoneKey>(txn, &row.key, |row| {
+                    row.position == stored
+                })?;
             }
             Some(&RegisterKey::PREFIX) => purge_register(txn, &row.key, &stored)?,
             Some(&FormerBucketKey::PREFIX) => {

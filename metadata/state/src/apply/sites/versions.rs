@@ -12,7 +12,9 @@ use cairn_wire::metadata::{
 };
 
 use super::encoding::timed;
-use super::{Source, buckets, conflicts, names, sums, tombstones, uniting, version_row};
+use super::{
+    Source, bucket_snapshots, buckets, conflicts, names, sums, tombstones, uniting, version_row,
+};
 use crate::apply::stamps::Part;
 use crate::apply::usage::Delta;
 use crate::apply::versions::{Deletion, Found};
@@ -407,7 +409,9 @@ impl Merging<'_> {
             written: row.length,
             ..changes::of_object(event, &bucket, key, &row)
         };
-        self.log(txn, record).map(drop)
+        self.log(txn, record)?;
+        // A snapshot that has arrived covers a new version only if a lock has undone its deletion.
+        bucket_snapshots::mark_holders(txn, self.context, &bucket, key, &row)
     }
 
     /// Replaces the row of a version, and logs each attribute that has changed.
@@ -483,6 +487,7 @@ impl Merging<'_> {
         let Some((bucket, found)) = found else {
             return Ok(());
         };
+        bucket_snapshots::mark_holders(txn, self.context, &bucket, key, &found.row)?;
         let mut deletion = Deletion::default();
         versions::remove(txn, &bucket, key, found, &mut deletion)?;
         deletion.complete(txn, self.context, &bucket, key)?;

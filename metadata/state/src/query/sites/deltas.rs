@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_SITES;
+use cairn_model::format_version::{LEVEL_OF_BUCKET_SNAPSHOTS, LEVEL_OF_SITES};
 use cairn_model::limits;
 use cairn_sites::{Member, Plan, Request, Row as _, Stamp, Vector};
 use cairn_store::{View, prefix_end};
@@ -18,6 +18,7 @@ use prost::Message as _;
 use super::annotations;
 use super::names::{self, Name};
 use crate::apply::sites::account_row::SharedAccountRow;
+use crate::apply::sites::bucket_snapshots::{self, BucketSnapshotName};
 use crate::apply::sites::{self, buckets, encoding, kms_keys, uniting, version_row, versions};
 use crate::apply::{Stop, Transaction, malformed};
 use crate::keyspace::KeyKind as _;
@@ -56,13 +57,17 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
     let (head, plan) = progress
         .plan(&request)
         .or_else(|refusal| malformed(&refusal.to_string()))?;
-    let head = SiteHead {
+    let level = txn.cluster()?.map(|cluster| cluster.level);
+    let mut head = SiteHead {
         member: head.from.0,
         vector: encoding::vector_bytes(&head.vector),
         horizon: encoding::vector_bytes(&head.horizon),
         basis: encoding::vector_bytes(&head.basis),
         positions: encoding::vector_bytes(&progress.positions),
         level: LEVEL_OF_SITES,
+        sender_level: level
+            .filter(|level| *level >= LEVEL_OF_BUCKET_SNAPSHOTS)
+            .unwrap_or_default(),
     };
     let room = limits::SITE_DELTA_LEN - EXTENT_LEN_MAX - head.encoded_len();
     if let Some(asked) = &query.annotations {
@@ -83,6 +88,13 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
         Plan::Log(after) => delta.add_changes(after, limit)?,
         Plan::Compare => delta.add_page(&query.cursor, limit)?,
     };
+    if delta
+        .rows
+        .iter()
+        .any(|one| matches!(one.row, Some(Row::BucketSnapshot(_))))
+    {
+        head.level = LEVEL_OF_BUCKET_SNAPSHOTS;
+    }
     Ok(SiteDelta {
         head: Some(head),
         rows: delta.rows,
@@ -173,6 +185,7 @@ impl Rows<'_> {
         let key = match &name {
             Name::Bucket(key) => return self.add_bucket(key, false),
             Name::Version(key) => return self.add_version(key),
+            Name::BucketSnapshot(name) => return self.add_bucket_snapshot(name),
             // Its stamps do not tell whether a site has lost versions with a deletion that was undone.
             Name::KmsKey(id) => return self.add_kms_key(id, true),
             Name::Member(member) => return self.add_member(*member),
@@ -258,6 +271,27 @@ impl Rows<'_> {
         }
         let version = versions::to_message(self.txn, key, domain.unwrap_or_default(), row)?;
         self.push(Name::Version(key.clone()), Row::Version(Box::new(version)));
+        Ok(())
+    }
+
+    fn add_bucket_snapshot(&mut self, name: &BucketSnapshotName) -> Result<(), Stop> {
+        let Some(mut row) = bucket_snapshots::read(self.txn, name)? else {
+            return Ok(());
+        };
+        if bucket_snapshots::stamps_of(&row)?
+            .into_iter()
+            .all(|stamp| self.vector.covers(stamp))
+        {
+            return Ok(());
+        }
+        if row.deleted.is_empty() {
+            self.add_bucket(&name.bucket, true)?;
+        }
+        row.position.clear();
+        self.push(
+            Name::BucketSnapshot(name.clone()),
+            Row::BucketSnapshot(Box::new(row)),
+        );
         Ok(())
     }
 

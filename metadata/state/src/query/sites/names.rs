@@ -4,12 +4,14 @@ use std::ops::Bound;
 
 use cairn_model::RowVersion;
 use cairn_store::prefix_end;
-use cairn_wire::metadata::{ChangeEvent, ChangeRecord};
+use cairn_wire::metadata::{BucketSnapshot, ChangeEvent, ChangeRecord};
 
+use crate::apply::sites::bucket_snapshots::BucketSnapshotName;
 use crate::apply::sites::sums;
 use crate::apply::{ApplyError, Stop, Transaction, malformed};
 use crate::keyspace::KeyKind;
 use crate::keyspace::bucket::BucketKey;
+use crate::keyspace::bucket_snapshot::{BucketSnapshotKey, BucketSnapshotTombstoneKey};
 use crate::keyspace::encryption_key::EncryptionKeyKey;
 use crate::keyspace::site::{MemberKey, RegisterKey, SharedBucketKey, TombstoneKey};
 use crate::keyspace::user::{AccountKey, RecordKey, UserKey};
@@ -17,17 +19,19 @@ use crate::keyspace::version::VersionKey;
 
 /// The kinds of rows in the order of a comparison. A row that is deleted or comes back while the comparison runs has a
 /// change after its start, so the receiver finds it in the log.
-const KINDS: [u8; 10] = [
+const KINDS: [u8; 12] = [
     MemberKey::PREFIX,
     RegisterKey::PREFIX,
     AccountKey::PREFIX,
     RecordKey::PREFIX,
     UserKey::PREFIX,
     EncryptionKeyKey::PREFIX,
+    BucketSnapshotTombstoneKey::PREFIX,
     TombstoneKey::PREFIX,
     SharedBucketKey::PREFIX,
     BucketKey::PREFIX,
     VersionKey::PREFIX,
+    BucketSnapshotKey::PREFIX,
 ];
 
 /// The name of a row that sites share.
@@ -40,6 +44,7 @@ pub(super) enum Name {
     KmsKey(String),
     Bucket(SharedBucketKey),
     Version(TombstoneKey),
+    BucketSnapshot(BucketSnapshotName),
 }
 
 impl Name {
@@ -71,7 +76,12 @@ impl Name {
                         key: change.key.to_vec(),
                         version,
                     }),
-                    None => Self::Bucket(bucket),
+                    None if change.snapshot.is_empty() => Self::Bucket(bucket),
+                    None => Self::BucketSnapshot(BucketSnapshotName {
+                        bucket,
+                        name: change.name,
+                        stamp: change.snapshot,
+                    }),
                 }
             }
         })
@@ -125,6 +135,8 @@ pub(super) fn after(txn: &Transaction<'_>, cursor: &[u8], most: usize) -> Result
             BucketKey::PREFIX => {
                 scan.of(|BucketKey(_), row| Some(Name::Bucket(SharedBucketKey::of(&row))))?
             }
+            BucketSnapshotKey::PREFIX => scan.snapshots::<BucketSnapshotKey>()?,
+            BucketSnapshotTombstoneKey::PREFIX => scan.snapshots::<BucketSnapshotTombstoneKey>()?,
             _ => scan.versions()?,
         });
     }
@@ -148,6 +160,10 @@ impl Scan<'_> {
         Ok(rows
             .map(|(key, row)| (key.encode(), name(key, row)))
             .collect())
+    }
+
+    fn snapshots<K: KeyKind<Row = BucketSnapshot>>(&self) -> Result<Found, Stop> {
+        self.of::<K>(|_, row| Some(Name::BucketSnapshot(BucketSnapshotName::of(row))))
     }
 
     fn versions(&self) -> Result<Found, Stop> {

@@ -1,0 +1,89 @@
+//! `0x26` the snapshots of buckets, `0x27` their tombstones at sites.
+
+use bytes::Bytes;
+use cairn_wire::metadata::{BucketSnapshot, BucketSnapshotId};
+
+use super::{KeyKind, read_escaped, read_u64, rows_of_key, rows_of_keys_with, write_escaped};
+
+/// A snapshot of a bucket. Two sites can give one name to different snapshots, so the key contains the stamp.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct BucketSnapshotKey {
+    /// The bucket.
+    pub bucket: u64,
+    /// The name of the snapshot.
+    pub name: String,
+    /// The row version of its creation (12 bytes).
+    pub stamp: Bytes,
+}
+
+impl BucketSnapshotKey {
+    /// The key of a row.
+    #[must_use]
+    pub fn of(bucket: u64, row: &BucketSnapshot) -> Self {
+        Self {
+            bucket,
+            name: row.name.clone(),
+            stamp: row.stamp.clone(),
+        }
+    }
+
+    /// The key of the snapshot that a message names.
+    #[must_use]
+    pub fn of_id(bucket: u64, id: &BucketSnapshotId) -> Self {
+        Self {
+            bucket,
+            name: id.name.clone(),
+            stamp: id.stamp.clone(),
+        }
+    }
+
+    /// The start of the keys of all snapshots of a bucket.
+    #[must_use]
+    pub fn keys_of(bucket: u64) -> Vec<u8> {
+        rows_of_keys_with(Self::PREFIX, bucket, b"")
+    }
+
+    /// The start of the keys of the snapshots with one name.
+    #[must_use]
+    pub fn keys_named(bucket: u64, name: &str) -> Vec<u8> {
+        rows_of_key(Self::PREFIX, bucket, name.as_bytes())
+    }
+}
+
+impl KeyKind for BucketSnapshotKey {
+    const PREFIX: u8 = 0x26;
+    type Row = BucketSnapshot;
+
+    fn write(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.bucket.to_be_bytes());
+        write_escaped(self.name.as_bytes(), out);
+        out.extend_from_slice(&self.stamp);
+    }
+
+    fn read(fields: &[u8]) -> Option<Self> {
+        let (bucket, rest) = read_u64(fields)?;
+        let (name, stamp) = read_escaped(rest)?;
+        Some(Self {
+            bucket,
+            name: String::from_utf8(name).ok()?,
+            stamp: Bytes::copy_from_slice(stamp),
+        })
+    }
+}
+
+/// The stamp of a deleted snapshot. Its tombstone can outlive the bucket.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BucketSnapshotTombstoneKey(pub Bytes);
+
+impl KeyKind for BucketSnapshotTombstoneKey {
+    const PREFIX: u8 = 0x27;
+    type Row = BucketSnapshot;
+
+    fn write(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.0);
+    }
+
+    fn read(fields: &[u8]) -> Option<Self> {
+        Some(Self(Bytes::copy_from_slice(fields)))
+    }
+}

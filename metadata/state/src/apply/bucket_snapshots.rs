@@ -1,0 +1,211 @@
+//! Creates and deletes the snapshots of buckets, and protects the versions that they hold.
+//!
+//! A bucket with snapshots keeps its versioning. So no write replaces a version, and only deletions by id need a check.
+
+use std::ops::Bound;
+
+use cairn_model::bucket_snapshot::BucketSnapshotAlias;
+use cairn_model::limits::{BUCKET_SNAPSHOTS_MAX, BUCKET_SNAPSHOTS_NAMED_MAX};
+use cairn_model::planted::{Bug, planted};
+use cairn_reads::bucket_snapshots::{BucketSnapshotBorders, VersionSource};
+use cairn_store::prefix_end;
+use cairn_wire::metadata::{
+    Bucket, BucketSnapshot, ChangeEvent, ChangeRecord, CreateBucketSnapshot, DeleteBucketSnapshot,
+    Refusal, Reply, Versioning,
+};
+
+use super::versions::Found;
+use super::{
+    ApplyError, Context, Stop, Transaction, buckets, changes, malformed, refuse, sites, stamps,
+};
+use crate::keyspace::KeyKind as _;
+use crate::keyspace::bucket::BucketKey;
+use crate::keyspace::bucket_snapshot::BucketSnapshotKey;
+use crate::keyspace::object::{ObjectKey, ObjectRow};
+use crate::keyspace::usage::BucketUsageKey;
+use crate::keyspace::version::VersionKey;
+
+/// Creates a snapshot. It reads no version.
+pub(super) fn create(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: CreateBucketSnapshot,
+) -> Result<Reply, Stop> {
+    let bucket = buckets::require(txn, command.bucket)?;
+    check_name(&bucket.name, &command.name)?;
+    if bucket.versioning() != Versioning::Enabled {
+        return refuse(Refusal::BucketState);
+    }
+    let namesakes = BucketSnapshotKey::keys_named(bucket.id, &command.name);
+    if !txn.scan::<BucketSnapshotKey>(&namesakes, 1)?.is_empty() {
+        return refuse(Refusal::BucketExists);
+    }
+    if bucket.snapshots >= BUCKET_SNAPSHOTS_MAX {
+        return refuse(Refusal::TooMany);
+    }
+    let position = txn.next_version();
+    let stamp = stamps::stored(Some(position));
+    let usage = txn.get(&BucketUsageKey(bucket.id))?.unwrap_or_default();
+    let mut row = BucketSnapshot {
+        bucket: bucket.name.clone(),
+        bucket_owner: bucket.owner.clone(),
+        name: command.name,
+        stamp: stamp.clone(),
+        position: stamp.clone(),
+        scheduled: command.scheduled,
+        objects: usage.usage.unwrap_or_default().objects,
+        ..BucketSnapshot::default()
+    };
+    if context.is_site() {
+        row.vector = sites::bucket_snapshots::vector_of_new(txn)?;
+    }
+    let record = record(ChangeEvent::SnapshotCreated, bucket.id, &row);
+    changes::log_at(txn, context, position, record, command.origin.as_ref())?;
+    insert(txn, bucket, &row);
+    Ok(Reply {
+        version: stamp,
+        ..Reply::default()
+    })
+}
+
+/// Deletes a snapshot. Its versions stay, until a client or a lifecycle rule deletes them.
+pub(super) fn delete(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: DeleteBucketSnapshot,
+) -> Result<Reply, Stop> {
+    let bucket = buckets::require(txn, command.bucket)?;
+    let key = BucketSnapshotKey::of_id(bucket.id, &command.snapshot.unwrap_or_default());
+    let Some(mut row) = txn.get(&key)? else {
+        return refuse(Refusal::NoSuchBucket);
+    };
+    let position = txn.next_version();
+    let record = record(ChangeEvent::SnapshotDeleted, bucket.id, &row);
+    changes::log_at(txn, context, position, record, command.origin.as_ref())?;
+    remove(txn, bucket, &row);
+    if context.is_site() {
+        row.deleted = stamps::stored(Some(position));
+        sites::bucket_snapshots::put_tombstone(txn, row, position);
+    }
+    Ok(Reply::default())
+}
+
+pub(super) fn check_name(bucket: &str, name: &str) -> Result<(), Stop> {
+    BucketSnapshotAlias { bucket, name }
+        .check()
+        .or_else(|_| malformed("the name of a snapshot"))
+}
+
+/// The record of a change of a snapshot.
+pub(super) fn record(event: ChangeEvent, bucket: u64, row: &BucketSnapshot) -> ChangeRecord {
+    ChangeRecord {
+        event: event.into(),
+        bucket,
+        bucket_name: row.bucket.clone(),
+        name: row.name.clone(),
+        snapshot: row.stamp.clone(),
+        ..ChangeRecord::default()
+    }
+}
+
+/// Writes the row of a snapshot that its bucket counts already.
+pub(super) fn save(txn: &mut Transaction<'_>, bucket: u64, row: &BucketSnapshot) {
+    txn.put(&BucketSnapshotKey::of(bucket, row), row);
+    txn.borders = None;
+}
+
+pub(super) fn insert(txn: &mut Transaction<'_>, mut bucket: Bucket, row: &BucketSnapshot) {
+    save(txn, bucket.id, row);
+    bucket.snapshots += 1;
+    txn.put(&BucketKey(bucket.id), &bucket);
+}
+
+pub(super) fn remove(txn: &mut Transaction<'_>, mut bucket: Bucket, row: &BucketSnapshot) {
+    txn.delete(&BucketSnapshotKey::of(bucket.id, row));
+    txn.borders = None;
+    bucket.snapshots = bucket.snapshots.saturating_sub(1);
+    txn.put(&BucketKey(bucket.id), &bucket);
+}
+
+fn rows(txn: &Transaction<'_>, bucket: u64, most: usize) -> Result<Vec<BucketSnapshot>, Stop> {
+    let rows = txn.scan::<BucketSnapshotKey>(&BucketSnapshotKey::keys_of(bucket), most)?;
+    Ok(rows.into_iter().map(|(_, row)| row).collect())
+}
+
+/// Up to `most` snapshots that hold a stored version.
+pub(super) fn holders(
+    txn: &mut Transaction<'_>,
+    bucket: &Bucket,
+    key: &[u8],
+    row: &ObjectRow,
+    most: usize,
+) -> Result<Vec<BucketSnapshot>, Stop> {
+    if bucket.snapshots == 0 {
+        return Ok(Vec::new());
+    }
+    let borders = match txn.borders.take() {
+        Some(known) if known.bucket() == bucket.id => known,
+        _ => BucketSnapshotBorders::new(bucket.id, rows(txn, bucket.id, usize::MAX)?)?,
+    };
+    let holders = borders
+        .holders(txn, key, row, most)?
+        .into_iter()
+        .cloned()
+        .collect();
+    txn.borders = Some(borders);
+    Ok(holders)
+}
+
+/// Refuses the deletion of a version that a snapshot holds.
+pub(super) fn check_removal(
+    txn: &mut Transaction<'_>,
+    bucket: &Bucket,
+    key: &[u8],
+    found: &Found,
+) -> Result<(), Stop> {
+    if planted(Bug::BucketSnapshotLosesVersion) && !found.is_newest() {
+        return Ok(());
+    }
+    let holders = holders(txn, bucket, key, &found.row, BUCKET_SNAPSHOTS_NAMED_MAX + 1)?;
+    if holders.is_empty() {
+        return Ok(());
+    }
+    Err(Stop::Refused(Refusal::HeldBySnapshot, names(&holders)))
+}
+
+/// Refuses the command if the bucket has snapshots.
+pub(super) fn require_none(txn: &Transaction<'_>, bucket: &Bucket) -> Result<(), Stop> {
+    if bucket.snapshots == 0 {
+        return Ok(());
+    }
+    let first = rows(txn, bucket.id, BUCKET_SNAPSHOTS_NAMED_MAX + 1)?;
+    Err(Stop::Refused(Refusal::HasSnapshots, names(&first)))
+}
+
+fn names(rows: &[BucketSnapshot]) -> String {
+    let named: Vec<&str> = rows
+        .iter()
+        .take(BUCKET_SNAPSHOTS_NAMED_MAX)
+        .map(|row| row.name.as_str())
+        .collect();
+    let rest = if rows.len() > named.len() {
+        " and others"
+    } else {
+        ""
+    };
+    format!("{}{rest}", named.join(", "))
+}
+
+impl VersionSource for Transaction<'_> {
+    fn current(&self, key: &ObjectKey) -> Result<Option<ObjectRow>, ApplyError> {
+        self.get(key)
+    }
+
+    fn older_than(&self, place: &VersionKey) -> Result<Option<ObjectRow>, ApplyError> {
+        let end = prefix_end(&VersionKey::versions_of(place.bucket, &place.key));
+        let first = self
+            .scan_range::<VersionKey>((Bound::Excluded(place.encode()), end), 1)?
+            .pop();
+        Ok(first.map(|(_, row)| row))
+    }
+}

@@ -1,0 +1,188 @@
+//! The snapshots of buckets as sites share them. A snapshot can only become incomplete and then deleted, so a merge keeps
+//! the row that has come further.
+
+use bytes::Bytes;
+use cairn_model::RowVersion;
+use cairn_model::format_version::LEVEL_OF_BUCKET_SNAPSHOTS;
+use cairn_reads::bucket_snapshots::has_arrived;
+use cairn_sites::Stamp;
+use cairn_wire::metadata::{Bucket, BucketSnapshot, ChangeEvent, ChangeRecord, Refusal};
+
+use super::{Source, buckets, encoding, names, progress, tombstones};
+use crate::apply::{
+    Context, Stop, Transaction, bucket_snapshots as local, changes, malformed, stamps,
+};
+use crate::keyspace::bucket_snapshot::{BucketSnapshotKey, BucketSnapshotTombstoneKey};
+use crate::keyspace::object::ObjectRow;
+use crate::keyspace::site::{MemberKey, ProgressKey, SharedBucketKey};
+
+/// A snapshot, as all sites name it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct BucketSnapshotName {
+    pub(crate) bucket: SharedBucketKey,
+    pub(crate) name: String,
+    pub(crate) stamp: Bytes,
+}
+
+impl BucketSnapshotName {
+    pub(crate) fn of(row: BucketSnapshot) -> Self {
+        Self {
+            bucket: SharedBucketKey {
+                name: row.bucket,
+                owner: row.bucket_owner,
+            },
+            name: row.name,
+            stamp: row.stamp,
+        }
+    }
+}
+
+/// Whether the cluster has reached the level of snapshots.
+pub(super) fn exist(context: &Context) -> bool {
+    let cluster = context.cluster.as_ref();
+    cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_BUCKET_SNAPSHOTS))
+}
+
+/// The vector for a new snapshot. The command is refused with the name of a peer of an older release, which would stop
+/// merging at the row.
+pub(in crate::apply) fn vector_of_new(txn: &Transaction<'_>) -> Result<Bytes, Stop> {
+    let progress = progress::load(txn)?.to_row();
+    let mut peers = progress.peers.iter();
+    if let Some(older) =
+        peers.find(|peer| !peer.heard.is_empty() && peer.level < LEVEL_OF_BUCKET_SNAPSHOTS)
+    {
+        let member = txn.get(&MemberKey(older.member))?.unwrap_or_default();
+        return Err(Stop::Refused(Refusal::TooSoon, member.name));
+    }
+    Ok(progress.vector)
+}
+
+/// The row of a snapshot or of its tombstone.
+pub(crate) fn read(
+    txn: &Transaction<'_>,
+    name: &BucketSnapshotName,
+) -> Result<Option<BucketSnapshot>, Stop> {
+    if let Some(tombstone) = txn.get(&BucketSnapshotTombstoneKey(name.stamp.clone()))? {
+        return Ok(Some(tombstone));
+    }
+    let Some(bucket) = names::find(txn, &name.bucket)? else {
+        return Ok(None);
+    };
+    Ok(txn.get(&BucketSnapshotKey {
+        bucket: bucket.id,
+        name: name.name.clone(),
+        stamp: name.stamp.clone(),
+    })?)
+}
+
+/// The stamps of the changes of a snapshot.
+pub(crate) fn stamps_of(row: &BucketSnapshot) -> Result<Vec<Stamp>, Stop> {
+    let all = [&row.stamp, &row.incomplete, &row.deleted].into_iter();
+    all.filter_map(|stamp| encoding::optional_stamp(stamp).transpose())
+        .collect()
+}
+
+pub(in crate::apply) fn put_tombstone(
+    txn: &mut Transaction<'_>,
+    mut row: BucketSnapshot,
+    position: RowVersion,
+) {
+    let key = BucketSnapshotTombstoneKey(row.stamp.clone());
+    row.position = stamps::stored(Some(position));
+    txn.put(&key, &row);
+    tombstones::queue(txn, &key, position);
+}
+
+fn record(event: ChangeEvent, bucket: u64, row: &BucketSnapshot) -> ChangeRecord {
+    ChangeRecord {
+        bucket_owner: row.bucket_owner.clone(),
+        ..local::record(event, bucket, row)
+    }
+}
+
+/// Merges a snapshot of another site, and returns the key of its bucket.
+pub(super) fn merge(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    source: Source,
+    mut row: BucketSnapshot,
+) -> Result<SharedBucketKey, Stop> {
+    let key = buckets::checked_key(&row.bucket, &row.bucket_owner)?;
+    local::check_name(&row.bucket, &row.name)?;
+    encoding::vector(&row.vector)?;
+    source.check(stamps_of(&row)?)?;
+    if row.stamp.is_empty() {
+        return malformed("a snapshot without a stamp");
+    }
+    match read(txn, &BucketSnapshotName::of(row.clone()))? {
+        Some(own) if !own.deleted.is_empty() => {}
+        None if !row.deleted.is_empty() => {
+            let position = source.log(txn, context, record(ChangeEvent::RowMerged, 0, &row))?;
+            put_tombstone(txn, row, position);
+        }
+        None => {
+            let bucket = buckets::require_local(txn, context, source, &key)?;
+            let position = source.log(
+                txn,
+                context,
+                record(ChangeEvent::SnapshotCreated, bucket.id, &row),
+            )?;
+            row.position = stamps::stored(Some(position));
+            local::insert(txn, bucket, &row);
+        }
+        Some(own) if !row.deleted.is_empty() => {
+            let bucket = buckets::require_local(txn, context, source, &key)?;
+            let position = source.log(
+                txn,
+                context,
+                record(ChangeEvent::SnapshotDeleted, bucket.id, &own),
+            )?;
+            local::remove(txn, bucket.clone(), &own);
+            put_tombstone(txn, row, position);
+            buckets::remove_if_emptied(txn, context, source, &bucket)?;
+        }
+        Some(mut own) if own.incomplete.is_empty() && !row.incomplete.is_empty() => {
+            let bucket = buckets::require_local(txn, context, source, &key)?;
+            source.log(
+                txn,
+                context,
+                record(ChangeEvent::SnapshotIncomplete, bucket.id, &own),
+            )?;
+            own.incomplete = row.incomplete;
+            local::save(txn, bucket.id, &own);
+        }
+        Some(_) => {}
+    }
+    Ok(key)
+}
+
+/// Marks the snapshots that change because a merge adds or removes a stored version. One that is still arriving is expected
+/// to change, so its own site decides.
+pub(super) fn mark_holders(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    bucket: &Bucket,
+    key: &[u8],
+    version: &ObjectRow,
+) -> Result<(), Stop> {
+    let holders = local::holders(txn, bucket, key, version, usize::MAX)?;
+    if holders.is_empty() {
+        return Ok(());
+    }
+    let progress = txn.get(&ProgressKey)?.unwrap_or_default();
+    for mut row in holders {
+        if row.incomplete.is_empty() && has_arrived(&row, &progress) {
+            let position = txn.next_version();
+            changes::log_at(
+                txn,
+                context,
+                position,
+                record(ChangeEvent::SnapshotIncomplete, bucket.id, &row),
+                None,
+            )?;
+            row.incomplete = stamps::stored(Some(position));
+            local::save(txn, bucket.id, &row);
+        }
+    }
+    Ok(())
+}
