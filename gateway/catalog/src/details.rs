@@ -61,6 +61,7 @@ impl Catalog {
         for names in names.chunks(CATALOG_DESCRIBED_MAX) {
             let query = wire::DescribeObjects {
                 bucket: access.bucket().id,
+                snapshot: access.snapshot(),
                 names: names.iter().map(described_name).collect(),
                 as_of_ms: as_of.map(Timestamp::millis),
             };

@@ -75,7 +75,7 @@ pub(crate) async fn authorize(
         } else {
             &["s3:ListBucket"]
         },
-        bucket: &BucketName::parse(bucket)?,
+        bucket: &BucketName::parse_readable(bucket)?,
         key: None,
         expected_owner: None,
     };

@@ -9,6 +9,7 @@ use cairn_model::typed;
 use cairn_objects::{BucketName, Code, S3Error, Timestamp, storage_class};
 use cairn_s3::object_headers::DEFAULT_CONTENT_TYPE;
 use cairn_s3::{Query, as_of};
+use cairn_service::bucket_snapshots;
 use cairn_wire::metadata::{CatalogFilter, CatalogOrder, FindObjects};
 
 use crate::token::SearchToken;
@@ -217,7 +218,7 @@ impl SearchRequest {
         check_names(query)?;
         let bucket = query
             .non_empty("bucket")
-            .map(BucketName::parse)
+            .map(BucketName::parse_readable)
             .transpose()?;
         let versions = switch(query, "versions")?;
         let named = read(query, "as_of", |text| {
@@ -231,6 +232,13 @@ impl SearchRequest {
             return Err(invalid(
                 "as_of needs a bucket, and cannot be combined with versions",
             ));
+        }
+        if as_of_ms.is_some()
+            && bucket
+                .as_ref()
+                .is_some_and(|name| name.snapshot().is_some())
+        {
+            return Err(bucket_snapshots::has_no_past());
         }
         let delimiter = read(query, "group", key_part)?;
         let groups = delimiter.is_some();

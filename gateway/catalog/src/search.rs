@@ -188,6 +188,7 @@ impl SearchCall<'_> {
             tokio::task::yield_now().await;
             let query = FindObjects {
                 bucket: access.bucket().id,
+                snapshot: access.snapshot(),
                 rows: self.catalog.page_rows,
                 readable_owner: readable_owner.clone(),
                 ..scan.next_query()

@@ -77,6 +77,18 @@ pub fn of_refusal(refusal: Refusal, detail: &str) -> S3Error {
                            confirmed.";
             return S3Error::because(Code::AccessDenied, message);
         }
+        Refusal::HeldBySnapshot => {
+            let message = format!(
+                "The version is held by snapshots of the bucket: {detail}. Delete them first."
+            );
+            return S3Error::because(Code::AccessDenied, message);
+        }
+        Refusal::HasSnapshots => {
+            let message = format!(
+                "The bucket has snapshots, which need it and its versioning: {detail}. Delete them first."
+            );
+            return S3Error::because(Code::InvalidBucketState, message);
+        }
         Refusal::AwaitsSites => {
             let message =
                 "This site accepts no changes until it has caught up with the other sites.";

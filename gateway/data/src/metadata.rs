@@ -271,6 +271,10 @@ queries! {
     configured(ListConfigured) -> Configured: wire::ConfiguredAnswer;
     /// Returns versions whose chunks may have another coding than their storage class.
     recodings(ListRecodings) -> Recodings: wire::RecodingsAnswer;
+    /// Returns a bucket and its snapshots.
+    bucket_snapshots(GetBucketSnapshots) -> BucketSnapshots: wire::BucketSnapshotsAnswer;
+    /// Returns the next keys that differ from a snapshot.
+    bucket_snapshot_diff(DiffBucketSnapshot) -> BucketSnapshotDiff: wire::BucketSnapshotDiff;
     /// Returns the targets of replication.
     targets(ListTargets) -> Targets: wire::TargetsAnswer;
     /// Returns the destinations of a bucket, or a page of all destinations.

@@ -187,6 +187,8 @@ fn field(command: &mut Command) -> Option<&mut Option<wire::Origin>> {
         Command::PutTarget(command) => &mut command.origin,
         Command::ChangeSites(command) => &mut command.origin,
         Command::PutSiteOptions(command) => &mut command.origin,
+        Command::CreateBucketSnapshot(command) => &mut command.origin,
+        Command::DeleteBucketSnapshot(command) => &mut command.origin,
         Command::MarkReplicating(command) => &mut command.origin,
         Command::PutReplication(command) => &mut command.origin,
         _ => return None,

@@ -25,7 +25,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cairn_identity::Origin;
-use cairn_objects::{S3Error, Timestamp};
+use cairn_objects::{BucketName, S3Error, Timestamp};
 use cairn_service::objects::to_bytes;
 use cairn_service::{BucketAccess, Service};
 use cairn_wire::metadata as wire;
@@ -61,6 +61,8 @@ struct BatchKind<S>(PhantomData<fn() -> S>);
 trait Specified: Operation + Debug + Serialize + DeserializeOwned + Send + 'static {
     /// The name of the kind.
     const NAME: &'static str;
+    /// Whether the job leaves its objects as they are, so that they can be those of a snapshot.
+    const ONLY_READS: bool = false;
 
     /// Returns the objects that the job works on.
     fn objects(&self) -> &Objects;
@@ -91,6 +93,9 @@ impl<S: Specified> Kind for BatchKind<S> {
         submission: &Submission<'_>,
     ) -> Result<Prepared, S3Error> {
         let mut specification: S = submission.read()?;
+        if !S::ONLY_READS {
+            BucketName::parse(specification.objects().bucket())?;
+        }
         specification.check(service, submission.origin).await?;
         let data = specification
             .objects_mut()

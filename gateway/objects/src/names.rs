@@ -1,5 +1,6 @@
 //! Names of buckets and objects.
 
+use cairn_model::bucket_snapshot::BucketSnapshotAlias;
 use cairn_model::limits::{BUCKET_NAME_LEN, KEY_LEN_MAX};
 
 use crate::error::{Code, S3Error};
@@ -7,7 +8,7 @@ use crate::error::{Code, S3Error};
 /// The first path segment of the chunk API. It is the only valid bucket name that is reserved.
 pub const CHUNK_API: &str = "cas";
 
-/// A valid bucket name.
+/// A valid bucket name. Only [`BucketName::parse_readable`] also returns the alias of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BucketName(String);
 
@@ -32,7 +33,10 @@ impl BucketName {
     /// # Errors
     /// `InvalidBucketName` with the name.
     pub fn parse(name: &str) -> Result<Self, S3Error> {
-        let refused = if !is_bucket_name(name) {
+        let refused = if BucketSnapshotAlias::split(name).is_some() {
+            let message = "This is the alias of a snapshot, which can only be read. Name a bucket.";
+            S3Error::because(Code::InvalidBucketName, message)
+        } else if !is_bucket_name(name) {
             S3Error::new(Code::InvalidBucketName)
         } else if name == CHUNK_API {
             let message = "The bucket name cas is reserved: this server's chunk API is at /cas.";
@@ -41,6 +45,46 @@ impl BucketName {
             return Ok(Self(name.to_owned()));
         };
         Err(refused.with("BucketName", name))
+    }
+
+    /// Parses the name of a bucket or the alias of a snapshot.
+    ///
+    /// # Errors
+    /// `InvalidBucketName` with the name.
+    pub fn parse_readable(name: &str) -> Result<Self, S3Error> {
+        match BucketSnapshotAlias::split(name) {
+            Some(alias) => Self::of_snapshot(alias),
+            None => Self::parse(name),
+        }
+    }
+
+    /// Returns the alias of a snapshot.
+    ///
+    /// # Errors
+    /// `InvalidBucketName` with the rule that a name breaks.
+    pub fn of_snapshot(alias: BucketSnapshotAlias<'_>) -> Result<Self, S3Error> {
+        Self::parse(alias.bucket)?;
+        match alias.check() {
+            Ok(()) => Ok(Self(alias.to_string())),
+            Err(rule) => Err(S3Error::because(Code::InvalidBucketName, rule)
+                .with("BucketName", alias.to_string())),
+        }
+    }
+
+    /// Returns the snapshot, if this is an alias.
+    #[must_use]
+    pub fn snapshot(&self) -> Option<BucketSnapshotAlias<'_>> {
+        BucketSnapshotAlias::split(&self.0)
+    }
+
+    /// Returns the bucket whose settings apply: this one, or that of the snapshot.
+    #[must_use]
+    pub fn without_snapshot(&self) -> Self {
+        Self(
+            self.snapshot()
+                .map_or(self.as_str(), |alias| alias.bucket)
+                .to_owned(),
+        )
     }
 
     /// Returns the name.

@@ -15,7 +15,7 @@ impl FromHead for CopySource {
     ///
     /// # Errors
     /// `InvalidArgument` if the header is missing, names no object or names another server, and the
-    /// errors of [`BucketName::parse`] and [`ObjectKey::parse`].
+    /// errors of [`BucketName::parse_readable`] and [`ObjectKey::parse`].
     fn from_head(head: &Head) -> Result<Self, S3Error> {
         let text = head.header(SOURCE)?.unwrap_or("");
         parse(path_of_url(text, head.host())?)
@@ -64,7 +64,7 @@ pub fn parse(text: &str) -> Result<CopySource, S3Error> {
         return Err(invalid());
     }
     Ok(CopySource {
-        bucket: BucketName::parse(bucket)?,
+        bucket: BucketName::parse_readable(bucket)?,
         key: ObjectKey::parse(key.to_owned())?,
         version_id,
     })

@@ -110,7 +110,7 @@ impl Hosts {
             return None;
         }
         let (bucket, domain) = host.split_once('.')?;
-        let is_bucket = BucketName::parse(&bucket.to_ascii_lowercase()).is_ok();
+        let is_bucket = BucketName::parse_readable(&bucket.to_ascii_lowercase()).is_ok();
         (is_bucket && !domain.is_empty()).then_some(Meant { bucket, domain })
     }
 }
@@ -149,13 +149,19 @@ impl Target {
             .ok_or_else(|| S3Error::new(Code::InvalidURI))?;
         if let Some(label) = hosts.bucket_of(host) {
             // Host names are not case-sensitive.
-            return Self::of(BucketName::parse(&label.to_ascii_lowercase())?, path);
+            return Self::of(
+                BucketName::parse_readable(&label.to_ascii_lowercase())?,
+                path,
+            );
         }
         if path.is_empty() {
             return Ok(Self::Service);
         }
         let (bucket, key) = path.split_once('/').unwrap_or((path, ""));
-        Self::of(BucketName::parse(&uri::decode(bucket, false)?)?, key)
+        Self::of(
+            BucketName::parse_readable(&uri::decode(bucket, false)?)?,
+            key,
+        )
     }
 
     fn of(bucket: BucketName, raw_key: &str) -> Result<Self, S3Error> {

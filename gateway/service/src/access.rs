@@ -25,8 +25,8 @@ use cairn_policy::Account;
 use cairn_wire::metadata as wire;
 
 use self::decide::Facts;
-use crate::Service;
 use crate::settings::BucketSettings;
+use crate::{Service, bucket_snapshots};
 
 pub use self::decide::ObjectState;
 pub(crate) use self::delivery::Writer;
@@ -62,6 +62,8 @@ struct Granted {
     origin: Origin,
     bucket: wire::Bucket,
     settings: Arc<BucketSettings>,
+    /// The snapshot that all reads see instead of the present.
+    snapshot: Option<Box<wire::BucketSnapshotId>>,
 }
 
 impl BucketAccess {
@@ -69,6 +71,21 @@ impl BucketAccess {
     #[must_use]
     pub fn bucket(&self) -> &wire::Bucket {
         &self.granted.bucket
+    }
+
+    /// Returns the snapshot that the request has named with an alias, in the form of queries.
+    #[must_use]
+    pub fn snapshot(&self) -> Option<Box<wire::BucketSnapshotId>> {
+        self.granted.snapshot.clone()
+    }
+
+    /// Returns the action on the bucket that an action of the request needs.
+    fn needed<'a>(&self, action: &'a str) -> Result<&'a str, S3Error> {
+        if self.granted.snapshot.is_some() {
+            bucket_snapshots::action_on_bucket(action)
+        } else {
+            Ok(action)
+        }
     }
 
     /// Returns the settings of the bucket on which the decision was based.
@@ -96,6 +113,7 @@ impl BucketAccess {
             origin,
             bucket,
             settings,
+            snapshot,
         } = self.granted.as_ref();
         let granted = Granted {
             origin: Origin {
@@ -104,6 +122,7 @@ impl BucketAccess {
             },
             bucket: bucket.clone(),
             settings: Arc::clone(settings),
+            snapshot: snapshot.clone(),
         };
         Self {
             granted: Arc::new(granted),
@@ -131,6 +150,10 @@ impl Service {
     /// # Errors
     /// `NoSuchBucket`, `AccessDenied` and `ServiceUnavailable`.
     pub async fn authorize(&self, request: &Request<'_>) -> Result<BucketAccess, S3Error> {
+        if let Some(alias) = request.bucket.snapshot() {
+            // Boxed, because requests rarely take this path and would all reserve the memory for it.
+            return Box::pin(self.authorize_snapshot(request, alias)).await;
+        }
         let bucket = self.bucket(request.bucket).await?;
         self.grant(request, bucket, ObjectState::NotRead).await
     }
@@ -188,10 +211,21 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchBucket`, `AccessDenied` and `ServiceUnavailable`.
-    pub(crate) async fn grant(
+    pub(crate) fn grant(
         &self,
         request: &Request<'_>,
         bucket: Option<wire::Bucket>,
+        object: ObjectState<'_>,
+    ) -> impl Future<Output = Result<BucketAccess, S3Error>> {
+        self.grant_in(request, bucket, None, object)
+    }
+
+    /// As [`Service::grant`], also for a snapshot of the bucket.
+    pub(crate) async fn grant_in(
+        &self,
+        request: &Request<'_>,
+        bucket: Option<wire::Bucket>,
+        snapshot: Option<Box<wire::BucketSnapshotId>>,
         object: ObjectState<'_>,
     ) -> Result<BucketAccess, S3Error> {
         let name = request.bucket.as_str();
@@ -208,6 +242,7 @@ impl Service {
         let granted = Granted {
             settings: self.settings(&bucket).await?,
             origin: request.origin.clone(),
+            snapshot,
             bucket,
         };
         let access = BucketAccess {
@@ -231,12 +266,16 @@ impl Service {
         object: ObjectState<'_>,
     ) -> Result<(), S3Error> {
         let facts = self.facts(access, key, object);
-        if actions.iter().all(|action| facts.is_unlimited(action)) {
+        if actions.iter().all(|action| {
+            access
+                .needed(action)
+                .is_ok_and(|action| facts.is_unlimited(action))
+        }) {
             return Ok(());
         }
         let has_acls = self.has_acls(access.settings()).await?;
         let mut actions = actions.iter();
-        actions.try_for_each(|action| facts.check(action, has_acls))
+        actions.try_for_each(|action| facts.check(access.needed(action)?, has_acls))
     }
 
     /// Authorizes a request for a bucket that each of these actions allows. An explicit denial of one is enough to
@@ -247,14 +286,18 @@ impl Service {
     pub async fn check_any(&self, access: &BucketAccess, actions: &[&str]) -> Result<(), S3Error> {
         let has_acls = self.has_acls(access.settings()).await?;
         let facts = self.facts(access, None, ObjectState::NotRead);
-        facts.check_any(actions, has_acls)
+        let needed: Result<Vec<&str>, S3Error> =
+            actions.iter().map(|action| access.needed(action)).collect();
+        facts.check_any(&needed?, has_acls)
     }
 
     /// Returns whether an action needs no decision for any object that the owner of the bucket owns.
     #[must_use]
     pub fn is_unlimited(&self, access: &BucketAccess, action: &str) -> bool {
-        self.facts(access, None, ObjectState::NotRead)
-            .is_unlimited(action)
+        let facts = self.facts(access, None, ObjectState::NotRead);
+        access
+            .needed(action)
+            .is_ok_and(|action| facts.is_unlimited(action))
     }
 
     fn facts<'a>(

@@ -70,6 +70,7 @@ impl Service {
     /// # Errors
     /// `ServiceUnavailable`.
     pub async fn logged_bucket(&self, name: &BucketName) -> Result<Option<LoggedBucket>, S3Error> {
+        let name = &name.without_snapshot();
         // The decision on the access to the bucket has just read its settings.
         let known = self.last_settings_of(name);
         if known.is_none_or(|known| target(&known).is_none()) {

@@ -37,6 +37,7 @@ pub mod acls;
 pub mod annotations;
 pub mod attributes;
 pub mod backup;
+pub mod bucket_snapshots;
 pub mod buckets;
 mod change_version;
 pub mod changes;

@@ -32,7 +32,7 @@ pub(crate) fn expiry(
     written: Timestamp,
 ) -> Option<Box<Expiry>> {
     let rules = &access.settings().rules;
-    if rules.actions.is_empty() {
+    if rules.actions.is_empty() || access.snapshot().is_some() {
         return None;
     }
     let version = Version {

@@ -145,18 +145,19 @@ impl Service {
             after: bytes(skip_group(list.prefix, list.delimiter, list.after)),
             limit: list.limit,
             commit_times,
+            snapshot: access.snapshot(),
             ..Default::default()
         };
-        let mut answer = match list.as_of {
-            None => {
-                let answer = self.path.metadata.objects(query).await;
-                answer.map_err(error::of_query)?
-            }
+        let is_present = list.as_of.is_none() && query.snapshot.is_none();
+        let mut answer = if is_present {
+            let answer = self.path.metadata.objects(query).await;
+            answer.map_err(error::of_query)?
+        } else {
             // Boxed, because requests rarely take this path and would all reserve the memory for it.
-            Some(time) => Box::pin(self.past_objects(access.bucket(), query, time)).await?,
+            Box::pin(self.past_objects(access.bucket(), query, list.as_of)).await?
         };
         if let Some(source) = &access.settings().import_source
-            && list.as_of.is_none()
+            && is_present
             && !commit_times
         {
             // Boxed for the same reason.

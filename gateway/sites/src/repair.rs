@@ -142,6 +142,9 @@ impl RepairPass<'_> {
                 // The line brings the newer ones, in their order.
                 self.bucket_differs && self.covered.covers(stamp(&version.version))
             }
+            Row::BucketSnapshot(row) => {
+                !row.deleted.is_empty() || self.may_add(&row.bucket, &row.stamp)
+            }
             // These rows stay after a deletion.
             Row::Member(_) | Row::Account(_) | Row::EncryptionKey(_) => true,
             Row::Annotation(_) => return Err(UNEXPECTED),

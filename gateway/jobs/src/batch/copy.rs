@@ -4,11 +4,12 @@ use async_trait::async_trait;
 use cairn_data::layout::crc64nvme;
 use cairn_identity::Origin;
 use cairn_objects::conditions::{ReadConditions, WriteConditions};
+use cairn_objects::encryption::{EncryptionContext, KmsRequest, RequestedEncryption};
 use cairn_objects::{BucketName, Code, CopySource, ObjectKey, ObjectLock, S3Error};
 use cairn_service::access::Request;
 use cairn_service::copies::{CopyFrom, CopyObject};
 use cairn_service::objects::{Version, to_bytes};
-use cairn_service::{BucketAccess, Service, crypto};
+use cairn_service::{BucketAccess, Service, attributes, crypto, storage_classes};
 use cairn_wire::metadata as wire;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
@@ -27,6 +28,9 @@ pub(super) struct Specification {
     /// The storage class of the copies. Without one it is the default of the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     storage_class: Option<String>,
+    /// Whether each copy keeps the storage class, the KMS key and the redirection of its source, as in a fork.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    preserve: bool,
 }
 
 pub(super) fn yes() -> bool {
@@ -93,7 +97,7 @@ impl Specification {
             };
         };
         let source = CopySource {
-            bucket: BucketName::parse(self.objects.bucket())?,
+            bucket: BucketName::parse_readable(self.objects.bucket())?,
             key: item.key.clone(),
             version_id: item.version.map(|id| id.to_string()),
         };
@@ -110,6 +114,11 @@ impl Specification {
                 return Ok(Outcome::Skipped);
             }
         }
+        let preserved = row.attributes.as_ref().filter(|_| self.preserve);
+        let preserved = preserved
+            .map(Preserved::of)
+            .transpose()?
+            .unwrap_or_default();
         let copy = CopyObject {
             from: CopyFrom {
                 object: &source,
@@ -120,18 +129,51 @@ impl Specification {
             key: &key,
             any_length: true,
             headers: None,
-            redirect: None,
+            redirect: preserved.redirect.as_deref(),
             tags: None,
             annotations: true,
             lock: ObjectLock::default(),
-            storage_class: self.storage_class.as_deref(),
+            storage_class: self.storage_class.as_deref().or(preserved.storage_class),
             checksum: None,
             conditions: &WriteConditions::default(),
             acl: None,
-            encryption: None,
+            encryption: preserved.encryption.as_ref(),
         };
         service.copy_object(&target, copy, &|| {}).await?;
         Ok(Outcome::Done(row.length))
+    }
+}
+
+/// What a copy gets from its source only on request.
+#[derive(Default)]
+struct Preserved<'a> {
+    storage_class: Option<&'a str>,
+    encryption: Option<RequestedEncryption>,
+    redirect: Option<String>,
+}
+
+impl<'a> Preserved<'a> {
+    fn of(source: &'a wire::Attributes) -> Result<Self, S3Error> {
+        let mut preserved = Self {
+            storage_class: Some(storage_classes::shown(&source.storage_class)),
+            encryption: None,
+            redirect: attributes::to_headers(source).redirect,
+        };
+        if let Some(kms) = &source.encryption
+            && kms.mode() == wire::EncryptionMode::Kms
+        {
+            let context = if kms.context.is_empty() {
+                EncryptionContext::default()
+            } else {
+                EncryptionContext::parse(kms.context.as_bytes())?
+            };
+            preserved.encryption = Some(RequestedEncryption::Kms(KmsRequest {
+                key: Some(kms.key.clone()),
+                context,
+                bucket_key: Some(kms.bucket_key),
+            }));
+        }
+        Ok(preserved)
     }
 }
 
@@ -166,6 +208,7 @@ impl Operation for Specification {
 #[async_trait]
 impl Specified for Specification {
     const NAME: &'static str = "copy";
+    const ONLY_READS: bool = true;
 
     fn objects(&self) -> &Objects {
         &self.objects

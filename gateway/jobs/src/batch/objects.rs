@@ -215,7 +215,7 @@ impl Objects {
         service: &Service,
         origin: &Origin,
     ) -> Result<BucketAccess, S3Error> {
-        let bucket = BucketName::parse(&self.bucket)?;
+        let bucket = BucketName::parse_readable(&self.bucket)?;
         let actions: &[&'static str] = match (&self.list, self.versions) {
             (Some(_), _) => &[],
             (None, Versions::Current) => &["s3:ListBucket"],
@@ -307,7 +307,8 @@ impl Objects {
         let items = page.objects.decode()?.map(|object| item(object.key));
         let items = items.collect::<Result<_, S3Error>>()?;
         // The number of all objects is known only for a whole bucket.
-        let is_first = after.is_empty() && self.prefix.is_empty();
+        let is_first =
+            after.is_empty() && self.prefix.is_empty() && batch.access.snapshot().is_none();
         let usage = if is_first {
             service.bucket_usage(&batch.access).await.ok()
         } else {
@@ -546,7 +547,7 @@ impl ListObject {
     }
 
     fn names(&self) -> Result<(BucketName, ObjectKey), S3Error> {
-        let bucket = BucketName::parse(&self.bucket)?;
+        let bucket = BucketName::parse_readable(&self.bucket)?;
         Ok((bucket, ObjectKey::parse(self.key.clone())?))
     }
 

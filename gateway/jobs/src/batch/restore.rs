@@ -1,10 +1,10 @@
-//! Restores objects as they were at a point in time, as [`Service::restore_bucket`] does.
+//! Restores objects as they were at a point in time or in a snapshot, as [`Service::restore_bucket`] does.
 
 use async_trait::async_trait;
 use cairn_identity::Origin;
 use cairn_objects::{Code, S3Error, Timestamp};
-use cairn_service::Service;
-use cairn_service::buckets::{RestoreBucket, Restored};
+use cairn_service::buckets::{RestoreBucket, Restored, RestoredPage};
+use cairn_service::{BucketAccess, Service};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,11 @@ use crate::kind::{Failure, Step, Tally, Work};
 pub(super) struct Specification {
     objects: Objects,
     /// The point in time, in RFC 3339. A time without a fraction stands for the end of its second.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     to: String,
+    /// The name of a snapshot of the bucket, instead of a time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    snapshot: Option<String>,
 }
 
 /// The cursor of a job for a prefix.
@@ -56,6 +60,28 @@ impl Specification {
         })
     }
 
+    async fn restore_page(
+        &self,
+        work: &Work<'_>,
+        access: &BucketAccess,
+        after: &str,
+    ) -> Result<RestoredPage, S3Error> {
+        let Some(name) = self.snapshot.as_deref() else {
+            return work
+                .service
+                .restore_bucket(access, self.restoration(work, after)?)
+                .await;
+        };
+        let restoration = RestoreBucket {
+            to: name,
+            began: work.submitted,
+            prefix: &self.objects.prefix,
+            after,
+            dry_run: false,
+        };
+        work.service.restore_snapshot(access, restoration).await
+    }
+
     /// Restores all objects with a prefix.
     async fn restore_all(&self, work: &Work<'_>) -> Result<Step, S3Error> {
         let service = work.service;
@@ -63,8 +89,7 @@ impl Specification {
         let mut cursor: After = work.cursor()?.unwrap_or_default();
         let mut tally = Tally::default();
         loop {
-            let restoration = self.restoration(work, &cursor.after)?;
-            let page = service.restore_bucket(&access, restoration).await?;
+            let page = self.restore_page(work, &access, &cursor.after).await?;
             for (key, restored) in page.keys {
                 match restored {
                     Ok(Restored::Copied | Restored::Deleted) => tally.objects += 1,
@@ -123,9 +148,18 @@ impl Specified for Specification {
         &mut self.objects
     }
 
-    async fn check(&self, service: &Service, _origin: &Origin) -> Result<(), S3Error> {
+    async fn check(&self, service: &Service, origin: &Origin) -> Result<(), S3Error> {
         if self.objects.versions != Versions::Current {
             return Err(invalid("a restoration chooses the versions itself"));
+        }
+        if let Some(name) = &self.snapshot {
+            if !self.to.is_empty() || self.objects.is_list() {
+                return Err(invalid(
+                    "a snapshot is restored without a time and without a list",
+                ));
+            }
+            let access = self.objects.access(service, origin).await?;
+            return service.snapshot_id(&access, name).await.map(drop);
         }
         let now = Timestamp::from_millis(service.clock.wall());
         if self.time()? > now {

@@ -26,11 +26,11 @@ pub(super) struct Specification {
     objects: Objects,
 }
 
-async fn verify(batch: &Batch<'_>, item: &Item, is_listed: bool) -> Result<Outcome, S3Error> {
+async fn verify(batch: &Batch<'_>, item: &Item, objects: &Objects) -> Result<Outcome, S3Error> {
     let service = batch.work.service;
     // What the row refers to is kept from here on.
     let session = service.enter().await?;
-    let bucket = BucketName::parse(&batch.access.bucket().name)?;
+    let bucket = BucketName::parse_readable(objects.bucket())?;
     let request = Request {
         origin: batch.work.origin,
         actions: match item.version {
@@ -46,7 +46,7 @@ async fn verify(batch: &Batch<'_>, item: &Item, is_listed: bool) -> Result<Outco
         .await?;
     let Some(row) = found.object.filter(|row| !row.delete_marker) else {
         // A list that names unknown objects is probably wrong.
-        return if is_listed {
+        return if objects.is_list() {
             Err(S3Error::new(Code::NoSuchKey))
         } else {
             Ok(Outcome::Skipped)
@@ -83,10 +83,9 @@ async fn verify(batch: &Batch<'_>, item: &Item, is_listed: bool) -> Result<Outco
 #[async_trait]
 impl Operation for Specification {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
-        let is_listed = self.objects.is_list();
         let mut outcomes = Vec::with_capacity(items.len());
         for items in items.chunks(READS) {
-            let verified = items.iter().map(|item| verify(batch, item, is_listed));
+            let verified = items.iter().map(|item| verify(batch, item, &self.objects));
             outcomes.extend(join_all(verified).await.into_iter().map(Outcome::from));
         }
         outcomes
@@ -96,6 +95,7 @@ impl Operation for Specification {
 #[async_trait]
 impl Specified for Specification {
     const NAME: &'static str = "verify";
+    const ONLY_READS: bool = true;
 
     fn objects(&self) -> &Objects {
         &self.objects

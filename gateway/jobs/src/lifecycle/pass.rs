@@ -253,7 +253,9 @@ impl<'w> Walk<'w> {
                 self.tally.bytes += length;
             }
             // It has changed since, or a lock protects it.
-            Refusal::None | Refusal::ObjectLocked => self.tally.skipped += 1,
+            Refusal::None | Refusal::ObjectLocked | Refusal::HeldBySnapshot => {
+                self.tally.skipped += 1
+            }
             refusal => self.tally.failures.push(Failure {
                 bucket: bucket.name.clone(),
                 key: String::from_utf8_lossy(&item.key).into_owned(),

@@ -176,6 +176,7 @@ fn of_owner(
         },
         settings,
         bucket,
+        snapshot: None,
     };
     BucketAccess {
         granted: Arc::new(granted),

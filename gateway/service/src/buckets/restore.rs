@@ -1,4 +1,4 @@
-//! Restores the objects of a bucket to a point in time.
+//! Restores the objects of a bucket to a point in time or to a snapshot.
 //!
 //! | the object then | the newest version now | step |
 //! |---|---|---|
@@ -23,7 +23,7 @@ use cairn_wire::metadata::find_version::Which;
 use futures_util::future::join_all;
 
 use crate::access::ObjectState;
-use crate::listings::{ListObjects, ObjectPage};
+use crate::listings::{ListObjects, ObjectPage, to_text};
 use crate::objects::{check_time, to_bytes};
 use crate::{BucketAccess, Service, attributes, tuning};
 
@@ -37,9 +37,9 @@ const WITH_ANNOTATIONS: [&str; 4] = [
 
 /// Input of [`Service::restore_bucket`].
 #[derive(Clone, Copy, Debug)]
-pub struct RestoreBucket<'a> {
-    /// The point in time.
-    pub to: Timestamp,
+pub struct RestoreBucket<'a, To = Timestamp> {
+    /// The point in time, or the name of the snapshot.
+    pub to: To,
     /// The state-machine time at which the restoration began. Later changes of clients are kept.
     pub began: Timestamp,
     /// The prefix of the keys to restore. It is empty for all keys.
@@ -48,6 +48,23 @@ pub struct RestoreBucket<'a> {
     pub after: &'a str,
     /// Whether nothing is changed.
     pub dry_run: bool,
+}
+
+/// What all keys of a restoration have in common.
+struct Goal {
+    state: Which,
+    began: Timestamp,
+    dry_run: bool,
+}
+
+impl RestoreBucket<'_> {
+    fn goal(&self) -> Goal {
+        Goal {
+            state: Which::AsOfMs(self.to.millis()),
+            began: self.began,
+            dry_run: self.dry_run,
+        }
+    }
 }
 
 /// A part of the work.
@@ -100,14 +117,60 @@ impl Service {
         let then = self.list_objects(access, list(Some(restore.to))).await?;
         let now = self.list_commits(access, list(None)).await?;
         let (changed, next) = changed(&then, &now, restore.to)?;
+        let keys = self.restore_keys(access, &restore.goal(), &changed).await;
+        Ok(RestoredPage { keys, next })
+    }
+
+    /// Restores the next objects that differ from a snapshot.
+    ///
+    /// # Errors
+    /// Those of [`Service::snapshot_id`].
+    pub async fn restore_snapshot(
+        &self,
+        access: &BucketAccess,
+        restore: RestoreBucket<'_, &str>,
+    ) -> Result<RestoredPage, S3Error> {
+        let id = self.snapshot_id(access, restore.to).await?;
+        let query = wire::DiffBucketSnapshot {
+            bucket: access.bucket().id,
+            from: Some(id.clone()),
+            to: None,
+            prefix: restore.prefix.to_owned().into(),
+            after: restore.after.to_owned().into(),
+        };
+        let page = self.diff_snapshot(query).await?;
+        let changed = page
+            .keys
+            .into_iter()
+            .map(|one| ObjectKey::parse(to_text(one.key)?));
+        let changed: Vec<ObjectKey> = changed.collect::<Result<_, _>>()?;
+        let goal = Goal {
+            state: Which::Snapshot(id),
+            began: restore.began,
+            dry_run: restore.dry_run,
+        };
+        Ok(RestoredPage {
+            keys: self.restore_keys(access, &goal, &changed).await,
+            next: (!page.next.is_empty())
+                .then(|| to_text(page.next))
+                .transpose()?,
+        })
+    }
+
+    async fn restore_keys(
+        &self,
+        access: &BucketAccess,
+        goal: &Goal,
+        changed: &[ObjectKey],
+    ) -> Vec<(ObjectKey, Result<Restored, S3Error>)> {
         let mut keys = Vec::new();
         for batch in changed.chunks(tuning::RESTORED_AT_ONCE) {
-            let restored = batch.iter().map(|key| self.restore(access, restore, key));
+            let restored = batch.iter().map(|key| self.restore_key(access, goal, key));
             let outcomes = join_all(restored).await.into_iter();
             let named = batch.iter().cloned().zip(outcomes);
             keys.extend(named.filter_map(|(key, outcome)| Some((key, outcome.transpose()?))));
         }
-        Ok(RestoredPage { keys, next })
+        keys
     }
 
     /// Restores one object. Returns `None` if it is as it was.
@@ -120,10 +183,18 @@ impl Service {
         restore: RestoreBucket<'_>,
         key: &ObjectKey,
     ) -> Result<Option<Restored>, S3Error> {
-        let as_of = Which::AsOfMs(restore.to.millis());
-        let then = self.find_row(access, key, Some(as_of)).await?;
+        self.restore_key(access, &restore.goal(), key).await
+    }
+
+    async fn restore_key(
+        &self,
+        access: &BucketAccess,
+        goal: &Goal,
+        key: &ObjectKey,
+    ) -> Result<Option<Restored>, S3Error> {
+        let then = self.find_row(access, key, Some(goal.state.clone())).await?;
         let now = self.find_row(access, key, None).await?;
-        let step = plan(then, now, restore.began);
+        let step = plan(then, now, goal.began);
         let (actions, done): (&[&str], _) = match &step {
             Step::Nothing => return Ok(None),
             Step::Keep => return Ok(Some(Restored::Kept)),
@@ -135,7 +206,7 @@ impl Service {
         };
         self.check(access, actions, Some(key), ObjectState::NotRead)
             .await?;
-        let command = command(access.bucket().id, key, step).filter(|_| !restore.dry_run);
+        let command = command(access.bucket().id, key, step).filter(|_| !goal.dry_run);
         let Some(command) = command else {
             return Ok(Some(done));
         };

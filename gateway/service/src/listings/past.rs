@@ -1,11 +1,11 @@
-//! Lists the objects of a bucket as they were at a point in time.
+//! Lists the objects of a bucket as they were at a point in time, or as a snapshot shows them.
 
 use cairn_data::error;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 
-use crate::Service;
 use crate::objects::check_time;
+use crate::{Service, bucket_snapshots};
 
 impl Service {
     /// Queries a page of a listing of the past. The metadata ends a page early after many keys that did
@@ -18,12 +18,15 @@ impl Service {
         &self,
         bucket: &wire::Bucket,
         mut query: wire::ListObjects,
-        time: Timestamp,
+        time: Option<Timestamp>,
     ) -> Result<wire::ListAnswer, S3Error> {
         // Older builds would ignore the time and list the present.
         self.require_versions("Reads of the past", "listing objects as they were")
             .await?;
-        query.as_of_ms = Some(time.millis());
+        if time.is_some() && query.snapshot.is_some() {
+            return Err(bucket_snapshots::has_no_past());
+        }
+        query.as_of_ms = time.map(Timestamp::millis);
         loop {
             let answer = self.path.metadata.objects(query.clone()).await;
             let answer = answer.map_err(error::of_query)?;

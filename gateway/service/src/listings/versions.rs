@@ -130,7 +130,7 @@ impl Service {
         if list.limit == 0 {
             return Ok(VersionPage::default());
         }
-        if !self.path.views.has_level(LEVEL_OF_VERSIONS).await? {
+        if access.snapshot().is_some() || !self.path.views.has_level(LEVEL_OF_VERSIONS).await? {
             return null_versions(self.list_objects(access, list).await?);
         }
         let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
@@ -187,7 +187,7 @@ fn end_of_page(bucket: &wire::Bucket, row_version: &[u8]) -> Option<VersionId> {
     (!row_version.is_empty()).then(|| VersionId::of_row(has_versions, row_version))
 }
 
-/// Converts a page of a cluster below the feature level of versions.
+/// Converts a page of a snapshot, or of a cluster below the feature level of versions.
 fn null_versions(page: ObjectPage) -> Result<VersionPage, S3Error> {
     let listed = page.objects.answer.listed();
     let listed = listed.ok_or_else(|| S3Error::new(Code::InternalError))?;

@@ -12,6 +12,7 @@
 use bytes::Bytes;
 use cairn_data::error;
 use cairn_data::session::Entered;
+use cairn_model::bucket_snapshot::GONE_MS;
 use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_model::planted::{Bug, planted};
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp, VersionId};
@@ -21,7 +22,7 @@ use cairn_wire::metadata::find_version::Which;
 
 use crate::access::{ObjectState, Request};
 use crate::old_store::{self, Fetched};
-use crate::{BucketAccess, Service, attributes, tuning};
+use crate::{BucketAccess, Service, attributes, bucket_snapshots, tuning};
 
 /// The version of an object that a request means.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -223,6 +224,11 @@ impl Service {
             chunks: wanted.chunks,
             bare: wanted.bare,
         };
+        if let Some(alias) = request.bucket.snapshot() {
+            let (access, answer) =
+                Box::pin(self.look_up_in_snapshot(request, alias, query(), version)).await?;
+            return Ok((access, answer, false));
+        }
         let mut answer = match version {
             Version::Newest => {
                 let answer = self.path.metadata.find(query()).await;
@@ -361,7 +367,7 @@ impl Service {
         key: &ObjectKey,
         version: Version,
     ) -> Result<wire::Object, S3Error> {
-        if version == Version::Newest {
+        if version == Version::Newest && access.snapshot().is_none() {
             self.fetch_missing(access, key).await?;
         }
         let object = self.version_row(access, to_bytes(key), version).await?;
@@ -407,7 +413,7 @@ impl Service {
         version: Version,
     ) -> Result<Option<wire::Object>, S3Error> {
         match version {
-            Version::Newest => self.object_row(access, key).await,
+            Version::Newest if access.snapshot().is_none() => self.object_row(access, key).await,
             _ => Box::pin(self.named_row(access, key, version)).await,
         }
     }
@@ -440,7 +446,10 @@ impl Service {
             chunks: 0,
             bare: true,
         };
-        let answer = self.query_version(query, version).await?;
+        let answer = match access.snapshot() {
+            Some(id) => self.query_snapshot(query, id, version).await?,
+            None => self.query_version(query, version).await?,
+        };
         check_time(bucket, answer.earliest_ms)?;
         // Another bucket may have got the name.
         let is_same = answer.bucket.is_some_and(|found| found.id == bucket.id);
@@ -485,6 +494,9 @@ pub fn to_bytes(key: &ObjectKey) -> Bytes {
 pub fn check_time(bucket: &wire::Bucket, earliest_ms: u64) -> Result<(), S3Error> {
     if earliest_ms == 0 {
         return Ok(());
+    }
+    if earliest_ms == GONE_MS {
+        return Err(bucket_snapshots::gone());
     }
     let earliest = Timestamp::from_millis(earliest_ms).to_iso8601();
     let message = if bucket.versioning() == Versioning::Enabled {

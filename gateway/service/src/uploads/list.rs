@@ -79,7 +79,7 @@ impl Service {
         access: &BucketAccess,
         list: ListUploads<'_>,
     ) -> Result<UploadPage, S3Error> {
-        if list.limit == 0 {
+        if list.limit == 0 || access.snapshot().is_some() {
             return Ok(UploadPage::default());
         }
         let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());

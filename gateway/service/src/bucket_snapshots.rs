@@ -1,0 +1,240 @@
+//! Reads a snapshot under its alias. `cairn_bucket_snapshots` creates and deletes snapshots.
+//!
+//! Clients see a bucket without versioning that cannot be changed. Policies see the real bucket and the actions for versions.
+
+use cairn_data::error;
+use cairn_model::bucket_snapshot::BucketSnapshotAlias;
+use cairn_model::format_version::LEVEL_OF_BUCKET_SNAPSHOTS;
+use cairn_objects::{Code, S3Error, VersionId};
+use cairn_wire::metadata as wire;
+use cairn_wire::metadata::find_version::Which;
+use cairn_wire::metadata::{BucketSnapshotId, BucketSnapshotState, Versioning};
+
+use crate::access::{ObjectState, Request};
+use crate::objects::Version;
+use crate::{BucketAccess, Service};
+
+/// Returns the error for a change of a snapshot.
+#[must_use]
+pub fn read_only() -> S3Error {
+    let message = "A snapshot is read-only. Write to its bucket, or to a fork of the snapshot.";
+    S3Error::because(Code::AccessDenied, message)
+}
+
+/// Returns the error for a snapshot that does not exist.
+#[must_use]
+pub fn missing(alias: BucketSnapshotAlias<'_>) -> S3Error {
+    let message = format!(
+        "There is no snapshot {} of a bucket {}.",
+        alias.name, alias.bucket
+    );
+    S3Error::because(Code::NoSuchBucket, message).with("BucketName", alias.to_string())
+}
+
+/// Returns the error for a snapshot that was deleted during the request.
+pub(crate) fn gone() -> S3Error {
+    S3Error::because(Code::NoSuchBucket, "The snapshot has been deleted.")
+}
+
+/// Returns the error for a request that names both a snapshot and a time.
+#[must_use]
+pub fn has_no_past() -> S3Error {
+    S3Error::because(
+        Code::InvalidArgument,
+        "A snapshot has only one state, so it cannot be read as of a time.",
+    )
+}
+
+/// Returns the action on a bucket that allows an action on its snapshots. No policy can allow one that is not listed.
+pub(crate) fn action_on_bucket(action: &str) -> Result<&str, S3Error> {
+    Ok(match action {
+        "s3:ListBucket" | "s3:ListBucketVersions" => "s3:ListBucketVersions",
+        "s3:GetObject" => "s3:GetObjectVersion",
+        "s3:GetObjectAcl" => "s3:GetObjectVersionAcl",
+        "s3:GetObjectAnnotation" => "s3:GetObjectVersionAnnotation",
+        "s3:GetObjectAttributes" => "s3:GetObjectVersionAttributes",
+        "s3:GetObjectTagging" => "s3:GetObjectVersionTagging",
+        "s3:ListObjectAnnotations" => "s3:ListObjectVersionAnnotations",
+        _ if action.starts_with("s3:Get") || action.starts_with("s3:ListObject") => action,
+        "s3:ListBucketMultipartUploads" => action,
+        _ => return Err(read_only()),
+    })
+}
+
+/// A snapshot that can be read.
+struct ReadableSnapshot {
+    /// Its bucket, which appears to have no versioning.
+    bucket: wire::Bucket,
+    id: Box<BucketSnapshotId>,
+}
+
+impl Service {
+    /// Returns a bucket with the snapshot of this name, or with all snapshots if the name is empty. The caller authorizes that.
+    ///
+    /// # Errors
+    /// `NotImplemented` below the feature level of snapshots, and `ServiceUnavailable`.
+    pub async fn bucket_snapshots(
+        &self,
+        bucket: &str,
+        name: &str,
+    ) -> Result<wire::BucketSnapshotsAnswer, S3Error> {
+        self.require_bucket_snapshots().await?;
+        let query = wire::GetBucketSnapshots {
+            bucket: bucket.to_owned(),
+            name: name.to_owned(),
+        };
+        self.path
+            .metadata
+            .bucket_snapshots(query)
+            .await
+            .map_err(error::of_query)
+    }
+
+    /// Checks that the cluster has reached the feature level of snapshots.
+    ///
+    /// # Errors
+    /// `NotImplemented`, `ServiceUnavailable`.
+    pub async fn require_bucket_snapshots(&self) -> Result<(), S3Error> {
+        self.path
+            .views
+            .require_level(
+                LEVEL_OF_BUCKET_SNAPSHOTS,
+                "Snapshots of buckets",
+                "using them",
+            )
+            .await
+    }
+
+    async fn readable_snapshot(
+        &self,
+        alias: BucketSnapshotAlias<'_>,
+    ) -> Result<ReadableSnapshot, S3Error> {
+        let answer = self.bucket_snapshots(alias.bucket, alias.name).await?;
+        let found = answer
+            .snapshots
+            .into_iter()
+            .find(|one| one.name == alias.name);
+        let (Some(mut bucket), Some(found)) = (answer.bucket, found) else {
+            return Err(missing(alias));
+        };
+        if found.state() == BucketSnapshotState::Arriving {
+            let message = "The versions of this snapshot are still arriving from another site.";
+            return Err(S3Error::because(Code::ServiceUnavailable, message));
+        }
+        bucket.set_versioning(Versioning::None);
+        Ok(ReadableSnapshot {
+            bucket,
+            id: Box::new(BucketSnapshotId {
+                name: found.name,
+                stamp: found.stamp,
+            }),
+        })
+    }
+
+    /// Finds a snapshot of a bucket, and authorizes a listing of it.
+    ///
+    /// # Errors
+    /// `AccessDenied`, `NoSuchBucket`, and `ServiceUnavailable`, also while it arrives from another site.
+    pub async fn snapshot_id(
+        &self,
+        access: &BucketAccess,
+        name: &str,
+    ) -> Result<Box<BucketSnapshotId>, S3Error> {
+        self.check(
+            access,
+            &["s3:ListBucketVersions"],
+            None,
+            ObjectState::NotRead,
+        )
+        .await?;
+        let bucket = &access.bucket().name;
+        Ok(self
+            .readable_snapshot(BucketSnapshotAlias { bucket, name })
+            .await?
+            .id)
+    }
+
+    /// Returns the next keys that differ from a snapshot which [`Service::snapshot_id`] has found.
+    ///
+    /// # Errors
+    /// `NoSuchBucket` if it was deleted since, and `ServiceUnavailable`.
+    pub async fn diff_snapshot(
+        &self,
+        query: wire::DiffBucketSnapshot,
+    ) -> Result<wire::BucketSnapshotDiff, S3Error> {
+        let answer = self
+            .path
+            .metadata
+            .bucket_snapshot_diff(query)
+            .await
+            .map_err(error::of_query)?;
+        if answer.missing {
+            Err(gone())
+        } else {
+            Ok(answer)
+        }
+    }
+
+    /// As [`Service::authorize`], for an alias.
+    pub(crate) async fn authorize_snapshot(
+        &self,
+        request: &Request<'_>,
+        alias: BucketSnapshotAlias<'_>,
+    ) -> Result<BucketAccess, S3Error> {
+        let ReadableSnapshot { bucket, id } = self.readable_snapshot(alias).await?;
+        self.grant_in(request, Some(bucket), Some(id), ObjectState::NotRead)
+            .await
+    }
+
+    /// As [`Service::query_object`], for an alias.
+    pub(crate) async fn look_up_in_snapshot(
+        &self,
+        request: &Request<'_>,
+        alias: BucketSnapshotAlias<'_>,
+        mut query: wire::FindObject,
+        version: Version,
+    ) -> Result<(BucketAccess, wire::FoundAnswer), S3Error> {
+        let ReadableSnapshot { bucket, id } = self.readable_snapshot(alias).await?;
+        query.bucket.clone_from(&bucket.name);
+        let answer = self.query_snapshot(query, id.clone(), version).await?;
+        let object = ObjectState::of(answer.object.as_deref());
+        let access = self
+            .grant_in(request, Some(bucket), Some(id), object)
+            .await?;
+        Ok((access, answer))
+    }
+
+    /// Queries the object that a snapshot shows. A client can name it as the null version, or by its id in the bucket.
+    pub(crate) async fn query_snapshot(
+        &self,
+        query: wire::FindObject,
+        id: Box<BucketSnapshotId>,
+        version: Version,
+    ) -> Result<wire::FoundAnswer, S3Error> {
+        let named = match version {
+            Version::AsOf(_) => return Err(has_no_past()),
+            Version::Id(VersionId::Id(named)) => Some(named.to_bytes()),
+            Version::Newest | Version::Id(VersionId::Null) => None,
+        };
+        let query = wire::FindVersion {
+            bucket: query.bucket,
+            key: query.key,
+            chunks: query.chunks,
+            bare: query.bare,
+            which: Some(Which::Snapshot(id)),
+        };
+        let mut answer = self
+            .path
+            .metadata
+            .find_version(query)
+            .await
+            .map_err(error::of_query)?;
+        if answer.bucket.is_none() || answer.earliest_ms != 0 {
+            return Err(gone());
+        }
+        answer.object = answer
+            .object
+            .filter(|object| named.is_none_or(|named| object.version == named.as_slice()));
+        Ok(answer)
+    }
+}
