@@ -100,7 +100,7 @@ pub(crate) async fn preflight(gateway: &AppState, head: &Head) -> Result<Respons
 pub(crate) fn bucket(host: &str, path: &str, hosts: &Hosts) -> Option<BucketName> {
     let of = |path: &str| {
         let target = Target::parse(host, path, hosts).ok()?;
-        target.bucket().cloned()
+        target.bucket().map(BucketName::without_snapshot)
     };
     let end = path
         .match_indices('/')

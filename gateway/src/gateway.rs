@@ -37,6 +37,7 @@ use tokio::task::JoinSet;
 
 use crate::access_log::AccessLogs;
 use crate::audit::Audit;
+use crate::bucket_snapshots_job::BucketSnapshotsJob;
 use crate::metrics::Metrics;
 use crate::receipts_job::ReceiptsJob;
 use crate::settings::Settings;
@@ -77,6 +78,7 @@ fn kinds(import: &Arc<Import>, receipts: &Arc<Receipts>) -> Vec<Arc<dyn Kind>> {
         import.clone(),
         Arc::new(Compare::new(Arc::clone(import))),
         Arc::new(ReceiptsJob(Arc::clone(receipts))),
+        Arc::new(BucketSnapshotsJob),
     ]
 }
 

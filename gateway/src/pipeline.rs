@@ -133,6 +133,7 @@ async fn admit(
     let op = Op::resolve(head.method(), &target, head.query(), head.headers())
         .map_err(|refused| advised(refused, gateway, &head, &target))?;
     note_operation(op);
+    s3_api::bucket_snapshot::check_operation(op, &target)?;
     let demands = headers::check(&head)?;
     let head = HttpConditions::new(&gateway.service, head, client, Some(op));
     let origin = Origin {
@@ -140,6 +141,7 @@ async fn admit(
         conditions: Arc::<HttpConditions>::clone(&head),
     };
     let (access, found) = match target.bucket().filter(|_| op != Op::CreateBucket) {
+        _ if s3_api::bucket_snapshot::is_managed(op, &target) => (None, None),
         Some(bucket) => {
             let request = AccessRequest {
                 origin: &origin,
@@ -159,16 +161,7 @@ async fn admit(
             }
         }
         None => {
-            let resource = match target.bucket() {
-                Some(bucket) => Resource::Bucket(bucket.as_str()),
-                None => Resource::Buckets,
-            };
-            for action in actions(op, &head)? {
-                gateway
-                    .service
-                    .identities
-                    .check_own(&origin, action, resource)?;
-            }
+            check_in_own_account(&gateway.service, &origin, actions(op, &head)?, &target)?;
             (None, None)
         }
     };
@@ -185,6 +178,22 @@ async fn admit(
         access,
     };
     Ok((call, found))
+}
+
+/// Authorizes a request that needs no existing bucket.
+fn check_in_own_account(
+    service: &Service,
+    origin: &Origin,
+    actions: &[&str],
+    target: &Target,
+) -> Result<(), S3Error> {
+    let resource = match target.bucket() {
+        Some(bucket) => Resource::Bucket(bucket.as_str()),
+        None => Resource::Buckets,
+    };
+    actions
+        .iter()
+        .try_for_each(|action| service.identities.check_own(origin, action, resource))
 }
 
 /// Returns the user for which the gateway has sent a request to itself, or else the caller. Such a request has no signature.

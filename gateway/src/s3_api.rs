@@ -4,6 +4,7 @@
 mod abort_multipart_upload;
 mod acl;
 mod bucket_setting;
+pub(crate) mod bucket_snapshot;
 mod bucket_versioning;
 mod complete_multipart_upload;
 mod copy_object;
@@ -144,6 +145,9 @@ async fn with_document(call: &Call, body: Incoming) -> Result<cairn_s3::api::Res
     let document = document.finish()?;
     match call.op {
         Op::ListBuckets => list_buckets::list(call).await,
+        op if bucket_snapshot::is_managed(op, &call.target) => {
+            bucket_snapshot::manage(call, &document).await
+        }
         Op::CreateBucket => create_bucket::create(call, &document).await,
         Op::HeadBucket => head_bucket::head(call),
         Op::DeleteBucket => delete_bucket::delete(call).await,

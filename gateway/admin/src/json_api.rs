@@ -6,6 +6,7 @@
 
 mod accounts;
 mod backup;
+mod bucket_snapshots;
 mod caller;
 mod catalog;
 mod change_log;

@@ -17,7 +17,8 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
         limit: input.max_buckets,
     };
     let user = &call.origin.user;
-    let page = call.service().list_buckets(user, list).await?;
+    let mut page = call.service().list_buckets(user, list.clone()).await?;
+    cairn_bucket_snapshots::list_aliases(call.service(), &call.origin, &list, &mut page).await?;
     let entry = |bucket: ListedBucket| BucketEntry {
         name: bucket.name,
         created: bucket.created,

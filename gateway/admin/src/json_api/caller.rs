@@ -46,7 +46,7 @@ impl Question {
     /// Finds what the question is about.
     async fn place(&self, service: &Service, origin: &Origin) -> Result<Place, ApiError> {
         let name = match (&self.bucket, &self.key, &self.resource) {
-            (Some(name), _, None) => BucketName::parse(name)?,
+            (Some(name), _, None) => BucketName::parse_readable(name)?,
             (None, None, Some(arn)) => return Ok(Place::Other(arn.clone())),
             (None, None, None) => return Ok(Place::Buckets),
             _ => {

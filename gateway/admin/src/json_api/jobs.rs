@@ -69,7 +69,7 @@ async fn admit(
     .await
 }
 
-fn render(job: &JobInfo) -> Value {
+pub(super) fn render(job: &JobInfo) -> Value {
     let time = |time: Option<Timestamp>| time.map(Timestamp::to_iso8601);
     json!({
         "name": job.name,

@@ -6,9 +6,10 @@ use axum::Router;
 use axum::routing::{any, delete, get, post, put};
 
 use super::{
-    accounts, backup, caller, catalog, change_log, clock, cluster, codings, commit, description,
-    disks, imports, jobs, keys, limits, load, nodes, receipts, repair, replication,
-    replication_targets, restore, sites, storage_classes, targets, usage, users, witness,
+    accounts, backup, bucket_snapshots, caller, catalog, change_log, clock, cluster, codings,
+    commit, description, disks, imports, jobs, keys, limits, load, nodes, receipts, repair,
+    replication, replication_targets, restore, sites, storage_classes, targets, usage, users,
+    witness,
 };
 use crate::state::AdminState;
 
@@ -63,6 +64,13 @@ routes! {
     post "/v1/buckets/{bucket}/replication/repair" replication::repair;
     post "/v1/buckets/{bucket}/replication/retry" replication::retry;
     post "/v1/buckets/{bucket}/replication/existing" replication::copy_existing;
+    get "/v1/buckets/{bucket}/snapshots" bucket_snapshots::list;
+    put "/v1/buckets/{bucket}/snapshots/{name}" bucket_snapshots::create;
+    get "/v1/buckets/{bucket}/snapshots/{name}/diff" bucket_snapshots::diff;
+    post "/v1/buckets/{bucket}/snapshots/{name}/fork" bucket_snapshots::fork;
+    delete "/v1/buckets/{bucket}/snapshots/{name}" bucket_snapshots::remove;
+    put "/v1/buckets/{bucket}/snapshot-schedule" bucket_snapshots::put_schedule;
+    delete "/v1/buckets/{bucket}/snapshot-schedule" bucket_snapshots::remove_schedule;
     get "/v1/replication" replication::all;
     get "/v1/replication/targets" replication_targets::list;
     put "/v1/replication/targets/{name}" replication_targets::put;

@@ -1,0 +1,18 @@
+//! Creates, lists and deletes the snapshots of buckets, also on a schedule (`docs/design/bucket-snapshots.md`).
+//!
+//! The object service reads them, and jobs restore and fork them. Every function can fail with `AccessDenied`,
+//! `NoSuchBucket` and `ServiceUnavailable`, and with `NotImplemented` below the feature level of snapshots.
+
+mod fork;
+mod manage;
+mod schedule;
+
+pub use manage::{BucketSnapshots, list_aliases};
+pub use schedule::{BucketSnapshotSchedule, StoredSchedule};
+
+/// The action that creates a snapshot. It is none of S3, so that `s3:*` does not let a writer keep data for ever.
+pub const CREATE_SNAPSHOT: &str = "cairn:CreateSnapshot";
+/// The action that deletes a snapshot. It is none of S3, so that a snapshot survives a stolen key with `s3:*`.
+pub const DELETE_SNAPSHOT: &str = "cairn:DeleteSnapshot";
+/// The permanent job that carries out the schedules.
+pub const JOB_NAME: &str = "snapshot-schedules";
