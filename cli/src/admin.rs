@@ -2,6 +2,7 @@
 
 mod accounts;
 mod backup;
+pub(crate) mod bucket_snapshots;
 mod buckets;
 mod change_log;
 pub(crate) mod cluster;

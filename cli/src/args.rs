@@ -3,6 +3,7 @@
 mod accounts;
 mod admin;
 mod bench;
+mod bucket_snapshots;
 mod codings;
 mod console;
 mod cp;
@@ -48,6 +49,7 @@ pub(crate) use admin::{
     StorageClassCommand, UserCommand,
 };
 pub(crate) use bench::{BenchArgs, Work};
+pub(crate) use bucket_snapshots::{BucketSnapshotArgs, BucketSnapshotCommand, ScheduleArgs};
 pub(crate) use codings::{CodingCommand, SetCodingArgs};
 pub(crate) use console::ConsoleArgs;
 pub(crate) use cp::{
@@ -123,6 +125,8 @@ pub(crate) enum Command {
     Find(FindArgs),
     /// Show the sizes of folders or buckets
     Du(DuArgs),
+    /// Freeze the state of a bucket, and compare, restore or fork it later
+    Snapshot(AdminArgs<BucketSnapshotCommand>),
     /// Get the proof that an object was stored, changed or deleted
     Receipt(AdminArgs<ReceiptCommand>),
     /// Check a receipt or the copy of a log, without the store. Exit code 1 if it proves nothing

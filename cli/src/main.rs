@@ -72,6 +72,7 @@ fn main() -> ExitCode {
         Command::Manual(arguments) => manual::pages(&arguments.dir),
         Command::Dev(DevCommand::Cluster(arguments)) => dev::cluster(&arguments),
         Command::Admin(arguments) => admin::run(arguments),
+        Command::Snapshot(arguments) => admin::bucket_snapshots::run(arguments),
         Command::Site(arguments) => admin::sites::run(arguments),
         Command::Cp(arguments) => cp::run(&arguments),
         Command::Sync(arguments) => cp::sync(&arguments),

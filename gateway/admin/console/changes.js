@@ -15,6 +15,7 @@ const EVENTS = {
   'ObjectRemoved:DeleteMarkerCreated': 'deleted', 'ObjectTagging:Put': 'tagged', 'ObjectTagging:Delete': 'tags removed',
   'LifecycleExpiration:Delete': 'expired', 'LifecycleExpiration:DeleteMarkerCreated': 'expired', BucketCreated: 'bucket created',
   BucketRemoved: 'bucket deleted', BucketChanged: 'settings changed', Gap: 'some changes are missing here',
+  SnapshotCreated: 'snapshot created', SnapshotRemoved: 'snapshot deleted', SnapshotIncomplete: 'snapshot incomplete',
 }
 
 // Returns the buckets whose changes the user can choose.
@@ -34,7 +35,8 @@ const happened = ({ event, renamed_from: from, renamed_to: to }) => {
 const row = (change) => h('tr', {},
   h('td', { class: 'quiet' }, change.time ? moment(change.time) : ''),
   h('td', {}, happened(change)),
-  h('td', { class: 'name' }, [change.bucket, change.key].filter(Boolean).join('/') || change.disk || change.node),
+  h('td', { class: 'name' }, [change.bucket, change.key].filter(Boolean).join('/') || change.disk || change.node,
+    change.event.startsWith('Snapshot') && ` (${change.name})`),
   h('td', { class: 'number' }, change.size !== undefined && change.event.startsWith('ObjectCreated') ? bytes(change.size) : ''),
   h('td', { class: 'quiet wrap' }, change.principal?.split(':').slice(4).join(':')))
 

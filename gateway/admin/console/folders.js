@@ -7,13 +7,21 @@ import { nameOf } from './names.js'
 // Returns the address of a folder, and of a time in its past.
 export const address = (bucket, prefix, at) => `#/objects?${new URLSearchParams({ bucket, ...(prefix && { prefix }), ...(at && { at }) })}`
 
+// Returns the bucket and the name in the alias of a snapshot, or undefined for an ordinary bucket.
+export const snapshotOf = (alias) => alias.match(/^(?<bucket>.+)--(?<name>.+)-s3alias$/)?.groups
+
 // The path to the open folder.
 export const crumbs = (bucket, prefix, at) => {
   const parts = prefix.split('/').slice(0, -1)
   const folders = parts.map((part, index) => [part || '(no name)', `${parts.slice(0, index + 1).join('/')}/`])
-  const places = [[bucket, ''], ...folders]
+  const snapshot = snapshotOf(bucket)
+  const places = [[snapshot?.name ?? bucket, ''], ...folders]
   return h('nav', { 'aria-label': 'Folders' }, h('ol', { class: 'crumbs' },
     h('li', {}, h('a', { href: '#/buckets' }, 'Buckets')),
+    snapshot && [
+      h('li', {}, h('a', { href: address(snapshot.bucket) }, snapshot.bucket)),
+      h('li', {}, h('a', { href: `#/snapshots?${new URLSearchParams({ bucket: snapshot.bucket })}` }, 'Snapshots')),
+    ],
     places.map(([name, place], index) => h('li', {},
       index === places.length - 1 ? h('h1', {}, name) : h('a', { href: address(bucket, place, at) }, name)))))
 }

@@ -12,6 +12,7 @@ const PAGES = [
   { name: 'buckets', title: 'Buckets', icon: 'bucket', load: () => import('./buckets.js') },
   { name: 'objects', within: 'buckets', load: () => import('./objects.js') },
   { name: 'settings', within: 'buckets', load: () => import('./settings.js') },
+  { name: 'snapshots', within: 'buckets', load: () => import('./snapshots.js') },
   { name: 'users', title: 'Users', icon: 'users', load: () => import('./users.js'), needs: 'users' },
   { name: 'keys', title: 'Access keys', icon: 'key', load: () => import('./keys.js'), needs: 'keys' },
   { name: 'jobs', title: 'Jobs', icon: 'jobs', load: () => import('./jobs.js'), needs: 'jobs' },

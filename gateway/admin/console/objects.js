@@ -7,7 +7,7 @@ import { button, empty, fail, h, icon, show, sure, tell } from './dom.js'
 import { deleteObjects, restoreObjects } from './deletions.js'
 import { details } from './details.js'
 import { acceptFiles, chosenFiles } from './files.js'
-import { address, crumbs, row } from './folders.js'
+import { address, crumbs, row, snapshotOf } from './folders.js'
 import { bytes, exactTime, number, plural } from './format.js'
 import { NAMES_MAX, nameOf, Names } from './names.js'
 import { restoreFolderAt, restoreObjectsAt, timeChooser, versionAt } from './past.js'
@@ -375,10 +375,10 @@ class Browser {
     return [
       this.path,
       h('div', { class: 'tools' }, this.search(), deep,
-        may.has('s3:ListBucketVersions') && [deleted, before],
+        may.has('s3:ListBucketVersions') && !snapshotOf(bucket) && [deleted, before, goTo('snapshots', 'Snapshots')],
         // Other users find the changes in the menu.
         may.has('cairn:ReadChanges') && !this.session.allowed.changes && goTo('changes', 'Changes'),
-        SETTINGS.some((action) => may.has(action)) && goTo('settings', 'Settings'),
+        SETTINGS.some((action) => may.has(action)) && !snapshotOf(bucket) && goTo('settings', 'Settings'),
         h('span', { class: 'grow' }),
         canUpload && button(label('Upload a folder'), pick(true), { picture: 'folder', title: 'Upload a folder' }),
         canUpload && button(label('Upload files'), pick(false), { kind: 'main', picture: 'upload', title: 'Upload files' })),

@@ -88,7 +88,7 @@ files! {
     "/settings/sites.js"
     "/settings/tags.js"
     "/settings/versioning.js"
-    "/sites.js"
+    "/sites.js" "/snapshots.js"
     "/style.css"
     "/uploads.js"
     "/users.js"

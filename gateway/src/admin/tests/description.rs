@@ -167,6 +167,14 @@ async fn every_route_answers_as_it_is_described() {
     }
     let own = site.call_as("root", Method::PUT, "/cluster-logs", &[], "");
     assert_eq!(own.await.status, 200);
+    // Snapshots need versioning, which comes with object lock.
+    let locked = [("x-amz-bucket-object-lock-enabled", "true")];
+    assert_eq!(
+        site.call_with(Method::PUT, "/albums", &locked, "")
+            .await
+            .status,
+        200
+    );
     // The example restores the bucket to a time at which it existed.
     site.clock.advance(Duration::from_secs(3_600));
     let document = document();

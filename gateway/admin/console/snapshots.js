@@ -1,0 +1,182 @@
+// The snapshots of a bucket, and their schedule.
+
+import { allowed, json } from './api.js'
+import { ask, button, empty, field, h, refresh, show, sure, table, tell } from './dom.js'
+import { address } from './folders.js'
+import { bytes, exactTime, number, plural, time } from './format.js'
+
+const STATES = {
+  complete: { kind: 'good' },
+  unconfirmed: { kind: 'warn', hint: 'Not all sites have heard of it yet.' },
+  arriving: { kind: 'warn', hint: 'Its versions are on their way from another site.', isUnreadable: true },
+  incomplete: { kind: 'bad', hint: 'Another site has deleted some of its versions.' },
+  shadowed: { kind: '', hint: 'Another snapshot has this name at this site.', isUnreadable: true },
+}
+// The differences that a dialog shows, and the requests with which it looks for them.
+const DIFFERENCES_MAX = 500
+const PAGES_MAX = 200
+const UNITS = [{ name: 'day', seconds: 86_400 }, { name: 'hour', seconds: 3_600 }, { name: 'minute', seconds: 60 }]
+
+const textInput = (attributes) => h('input', { required: true, spellcheck: 'false', autocapitalize: 'off', autocomplete: 'off', ...attributes })
+
+// Returns a period as it is typed, and in words.
+const period = (seconds) => {
+  const unit = UNITS.find((one) => seconds % one.seconds === 0)
+  const count = seconds / unit.seconds
+  return { typed: `${count}${unit.name[0]}`, words: count === 1 ? unit.name : plural(count, unit.name) }
+}
+
+const badge = ({ state }) => {
+  const { kind, hint } = STATES[state]
+  return [h('span', { class: `badge ${kind}` }, state), hint && h('div', { class: 'quiet small wrap' }, hint)]
+}
+
+const warning = ({ state }) => state === 'incomplete' && h('p', { class: 'note warn' }, STATES.incomplete.hint)
+
+class SnapshotPage {
+  constructor({ session, signal }, bucket, may) {
+    Object.assign(this, { session, signal, bucket, may })
+    this.path = `/v1/buckets/${encodeURIComponent(bucket)}`
+    this.place = h('div', { class: 'stack', tabindex: '-1' })
+  }
+
+  pathOf(name) {
+    return `${this.path}/snapshots/${encodeURIComponent(name)}`
+  }
+
+  async change(method, path, document) {
+    await json(method, path, document)
+    await this.draw()
+  }
+
+  create() {
+    const name = textInput({ placeholder: 'before-upgrade' })
+    return ask({
+      title: 'Create a snapshot',
+      confirm: 'Create',
+      content: field('Name', name, 'Lower-case letters and digits, with single hyphens or dots between them.'),
+      submit: () => this.change('PUT', this.pathOf(name.value.trim())),
+    })
+  }
+
+  remove({ name }) {
+    const text = 'This cannot be undone. Its versions stay in the bucket, but clients and lifecycle rules can then delete them.'
+    return sure(`Delete the snapshot ${name}?`, text, 'Delete', () => this.change('DELETE', this.pathOf(name)))
+  }
+
+  async compare({ name }) {
+    const keys = []
+    let after = ''
+    for (let pages = 0; after !== null && keys.length < DIFFERENCES_MAX && pages < PAGES_MAX; pages += 1) {
+      const page = await json('GET', `${this.pathOf(name)}/diff?after=${encodeURIComponent(after)}`, undefined, this.signal)
+      keys.push(...page.keys)
+      after = page.next
+    }
+    const columns = [
+      ['Object', (one) => one.key, 'wrap'],
+      ['Change', (one) => one.change],
+      ['Size then', (one) => bytes(one.from?.size), 'number'],
+      ['Size now', (one) => bytes(one.to?.size), 'number'],
+    ]
+    const isPart = after !== null || keys.length > DIFFERENCES_MAX
+    const content = [
+      isPart && h('p', { class: 'note' }, 'Only the first objects were compared. For all of them, run ', h('code', {}, `cairn snapshot diff ${this.bucket} ${name}`)),
+      keys.length ? table('Differences', columns, keys.slice(0, DIFFERENCES_MAX)) : empty('No differences were found.'),
+    ]
+    await ask({ title: `Changes since ${name}`, wide: true, confirm: '', content })
+  }
+
+  restore(snapshot) {
+    const prefix = textInput({ required: false })
+    const text = 'Objects get the state of the snapshot, and those that did not exist then are deleted. All present versions are kept.'
+    return ask({
+      title: `Restore ${snapshot.name}?`,
+      confirm: 'Restore',
+      content: [h('p', {}, text), warning(snapshot), field('Only names that begin with', prefix, 'Leave it empty for the whole bucket.')],
+      submit: async () => {
+        const specification = { objects: { bucket: this.bucket, prefix: prefix.value }, snapshot: snapshot.name }
+        const job = await json('POST', '/v1/jobs', { kind: 'restore', specification })
+        tell(`The job ${job.name} restores it. This continues without the page.`)
+      },
+    })
+  }
+
+  fork(snapshot) {
+    const to = textInput({ value: `${this.bucket}-${snapshot.name}` })
+    return ask({
+      title: `Fork ${snapshot.name}`,
+      confirm: 'Fork',
+      content: [warning(snapshot), field('New bucket', to, 'It shares the data of the snapshot, and can be changed on its own.')],
+      submit: async () => {
+        const job = await json('POST', `${this.pathOf(snapshot.name)}/fork`, { to: to.value.trim() })
+        tell(`The job ${job.name} fills the bucket. This continues without the page.`)
+      },
+    })
+  }
+
+  editSchedule(schedule) {
+    const every = textInput({ value: schedule ? period(schedule.every_seconds).typed : '1d' })
+    const keep = h('input', { type: 'number', min: '1', required: true, value: String(schedule?.keep ?? 7) })
+    return ask({
+      title: 'Schedule',
+      content: [field('Every', every, 'For example 15m, 1h or 7d.'), field('Keep the last', keep, 'Older snapshots of the schedule are deleted at once. Those that you have created stay.')],
+      submit: () => this.change('PUT', `${this.path}/snapshot-schedule`, { every: every.value, keep: keep.value }),
+    })
+  }
+
+  schedule(schedule) {
+    const text = schedule
+      ? `A snapshot is made every ${period(schedule.every_seconds).words}, and the schedule keeps the last ${number(schedule.keep)}. Next: ${time(schedule.next)}.`
+      : 'The bucket has no schedule.'
+    const end = () => sure('End the schedule?', 'Its snapshots stay until you delete them.', 'End', () => this.change('DELETE', `${this.path}/snapshot-schedule`))
+    const mayChange = this.may.has('cairn:CreateSnapshot') && this.may.has('cairn:DeleteSnapshot')
+    return [
+      h('div', { class: 'actions' }, h('span', { class: 'quiet' }, text), mayChange && [
+        button(schedule ? 'Change the schedule' : 'Set a schedule', () => this.editSchedule(schedule), { picture: 'clock' }),
+        schedule && button('End the schedule', end, { kind: 'plain danger' }),
+      ]),
+      schedule?.problem && h('p', { class: 'note bad', role: 'alert' }, `The schedule fails: ${schedule.problem}`),
+    ]
+  }
+
+  actions(snapshot) {
+    const { session, may } = this
+    const maySubmit = session.allowed.newJobs && !session.caller.temporary
+    return h('div', { class: 'actions' },
+      !STATES[snapshot.state].isUnreadable && [
+        button('Compare', () => this.compare(snapshot), { kind: 'plain' }),
+        maySubmit && button('Restore', () => this.restore(snapshot), { kind: 'plain' }),
+        maySubmit && session.allowed.newBuckets && button('Fork', () => this.fork(snapshot), { kind: 'plain' }),
+      ],
+      snapshot.state !== 'shadowed' && may.has('cairn:DeleteSnapshot') && button('Delete', () => this.remove(snapshot), { kind: 'plain danger' }))
+  }
+
+  async draw() {
+    const { snapshots, schedule } = await json('GET', `${this.path}/snapshots`, undefined, this.signal)
+    const name = (one) => (STATES[one.state].isUnreadable
+      ? one.name
+      : [h('a', { href: address(one.alias) }, one.name), h('div', { class: 'quiet small' }, `s3://${one.alias}`)])
+    const columns = [
+      ['Name', name, 'name'],
+      ['Created', (one) => exactTime(one.created)],
+      ['Objects', (one) => number(one.objects), 'number'],
+      ['State', badge],
+      ['Actions', (one) => this.actions(one), 'number'],
+    ]
+    const none = h('div', { class: 'card' }, empty('There are no snapshots. A snapshot keeps the present state of a bucket with versioning.'))
+    refresh(this.place, this.schedule(schedule), snapshots.length ? table('Snapshots', columns, snapshots.reverse()) : none)
+  }
+}
+
+export const open = async (opened) => {
+  const bucket = opened.parameters.get('bucket')
+  const may = await allowed(['cairn:CreateSnapshot', 'cairn:DeleteSnapshot'], { bucket })
+  const page = new SnapshotPage(opened, bucket, may)
+  const crumbs = h('nav', { 'aria-label': 'Path' }, h('ol', { class: 'crumbs' },
+    h('li', {}, h('a', { href: '#/buckets' }, 'Buckets')),
+    h('li', {}, h('a', { href: address(bucket) }, bucket)),
+    h('li', {}, h('h1', {}, 'Snapshots'))))
+  const create = may.has('cairn:CreateSnapshot') && button('Create a snapshot', () => page.create(), { kind: 'main', picture: 'snapshots' })
+  show(opened.main, h('div', { class: 'head' }, crumbs, create), page.place)
+  await page.draw()
+}
