@@ -31,7 +31,7 @@ pub use self::operation::{CommitAction, CommitOperation, CommitSource};
 pub use self::token::ClientToken;
 use self::token::TokenHashes;
 use crate::access::Request;
-use crate::{BucketAccess, Service, tuning};
+use crate::{BucketAccess, Service, bucket_snapshots, tuning};
 
 /// Why a commit was not carried out.
 #[derive(Clone, Debug)]
@@ -71,6 +71,9 @@ impl Service {
         operations: &[CommitOperation],
         token: Option<&ClientToken>,
     ) -> Result<wire::CommitRecord, RefusedCommit> {
+        if access.snapshot().is_some() {
+            return Err(bucket_snapshots::read_only().into());
+        }
         operation::check_limits(operations)?;
         let views = &self.path.views;
         let what = "Renames and atomic changes";

@@ -44,7 +44,7 @@ pub(crate) async fn commit(
         origin: &origin,
         // The service authorizes each operation.
         actions: &[],
-        bucket: &BucketName::parse(&bucket)?,
+        bucket: &BucketName::parse_readable(&bucket)?,
         key: None,
         expected_owner: None,
     };

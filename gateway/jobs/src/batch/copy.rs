@@ -3,10 +3,11 @@
 use async_trait::async_trait;
 use cairn_data::layout::crc64nvme;
 use cairn_identity::Origin;
-use cairn_objects::conditions::{ReadConditions, WriteConditions};
+use cairn_objects::conditions::{EtagMatch, ReadConditions, WriteConditions};
 use cairn_objects::encryption::{EncryptionContext, KmsRequest, RequestedEncryption};
 use cairn_objects::{BucketName, Code, CopySource, ObjectKey, ObjectLock, S3Error};
 use cairn_service::access::Request;
+use cairn_service::commits::{CommitAction, CommitOperation, CommitSource};
 use cairn_service::copies::{CopyFrom, CopyObject};
 use cairn_service::objects::{Version, to_bytes};
 use cairn_service::{BucketAccess, Service, attributes, crypto, storage_classes};
@@ -79,6 +80,55 @@ impl Specification {
             expected_owner: None,
         };
         service.authorize_write(&request).await
+    }
+
+    /// Returns whether the job is a fork, in which each copy is new and has all attributes of its source.
+    fn is_fork(&self, batch: &Batch<'_>) -> bool {
+        self.preserve
+            && self.storage_class.is_none()
+            && !self.objects.is_list()
+            && batch.access.snapshot().is_some()
+    }
+
+    /// Copies all items of a fork in one commit. This is refused if one of them is encrypted, or exists in the target.
+    async fn copy_at_once(
+        &self,
+        batch: &Batch<'_>,
+        items: &[Item],
+    ) -> Result<Vec<Outcome>, S3Error> {
+        let operation = |item: &Item| {
+            Ok(CommitOperation {
+                key: self.target_key(&item.key)?,
+                conditions: ReadConditions {
+                    if_none_match: Some(EtagMatch::Any),
+                    ..ReadConditions::default()
+                },
+                action: CommitAction::Fork {
+                    snapshot: batch.access.clone(),
+                    source: CommitSource::new(item.key.clone()),
+                },
+            })
+        };
+        let operations: Vec<_> = items
+            .iter()
+            .map(operation)
+            .collect::<Result<_, S3Error>>()?;
+        let request = Request {
+            origin: batch.work.origin,
+            // The commit authorizes each operation.
+            actions: &[],
+            bucket: &BucketName::parse(&self.to.bucket)?,
+            key: None,
+            expected_owner: None,
+        };
+        let service = batch.work.service;
+        let target = service.authorize(&request).await?;
+        let committed = service.commit_operations(&target, &operations, None).await;
+        let outcomes = committed.map_err(|refused| refused.error)?.outcomes;
+        Ok(outcomes
+            .iter()
+            .map(|one| Outcome::Done(one.length))
+            .collect())
     }
 
     async fn copy(&self, batch: &Batch<'_>, item: &Item) -> Result<Outcome, S3Error> {
@@ -196,6 +246,15 @@ fn is_equal(one: &wire::Object, other: &wire::Object) -> bool {
 #[async_trait]
 impl Operation for Specification {
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
+        if self.is_fork(batch) {
+            match self.copy_at_once(batch, items).await {
+                Ok(outcomes) => return outcomes,
+                Err(error) if error.status() >= 500 => {
+                    return vec![Outcome::Failed(error); items.len()];
+                }
+                Err(_) => {}
+            }
+        }
         let copied = items.iter().map(|item| self.copy(batch, item));
         join_all(copied)
             .await

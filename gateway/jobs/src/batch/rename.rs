@@ -56,11 +56,7 @@ impl Specification {
                 if_none_match: (!self.overwrite).then_some(EtagMatch::Any),
                 ..ReadConditions::default()
             },
-            action: CommitAction::Rename(CommitSource {
-                key: item.key.clone(),
-                alternatives: Vec::new(),
-                conditions: ReadConditions::default(),
-            }),
+            action: CommitAction::Rename(CommitSource::new(item.key.clone())),
         })
     }
 }

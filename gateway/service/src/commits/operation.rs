@@ -10,6 +10,7 @@ use cairn_objects::parts::CompletedPart;
 use cairn_objects::{Code, ObjectKey, S3Error};
 
 use super::RefusedCommit;
+use crate::BucketAccess;
 
 /// An operation of a commit.
 #[derive(Clone, Debug)]
@@ -41,6 +42,13 @@ pub enum CommitAction {
     },
     /// Copies an object of the bucket by reference.
     Copy(CommitSource),
+    /// Copies an unencrypted object of a snapshot by reference. Both buckets belong to one account.
+    Fork {
+        /// The access to the snapshot. It need not allow anything.
+        snapshot: BucketAccess,
+        /// The object.
+        source: CommitSource,
+    },
     /// Gives an object this key instead of its own.
     Rename(CommitSource),
     /// Deletes the object, or hides it behind a delete marker.
@@ -58,6 +66,18 @@ pub struct CommitSource {
     pub alternatives: Vec<ObjectKey>,
     /// The conditions on it. `NotModified` counts as a failure too.
     pub conditions: ReadConditions,
+}
+
+impl CommitSource {
+    /// Names the object with this key, without conditions.
+    #[must_use]
+    pub fn new(key: ObjectKey) -> Self {
+        Self {
+            key,
+            alternatives: Vec::new(),
+            conditions: ReadConditions::default(),
+        }
+    }
 }
 
 impl CommitOperation {
@@ -108,7 +128,10 @@ impl<'a> Used<'a> {
                 return Err(invalid("A check needs a condition."));
             }
             CommitAction::Check => return self.name(&operation.key),
-            CommitAction::Copy(_) | CommitAction::Rename(_) | CommitAction::Delete => {}
+            CommitAction::Copy(_)
+            | CommitAction::Fork { .. }
+            | CommitAction::Rename(_)
+            | CommitAction::Delete => {}
         }
         self.change(&operation.key)
     }

@@ -45,6 +45,9 @@ impl Service {
             CommitAction::Rename(source) => {
                 Box::pin(self.prepare_rename(access, operation, source)).await?
             }
+            CommitAction::Fork { snapshot, source } => {
+                Box::pin(self.prepare_fork(access, operation, snapshot, source)).await?
+            }
             CommitAction::Delete => {
                 self.check_deletion(&asking(), key, None).await?;
                 Operation::Delete(item())

@@ -46,6 +46,35 @@ impl Service {
         Ok(Operation::Copy(wire::CommitCopy { owner, ..copy }))
     }
 
+    pub(super) async fn prepare_fork(
+        &self,
+        access: &BucketAccess,
+        operation: &CommitOperation,
+        snapshot: &BucketAccess,
+        source: &CommitSource,
+    ) -> Result<Operation, S3Error> {
+        let found = self
+            .find_commit_source(snapshot, source, "x-amz-copy-source")
+            .await?;
+        let copy = self
+            .authorize_destination(access, operation, &found, None)
+            .await?;
+        // A data key is bound to its bucket.
+        let needs_key = found
+            .object
+            .attributes
+            .is_some_and(|row| row.encryption.is_some())
+            || self.chosen_encryption(access.settings(), None)?.is_some();
+        if needs_key || snapshot.domain() != access.domain() {
+            return Err(invalid("The copy needs a key or bytes of its own."));
+        }
+        Ok(Operation::Copy(wire::CommitCopy {
+            owner: self.new_object(access, &operation.key, None).await?.owner,
+            source_bucket: Some(snapshot.bucket().id),
+            ..copy
+        }))
+    }
+
     pub(super) async fn prepare_rename(
         &self,
         access: &BucketAccess,
@@ -77,7 +106,7 @@ impl Service {
         key: &ObjectKey,
     ) -> Result<Option<wire::Object>, S3Error> {
         // Only a request that may read the object causes its transfer.
-        if access.settings().import_source.is_some() {
+        if access.settings().import_source.is_some() && access.snapshot().is_none() {
             self.check(access, &["s3:GetObject"], Some(key), ObjectState::NotRead)
                 .await?;
             self.fetch_missing(access, key).await?;
@@ -153,7 +182,7 @@ impl Service {
         let CommitOperation {
             key, conditions, ..
         } = operation;
-        if key == source.key {
+        if key == source.key && access.bucket().id == source.access.bucket().id {
             return Err(invalid(
                 "The source and the destination are the same object.",
             ));
@@ -182,7 +211,7 @@ impl Service {
         .await?;
         let access = &EquivalentRequest::new(access, conditions)
             .writing(self, access, row)
-            .copying(access, source.key.as_str())
+            .copying(&source.access, source.key.as_str())
             .sharing(access, acl)
             .into_access(access);
         self.check(access, &["s3:PutObject"], Some(key), ObjectState::NotRead)

@@ -26,7 +26,13 @@ pub(super) fn copy(
     if command.key.is_empty() || command.key.len() > limits::KEY_LEN_MAX {
         return malformed("key length");
     }
-    let source = source(txn, &bucket, &command)?;
+    let source = source(
+        txn,
+        &bucket,
+        command.source_bucket,
+        &command.source_key,
+        &command.source_version,
+    )?;
     let current = objects::current(txn, bucket.id, &command.key)?;
     conditions::check(command.conditions.as_ref(), current.as_ref())?;
     // This must come before the old row is released, which may be the source itself.
@@ -76,14 +82,20 @@ fn is_encrypted(attributes: Option<&Attributes>) -> bool {
 
 /// The row that is copied. A deleted source bucket is reported as a changed source: the gateway
 /// reads the source again and then finds that the bucket is missing.
-fn source(txn: &Transaction<'_>, bucket: &Bucket, command: &CopyObject) -> Result<ObjectRow, Stop> {
-    let Some(from) = txn.get(&BucketKey(command.source_bucket))? else {
+pub(super) fn source(
+    txn: &Transaction<'_>,
+    bucket: &Bucket,
+    source_bucket: u64,
+    key: &[u8],
+    version: &[u8],
+) -> Result<ObjectRow, Stop> {
+    let Some(from) = txn.get(&BucketKey(source_bucket))? else {
         return refuse(Refusal::SourceChanged);
     };
     if from.domain != bucket.domain {
         return malformed("a copy by reference stays in its domain");
     }
-    match versions::find(txn, from.id, &command.source_key, &command.source_version)? {
+    match versions::find(txn, from.id, key, version)? {
         Some(found) if !found.row.delete_marker => Ok(found.row),
         _ => refuse(Refusal::SourceChanged),
     }

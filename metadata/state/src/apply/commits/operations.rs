@@ -9,8 +9,8 @@ use cairn_wire::metadata::{
 
 use crate::apply::deletions::{self, Cause};
 use crate::apply::{
-    ApplyError, Context, Stop, Transaction, annotations, conditions, malformed, manifests, objects,
-    recodings, refuse, uploads,
+    ApplyError, Context, Stop, Transaction, annotations, conditions, copies, malformed, manifests,
+    objects, recodings, refuse, uploads,
 };
 use crate::keyspace::change::ChangeKey;
 use crate::keyspace::object::ObjectRow;
@@ -98,7 +98,16 @@ impl OpenCommit<'_> {
     }
 
     fn copy(&self, txn: &mut Transaction<'_>, copy: &CommitCopy) -> Result<(), Stop> {
-        let mut source = self.source(txn, copy)?;
+        let mut source = match copy.source_bucket {
+            Some(from) => copies::source(
+                txn,
+                self.bucket,
+                from,
+                &copy.source_key,
+                &copy.source_version,
+            )?,
+            None => self.source(txn, copy)?,
+        };
         source.owner = objects::owner(&self.context, self.bucket, copy.owner.clone());
         source.attributes.get_or_insert_default().acl = None;
         self.write_copy(txn, copy, source)
@@ -125,8 +134,8 @@ impl OpenCommit<'_> {
     }
 
     fn source(&self, txn: &Transaction<'_>, copy: &CommitCopy) -> Result<ObjectRow, Stop> {
-        if !(1..=limits::KEY_LEN_MAX).contains(&copy.key.len()) || copy.key == copy.source_key {
-            return malformed("the key of a copy");
+        if copy.source_bucket.is_some() || copy.key == copy.source_key {
+            return malformed("the source is no other key of the bucket");
         }
         match objects::current(txn, self.bucket.id, &copy.source_key)? {
             Some(row) if row.version == copy.source_version => Ok(row),
@@ -141,7 +150,11 @@ impl OpenCommit<'_> {
         copy: &CommitCopy,
         source: ObjectRow,
     ) -> Result<(), Stop> {
+        if !(1..=limits::KEY_LEN_MAX).contains(&copy.key.len()) {
+            return malformed("key length");
+        }
         let bucket = self.bucket;
+        let from = copy.source_bucket.unwrap_or(bucket.id);
         let current = objects::current(txn, bucket.id, &copy.key)?;
         check_replaced(copy, current.as_ref())?;
         let content = objects::content(txn, &source)?;
@@ -150,7 +163,7 @@ impl OpenCommit<'_> {
         }
         let has_chunks = content.as_ref().and_then(manifests::manifest_of).is_some();
         let is_recoded =
-            has_chunks && recodings::is_noted(txn, bucket.id, &copy.source_key, &source.version)?;
+            has_chunks && recodings::is_noted(txn, from, &copy.source_key, &source.version)?;
         let annotations = annotations::share(txn, &source)?;
         let attributes = Attributes {
             kept_ms: if copy.keeps_time {
