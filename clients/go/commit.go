@@ -223,6 +223,9 @@ func (c *Client) Rename(ctx context.Context, address, newAddress string, options
 		"x-amz-rename-source":          escapePath(source.path()),
 		"x-amz-rename-source-if-match": options.SourceIfMatch,
 	}
+	// Cairn ignores this. MinIO takes a rename for an upload, and would empty the
+	// destination if it did not refuse the class.
+	headers["x-amz-storage-class"] = "UNCHANGED"
 	for name, value := range headers {
 		if value == "" {
 			delete(headers, name)

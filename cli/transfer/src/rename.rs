@@ -44,6 +44,7 @@ impl MoveOrder<'_> {
         let why = match error.what.as_str() {
             NAME_TAKEN => format!("it was not moved, because {to} exists"),
             "NoSuchKey" => "there is no such object. A folder needs --recursive".to_owned(),
+            "InvalidStorageClass" => "this store cannot rename objects".to_owned(),
             _ => error.to_string(),
         };
         Err(TransferError::new(&self.from, why))
@@ -64,6 +65,9 @@ impl MoveOrder<'_> {
         let mut headers = HeaderList::from([
             ("x-amz-rename-source".into(), from.path()),
             ("x-amz-client-token".into(), token),
+            // Cairn ignores this. MinIO takes a rename for an upload, and would empty the
+            // destination if it did not refuse the class.
+            ("x-amz-storage-class".into(), "UNCHANGED".into()),
         ]);
         if !self.overwrites {
             headers.insert("if-none-match".into(), "*".into());

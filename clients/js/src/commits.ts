@@ -138,6 +138,9 @@ export async function rename(
     "x-amz-client-token": options.token ?? newToken(),
     "x-amz-rename-source": encodedPath(source.path),
     "x-amz-rename-source-if-match": options.sourceIfMatch,
+    // Cairn ignores this. MinIO takes a rename for an upload, and would empty the
+    // destination if it did not refuse the class.
+    "x-amz-storage-class": "UNCHANGED",
   };
   const answer = (await target.store.send("PUT", target.path, { query: { renameObject: "" }, headers })).success();
   // The page of a proxy has a body, and a store that takes the request for an upload sends an ETag.

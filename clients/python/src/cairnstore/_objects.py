@@ -144,6 +144,9 @@ class Object:
         if not all(value.strip() and value.isascii() and value.isprintable() for value in headers.values()):
             raise CairnError("InvalidArgument", "a condition or a token must be printable ASCII, and not empty")
         headers["x-amz-rename-source"] = encoded_path(source.path)
+        # Cairn ignores this. MinIO takes a rename for an upload, and would empty the
+        # destination if it did not refuse the class.
+        headers["x-amz-storage-class"] = "UNCHANGED"
         answer = self.store.send("PUT", self.path, {"renameObject": ""}, headers).success()
         # The page of a proxy has a body, and a store that takes the request for an upload sends an ETag.
         if answer.body or "etag" in answer.headers:

@@ -590,7 +590,7 @@ class CairnFileSystem(AbstractFileSystem):
                 if tries_renames and self._rename_object(pair):
                     return
             except CairnError as error:
-                if error.status not in (404, 405, 501):
+                if error.status not in (404, 405, 501) and error.code != "InvalidStorageClass":
                     raise
                 # The copy also tells a missing file from a folder.
                 if error.code != "NoSuchKey":
