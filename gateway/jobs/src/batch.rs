@@ -116,6 +116,8 @@ enum Outcome {
     Done(u64),
     /// There was nothing to do.
     Skipped,
+    /// It is none of the job's objects, although it has their prefix.
+    Unrelated,
     /// It could not be processed.
     Failed(S3Error),
 }
@@ -239,6 +241,7 @@ fn add(tally: &mut Tally, bucket: &str, items: &[Item], outcomes: Vec<Outcome>) 
                 tally.bytes += length;
             }
             Outcome::Skipped => tally.skipped += 1,
+            Outcome::Unrelated => {}
             Outcome::Failed(error) => tally.failures.push(Failure {
                 bucket: bucket.to_owned(),
                 key: item.key.as_str().to_owned(),

@@ -51,7 +51,7 @@ impl Specification {
     fn plan(&self, item: &Item) -> Result<CommitOperation, Outcome> {
         let key = new_name(item.key.as_str(), &self.objects.prefix, &self.to.prefix);
         Ok(CommitOperation {
-            key: key.map_err(Outcome::Failed)?.ok_or(Outcome::Skipped)?,
+            key: key.map_err(Outcome::Failed)?.ok_or(Outcome::Unrelated)?,
             conditions: ReadConditions {
                 if_none_match: (!self.overwrite).then_some(EtagMatch::Any),
                 ..ReadConditions::default()
