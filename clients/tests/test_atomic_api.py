@@ -235,3 +235,9 @@ def test_a_copy_needs_the_permissions_for_its_kms_key(s3, bucket, become_user):
     assert commit(bucket, {"copy": {"from": "a", "key": "b"}})["results"][0]["size"] == 6
     become_user("s3:*")
     assert refusal(commit(bucket, {"copy": {"from": "a", "key": "c"}})) == ("AccessDenied", 0)
+
+
+def test_the_submission_of_a_job_is_confirmed_without_the_permission_to_describe_it(bucket, become_user):
+    become_user(["s3:CreateJob", "s3:ListBucket"])
+    job = {"kind": "move", "specification": {"objects": {"bucket": bucket, "prefix": "a/"}, "to": {"prefix": "b/"}}}
+    assert send("POST", "/v1/jobs", json.dumps(job).encode())[0] == 201

@@ -160,7 +160,9 @@ impl Jobs {
         };
         self.store_job(&name, &new.kind, &order, &prepared).await?;
         self.news.notify_one();
-        self.describe(origin, &name).await
+        // The job runs now, so the answer must not need another permission.
+        let (job, order) = self.visible_job(origin, "s3:CreateJob", &name).await?;
+        Ok(JobInfo::new(job, order)?)
     }
 
     fn name_for(&self, kind: &str) -> String {
@@ -313,7 +315,8 @@ impl Jobs {
             // A gateway that still works on the job does this too. Often there is none.
             clean_up(&self.service, known.kind.as_ref(), name, &order).await;
         }
-        self.describe(origin, name).await
+        let (job, order) = self.visible_job(origin, "s3:UpdateJobStatus", name).await?;
+        Ok(JobInfo::new(job, order)?)
     }
 
     pub(super) async fn put_job_state(&self, name: &str, steer: Steer) -> Result<(), JobError> {
