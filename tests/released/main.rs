@@ -8,6 +8,7 @@
 //! ```
 
 mod additions;
+mod bucket_snapshots;
 mod checkpoints;
 mod cluster_leaders;
 mod cluster_snapshot;
