@@ -4,6 +4,7 @@ mod buckets;
 mod renames;
 mod search;
 mod sites;
+mod snapshots;
 mod users;
 
 use std::net::TcpListener;

@@ -5,6 +5,7 @@ mod accounts;
 mod admin;
 mod audit_log;
 mod backup;
+mod bucket_snapshots;
 mod checkpoints;
 mod clear_text;
 mod closed_world;

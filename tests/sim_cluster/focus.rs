@@ -234,6 +234,7 @@ impl Focus {
             Bug::RetentionEndsInClockJump => &[Kind::ClockJump],
             Bug::OverwriteLosesVersion
             | Bug::BypassIgnoresHolds
+            | Bug::BucketSnapshotLosesVersion
             | Bug::DeletionNotLogged
             | Bug::ChangeAtOldPosition
             | Bug::SharedAnnotationsChanged => &[],

@@ -25,10 +25,12 @@ use cairn_world::sim::SeededRng;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
+mod bucket_snapshots;
 mod cleaner;
 mod client;
 mod reader;
 
+use bucket_snapshots::SnapshotClient;
 use client::Shared;
 use reader::Reader;
 
@@ -46,6 +48,7 @@ const PATIENCE: Duration = Duration::from_secs(300);
 pub(crate) struct Versions {
     random: SeededRng,
     reader: Arc<Mutex<Reader>>,
+    snapshots: Arc<Mutex<SnapshotClient>>,
     /// The permanent buckets of the S3 clients.
     permanent: Vec<u64>,
     storms: u64,
@@ -82,10 +85,12 @@ impl Versions {
             }
             permanent.push(id);
         }
+        let snapshots = SnapshotClient::begin(cluster, SeededRng::new(seed ^ 0x5A)).await?;
         let reader = Reader::begin(cluster, SeededRng::new(seed ^ 0x7D)).await?;
         Ok(Self {
             random: SeededRng::new(seed ^ 0x7E),
             reader: Arc::new(Mutex::new(reader)),
+            snapshots: Arc::new(Mutex::new(snapshots)),
             permanent,
             storms: 0,
             has_leapt: false,
@@ -133,6 +138,8 @@ impl Versions {
         let permanent = self.permanent.clone();
         let cleaner = cleaner::run(Arc::clone(&shared), permanent, random);
         tasks.push(tokio::spawn(cleaner));
+        let snapshots = bucket_snapshots::run(Arc::clone(&self.snapshots), Arc::clone(&shared));
+        tasks.push(tokio::spawn(snapshots));
         let reader = reader::follow(Arc::clone(&self.reader), Arc::clone(&shared));
         tasks.push(tokio::spawn(reader));
         Ok(Storm {
@@ -173,6 +180,7 @@ impl Versions {
         }
         self.has_leapt |= has_leapt;
         let mut wrong = storm.shared.take_errors();
+        wrong.extend(self.snapshots.lock().await.settle(cluster).await?);
         let mut reader = self.reader.lock().await;
         reader.catch_up(cluster).await?;
         let records = reader.take_records(storm.shared.bucket);

@@ -242,6 +242,12 @@ impl Server<'_> {
         self.command("site", words)
     }
 
+    /// Like [`Server::admin`], for `cairn snapshot`.
+    #[must_use]
+    pub fn snapshot(&self, words: &[&str]) -> Command {
+        self.command("snapshot", words)
+    }
+
     /// Like [`Server::admin`], for `cairn receipt`.
     #[must_use]
     pub fn receipt(&self, words: &[&str]) -> Command {

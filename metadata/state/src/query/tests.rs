@@ -19,7 +19,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::testing::{State, create_bucket, put_inline};
 
-fn list(state: &State, query: ListObjects) -> cairn_wire::metadata::ListAnswer {
+fn list(state: &State, query: ListObjects) -> ListAnswer {
     match answer(
         state,
         Query {
@@ -34,7 +34,7 @@ fn list(state: &State, query: ListObjects) -> cairn_wire::metadata::ListAnswer {
     }
 }
 
-fn listed_keys(page: &cairn_wire::metadata::ListAnswer) -> Vec<Bytes> {
+fn listed_keys(page: &ListAnswer) -> Vec<Bytes> {
     let listed = page.listed().unwrap().into_iter();
     listed.map(|object| object.key.to_owned().into()).collect()
 }

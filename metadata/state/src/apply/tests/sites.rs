@@ -2,6 +2,7 @@
 
 mod accounts;
 mod bookkeeping;
+mod bucket_snapshots;
 mod histories;
 mod site;
 mod uniting;

@@ -7,6 +7,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
+use super::bucket_snapshots::{FirstSights, delete_oldest, freeze};
 use super::site::assert_expected;
 use super::*;
 
@@ -266,6 +267,26 @@ proptest! {
         for (event, at, pick) in events {
             history.happen(event, at, pick);
         }
+        history.check();
+    }
+
+    #[test]
+    fn a_snapshot_never_changes_unless_it_is_marked(events in vec(event(), 1..80)) {
+        let mut history = History::new([false; 3]);
+        let mut sights = FirstSights::default();
+        for (event, at, pick) in events {
+            let bucket = [PHOTOS, "videos"][pick % 2];
+            match event {
+                Event::Set | Event::Record => drop(freeze(&mut history.all[at], bucket, &pick.to_string())),
+                Event::Upgrade => delete_oldest(&mut history.all[at], bucket),
+                // A restore can lose the only record of a change.
+                Event::Restore => {}
+                _ => history.carry_out(event, at, pick),
+            }
+            sights.check(&history.all[at]);
+        }
+        converge(&mut history.all);
+        history.all.iter().for_each(|site| sights.check(site));
         history.check();
     }
 }
