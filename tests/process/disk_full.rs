@@ -6,6 +6,7 @@ use std::time::Duration;
 use cairn_compat_suite::{Call, Client};
 use cairn_tests::content::{Content, Piece};
 use cairn_tests::oracle::{Answer, Oracle};
+use cairn_tests::patience::{TestDeadline, eventually};
 use cairn_tests::s3::{self, make_bucket};
 use cairn_tests::server::Site;
 use cairn_tests::skip;
@@ -17,11 +18,10 @@ const DISK_MIB: u32 = 1_400;
 const OBJECT_LEN: usize = 16 << 20;
 /// More objects than fit on the disk.
 const OBJECTS_MAX: u64 = 100;
-/// Number of attempts, one per second, until freed space is usable.
-const RECLAIM_TRIES: u32 = 300;
 
 #[test]
 fn a_full_disk_refuses_writes_and_recovers_without_a_restart() {
+    let deadline = TestDeadline::start();
     let home = tempfile::tempdir().expect("the temporary directory is created");
     let disk = match SmallDisk::mount(&home.path().join("disk"), DISK_MIB) {
         Ok(disk) => disk,
@@ -54,7 +54,7 @@ fn a_full_disk_refuses_writes_and_recovers_without_a_restart() {
     }
     judge(client, &mut oracle);
 
-    wait_for_space(client, &mut oracle);
+    wait_for_space(client, &mut oracle, &deadline);
     let refilled = fill(client, &mut oracle);
     assert!(
         refilled > 0,
@@ -140,14 +140,14 @@ fn put(client: &Client, oracle: &mut Oracle, name: u64, length: usize) -> bool {
     response.status == 200
 }
 
-fn wait_for_space(client: &Client, oracle: &mut Oracle) {
-    for _ in 0..RECLAIM_TRIES {
+fn wait_for_space(client: &Client, oracle: &mut Oracle, deadline: &TestDeadline) {
+    eventually("the deletions free space", deadline.left(), || {
         if put(client, oracle, OBJECTS_MAX, OBJECT_LEN) {
-            return;
+            return Ok(());
         }
         std::thread::sleep(Duration::from_secs(1));
-    }
-    panic!("no space was freed after the deletions");
+        Err("the disk is full".to_owned())
+    });
 }
 
 fn judge(client: &Client, oracle: &mut Oracle) {

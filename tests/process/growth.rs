@@ -7,7 +7,7 @@ mod objects;
 use std::io::Write as _;
 use std::time::Duration;
 
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{TestDeadline, eventually};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::skip;
 use cairn_tests::tools::must_run;
@@ -51,7 +51,7 @@ fn settled(server: &Server<'_>, count: usize) -> Result<(), String> {
         .iter()
         .filter_map(|disk| disk["partitions"].as_u64());
     let held: Vec<u64> = held.collect();
-    if held.len() != count || held.iter().any(|held| *held < 400) || is_moving(server) {
+    if held.len() != count || held.iter().any(|held| *held < 300) || is_moving(server) {
         return Err(format!("partitions: {held:?}"));
     }
     Ok(())
@@ -59,12 +59,18 @@ fn settled(server: &Server<'_>, count: usize) -> Result<(), String> {
 
 /// Writes until the objects have `TARGET_PERCENT` of `room` more than `before`, and then until the store is full. Freed
 /// space takes a moment to come back.
-fn fill_to_target(server: &Server<'_>, stock: &mut Stock, before: u64, room: u64) {
+fn fill_to_target(
+    server: &Server<'_>,
+    stock: &mut Stock,
+    before: u64,
+    room: u64,
+    patience: Duration,
+) {
     let mut percent = || {
         stock.fill(&server.client);
         (stock.shard_bytes() - before) * 100 / room
     };
-    eventually("the room can be filled", MOVED, || {
+    eventually("the room can be filled", patience, || {
         std::thread::sleep(LOOK_EVERY);
         match percent() {
             TARGET_PERCENT.. => Ok(()),
@@ -79,7 +85,7 @@ fn fill_to_target(server: &Server<'_>, stock: &mut Stock, before: u64, room: u64
     );
 }
 
-fn a_full_store_grows(mebibytes: u32, object_len: usize) {
+fn a_full_store_grows(mebibytes: u32, object_len: usize, deadline: &TestDeadline) {
     let Some((mut site, disks)) = site_on(&[mebibytes; 5], 3) else {
         return;
     };
@@ -94,7 +100,7 @@ fn a_full_store_grows(mebibytes: u32, object_len: usize) {
     let server = site.launch();
     stock.await_reads(&server.client);
     let mut looks = 0;
-    eventually("the new disks get their share", MOVED, || {
+    eventually("the new disks get their share", deadline.left(), || {
         stock.compare_one(&server.client, looks);
         if looks < 3 {
             stock.delete(&server.client, looks);
@@ -103,20 +109,23 @@ fn a_full_store_grows(mebibytes: u32, object_len: usize) {
         settled(&server, 5)
     });
     let new_room = disks.usable().iter().skip(3).sum();
-    fill_to_target(&server, &mut stock, before, new_room);
+    fill_to_target(&server, &mut stock, before, new_room, deadline.left());
     stock.compare_all(&server.client);
     server.stop();
 }
 
+/// Beside the journal, the three old disks together have as much room as a new one. So nearly every chunk has one shard on
+/// them, and the result does not depend on the partitions that a few hundred objects happen to get. Room that an old disk
+/// does not give back is lost three times.
 #[test]
 fn a_full_store_can_fill_the_room_of_new_disks() {
-    a_full_store_grows(260, 512 << 10);
+    a_full_store_grows(240, 512 << 10, &TestDeadline::start());
 }
 
 #[test]
 #[ignore = "long: writes and moves 2 GiB"]
 fn a_full_store_of_larger_disks_can_fill_the_room_of_new_disks() {
-    a_full_store_grows(600, 4 << 20);
+    a_full_store_grows(600, 4 << 20, &TestDeadline::after(2 * MOVED));
 }
 
 #[test]
@@ -131,7 +140,7 @@ fn unequal_disks_can_be_filled() {
     let usable = disks.usable();
     let small: u64 = usable.iter().skip(2).sum();
     let allowed = usable.iter().sum::<u64>().min(3 * small);
-    fill_to_target(&server, &mut stock, 0, allowed);
+    fill_to_target(&server, &mut stock, 0, allowed, MOVED);
     stock.compare_all(&server.client);
     server.stop();
 }

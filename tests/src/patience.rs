@@ -27,6 +27,37 @@ impl Stopwatch {
     }
 }
 
+/// One time limit for all waits of a test. Limits of their own can add up to more than nextest allows, and a test that is
+/// killed does not say what it has waited for.
+#[derive(Debug)]
+pub struct TestDeadline {
+    watch: Stopwatch,
+    limit: Duration,
+}
+
+impl TestDeadline {
+    /// Starts the time of an ordinary test. `.config/nextest.toml` gives it two more minutes.
+    #[must_use]
+    pub fn start() -> Self {
+        Self::after(Duration::from_secs(600))
+    }
+
+    /// Starts the time of a long test.
+    #[must_use]
+    pub fn after(limit: Duration) -> Self {
+        Self {
+            watch: Stopwatch::start(),
+            limit,
+        }
+    }
+
+    /// The time that is left.
+    #[must_use]
+    pub fn left(&self) -> Duration {
+        self.limit.saturating_sub(self.watch.elapsed())
+    }
+}
+
 /// Repeats `attempt` until it succeeds.
 ///
 /// # Panics

@@ -1,6 +1,7 @@
 //! Runs one `cairn server` process with directories of its own.
 
 use std::fs::File;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
@@ -20,6 +21,8 @@ pub const SECRET_KEY: &str = "cairn-test-secret-0123456789";
 const START_TRIES: u32 = 6_000;
 /// Time limit for a stop, which finishes open requests, as a number of ticks.
 const STOP_TRIES: u32 = 3_000;
+/// Time limit for a command that describes a failed test, as a number of ticks.
+const SHOW_TRIES: u32 = 500;
 const TICK: Duration = Duration::from_millis(20);
 
 /// Directories and settings of a server. Several processes can use them one after the other.
@@ -362,6 +365,23 @@ impl Server<'_> {
         process.wait().expect("the process can be waited for");
     }
 
+    /// Prints the state of the disks, as the server and the operating system see it.
+    fn show_disks(&self) {
+        let mut free = Command::new("df");
+        free.arg("-k").args(&self.site.directories);
+        let mut used = Command::new("du");
+        used.args(["-k", "-d", "2"]).args(&self.site.directories);
+        let _ = writeln!(std::io::stderr(), "--- state of the disks:");
+        for command in [
+            self.admin(&["cluster"]),
+            self.admin(&["repair"]),
+            free,
+            used,
+        ] {
+            show_output(command);
+        }
+    }
+
     fn signal(&self, signal: Signal) {
         let id = i32::try_from(self.pid()).ok().and_then(Pid::from_raw);
         kill_process(id.expect("the process id is valid"), signal)
@@ -372,17 +392,34 @@ impl Server<'_> {
 impl Drop for Server<'_> {
     fn drop(&mut self) {
         if let Some(mut process) = self.process.take() {
+            if std::thread::panicking() && matches!(process.try_wait(), Ok(None)) {
+                self.show_disks();
+            }
             let _ = process.kill();
             let _ = process.wait();
         }
         if std::thread::panicking() {
-            use std::io::Write as _;
             let printed = self.site.printed();
             let from = printed.len().saturating_sub(8_000);
             let tail = printed.get(from..).unwrap_or(&printed);
             let _ = writeln!(std::io::stderr(), "--- output of the server:\n{tail}");
         }
     }
+}
+
+/// Prints the output of a command. The server or a disk may hang, so the command has a time limit.
+fn show_output(mut command: Command) {
+    let Ok(mut process) = command.stdout(std::io::stderr()).spawn() else {
+        return;
+    };
+    for _ in 0..SHOW_TRIES {
+        if !matches!(process.try_wait(), Ok(None)) {
+            break;
+        }
+        std::thread::sleep(TICK);
+    }
+    let _ = process.kill();
+    let _ = process.wait();
 }
 
 /// Removes the environment variables that would configure a server. The server may use the whole disk except for
