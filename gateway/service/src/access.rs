@@ -88,6 +88,12 @@ impl BucketAccess {
         }
     }
 
+    /// Returns whether an action of the request needs no decision.
+    fn is_unlimited(&self, facts: &Facts<'_>, action: &str) -> bool {
+        let is_unlimited = |needed| needed == action || facts.is_unlimited(needed);
+        facts.is_unlimited(action) && self.needed(action).is_ok_and(is_unlimited)
+    }
+
     /// Returns the settings of the bucket on which the decision was based.
     #[must_use]
     pub fn settings(&self) -> &Arc<BucketSettings> {
@@ -266,16 +272,22 @@ impl Service {
         object: ObjectState<'_>,
     ) -> Result<(), S3Error> {
         let facts = self.facts(access, key, object);
-        if actions.iter().all(|action| {
-            access
-                .needed(action)
-                .is_ok_and(|action| facts.is_unlimited(action))
-        }) {
+        if actions
+            .iter()
+            .all(|action| access.is_unlimited(&facts, action))
+        {
             return Ok(());
         }
         let has_acls = self.has_acls(access.settings()).await?;
         let mut actions = actions.iter();
-        actions.try_for_each(|action| facts.check(access.needed(action)?, has_acls))
+        actions.try_for_each(|action| {
+            let needed = access.needed(action)?;
+            // An alias needs no version ID, so it would be an easy way around a policy that denies the plain action.
+            if needed != *action {
+                facts.check_not_denied(action, has_acls)?;
+            }
+            facts.check(needed, has_acls)
+        })
     }
 
     /// Authorizes a request for a bucket that each of these actions allows. An explicit denial of one is enough to
@@ -295,9 +307,7 @@ impl Service {
     #[must_use]
     pub fn is_unlimited(&self, access: &BucketAccess, action: &str) -> bool {
         let facts = self.facts(access, None, ObjectState::NotRead);
-        access
-            .needed(action)
-            .is_ok_and(|action| facts.is_unlimited(action))
+        access.is_unlimited(&facts, action)
     }
 
     fn facts<'a>(

@@ -97,12 +97,7 @@ impl Facts<'_> {
         if is_repair && is_own && user.is_account_root() {
             return Ok(());
         }
-        let bucket = self.bucket.name.as_str();
-        let resource = match self.key {
-            Some(key) => Resource::Object(bucket, key.as_str()),
-            None => Resource::Bucket(bucket),
-        };
-        let decided = self.decide(action, resource, has_acls);
+        let decided = self.decide(action, self.resource(), has_acls);
         let is_explicit = decided.as_ref().is_err_and(|denied| denied.is_explicit);
         match self.object {
             _ if is_explicit => {}
@@ -115,6 +110,22 @@ impl Facts<'_> {
             Ok(())
         } else {
             Err(S3Error::new(Code::MethodNotAllowed))
+        }
+    }
+
+    /// Refuses an action that a policy denies explicitly.
+    pub(super) fn check_not_denied(&self, action: &str, has_acls: bool) -> Result<(), S3Error> {
+        match self.decide(action, self.resource(), has_acls) {
+            Err(denied) if denied.is_explicit => Err(denied.error),
+            _ => Ok(()),
+        }
+    }
+
+    fn resource(&self) -> Resource<'_> {
+        let bucket = self.bucket.name.as_str();
+        match self.key {
+            Some(key) => Resource::Object(bucket, key.as_str()),
+            None => Resource::Bucket(bucket),
         }
     }
 
