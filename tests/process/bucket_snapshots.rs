@@ -1,6 +1,9 @@
 //! Snapshots of buckets, through S3 and `cairn snapshot`.
 
+use std::time::Duration;
+
 use cairn_compat_suite::{Call, Client, xml};
+use cairn_tests::patience::eventually;
 use cairn_tests::server::Site;
 use cairn_tests::tools::{must_fail, must_run};
 use serde_json::json;
@@ -17,7 +20,9 @@ fn frozen(method: &str, key: &str) -> Call {
 }
 
 fn texts(client: &Client, call: &Call, path: &str) -> Vec<String> {
-    xml::parse(&must(client, call).text()).unwrap().texts(path)
+    xml::parse(&must(client, call).text())
+        .expect("the answer is XML")
+        .texts(path)
 }
 
 #[track_caller]
@@ -50,7 +55,7 @@ fn freeze_and_change(client: &Client) -> String {
 }
 
 #[test]
-fn a_snapshot_is_read_like_a_bucket_and_nothing_changes_it() {
+fn nothing_changes_a_snapshot() {
     let site = Site::new(1);
     let server = site.start();
     let client = &server.client;
@@ -59,6 +64,11 @@ fn a_snapshot_is_read_like_a_bucket_and_nothing_changes_it() {
     for write in [
         frozen("PUT", "changed"),
         frozen("DELETE", "changed"),
+        frozen("PUT", "other")
+            .query("renameObject", "")
+            .header("x-amz-rename-source", "changed"),
+        Call::new("POST", &format!("v1/buckets/{MONDAY}/commit"))
+            .body(r#"{"operations": [{"delete": {"key": "changed"}}]}"#),
         frozen("DELETE", "deleted").query("tagging", ""),
         frozen("POST", "large").query("uploads", ""),
         Call::new("DELETE", MONDAY).query("policy", ""),
@@ -77,7 +87,14 @@ fn a_snapshot_is_read_like_a_bucket_and_nothing_changes_it() {
         must_fail(&mut server.admin(&["job", "submit", "delete", &format!("s3://{MONDAY}")]))
             .contains("only be read")
     );
+}
 
+#[test]
+fn a_snapshot_is_read_like_a_bucket() {
+    let site = Site::new(1);
+    let server = site.start();
+    let client = &server.client;
+    let held = freeze_and_change(client);
     let listing = || Call::new("GET", MONDAY);
     assert_eq!(
         texts(client, &listing(), "Contents/Key"),
@@ -228,5 +245,116 @@ fn sites_share_a_snapshot_and_tell_when_it_is_incomplete() {
                 .text()
                 .contains("incomplete")
         );
+    }
+    put(pair.here(), "lost", "written again");
+    let restore = json!({"objects": {"bucket": "photos"}, "snapshot": "monday"});
+    let job = json!({"kind": "restore", "name": "back", "specification": restore});
+    must(
+        pair.here(),
+        &Call::new("POST", "v1/jobs").body(job.to_string()),
+    );
+    eventually("the restore ends", Duration::from_secs(120), || {
+        let shown = must(pair.here(), &Call::new("GET", "v1/jobs/back")).text();
+        shown
+            .contains(r#""status":"done""#)
+            .then_some(())
+            .ok_or(shown)
+    });
+    assert_eq!(current(pair.here(), "kept").unwrap(), "old");
+    assert_eq!(current(pair.here(), "lost").unwrap(), "written again");
+}
+
+#[test]
+fn a_denied_read_of_the_bucket_is_denied_in_its_snapshots() {
+    let site = Site::new(1);
+    let server = site.start();
+    let client = &server.client;
+    freeze_and_change(client);
+    let policy = json!({"Statement": {
+        "Effect": "Deny", "Principal": "*", "Action": ["s3:GetObject", "s3:ListBucket"],
+        "Resource": ["arn:aws:s3:::photos", "arn:aws:s3:::photos/changed"],
+    }});
+    must(
+        client,
+        &Call::new("PUT", "photos")
+            .query("policy", "")
+            .body(policy.to_string()),
+    );
+    assert_refused(client, &frozen("GET", "changed"), 403, "s3:GetObject");
+    assert_refused(client, &Call::new("GET", MONDAY), 403, "s3:ListBucket");
+    must(client, &frozen("GET", "deleted"));
+}
+
+/// Gives many objects a content of three bytes.
+fn put_many(client: &Client, base64: &str) {
+    for page in 0..5 {
+        let put = |number| json!({"put": {"key": format!("{page}/{number}"), "base64": base64}});
+        let commit = json!({"operations": (0..250).map(put).collect::<Vec<_>>()});
+        must(
+            client,
+            &Call::new("POST", "v1/buckets/photos/commit").body(commit.to_string()),
+        );
+    }
+}
+
+#[test]
+fn a_fork_has_the_old_objects_and_outlives_its_snapshot() {
+    let site = Site::new(1);
+    let server = site.start();
+    let client = &server.client;
+    create(client);
+    let content = "x".repeat(70_000);
+    let held = put(client, "large", content.as_str());
+    put(client, "small", "old");
+    must(client, &Call::new("PUT", MONDAY));
+    put(client, "small", "new");
+    must_run(&mut server.snapshot(&["fork", "photos", "monday", "trial"]));
+    must(client, &Call::new("DELETE", MONDAY));
+    delete_version(client, "large", &held);
+    assert_eq!(must(client, &Call::new("GET", "trial/small")).text(), "old");
+    assert!(must(client, &Call::new("GET", "trial/large")).text() == content);
+    let changes = must(
+        client,
+        &Call::new("GET", "v1/changes").query("bucket", "trial"),
+    )
+    .text();
+    assert!(changes.contains(r#""commit_count":2"#), "{changes}");
+}
+
+#[test]
+fn a_job_does_not_go_on_with_another_snapshot_of_the_same_name() {
+    let site = Site::new(1);
+    let server = site.start();
+    let client = &server.client;
+    create(client);
+    put_many(client, "b2xk");
+    must(client, &Call::new("PUT", MONDAY));
+    must(client, &Call::new("PUT", "trial"));
+    put_many(client, "bmV3");
+    let copy = json!({"objects": {"bucket": MONDAY}, "to": {"bucket": "trial"}});
+    let restore = json!({"objects": {"bucket": "photos"}, "snapshot": "monday"});
+    for (kind, specification) in [("copy", copy), ("restore", restore)] {
+        let job = json!({"kind": kind, "name": format!("my-{kind}"), "share": 2, "specification": specification});
+        must(client, &Call::new("POST", "v1/jobs").body(job.to_string()));
+        must(
+            client,
+            &Call::new("POST", &format!("v1/jobs/my-{kind}/pause")),
+        );
+    }
+    let second = must_fail(&mut server.snapshot(&["restore", "photos", "monday"]));
+    assert!(second.contains("my-restore still restores"), "{second}");
+    must(client, &Call::new("DELETE", MONDAY));
+    must(client, &Call::new("PUT", MONDAY));
+    // A restart ends the long pauses of the jobs.
+    server.kill_nine();
+    let server = site.start();
+    for job in ["v1/jobs/my-copy", "v1/jobs/my-restore"] {
+        must(&server.client, &Call::new("POST", &format!("{job}/resume")));
+        eventually("the job fails", Duration::from_secs(120), || {
+            let shown = must(&server.client, &Call::new("GET", job)).text();
+            let has_failed = shown.contains(r#""status":"failed""#)
+                && shown.contains("snapshot has been deleted");
+            has_failed.then_some(()).ok_or(shown)
+        });
     }
 }

@@ -64,7 +64,10 @@ pub(crate) fn run(args: AdminArgs<BucketSnapshotCommand>) -> Result<(), Fatal> {
             other,
             prefix,
             json,
-        } => diff(client, &snapshot, other.as_deref(), &prefix, json),
+        } => {
+            warn_if_incomplete(client, &snapshot)?;
+            diff(client, &snapshot, other.as_deref(), &prefix, json)
+        }
         BucketSnapshotCommand::Restore {
             snapshot,
             prefix,

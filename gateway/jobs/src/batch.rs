@@ -70,8 +70,8 @@ trait Specified: Operation + Debug + Serialize + DeserializeOwned + Send + 'stat
     /// Returns them for a change.
     fn objects_mut(&mut self) -> &mut Objects;
 
-    /// Checks what is special about a new job of this kind.
-    async fn check(&self, _service: &Service, _origin: &Origin) -> Result<(), S3Error> {
+    /// Checks and completes what is special about a new job of this kind.
+    async fn check(&mut self, _service: &Service, _origin: &Origin) -> Result<(), S3Error> {
         Ok(())
     }
 
@@ -192,6 +192,12 @@ async fn step(
         for items in page.items.chunks(AT_ONCE) {
             batch.counted = work.counted + tally.objects;
             let outcomes = operation.apply(&batch, items).await;
+            // If the snapshot is gone, the job fails, and not each of its remaining objects.
+            if batch.access.snapshot().is_some()
+                && outcomes.iter().any(|one| matches!(one, Outcome::Failed(_)))
+            {
+                objects.access(work.service, work.origin).await?;
+            }
             if work.troubles < TRIES
                 && let Some(error) = outcomes.iter().find_map(passing_error)
             {

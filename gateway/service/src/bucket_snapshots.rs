@@ -32,7 +32,8 @@ pub fn missing(alias: BucketSnapshotAlias<'_>) -> S3Error {
 }
 
 /// Returns the error for a snapshot that was deleted during the request.
-pub(crate) fn gone() -> S3Error {
+#[must_use]
+pub fn gone() -> S3Error {
     S3Error::because(Code::NoSuchBucket, "The snapshot has been deleted.")
 }
 
@@ -66,6 +67,7 @@ struct ReadableSnapshot {
     /// Its bucket, which appears to have no versioning.
     bucket: wire::Bucket,
     id: Box<BucketSnapshotId>,
+    is_incomplete: bool,
 }
 
 impl Service {
@@ -123,6 +125,7 @@ impl Service {
         }
         bucket.set_versioning(Versioning::None);
         Ok(ReadableSnapshot {
+            is_incomplete: found.state() == BucketSnapshotState::Incomplete,
             bucket,
             id: Box::new(BucketSnapshotId {
                 name: found.name,
@@ -154,6 +157,14 @@ impl Service {
             .id)
     }
 
+    /// Returns whether another site has deleted versions of a snapshot.
+    pub(crate) async fn is_incomplete(
+        &self,
+        alias: BucketSnapshotAlias<'_>,
+    ) -> Result<bool, S3Error> {
+        Ok(self.readable_snapshot(alias).await?.is_incomplete)
+    }
+
     /// Returns the next keys that differ from a snapshot which [`Service::snapshot_id`] has found.
     ///
     /// # Errors
@@ -181,7 +192,7 @@ impl Service {
         request: &Request<'_>,
         alias: BucketSnapshotAlias<'_>,
     ) -> Result<BucketAccess, S3Error> {
-        let ReadableSnapshot { bucket, id } = self.readable_snapshot(alias).await?;
+        let ReadableSnapshot { bucket, id, .. } = self.readable_snapshot(alias).await?;
         self.grant_in(request, Some(bucket), Some(id), ObjectState::NotRead)
             .await
     }
@@ -194,7 +205,7 @@ impl Service {
         mut query: wire::FindObject,
         version: Version,
     ) -> Result<(BucketAccess, wire::FoundAnswer), S3Error> {
-        let ReadableSnapshot { bucket, id } = self.readable_snapshot(alias).await?;
+        let ReadableSnapshot { bucket, id, .. } = self.readable_snapshot(alias).await?;
         query.bucket.clone_from(&bucket.name);
         let answer = self.query_snapshot(query, id.clone(), version).await?;
         let object = ObjectState::of(answer.object.as_deref());

@@ -277,7 +277,7 @@ impl Specified for Specification {
         &mut self.objects
     }
 
-    async fn check(&self, service: &Service, origin: &Origin) -> Result<(), S3Error> {
+    async fn check(&mut self, service: &Service, origin: &Origin) -> Result<(), S3Error> {
         let (from, to) = (&self.objects, &self.to);
         let invalid = |message: &'static str| S3Error::because(Code::InvalidArgument, message);
         if from.versions != Versions::Current {

@@ -10,7 +10,8 @@ use cairn_objects::{BucketName, Code, ObjectKey, S3Error, VersionId};
 use cairn_service::access::Request;
 use cairn_service::listings::ListObjects;
 use cairn_service::objects::{FoundFor, ReadObject, Version};
-use cairn_service::{BucketAccess, Service};
+use cairn_service::{BucketAccess, Service, bucket_snapshots};
+use cairn_wire::metadata::BucketSnapshotId;
 use futures_util::TryStreamExt as _;
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +40,9 @@ pub(super) struct Objects {
     /// The list of the objects, instead of a prefix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     list: Option<List>,
+    /// The stamp of the snapshot that the job reads. It is known once the job is stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    snapshot_stamp: Option<String>,
 }
 
 /// The versions of the objects with a prefix.
@@ -173,7 +177,9 @@ impl Objects {
         service: &Service,
         origin: &Origin,
     ) -> Result<Bytes, S3Error> {
-        self.access(service, origin).await?;
+        if let Some(id) = self.access(service, origin).await?.snapshot() {
+            self.bind_to(&id);
+        }
         let bucket = self.bucket.clone();
         let is_selected = !self.prefix.is_empty() || self.versions != Versions::Current;
         let Some(list) = &mut self.list else {
@@ -228,7 +234,24 @@ impl Objects {
             key: None,
             expected_owner: None,
         };
-        service.authorize(&request).await
+        let access = service.authorize(&request).await?;
+        if let Some(id) = access.snapshot() {
+            self.check_snapshot(&id)?;
+        }
+        Ok(access)
+    }
+
+    /// Notes the snapshot of a new job.
+    pub(super) fn bind_to(&mut self, id: &BucketSnapshotId) {
+        self.snapshot_stamp = Some(hex::encode(&id.stamp));
+    }
+
+    /// Refuses a snapshot that has only the name of the one with which the job began.
+    pub(super) fn check_snapshot(&self, id: &BucketSnapshotId) -> Result<(), S3Error> {
+        match &self.snapshot_stamp {
+            Some(stamp) if *stamp != hex::encode(&id.stamp) => Err(bucket_snapshots::gone()),
+            _ => Ok(()),
+        }
     }
 
     /// Returns where the first step begins.

@@ -162,7 +162,7 @@ impl Specified for Specification {
         &mut self.objects
     }
 
-    async fn check(&self, service: &Service, _origin: &Origin) -> Result<(), S3Error> {
+    async fn check(&mut self, service: &Service, _origin: &Origin) -> Result<(), S3Error> {
         if self.objects.is_list() || self.objects.versions != Versions::Current {
             return Err(invalid(
                 "a move works on the current versions with a prefix",

@@ -5,12 +5,15 @@ use cairn_identity::Origin;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::buckets::{RestoreBucket, Restored, RestoredPage};
 use cairn_service::{BucketAccess, Service};
+use cairn_wire::metadata::JobState;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::objects::{Item, Objects, Versions};
 use super::{Batch, Operation, Outcome, Specified, step};
 use crate::kind::{Failure, Step, Tally, Work};
+use crate::progress::{self, Order};
+use crate::rows;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -72,14 +75,39 @@ impl Specification {
                 .restore_bucket(access, self.restoration(work, after)?)
                 .await;
         };
+        let id = work.service.snapshot_id(access, name).await?;
+        self.objects.check_snapshot(&id)?;
         let restoration = RestoreBucket {
-            to: name,
+            to: id,
             began: work.submitted,
             prefix: &self.objects.prefix,
             after,
             dry_run: false,
         };
         work.service.restore_snapshot(access, restoration).await
+    }
+
+    /// Refuses a restoration while another one works on its objects. Each would keep the changes of the other.
+    async fn check_alone(&self, service: &Service) -> Result<(), S3Error> {
+        let own = &self.objects;
+        for job in rows::all(service, false).await? {
+            if job.kind != Self::NAME || !matches!(job.state(), JobState::Active | JobState::Paused)
+            {
+                continue;
+            }
+            let order: Order = progress::read(&job.specification)?;
+            if let Ok(Self { objects: other, .. }) = Self::deserialize(order.specification)
+                && other.bucket() == own.bucket()
+                && (other.prefix.starts_with(&own.prefix) || own.prefix.starts_with(&other.prefix))
+            {
+                let message = format!(
+                    "the job {} still restores these objects: wait for it, or cancel it",
+                    job.name
+                );
+                return Err(S3Error::because(Code::OperationAborted, message));
+            }
+        }
+        Ok(())
     }
 
     /// Restores all objects with a prefix.
@@ -148,7 +176,7 @@ impl Specified for Specification {
         &mut self.objects
     }
 
-    async fn check(&self, service: &Service, origin: &Origin) -> Result<(), S3Error> {
+    async fn check(&mut self, service: &Service, origin: &Origin) -> Result<(), S3Error> {
         if self.objects.versions != Versions::Current {
             return Err(invalid("a restoration chooses the versions itself"));
         }
@@ -159,7 +187,9 @@ impl Specified for Specification {
                 ));
             }
             let access = self.objects.access(service, origin).await?;
-            return service.snapshot_id(&access, name).await.map(drop);
+            let id = service.snapshot_id(&access, name).await?;
+            self.objects.bind_to(&id);
+            return self.check_alone(service).await;
         }
         let now = Timestamp::from_millis(service.clock.wall());
         if self.time()? > now {

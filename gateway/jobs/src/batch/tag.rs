@@ -106,7 +106,7 @@ impl Specified for Specification {
         &mut self.objects
     }
 
-    async fn check(&self, _service: &Service, _origin: &Origin) -> Result<(), S3Error> {
+    async fn check(&mut self, _service: &Service, _origin: &Origin) -> Result<(), S3Error> {
         self.tags(&ObjectTags::default()).map(drop)
     }
 }

@@ -128,7 +128,7 @@ impl From<S3Error> for JsonError {
             _ => cairn_s3::error::status(&error),
         };
         let bucket = error.field("BucketName");
-        let message = match bucket.filter(|_| error.code() == Code::NoSuchBucket) {
+        let message = match bucket.filter(|_| error.message() == Code::NoSuchBucket.message()) {
             // A request can name several buckets.
             Some(bucket) => format!("There is no bucket {bucket}."),
             None => error.message().to_owned(),

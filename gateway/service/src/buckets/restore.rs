@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
+use cairn_model::bucket_snapshot::BucketSnapshotAlias;
 use cairn_objects::{ObjectKey, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
@@ -38,7 +39,7 @@ const WITH_ANNOTATIONS: [&str; 4] = [
 /// Input of [`Service::restore_bucket`].
 #[derive(Clone, Copy, Debug)]
 pub struct RestoreBucket<'a, To = Timestamp> {
-    /// The point in time, or the name of the snapshot.
+    /// The point in time, or the snapshot.
     pub to: To,
     /// The state-machine time at which the restoration began. Later changes of clients are kept.
     pub began: Timestamp,
@@ -121,16 +122,16 @@ impl Service {
         Ok(RestoredPage { keys, next })
     }
 
-    /// Restores the next objects that differ from a snapshot.
+    /// Restores the next objects that differ from a snapshot which [`Service::snapshot_id`] has found.
     ///
     /// # Errors
-    /// Those of [`Service::snapshot_id`].
+    /// Those of [`Service::diff_snapshot`].
     pub async fn restore_snapshot(
         &self,
         access: &BucketAccess,
-        restore: RestoreBucket<'_, &str>,
+        restore: RestoreBucket<'_, Box<wire::BucketSnapshotId>>,
     ) -> Result<RestoredPage, S3Error> {
-        let id = self.snapshot_id(access, restore.to).await?;
+        let id = restore.to;
         let query = wire::DiffBucketSnapshot {
             bucket: access.bucket().id,
             from: Some(id.clone()),
@@ -138,7 +139,15 @@ impl Service {
             prefix: restore.prefix.to_owned().into(),
             after: restore.after.to_owned().into(),
         };
-        let page = self.diff_snapshot(query).await?;
+        let mut page = self.diff_snapshot(query).await?;
+        let alias = BucketSnapshotAlias {
+            bucket: &access.bucket().name,
+            name: &id.name,
+        };
+        if self.is_incomplete(alias).await? {
+            // An object that such a snapshot lacks may have existed.
+            page.keys.retain(|one| one.from.is_some());
+        }
         let changed = page
             .keys
             .into_iter()
@@ -406,7 +415,8 @@ fn refusal(outcome: Result<wire::Reply, CommitError>) -> Result<Refusal, S3Error
             let deleted = reply.deleted.first();
             Ok(deleted.map_or(Refusal::None, wire::DeleteOutcome::refusal))
         }
-        Err(CommitError::Refused { refusal, .. }) => Ok(refusal),
+        // A detail, such as whose quota is exceeded, belongs into the message.
+        Err(CommitError::Refused { refusal, detail }) if detail.is_empty() => Ok(refusal),
         Err(failed) => Err(error::of_commit(failed)),
     }
 }
