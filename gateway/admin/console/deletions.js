@@ -1,10 +1,11 @@
 // Deletes objects, folders and the content of buckets, and restores deleted objects.
 
-import { checksum, json, s3, xml } from './api.js'
+import { checksum, json, s3, ServerError, xml } from './api.js'
 import { ask, check, field, h, show, sure, tell } from './dom.js'
 import { plural } from './format.js'
 import { jobEnd } from './jobs.js'
 import { count, history, readPage } from './listing.js'
+import { restoreVersion } from './past.js'
 import { all, text, write } from './xml.js'
 
 // Keys in one request.
@@ -18,7 +19,7 @@ export const deleteKeys = async (bucket, objects) => {
     const body = write('Delete', { Object: keys, Quiet: 'true' })
     const answer = await xml('POST', bucket, '', { query: { delete: true }, body, headers: checksum(body) })
     const [error] = all(answer, 'Error')
-    if (error) throw new Error(`${text(error, 'Key')}: ${text(error, 'Message')}`)
+    if (error) throw new ServerError(200, text(error, 'Code'), `${text(error, 'Key')}: ${text(error, 'Message')}`)
   }
 }
 
@@ -165,6 +166,16 @@ export const deleteBucket = async (bucket, context) => {
 
 // Removes the delete markers of objects, so that their newest versions are back.
 export const restoreObjects = async (bucket, objects) => {
-  await deleteKeys(bucket, objects.map(({ key, version }) => ({ key, version })))
+  try {
+    await deleteKeys(bucket, objects.map(({ key, version }) => ({ key, version })))
+  } catch (error) {
+    if (error.code !== 'AccessDenied') throw error
+    // A snapshot can hold a delete marker. A copy brings the object back too.
+    for (const { key } of objects) {
+      const newest = (await history(bucket, key)).find((version) => !version.gone)
+      if (!newest) throw error
+      if (!newest.latest) await restoreVersion(bucket, key, newest)
+    }
+  }
   tell(`${plural(objects.length, 'object')} restored`)
 }
