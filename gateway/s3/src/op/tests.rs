@@ -307,7 +307,7 @@ fn the_table_is_whole_and_unambiguous() {
             row.name
         );
     }
-    assert_eq!(Op::all().filter(|op| op.is_built()).count(), 97);
+    assert_eq!(Op::all().filter(|op| op.is_built()).count(), 98);
 }
 
 /// Returns the operations that the manual lists in the tables below a heading.
