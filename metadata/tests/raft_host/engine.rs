@@ -6,6 +6,7 @@ use cairn_metadata::raft::{FormerGeneration, OpenError, RaftHost, RaftSettings, 
 use cairn_store::lsm_engine::FormerStore;
 use cairn_store::{ImageSource, LsmSettings, LsmStore, OrderedStore, StoreError};
 use cairn_world::real::{OsEntropy, RealClock, RealDisk};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -90,15 +91,33 @@ fn boot<T>(work: impl Future<Output = T>) -> T {
     result
 }
 
-fn copy(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).unwrap();
-    for entry in std::fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let target = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            copy(&entry.path(), &target);
+/// Adds everything below a directory to `found`: files with their bytes, and directories without any.
+fn read_tree(dir: &Path, found: &mut BTreeMap<PathBuf, Option<Vec<u8>>>) -> std::io::Result<()> {
+    found.insert(dir.to_owned(), None);
+    for entry in std::fs::read_dir(dir)? {
+        let path = entry?.path();
+        if path.is_dir() {
+            read_tree(&path, found)?;
         } else {
-            std::fs::copy(entry.path(), target).unwrap();
+            found.insert(path.clone(), Some(std::fs::read(path)?));
+        }
+    }
+    Ok(())
+}
+
+/// Copies the files as they are at one moment. A running host replaces and deletes some in the background, so they are
+/// read until two readings agree.
+fn copy(from: &Path, to: &Path) {
+    let read = || {
+        let mut found = BTreeMap::new();
+        read_tree(from, &mut found).ok().map(|()| found)
+    };
+    let still = (0..1_000).find_map(|_| read().filter(|first| read().as_ref() == Some(first)));
+    for (path, bytes) in still.expect("the files come to rest") {
+        let target = to.join(path.strip_prefix(from).unwrap());
+        match bytes {
+            Some(bytes) => std::fs::write(target, bytes).unwrap(),
+            None => std::fs::create_dir_all(target).unwrap(),
         }
     }
 }
