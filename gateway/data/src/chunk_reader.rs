@@ -9,6 +9,8 @@
 //! The chunk row has the incarnation, the coding, the length, the list of missing shards and the digest of the cell
 //! table. The table itself comes with the first shard whose copy matches the digest.
 //!
+//! The shards of a compressed chunk hold its frames. A range is read as whole frames, which are then decompressed.
+//!
 //! A shard that the row lists as missing is also read from the disk that has it instead. After a restore that may be
 //! true of all shards.
 //!
@@ -25,6 +27,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_erasure::{CellTable, RangePlan, StripeDecoder};
+use cairn_model::frame_index::FrameIndex;
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, Sha256, limits};
 use cairn_placement::PartitionRow;
 use cairn_rpc::trace;
@@ -52,6 +55,8 @@ pub struct ChunkRow {
     pub(crate) suspect: bool,
     /// The missing shards at the time when the row was read. The reader does not update this list.
     pub(crate) missing: Vec<MissingShard>,
+    /// Empty unless the chunk is compressed.
+    pub(crate) frame_ends: Vec<u32>,
 }
 
 /// A shard that is not on the disk where its slot is written.
@@ -65,7 +70,7 @@ pub(crate) struct MissingShard {
 impl ChunkRow {
     /// Reads a row. Returns `None` if this version does not support it.
     pub fn read(row: &wire::Chunk) -> Option<Self> {
-        let coding = row.coding?.read()?;
+        let coding = row.coding?.read().filter(|_| row.frames().is_valid())?;
         // A malformed entry is ignored: the list only decides which disks are asked first.
         let missing = |listed: &wire::MissingShard| {
             let shard = u8::try_from(listed.shard).ok();
@@ -85,7 +90,21 @@ impl ChunkRow {
             crc64nvme: row.crc64nvme,
             table_digest: row.table_digest.as_ref().try_into().ok()?,
             suspect: row.suspect,
+            frame_ends: row.frame_ends.clone(),
         })
+    }
+
+    /// The frames of the chunk, if it is compressed.
+    #[must_use]
+    pub fn frames(&self) -> FrameIndex<'_> {
+        FrameIndex {
+            length: self.length,
+            ends: &self.frame_ends,
+        }
+    }
+
+    pub(crate) fn is_compressed(&self) -> bool {
+        !self.frame_ends.is_empty()
     }
 
     /// Reads the rows of those chunks that exist.
@@ -159,6 +178,11 @@ impl ChunkReader {
     pub(crate) fn piece_end(&self, start: u64, stripes: u64) -> u64 {
         let stripe_len = self.row.coding.stripe_len();
         let stripes = stripes.max(stripes * limits::DATA_FRAME_LEN / stripe_len);
+        if self.row.is_compressed() {
+            // A frame that two steps share would be decompressed twice.
+            let frame = limits::COMPRESSION_FRAME_LEN;
+            return (start / frame + (stripes * stripe_len / frame).max(1)) * frame;
+        }
         (start / stripe_len + stripes) * stripe_len
     }
 
@@ -172,10 +196,25 @@ impl ChunkReader {
     /// # Errors
     /// `Lost` if too few shards could be read, or an error of the metadata.
     pub(crate) async fn read(&mut self, range: Range<u64>) -> Result<Vec<Bytes>, ReadError> {
+        let stored = self.read_stored(range.clone()).await?;
+        if !self.row.is_compressed() {
+            return Ok(stored);
+        }
+        let plain = cairn_compression::decompress_range(self.row.frames(), range, &stored.concat());
+        plain.map_err(|error| {
+            self.report(&error.to_string());
+            ReadError::Lost
+        })
+    }
+
+    /// Returns the stored bytes that hold `range`. They belong to the row that the reader has afterwards.
+    pub(crate) async fn read_stored(&mut self, range: Range<u64>) -> Result<Vec<Bytes>, ReadError> {
         let mut view = self.path.views.get().await?;
         let (mut resolved, mut damage) = (false, false);
         for _ in 0..tuning::READ_ATTEMPTS {
-            let plan = RangePlan::new(self.row.coding, self.row.length, range.clone());
+            let frames = self.row.frames();
+            let stored = frames.stored_range(range.clone());
+            let plan = RangePlan::new(self.row.coding, frames.stored_len(), stored);
             let Some(partition) = view.tables.row_of(self.row.incarnation) else {
                 // The pool is newer than the view, or the chunk has left it since the row was read.
                 Box::pin(self.resolve()).await?;

@@ -19,6 +19,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use cairn_digest::{Chain, sha256};
 use cairn_erasure::StripeEncoder;
+use cairn_model::frame_index::FrameIndex;
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, Sha256};
 use cairn_placement::PartitionRow;
 use cairn_rpc::{ShardError, ShardHeader, ShardTrailer, ShardUpload};
@@ -115,6 +116,21 @@ impl ChunkWriter {
         class: &str,
         length: u64,
     ) -> Result<Self, WriteError> {
+        let plain = FrameIndex { length, ends: &[] };
+        Self::open_stored(path, session, domain, class, plain).await
+    }
+
+    /// As [`ChunkWriter::open`], for a chunk that may be compressed. Its plain length chooses the coding, because the copies
+    /// of a small chunk would take back much of the gain.
+    pub(crate) async fn open_stored(
+        path: &Arc<DataPath>,
+        session: &Entered,
+        domain: DomainId,
+        class: &str,
+        frames: FrameIndex<'_>,
+    ) -> Result<Self, WriteError> {
+        let length = frames.length;
+        let stored = frames.stored_len();
         let mut rule = AckRule::new(path.views.get().await?, class, length);
         let deadline = path.clock.monotonic() + tuning::OPEN_PATIENCE;
         let mut rereads = tuning::VIEW_REREADS;
@@ -127,14 +143,11 @@ impl ChunkWriter {
             let left = deadline.saturating_sub(path.clock.monotonic());
             let patience = tuning::PREPARE_PATIENCE.min(left);
             let may_reread = rereads > 0;
-            let prepared = prepare(path, &drawn, coding, length, patience, may_reread).await;
+            let prepared = prepare(path, &drawn, coding, stored, patience, may_reread).await;
             if prepared.stale {
                 rereads -= 1;
-                rule = AckRule::new(
-                    path.views.newer_than(Some(&rule.view)).await?,
-                    class,
-                    length,
-                );
+                let view = path.views.newer_than(Some(&rule.view)).await?;
+                rule = AckRule::new(view, class, length);
                 continue;
             }
             let lanes = prepared.lanes;
@@ -147,13 +160,13 @@ impl ChunkWriter {
             let last = rounds >= tuning::PREPARE_ROUNDS || left.is_zero();
             if could_be_met(path, &rule, &lanes) {
                 if accepted == asked || last {
-                    let encoder = StripeEncoder::new(coding, length).map_err(internal)?;
+                    let encoder = StripeEncoder::new(coding, stored).map_err(internal)?;
                     return Ok(Self {
                         path: Arc::clone(path),
                         rule,
                         domain,
                         length,
-                        left: length,
+                        left: stored,
                         begun_stripe: BytesMut::new(),
                         incarnation: drawn.incarnation,
                         epoch: drawn.epoch,
@@ -248,6 +261,15 @@ impl ChunkWriter {
         self.rule.is_recoding = true;
         self.check_lanes()?;
         Ok(self)
+    }
+
+    /// Checks that no disk was left out so far.
+    pub(crate) fn require_all_disks(&self) -> Result<(), WriteError> {
+        match self.lanes.iter().find(|lane| lane.upload.is_none()) {
+            None => Ok(()),
+            Some(lane) if lane.is_full || self.path.nodes.has_full_disk() => Err(WriteError::Full),
+            Some(_) => Err(self.path.not_enough_disks()),
+        }
     }
 
     /// Seals the chunk and waits for receipts: for all of them, or for a short time after the ack rule is met. Returns

@@ -17,6 +17,7 @@
 pub mod ack;
 pub mod chunk_reader;
 mod chunk_writer;
+pub mod compression;
 pub mod content_digest;
 mod decryption;
 pub mod documents;

@@ -124,7 +124,7 @@ impl Nodes {
     }
 
     /// Returns the disks that do not answer or fail. Full and late disks are not among them.
-    pub(crate) fn missing(&self) -> Vec<DiskId> {
+    pub fn missing(&self) -> Vec<DiskId> {
         let down = self.down();
         let fails = |disk: &DiskId| {
             let down = down.get(disk);

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_compression::FrameVerifier;
 use cairn_model::{DomainId, segments};
 use cairn_wire::metadata as wire;
 
-use crate::chunk_reader::ChunkRow;
+use crate::chunk_reader::{ChunkReader, ChunkRow};
 use crate::chunk_writer::{ChunkDigests, ChunkSha256, ChunkWriter};
 use crate::layout::{Layout, Run};
 use crate::metadata::QueryError;
@@ -117,6 +118,9 @@ pub enum RecodeError {
     /// The chunk cannot be written.
     #[error(transparent)]
     Write(#[from] WriteError),
+    /// The chunk, or the coding of its class, is no longer the one that was read.
+    #[error("a chunk has changed while it was written again")]
+    Changed,
 }
 
 /// Reads a chunk, whose row was read in the session, and writes it for a storage class. Returns the new extent and the
@@ -137,11 +141,15 @@ pub async fn write(
         crc64nvme,
         ..
     } = row;
-    let writer = ChunkWriter::open(path, session, chunk.domain, class, length).await?;
+    let writer = ChunkWriter::open_stored(path, session, chunk.domain, class, row.frames()).await?;
     let mut writer = writer.for_recoding()?;
-    let mut reader = Reader::of_chunk(path, session.clone(), row, 0..length);
-    while let Some(pieces) = reader.next().await? {
-        writer.push(pieces.concat().into()).await?;
+    if row.is_compressed() {
+        copy_frames(ChunkReader::new(path, session, row), &mut writer).await?;
+    } else {
+        let mut reader = Reader::of_chunk(path, session.clone(), row, 0..length);
+        while let Some(pieces) = reader.next().await? {
+            writer.push(pieces.concat().into()).await?;
+        }
     }
     let digests = ChunkDigests {
         sha256: ChunkSha256::Known(chunk.sha256),
@@ -150,6 +158,30 @@ pub async fn write(
     let extent = writer.seal(digests).await?;
     let incarnation = Bytes::copy_from_slice(&incarnation.to_bytes());
     Ok((extent, incarnation))
+}
+
+/// Copies a compressed chunk as it is stored, and compares its SHA-256.
+async fn copy_frames(mut reader: ChunkReader, writer: &mut ChunkWriter) -> Result<(), RecodeError> {
+    let row = reader.row().clone();
+    let mut verifier = FrameVerifier::default();
+    let mut start = 0;
+    while start < row.length {
+        let end = reader
+            .piece_end(start, tuning::READ_STRIPES)
+            .min(row.length);
+        let stored = reader.read_stored(start..end).await?.concat();
+        if reader.row().incarnation != row.incarnation {
+            return Err(RecodeError::Changed);
+        }
+        verifier.push(&stored);
+        writer.push(stored.into()).await?;
+        start = end;
+    }
+    if verifier.finish(&row.chunk.sha256.0) != Some(row.frame_ends) {
+        reader.report("the SHA-256 of the whole chunk does not match");
+        return Err(ReadError::Lost.into());
+    }
+    Ok(())
 }
 
 #[cfg(test)]

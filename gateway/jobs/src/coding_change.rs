@@ -158,7 +158,7 @@ impl Pass<'_> {
             }
             let length = u64::from(row.length);
             let coding = view.coding_of(class).for_length(length);
-            let shards = coding.shard_len(length) * coding.shards() as u64;
+            let shards = coding.shard_len(row.frames().stored_len()) * coding.shards() as u64;
             bytes += shards;
             memory += CHUNK_MEMORY.min(length + shards);
             batch.push(DueChunk { row, class });

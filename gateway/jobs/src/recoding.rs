@@ -165,6 +165,7 @@ async fn write_again(
         Err(RecodeError::Read(ReadError::Lost)) => return Ok(Outcome::Lost),
         Err(RecodeError::Read(other)) => return Err(error::of_read(other)),
         Err(RecodeError::Write(other)) => return Err(error::of_write(other)),
+        Err(RecodeError::Changed) => return Err(S3Error::new(Code::ServiceUnavailable)),
     };
     match session.propose(command(version, Some(chunk), from)).await {
         Ok(_) => Ok(Outcome::Written),

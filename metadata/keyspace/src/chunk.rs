@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use cairn_model::ChunkId;
+use cairn_model::frame_index::FrameIndex;
 use cairn_wire::metadata::{Coding, MissingShard};
 
 use super::KeyKind;
@@ -66,9 +67,21 @@ pub struct ChunkRow {
     /// The storage classes that use the chunk. Empty if its pool and coding tell them.
     #[prost(string, repeated, tag = "13")]
     pub classes: Vec<String>,
+    /// If the current incarnation is compressed, the offset behind each of its frames.
+    #[prost(uint32, repeated, tag = "14")]
+    pub frame_ends: Vec<u32>,
 }
 
 impl ChunkRow {
+    /// The frames of the chunk, if it is compressed.
+    #[must_use]
+    pub fn frames(&self) -> FrameIndex<'_> {
+        FrameIndex {
+            length: self.length.into(),
+            ends: &self.frame_ends,
+        }
+    }
+
     /// What the chunk adds to the leased bytes of its account. A chunk of an object counts with that object instead.
     #[must_use]
     pub fn leased_bytes(&self) -> u64 {

@@ -7,7 +7,8 @@
 //! - `0x5a` -> how far the chunks of an older store have been added to both.
 
 use bytes::Bytes;
-use cairn_model::{ChunkId, Incarnation};
+use cairn_model::frame_index::FrameIndex;
+use cairn_model::{ChunkId, Coding, Incarnation};
 
 use super::chunk::{ChunkKey, ChunkRow, ChunkState};
 use super::{KeyKind, Present, read_stamp, read_u32};
@@ -85,9 +86,23 @@ pub struct TotalRow {
     /// The sum of the lengths of one shard of each.
     #[prost(uint64, tag = "3")]
     pub shard_bytes: u64,
+    /// By how much compression has shortened them.
+    #[prost(uint64, tag = "4")]
+    pub saved_bytes: u64,
 }
 
 impl TotalRow {
+    /// The total of one chunk.
+    #[must_use]
+    pub fn of_one(coding: Coding, frames: FrameIndex<'_>) -> Self {
+        Self {
+            chunks: 1,
+            bytes: frames.length,
+            shard_bytes: coding.shard_len(frames.stored_len()),
+            saved_bytes: frames.length.saturating_sub(frames.stored_len()),
+        }
+    }
+
     /// The total with the chunks of `other`.
     #[must_use]
     pub fn plus(self, other: Self) -> Self {
@@ -95,6 +110,7 @@ impl TotalRow {
             chunks: self.chunks.saturating_add(other.chunks),
             bytes: self.bytes.saturating_add(other.bytes),
             shard_bytes: self.shard_bytes.saturating_add(other.shard_bytes),
+            saved_bytes: self.saved_bytes.saturating_add(other.saved_bytes),
         }
     }
 
@@ -106,6 +122,7 @@ impl TotalRow {
             chunks: self.chunks.saturating_sub(other.chunks),
             bytes: self.bytes.saturating_sub(other.bytes),
             shard_bytes: self.shard_bytes.saturating_sub(other.shard_bytes),
+            saved_bytes: self.saved_bytes.saturating_sub(other.saved_bytes),
         }
     }
 }
@@ -141,11 +158,7 @@ impl ChunkTotal {
             elsewhere: u8::try_from(found.count()).ok()?,
             suspect: chunk.suspect,
         };
-        let row = TotalRow {
-            chunks: 1,
-            bytes: chunk.length.into(),
-            shard_bytes: coding.shard_len(chunk.length.into()),
-        };
+        let row = TotalRow::of_one(coding, chunk.frames());
         Some(Self { key, row })
     }
 }

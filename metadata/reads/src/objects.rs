@@ -240,5 +240,6 @@ pub fn chunk(id: ChunkId, row: ChunkRow) -> Chunk {
         encrypted: row.encrypted,
         classes: row.classes,
         is_leased: row.leases > 0,
+        frame_ends: row.frame_ends,
     }
 }

@@ -149,7 +149,7 @@ impl<'a> Subject<'a> {
 
     /// The length of each shard.
     pub(crate) fn shard_len(&self) -> u64 {
-        self.coding.shard_len(self.row.length.into())
+        self.coding.shard_len(self.row.frames().stored_len())
     }
 
     /// What the chunk adds to the totals of its partition while it is suspect.
@@ -168,11 +168,7 @@ impl<'a> Subject<'a> {
             key.missing |= 1_u32.checked_shl(listed.shard).unwrap_or(0);
             key.elsewhere += u8::from(!listed.found.is_empty());
         }
-        let row = TotalRow {
-            chunks: 1,
-            bytes: self.row.length.into(),
-            shard_bytes: self.shard_len(),
-        };
+        let row = TotalRow::of_one(self.coding, self.row.frames());
         ChunkTotal { key, row }
     }
 
@@ -243,7 +239,7 @@ impl<'a> Subject<'a> {
             chunk: self.chunk,
             incarnation: self.incarnation,
             coding: self.coding,
-            chunk_len: u64::from(self.row.length),
+            chunk_len: self.row.frames().stored_len(),
             table_digest: self.table_digest,
             shard,
             disk,

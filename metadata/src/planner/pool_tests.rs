@@ -110,6 +110,7 @@ fn total(pool: u8, coding: &str, chunks: u64) -> ChunkTotal {
             chunks,
             bytes: chunks * MIB,
             shard_bytes: chunks * MIB / u64::from(data),
+            saved_bytes: 0,
         },
     }
 }

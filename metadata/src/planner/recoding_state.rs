@@ -45,7 +45,8 @@ pub(super) fn destination(pools: &PoolSet<'_>, total: &ChunkTotal) -> Option<Poo
 pub(super) fn shard_bytes(total: &ChunkTotal, coding: Coding) -> u64 {
     let is_small = total.row.bytes / total.row.chunks.max(1) < limits::SMALL_CHUNK_LEN;
     let coding = if is_small { coding.copies() } else { coding };
-    (total.row.bytes.div_ceil(coding.data() as u64)).saturating_mul(coding.shards() as u64)
+    let stored = total.row.bytes.saturating_sub(total.row.saved_bytes);
+    (stored.div_ceil(coding.data() as u64)).saturating_mul(coding.shards() as u64)
 }
 
 /// The bytes of shards that the recoding has yet to write.

@@ -126,6 +126,8 @@ impl RepairFacts<'_> {
             answer.least_spare = by_table.into_iter().chain(listed).min();
             return;
         }
+        answer.chunk_bytes = self.totals.iter().map(|total| total.row.bytes).sum();
+        answer.saved_bytes = self.totals.iter().map(|total| total.row.saved_bytes).sum();
         let totals = notes.verified.refine(self.totals);
         let suspect = totals.iter().filter(|total| total.key.suspect);
         let unverified: u64 = suspect.map(|total| total.row.chunks).sum();
@@ -174,6 +176,7 @@ impl RepairFacts<'_> {
                 chunks: 1,
                 bytes: 0,
                 shard_bytes: 0,
+                saved_bytes: 0,
             },
         };
         (0..count(self.cluster.partitions.len()))

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_POOLS;
+use cairn_model::format_version::{LEVEL_OF_COMPRESSION, LEVEL_OF_POOLS};
 use cairn_model::{DiskId, limits};
 use cairn_rpc::{MetadataService as _, ShardRoutes, StoredForm};
 use cairn_state::keyspace::chunk_index::ChunkTotal;
@@ -226,7 +226,7 @@ impl SuccessorSearch {
             batch
                 .iter()
                 .zip(&forms)
-                .filter_map(|(one, form)| Some((one, one.stored_as((*form)?))))
+                .filter_map(|(one, form)| Some((one, one.stored_as(form.as_ref()?))))
         };
         for (one, stored) in described() {
             if !self.survey.proven.contains(&stored) && one.places.len() >= stored.coding.data() {
@@ -235,7 +235,7 @@ impl SuccessorSearch {
                     verified
                         .into_iter()
                         .flatten()
-                        .map(|form| one.stored_as(form)),
+                        .map(|form| one.stored_as(&form)),
                 );
             }
         }
@@ -346,6 +346,12 @@ impl SuccessorSearch {
         if successors.is_empty() {
             return Ok(());
         }
+        let is_compressed = |one: &Successor| !one.frame_ends.is_empty();
+        if cluster.feature_level < LEVEL_OF_COMPRESSION && successors.iter().any(is_compressed) {
+            return Err(StepError::Failed(format!(
+                "chunks were compressed after the backup. Adopting them waits for feature level {LEVEL_OF_COMPRESSION}"
+            )));
+        }
         // After the freeze, a pool that is given up is closed whenever it is empty.
         for stored in self.survey.proven.clone() {
             let is_used = batch
@@ -385,6 +391,7 @@ fn successor(candidate: &FoundCandidate, form: StoredForm) -> Option<Successor> 
         coding: Some(form.coding.into()),
         table_digest: Bytes::copy_from_slice(&form.table_digest?),
         places: candidate.places.iter().map(place).collect(),
+        frame_ends: form.frame_ends,
     })
 }
 

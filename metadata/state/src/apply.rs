@@ -377,6 +377,7 @@ fn carry_out(
         Command::MarkAbsent(command) => disk_states::mark_absent(txn, context, command),
         Command::PutRepairSettings(command) => disk_states::put_settings(txn, context, &command),
         Command::SetCoding(command) => pools::set_coding(txn, context, &command),
+        Command::CompressChunk(command) => recodings::compress(txn, context, command),
         Command::RecodeChunks(command) => recodings::recode_chunks(txn, context, &command),
         Command::ClosePool(command) => pools::close(txn, context, command.pool),
         Command::DropPool(command) => pools::remove(txn, context, command.pool),

@@ -24,9 +24,10 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// merge accounts part by part, and give united buckets the stricter settings; leases count towards quotas, and can have
 /// a target. Level 14: pools, so that codings can change, and kinds of disks. Level 15: snapshots are checkpoints of the
 /// store, checks store their positions, and there is a catalog. Level 16: renames, atomic changes, and snapshots of buckets.
+/// Level 17: compressed chunks.
 ///
-/// All levels up to 16 have been released, so whatever changes the outcome of their entries needs a new level.
-pub const FEATURE_LEVEL: u32 = 16;
+/// All levels up to 17 have been released, so whatever changes the outcome of their entries needs a new level.
+pub const FEATURE_LEVEL: u32 = 17;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -83,6 +84,8 @@ pub const LEVEL_OF_CHECKPOINTS: u32 = 15;
 pub const LEVEL_OF_ATOMIC_CHANGES: u32 = 16;
 /// From this level on, buckets can have snapshots.
 pub const LEVEL_OF_BUCKET_SNAPSHOTS: u32 = 16;
+/// From this level on, chunks can be compressed.
+pub const LEVEL_OF_COMPRESSION: u32 = 17;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].

@@ -9,6 +9,7 @@ pub mod chunk;
 pub mod coding;
 pub mod digest_kind;
 pub mod format_version;
+pub mod frame_index;
 pub mod incarnation;
 pub mod kms_key;
 pub mod limits;

@@ -19,6 +19,8 @@ pub const INLINE_LEN_MAX: u64 = 4 * KIB;
 pub const CELL_LEN: u32 = 64 << 10;
 /// Maximum cell length that this version reads.
 pub const CELL_LEN_MAX: u32 = 1 << 20;
+/// The plain bytes in each frame of a compressed chunk but the last. It is a part of the stored format.
+pub const COMPRESSION_FRAME_LEN: u64 = 256 * KIB;
 /// Maximum number of shards of a chunk. GF(2^8) would allow 255.
 pub const SHARDS_MAX: u32 = 32;
 /// Maximum number of chunk bytes in one raw frame between gateway and storage node.

@@ -285,12 +285,14 @@ pub struct ChunkInspection {
 }
 
 /// What a chunk row has to know about an incarnation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredForm {
     /// The coding.
     pub coding: Coding,
     /// The digest of the cell table, if the bytes were verified.
     pub table_digest: Option<[u8; 16]>,
+    /// The ends of its frames, if the bytes were verified and are compressed.
+    pub frame_ends: Vec<u32>,
 }
 
 /// Rebuilds shards on the disks of one node, with data from other nodes.

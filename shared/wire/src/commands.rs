@@ -167,6 +167,7 @@ commands! {
     AnnounceMaintenance  12 Deletes  Gateway  Cluster
     SetCoding            14 Deletes  Gateway  Cluster
     RecodeChunks         14 Deletes  Gateway  Bucket
+    CompressChunk        17 Deletes  Gateway  Bucket
     ClosePool            14 Deletes  Leader   Cluster
     DropPool             14 Deletes  Leader   Cluster
     RecoverPool          14 Deletes  Leader   Cluster

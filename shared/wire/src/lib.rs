@@ -9,6 +9,7 @@
 
 pub mod backup;
 pub mod catalog;
+mod chunk_frames;
 mod chunk_key;
 mod coding;
 pub mod commands;

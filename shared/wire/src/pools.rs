@@ -264,6 +264,15 @@ impl<'a> PoolSet<'a> {
         wanted.is_some_and(|wanted| stored.satisfies(wanted))
     }
 
+    /// The class whose coding a chunk has, or has to get.
+    #[must_use]
+    pub fn leading_class<'s>(&'s self, chunk: &'s Chunk) -> &'s str {
+        let stored = PoolCoding::of(&chunk.incarnation, chunk.coding);
+        stored.map_or(STANDARD, |stored| {
+            self.strongest(&self.classes_of(stored, &chunk.classes))
+        })
+    }
+
     /// The class whose coding a chunk has to get. `None` if it has that coding.
     #[must_use]
     pub fn due_class<'s>(&'s self, chunk: &'s Chunk) -> Option<&'s str> {

@@ -3,6 +3,7 @@
 //! The coding and the cell table come from a record of this node. Only the SHA-256 of the decoded bytes proves them.
 
 use bytes::Bytes;
+use cairn_compression::FrameVerifier;
 use cairn_digest::Sha256;
 use cairn_erasure::CellTable;
 use cairn_model::DiskId;
@@ -27,6 +28,7 @@ impl Rebuilder {
             return Ok(StoredForm {
                 coding,
                 table_digest: None,
+                frame_ends: Vec::new(),
             });
         }
         let order = Rebuild {
@@ -42,14 +44,10 @@ impl Rebuilder {
             thorough: false,
         };
         check(&order).map_err(|error| ShardError::Corrupt(error.to_string()))?;
-        if self.sha256(&order).await? != order.chunk.sha256.0 {
-            return Err(ShardError::Corrupt(
-                "the bytes do not have the SHA-256 of the chunk".to_owned(),
-            ));
-        }
         Ok(StoredForm {
             coding,
             table_digest: Some(order.table_digest),
+            frame_ends: self.verify_content(&order).await?,
         })
     }
 
@@ -73,8 +71,9 @@ impl Rebuilder {
             .map_err(|error| ShardError::Corrupt(error.to_string()))
     }
 
-    /// Reads or reconstructs all data shards, a few stripes at a time.
-    async fn sha256(&self, order: &Rebuild) -> Result<[u8; 32], ShardError> {
+    /// Reads or reconstructs all data shards, a few stripes at a time. Returns the ends of the frames, of which a plain
+    /// chunk has none. A record does not tell whether it is compressed, so both forms are tried.
+    async fn verify_content(&self, order: &Rebuild) -> Result<Vec<u32>, ShardError> {
         let (data, ..) = order.coding.parts();
         let sources_of = |shard| {
             Sources::new(
@@ -88,6 +87,7 @@ impl Rebuilder {
         };
         let mut shards: Vec<Sources> = (0..data).map(sources_of).collect();
         let mut sum = Sha256::new();
+        let mut frames = FrameVerifier::default();
         let mut left = usize::try_from(order.chunk_len).unwrap_or(usize::MAX);
         for window in windows(order) {
             let reads = shards.iter_mut().map(|shard| shard.cells(window.clone()));
@@ -96,10 +96,16 @@ impl Rebuilder {
                 for cell in read.iter().filter_map(|cells| cells.get(stripe)) {
                     let unpadded = cell.slice(..cell.len().min(left));
                     left -= unpadded.len();
+                    frames.push(&unpadded);
                     sum.update(unpadded);
                 }
             }
         }
-        Ok(sum.finish())
+        if sum.finish() == order.chunk.sha256.0 {
+            return Ok(Vec::new());
+        }
+        frames.finish(&order.chunk.sha256.0).ok_or_else(|| {
+            ShardError::Corrupt("the bytes do not have the SHA-256 of the chunk".to_owned())
+        })
     }
 }

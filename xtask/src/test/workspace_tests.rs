@@ -11,7 +11,7 @@ use crate::stopwatch::Stopwatch;
 use crate::subprocess::{on_path, run_filtered, with_niceness};
 
 /// The tests that only compute, or have a simulated clock. They pass however little of a processor they get.
-const CRATES: &str = "package(/^cairn-(cutting|data|digest|erasure|explorer|keyspace|objects|placement|policy|s3|sites|state|storage-node|tlog|wire)$/) \
+const CRATES: &str = "package(/^cairn-(compression|cutting|data|digest|erasure|explorer|keyspace|objects|placement|policy|s3|sites|state|storage-node|tlog|wire)$/) \
     | binary_id(cairn-journal::journal_durability) | binary_id(cairn-metadata::raft_cluster) | binary_id(cairn-tests::sim)";
 /// The tests with a cluster of processes. They mostly wait, but regard a slow process as failed.
 const CLUSTERS: &str =

@@ -120,7 +120,8 @@ impl Gather {
         let Some(entries) = entries else {
             return true;
         };
-        let ChunkRow { coding, length, .. } = *row;
+        let coding = row.coding;
+        let length = row.frames().stored_len();
         let Ok(table) = CellTable::checked(coding, length, entries, &row.table_digest) else {
             return false;
         };

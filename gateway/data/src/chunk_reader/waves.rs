@@ -141,7 +141,10 @@ impl<'a> Waves<'a> {
 
     /// Returns how many bytes of a shard these stripes have.
     fn bytes(&self, stripes: &Range<u64>) -> u64 {
-        let cell_len = self.row.coding.cell_len(self.row.length, stripes.start);
+        let cell_len = self
+            .row
+            .coding
+            .cell_len(self.row.frames().stored_len(), stripes.start);
         cell_len * stripes.end.saturating_sub(stripes.start)
     }
 

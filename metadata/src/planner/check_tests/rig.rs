@@ -143,6 +143,7 @@ impl ShardRebuild for ListedDisks {
         self.inspected.add(orders.len());
         vec![
             Ok(StoredForm {
+                frame_ends: Vec::new(),
                 coding: Coding::parse("2+1").unwrap(),
                 table_digest: Some([1; 16])
             });

@@ -19,6 +19,7 @@ pub(in crate::planner) fn total(partition: u32, chunks: u64, shard_bytes: u64) -
         chunks,
         bytes: 2 * shard_bytes,
         shard_bytes,
+        saved_bytes: 0,
     };
     ChunkTotal { key, row }
 }

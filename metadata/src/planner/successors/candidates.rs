@@ -21,7 +21,7 @@ pub(super) struct FoundCandidate {
 }
 
 impl FoundCandidate {
-    pub(super) fn stored_as(&self, form: StoredForm) -> PoolCoding {
+    pub(super) fn stored_as(&self, form: &StoredForm) -> PoolCoding {
         PoolCoding {
             pool: self.incarnation.pool(),
             coding: form.coding,

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_model::{Incarnation, limits};
 use cairn_state::keyspace::chunk_index::ChunkTotal;
 use cairn_wire::metadata::{ClusterAnswer, PoolUse, RecoverPool, SetCoding};
-use cairn_wire::pools::{PoolCoding, PoolSet, STANDARD};
+use cairn_wire::pools::{PoolCoding, PoolSet};
 
 use super::candidates::FoundCandidate;
 use super::is_unreadable;
@@ -58,10 +58,7 @@ impl PoolSurvey {
     ) {
         let pools = cluster.pool_set();
         let row = &candidate.row;
-        let before = PoolCoding::of(&row.incarnation, row.coding);
-        let class = before.map_or(STANDARD, |before| {
-            pools.strongest(&pools.classes_of(before, &row.classes))
-        });
+        let class = pools.leading_class(row);
         let tally = self.tallies.entry(stored).or_default();
         *tally.bytes.entry(class.to_owned()).or_default() += u64::from(row.length);
         tally.newest = tally.newest.max(Some(candidate.incarnation));

@@ -113,6 +113,7 @@ pub(super) fn fresh(extent: &ExtentWrite, missing: Vec<MissingShard>) -> ChunkRo
         encrypted: false,
         leases: 0,
         classes: Vec::new(),
+        frame_ends: Vec::new(),
     }
 }
 

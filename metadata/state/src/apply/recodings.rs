@@ -1,4 +1,4 @@
-//! Storage classes with a coding of their own, and chunks that get another coding.
+//! Storage classes with a coding of their own, and chunks that get another coding or are compressed.
 //!
 //! ```text
 //!   copy, transition ──> 0x66 ──> a gateway reads each chunk and writes it again ──> RecodeChunk
@@ -10,10 +10,10 @@
 use cairn_model::{ChunkId, Coding, RowVersion, limits};
 use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::{
-    Attributes, ChangeEvent, ChangeRecord, Content, ExtentWrite, PutStorageClass, RecodeChunk,
-    RecodeChunks, Refusal, Reply, StorageClass,
+    Attributes, ChangeEvent, ChangeRecord, CompressChunk, Content, ExtentWrite, PutStorageClass,
+    RecodeChunk, RecodeChunks, RecodedChunk, Refusal, Reply, StorageClass,
 };
-use cairn_wire::pools::PoolCoding;
+use cairn_wire::pools::{PoolCoding, PoolSet};
 
 use super::chunk_classes::{self, SharedChunk, coding_of};
 use super::chunks::{self, chunk_id};
@@ -193,6 +193,7 @@ pub(super) fn recode(
         return refuse(Refusal::SourceChanged);
     };
     let mut new = chunks::fresh(written, missing);
+    new.frame_ends.clone_from(&old.frame_ends);
     if old.refs > 1 || manifests::is_shared(txn, object.content.as_ref())? {
         let shared = chunk_classes::of_upload(cluster, Some(&old), coding);
         // Before there were pools, a coding with as much parity replaced the stored one.
@@ -226,29 +227,62 @@ pub(super) fn recode_chunks(
     };
     let mut reply = Reply::default();
     for item in &command.chunks {
-        let Some(written) = &item.chunk else {
-            return malformed("no chunk");
-        };
-        let (coding, missing) = chunks::verify(txn, context, written)?;
-        let id = chunk_id(item.domain, &written.sha256)?;
-        let is_current = |row: ChunkRow| row.incarnation == written.incarnation;
-        if txn.get(&ChunkKey(id))?.is_some_and(is_current)
-            || chunks::is_condemned(txn, context, id, &written.incarnation)?
-        {
-            continue;
-        }
-        let mut new = chunks::fresh(written, missing);
-        let old = row_as_read(txn, id, &item.from, written)?;
-        let is_wanted = |old: &ChunkRow| pools.suits(coding, &chunk_classes::users(&pools, old));
-        let Some(old) = old.filter(is_wanted) else {
-            chunks::condemn_row(txn, id, &new)?;
-            continue;
-        };
-        SharedChunk::of(&chunk_classes::users(&pools, &old)).note(cluster, &mut new);
-        replace(txn, id, &old, new)?;
-        reply.number += 1;
+        reply.number += u64::from(rewrite(txn, context, &pools, item, None)?);
     }
     Ok(reply)
+}
+
+/// Gives a chunk the compressed incarnation that a gateway has written.
+pub(super) fn compress(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: CompressChunk,
+) -> Result<Reply, Stop> {
+    let cluster = context.cluster()?;
+    let pools = PoolSet::new(&cluster.classes, &cluster.pools);
+    let Some(item) = command.chunk.filter(|_| !command.frame_ends.is_empty()) else {
+        return malformed("no chunk, or no frames");
+    };
+    Ok(Reply {
+        number: rewrite(txn, context, &pools, &item, Some(command.frame_ends))?.into(),
+        ..Reply::default()
+    })
+}
+
+/// Makes an incarnation the current one, or condemns it if it is no longer wanted. Without `frame_ends` it has the same
+/// stored bytes as the one that was read. Returns whether the chunk has changed.
+fn rewrite(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    pools: &PoolSet<'_>,
+    item: &RecodedChunk,
+    frame_ends: Option<Vec<u32>>,
+) -> Result<bool, Stop> {
+    let Some(written) = &item.chunk else {
+        return malformed("no chunk");
+    };
+    let (coding, missing) = chunks::verify(txn, context, written)?;
+    let id = chunk_id(item.domain, &written.sha256)?;
+    let is_current = |row: ChunkRow| row.incarnation == written.incarnation;
+    if txn.get(&ChunkKey(id))?.is_some_and(is_current)
+        || chunks::is_condemned(txn, context, id, &written.incarnation)?
+    {
+        return Ok(false);
+    }
+    let mut new = chunks::fresh(written, missing);
+    let old = row_as_read(txn, id, &item.from, written)?;
+    let is_wanted = |old: &ChunkRow| pools.suits(coding, &chunk_classes::users(pools, old));
+    let Some(old) = old.filter(is_wanted) else {
+        chunks::condemn_row(txn, id, &new)?;
+        return Ok(false);
+    };
+    new.frame_ends = frame_ends.unwrap_or_else(|| old.frame_ends.clone());
+    if !new.frames().is_valid() {
+        return malformed("the frames do not fit the chunk");
+    }
+    SharedChunk::of(&chunk_classes::users(pools, &old)).note(context.cluster()?, &mut new);
+    replace(txn, id, &old, new)?;
+    Ok(true)
 }
 
 /// The row of a chunk, if it is alive and still has the incarnation that a gateway has read.

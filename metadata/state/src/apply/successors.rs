@@ -136,8 +136,12 @@ fn succeed(
         missing: Vec::new(),
         suspect: false,
         classes: Vec::new(),
+        frame_ends: one.frame_ends.clone(),
         ..old.clone()
     };
+    if !new.frames().is_valid() {
+        return malformed("the frames of a successor");
+    }
     missing::add_missing(cluster, &mut new, &partition, &absent)?;
     Ok((!is_unreadable(new.coding, &new.missing)).then_some(new))
 }

@@ -219,7 +219,7 @@ async fn an_inspection_verifies_only_enough_shards_with_the_bytes_of_their_chunk
         Err(ShardError::Missing),
         Err(ShardError::Missing),
         Err(ShardError::Corrupt(_)),
-    ] = forms[..]
+    ] = &forms[..]
     else {
         panic!("{forms:?}");
     };

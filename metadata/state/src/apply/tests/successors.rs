@@ -71,6 +71,7 @@ fn later(pool: u8) -> Incarnation {
 
 fn adopt(state: &mut State, incarnation: Incarnation, coding: &str, places: &[(u32, u8)]) -> bool {
     let successor = Successor {
+        frame_ends: Vec::new(),
         domain: 1,
         sha256: vec![1; 32].into(),
         incarnation: incarnation.to_bytes().to_vec().into(),

@@ -46,6 +46,7 @@ pub(super) fn form_to(form: StoredForm) -> Outcome {
     Outcome::StoredForm(wire::StoredForm {
         coding: Some(form.coding.into()),
         table_digest: form.table_digest.map(convert::bytes).unwrap_or_default(),
+        frame_ends: form.frame_ends,
     })
 }
 
@@ -59,5 +60,6 @@ pub(super) fn form_of(outcome: Outcome) -> Result<StoredForm, ShardError> {
             .and_then(|coding| coding.read())
             .ok_or_else(unexpected)?,
         table_digest: form.table_digest.as_ref().try_into().ok(),
+        frame_ends: form.frame_ends,
     })
 }
