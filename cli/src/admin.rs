@@ -7,6 +7,7 @@ mod buckets;
 mod change_log;
 pub(crate) mod cluster;
 mod codings;
+mod compression;
 mod import;
 mod import_all;
 mod import_iam;

@@ -3,7 +3,7 @@
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 
-use super::{Client, usage};
+use super::{Client, compression, usage};
 use crate::args::{BucketCommand, RestoreBucketArgs};
 use crate::{Fatal, console};
 
@@ -47,6 +47,10 @@ pub(super) fn run(client: &Client, command: BucketCommand) -> Result<(), Fatal> 
     match command {
         BucketCommand::Usage { bucket } => usage::buckets(client, bucket.as_deref()),
         BucketCommand::Quota(args) => usage::limit_bucket(client, args),
+        BucketCommand::Compression { bucket, state } => match bucket {
+            Some(bucket) => compression::of_bucket(client, &bucket, state),
+            None => compression::of_store(client),
+        },
         BucketCommand::Restore(args) => restore(client, &args),
     }
 }

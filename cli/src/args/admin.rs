@@ -170,6 +170,14 @@ pub(crate) enum BucketCommand {
     },
     /// Limit what a bucket can contain. The quota replaces the previous one
     Quota(BucketQuotaArgs),
+    /// Compress the objects of a bucket on the disks, or show what compression and deduplication save
+    Compression {
+        /// Name of the bucket. Without it the whole store is shown
+        bucket: Option<String>,
+        /// `on` or `off`. What is compressed already stays so
+        #[arg(value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
+        state: Option<bool>,
+    },
     /// Give the objects of a versioned bucket the state that they had at a point in time. All versions are kept, so this
     /// can be undone by restoring the present. The command can be interrupted and repeated
     Restore(RestoreBucketArgs),

@@ -86,11 +86,17 @@ const columns = (buckets, { caller }) => [
   }, icon('settings')), 'number'],
 ].filter(Boolean)
 
+const showSavings = async (place) => {
+  const saved = await json('GET', '/v1/savings')
+  place.textContent = `All versions have ${bytes(saved.object_bytes)}. Deduplication saves at least ${bytes(saved.saved_by_deduplication)}, and compression saves ${bytes(saved.saved_by_compression)}.`
+}
+
 export const open = async ({ main, session, signal }) => {
   const { buckets: mayList, newBuckets: mayCreate } = session.allowed
   const found = await buckets(session)
   const search = h('input', { type: 'search', placeholder: 'Name of a bucket', 'aria-label': 'Name of a bucket', spellcheck: 'false', autocapitalize: 'off' })
   const place = h('div')
+  const savings = h('p', { class: 'quiet' })
   const matching = () => found.filter(({ name }) => name.includes(search.value.trim().toLowerCase()))
   // A policy can give access to a bucket that is not in the list.
   const other = () => {
@@ -112,8 +118,9 @@ export const open = async ({ main, session, signal }) => {
     h('div', { class: 'head' }, h('h1', {}, 'Buckets'),
       h('div', { class: 'actions' }, h('div', { class: 'search' }, icon('search'), search),
         mayCreate && button('Create a bucket', () => create(found), { kind: 'main' }))),
-    place)
+    place, savings)
   draw()
+  if (session.caller.operator && found.length) showSavings(savings).catch(console.error)
   let timer
   const changed = () => { timer ??= setTimeout(() => { timer = undefined; draw() }, DRAWN_EVERY) }
   addUsage(found, session, signal, changed).catch(console.error)

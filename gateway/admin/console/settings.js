@@ -3,6 +3,7 @@
 import { allowed } from './api.js'
 import { deleteBucket, emptyBucket } from './deletions.js'
 import { button, fail, h, show, sure, tell } from './dom.js'
+import compression from './settings/compression.js'
 import cors from './settings/cors.js'
 import encryption from './settings/encryption.js'
 import lifecycle from './settings/lifecycle.js'
@@ -21,7 +22,7 @@ const ENDING = ['s3:DeleteBucket', 's3:DeleteObjectVersion', 's3:ListBucketVersi
 // A section has these members:
 //
 //   name, title, about    for people
-//   read, write           the actions that the user needs
+//   read, write           the actions that the user needs; without one, only the operator may
 //   needsSite             whether it is left out in a cluster that is no site
 //   load(bucket)          returns the source text, which is empty without a setting
 //   save(bucket, text)    stores it; `remove(bucket)` deletes it, if that is possible
@@ -31,7 +32,7 @@ const ENDING = ['s3:DeleteBucket', 's3:DeleteObjectVersion', 's3:ListBucketVersi
 //
 // A section that only reports has `open(place, bucket, context)` instead of the members from `load` on, and names further
 // actions that it asks about in `others`.
-const SECTIONS = [versioning, lock, lifecycle, policy, cors, encryption, notifications, replication, siteOptions, conflicts, tags, quota]
+const SECTIONS = [versioning, lock, lifecycle, policy, cors, encryption, notifications, replication, siteOptions, conflicts, tags, quota, compression]
 
 class Editor {
   constructor(section, bucket, context) {
@@ -130,7 +131,7 @@ export const open = async ({ main, session, signal, parameters }) => {
   const may = await allowed([...new Set([...actions, ...ENDING])], { bucket })
   const { operator } = session.caller
   const hasSites = await isSite(bucket, may)
-  const sections = SECTIONS.filter((section) => may.has(section.read) && (hasSites || !section.needsSite))
+  const sections = SECTIONS.filter((section) => (section.read ? may.has(section.read) : operator) && (hasSites || !section.needsSite))
   const section = sections.find(({ name }) => name === parameters.get('part')) ?? sections[0]
   const address = (part) => `#/settings?${new URLSearchParams({ bucket, part })}`
   const links = sections.map(({ name, title }) =>

@@ -14,6 +14,7 @@ mod clock;
 mod cluster;
 mod codings;
 mod commit;
+mod compression;
 mod description;
 mod disks;
 mod imports;

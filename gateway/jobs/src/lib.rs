@@ -18,6 +18,7 @@
 
 mod batch;
 mod coding_change;
+mod compression;
 mod held;
 mod import;
 mod info;
@@ -40,6 +41,7 @@ mod tuning;
 
 use std::sync::Arc;
 
+pub use compression::{BucketCompression, CompressedBytes, SpaceSavings};
 pub use import::{Compare, Import, ImportSettings, OtherStore, PassedOn};
 pub use info::{JobInfo, JobStatus};
 pub use kind::{Failure, Kind, Next, Prepared, Step, Submission, Tally, Work};
@@ -56,5 +58,6 @@ fn kinds() -> Vec<Arc<dyn Kind>> {
     kinds.push(Arc::new(lifecycle::Lifecycle));
     kinds.push(Arc::new(recoding::Recoding));
     kinds.push(Arc::new(coding_change::CodingChange));
+    kinds.push(Arc::new(compression::Compression));
     kinds
 }

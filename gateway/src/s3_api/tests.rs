@@ -7,6 +7,7 @@ mod annotations;
 mod attributes;
 mod bucket_settings;
 mod buckets;
+mod compression;
 mod condition_keys;
 mod configuration;
 mod copies;

@@ -75,6 +75,7 @@ files! {
     "/repair.js"
     "/rights.js"
     "/settings.js"
+    "/settings/compression.js"
     "/settings/cors.js"
     "/settings/document.js"
     "/settings/encryption.js"

@@ -7,9 +7,9 @@ use axum::routing::{any, delete, get, post, put};
 
 use super::{
     accounts, backup, bucket_snapshots, caller, catalog, change_log, clock, cluster, codings,
-    commit, description, disks, imports, jobs, keys, limits, load, nodes, receipts, repair,
-    replication, replication_targets, restore, sites, storage_classes, targets, usage, users,
-    witness,
+    commit, compression, description, disks, imports, jobs, keys, limits, load, nodes, receipts,
+    repair, replication, replication_targets, restore, sites, storage_classes, targets, usage,
+    users, witness,
 };
 use crate::state::AdminState;
 
@@ -56,6 +56,9 @@ routes! {
     get "/v1/buckets/{bucket}/usage" usage::bucket;
     get "/v1/buckets/{bucket}/notification-targets" targets::list;
     post "/v1/buckets/{bucket}/commit" commit::commit;
+    get "/v1/buckets/{bucket}/compression" compression::show;
+    put "/v1/buckets/{bucket}/compression" compression::set;
+    get "/v1/savings" compression::savings;
     put "/v1/buckets/{bucket}/quota" usage::limit_bucket;
     post "/v1/buckets/{bucket}/restore" restore::restore;
     get "/v1/buckets/{bucket}/replication" replication::bucket;

@@ -8,7 +8,8 @@ use http::Method;
 
 use crate::fakes::{Got, Site, pattern};
 
-const ENABLED: &str = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+pub(super) const ENABLED: &str =
+    "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
 /// A day of the rules, and a little more.
 const DAY: Duration = Duration::from_millis(1_100);
 
@@ -29,7 +30,12 @@ async fn with_short_days() -> Site {
     site.with_bucket().await
 }
 
-async fn call(site: &Site, method: Method, target: &str, body: impl Into<bytes::Bytes>) -> Got {
+pub(super) async fn call(
+    site: &Site,
+    method: Method,
+    target: &str,
+    body: impl Into<bytes::Bytes>,
+) -> Got {
     let got = site.call(method, target, body).await;
     assert!(got.status.is_success(), "{target}: {}", got.text());
     got

@@ -1,0 +1,193 @@
+//! Which buckets are compressed. Each has a shared document, so that every site decides about its own disks.
+
+use cairn_data::documents::StoredDocument;
+use cairn_data::error;
+use cairn_model::format_version::LEVEL_OF_COMPRESSION;
+use cairn_objects::{BucketName, Code, S3Error};
+use cairn_service::Service;
+use cairn_wire::metadata as wire;
+use serde::{Deserialize, Serialize};
+
+use super::versions::VersionOffset;
+use crate::progress::{self, Progress};
+use crate::{Jobs, rows};
+
+const PREFIX: &str = "compression/";
+/// How often a change is tried while the job writes the same document.
+const ATTEMPTS: usize = 8;
+
+/// What the job has done for a bucket. Chunks that were deleted since then still count.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CompressedBytes {
+    /// The length of the chunks that it has compressed.
+    pub bytes_before: u64,
+    /// Their stored length.
+    pub bytes_after: u64,
+    /// The chunks that it has left because they could not be read.
+    pub unreadable_chunks: u64,
+}
+
+impl CompressedBytes {
+    pub(super) fn add(&mut self, more: Self) {
+        self.bytes_before += more.bytes_before;
+        self.bytes_after += more.bytes_after;
+        self.unreadable_chunks += more.unreadable_chunks;
+    }
+}
+
+/// The compression of a bucket, as operators see it.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct BucketCompression {
+    /// The name of the bucket.
+    pub bucket: String,
+    /// Whether compression is on.
+    pub enabled: bool,
+    /// Whether the job has yet to look at objects that were there before.
+    pub scanning: bool,
+    /// Why the job does not get on.
+    pub problem: Option<String>,
+    /// What was done since compression was turned on.
+    #[serde(flatten)]
+    pub done: CompressedBytes,
+}
+
+/// The document of a bucket.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct BucketState {
+    pub(super) id: u64,
+    pub(super) name: String,
+    /// The last pass began after this position of the change log. It is empty before the first.
+    pub(super) covers: String,
+    pub(super) pass: Option<PassCursor>,
+    pub(super) done: CompressedBytes,
+}
+
+/// The last version that a pass has completed, in hexadecimal.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct PassCursor {
+    pub(super) key: String,
+    pub(super) version: String,
+    pub(super) begun: VersionOffset,
+}
+
+impl BucketCompression {
+    pub(super) fn new(state: BucketState, problem: Option<String>) -> Self {
+        Self {
+            problem,
+            bucket: state.name,
+            enabled: true,
+            scanning: state.pass.is_some() || state.covers.is_empty(),
+            done: state.done,
+        }
+    }
+}
+
+fn document_of(bucket: u64) -> String {
+    format!("{PREFIX}{bucket:016x}")
+}
+
+pub(super) async fn list(service: &Service) -> Result<Vec<StoredDocument<BucketState>>, S3Error> {
+    service.documents.list(PREFIX).await
+}
+
+/// Stores the progress of a bucket, or deletes its document. Nothing happens if an operator has changed it meanwhile.
+pub(super) async fn store(
+    service: &Service,
+    mut row: StoredDocument<BucketState>,
+    state: Option<BucketState>,
+) -> Result<(), S3Error> {
+    match state {
+        None => service.documents.delete(&row).await,
+        Some(state) if state == row.document => Ok(()),
+        Some(state) => service.documents.replace(&mut row, state).await.map(drop),
+    }
+}
+
+async fn id_of(service: &Service, name: &str) -> Result<Option<u64>, S3Error> {
+    let query = wire::GetBucket {
+        name: name.to_owned(),
+        known_settings: None,
+    };
+    let answer = service
+        .path
+        .metadata
+        .bucket(query)
+        .await
+        .map_err(error::of_query)?;
+    Ok(answer.buckets.first().map(|bucket| bucket.id))
+}
+
+pub(super) async fn exists(service: &Service, state: &BucketState) -> Result<bool, S3Error> {
+    Ok(id_of(service, &state.name).await? == Some(state.id))
+}
+
+/// Returns why the job does not get on.
+pub(super) async fn problem(service: &Service) -> Result<Option<String>, S3Error> {
+    Ok(match rows::one(service, super::NAME).await? {
+        Some(job) if job.state() == wire::JobState::Paused => {
+            Some("The job `compression` is paused.".to_owned())
+        }
+        Some(job) => progress::read::<Progress>(&job.progress)?.problem,
+        None => {
+            Some("The job `compression` was not created. Turn compression on again.".to_owned())
+        }
+    })
+}
+
+impl Jobs {
+    async fn bucket_id(&self, name: &BucketName) -> Result<u64, S3Error> {
+        let missing = || S3Error::new(Code::NoSuchBucket).with("BucketName", name.as_str());
+        id_of(&self.service, name.as_str())
+            .await?
+            .ok_or_else(missing)
+    }
+
+    /// Returns the compression of a bucket.
+    ///
+    /// # Errors
+    /// `NoSuchBucket`, `ServiceUnavailable`.
+    pub async fn compression(&self, bucket: &BucketName) -> Result<BucketCompression, S3Error> {
+        let name = document_of(self.bucket_id(bucket).await?);
+        let row = self.service.documents.read::<BucketState>(&name).await?;
+        Ok(match row {
+            Some(row) => BucketCompression::new(row.document, problem(&self.service).await?),
+            None => BucketCompression {
+                bucket: bucket.as_str().to_owned(),
+                ..BucketCompression::default()
+            },
+        })
+    }
+
+    /// Turns the compression of a bucket on or off. What is compressed stays so.
+    ///
+    /// # Errors
+    /// `NotImplemented` below the feature level of compression, and as [`Jobs::compression`].
+    pub async fn set_compression(&self, bucket: &BucketName, is_on: bool) -> Result<(), S3Error> {
+        let service = &self.service;
+        let id = self.bucket_id(bucket).await?;
+        if is_on {
+            let views = &service.path.views;
+            views
+                .require_level(
+                    LEVEL_OF_COMPRESSION,
+                    "Compressed chunks",
+                    "turning compression on",
+                )
+                .await?;
+        }
+        let wanted = is_on.then(|| BucketState {
+            id,
+            name: bucket.as_str().to_owned(),
+            ..BucketState::default()
+        });
+        for _ in 0..ATTEMPTS {
+            let row = service.documents.read_or_default(&document_of(id)).await?;
+            match (is_on, row.revision.is_empty()) {
+                (true, false) => return self.require(super::NAME).await,
+                (false, true) => return Ok(()),
+                _ => store(service, row, wanted.clone()).await?,
+            }
+        }
+        Err(S3Error::new(Code::OperationAborted))
+    }
+}

@@ -1,0 +1,78 @@
+//! What compression and deduplication save in the whole store. It follows from counters, so no object is read.
+
+use cairn_model::format_version::LEVEL_OF_COMPRESSION;
+use cairn_model::limits;
+use cairn_objects::{Code, S3Error};
+use cairn_service::usage::{Holders, Usage};
+use serde::Serialize;
+
+use super::buckets::{self, BucketCompression};
+use crate::Jobs;
+
+/// The savings of a store. All lengths are without parity.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct SpaceSavings {
+    /// The length of all versions.
+    pub object_bytes: u64,
+    /// At least so much of it needs no chunks of its own.
+    pub saved_by_deduplication: u64,
+    /// By how much the chunks that exist now were shortened.
+    pub saved_by_compression: u64,
+    /// The buckets for which compression is on, by name.
+    pub buckets: Vec<BucketCompression>,
+}
+
+/// Nothing counts the bytes that are in the metadata instead of in chunks. So each version is taken to have as many
+/// there as it can.
+fn least_in_chunks(usage: &Usage) -> u64 {
+    usage
+        .bytes
+        .saturating_sub(usage.versions.saturating_mul(limits::INLINE_LEN_MAX))
+}
+
+impl Jobs {
+    /// Returns what compression and deduplication save.
+    ///
+    /// # Errors
+    /// `NotImplemented` below the feature level of compression, and `ServiceUnavailable`.
+    pub async fn savings(&self) -> Result<SpaceSavings, S3Error> {
+        let service = &self.service;
+        let views = &service.path.views;
+        views
+            .require_level(
+                LEVEL_OF_COMPRESSION,
+                "The totals of savings",
+                "reading them",
+            )
+            .await?;
+        let mut savings = SpaceSavings::default();
+        let mut in_chunks: u64 = 0;
+        let mut next = Some(String::new());
+        while let Some(after) = next {
+            let page = service.list_usage(Holders::Buckets, &after).await?;
+            for usage in &page.usages {
+                savings.object_bytes = savings.object_bytes.saturating_add(usage.bytes);
+                in_chunks = in_chunks.saturating_add(least_in_chunks(usage));
+            }
+            next = page.next;
+        }
+        let Some(chunks) = service.read_repair().await?.filter(|state| !state.counting) else {
+            let why = "The chunks are still being counted after an upgrade.";
+            return Err(S3Error::because(Code::ServiceUnavailable, why));
+        };
+        savings.saved_by_deduplication = in_chunks.saturating_sub(chunks.chunk_bytes);
+        savings.saved_by_compression = chunks.saved_bytes;
+        let problem = buckets::problem(service).await?;
+        for row in buckets::list(service).await? {
+            if buckets::exists(service, &row.document).await? {
+                savings
+                    .buckets
+                    .push(BucketCompression::new(row.document, problem.clone()));
+            }
+        }
+        savings
+            .buckets
+            .sort_by(|one, other| one.bucket.cmp(&other.bucket));
+        Ok(savings)
+    }
+}
