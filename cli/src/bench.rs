@@ -8,6 +8,7 @@
 //! The load also takes processor time on a machine that it shares with the server. The cost of the server is therefore
 //! its own processor time for each request and byte, not the elapsed time.
 
+mod address;
 mod connection;
 mod latency;
 mod load;
@@ -15,6 +16,7 @@ mod plan;
 mod processes;
 mod report;
 mod signer;
+mod sizes;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -26,10 +28,12 @@ use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use tokio::sync::Notify;
 
+use self::address::StoreAddress;
 use self::load::{Tally, Target, Window};
 use self::plan::{Each, Plan};
 use self::processes::Usage;
 use self::report::{Measured, Report};
+use self::sizes::ObjectSizes;
 use crate::args::{BenchArgs, Work};
 use crate::{Fatal, console};
 
@@ -54,11 +58,12 @@ pub(crate) fn run(args: &BenchArgs) -> Result<(), Fatal> {
     })
 }
 
-/// Length of the objects that show whether a new bucket accepts any.
-const FIRST_LEN: u64 = 4 << 10;
+/// Size of the objects that show whether a new bucket accepts any.
+const FIRST_SIZE: ObjectSizes = ObjectSizes::fixed(4 << 10);
 
 struct Bench<'a> {
     args: &'a BenchArgs,
+    sizes: ObjectSizes,
     target: Target,
     clock: RealClock,
 }
@@ -69,10 +74,13 @@ impl<'a> Bench<'a> {
         let missing = "none found: set CAIRN_ROOT_ACCESS_KEY and CAIRN_ROOT_SECRET_KEY, or --dir";
         let keys = found.ok_or_else(|| Fatal::new("credentials", missing))?;
         let endpoint = Endpoint::find(args.endpoint.as_deref(), args.dir.as_deref())?;
+        let address = |url| StoreAddress::new(url, args.cacert.as_deref(), args.dir.as_deref());
+        let addresses = endpoint.url.split(',').map(address);
         Ok(Self {
             args,
+            sizes: ObjectSizes::new(args)?,
             target: Target {
-                host: host(&endpoint.url)?,
+                addresses: addresses.collect::<Result<_, _>>()?,
                 region: args.region.clone(),
                 keys,
                 clients: args.clients,
@@ -92,7 +100,7 @@ impl<'a> Bench<'a> {
         let made = self.one("PUT", "").await?;
         must(made).map_err(|why| Fatal::new(format!("bucket {bucket}"), why))?;
         let clients = u64::from(self.args.clients);
-        let first = |what| Plan::each(bucket, what, "first", clients, FIRST_LEN);
+        let first = |what| Plan::each(bucket, what, "first", clients, FIRST_SIZE);
         must(self.prepared(first(Each::Put)).await?)?;
         must(self.prepared(first(Each::Delete)).await?)
     }
@@ -105,8 +113,7 @@ impl<'a> Bench<'a> {
 
     /// Sends one request for every object of a folder.
     async fn each(&self, what: Each, folder: &str, objects: u64) -> Result<Tally, Fatal> {
-        let BenchArgs { bucket, size, .. } = self.args;
-        let plan = Plan::each(bucket, what, folder, objects, *size);
+        let plan = Plan::each(&self.args.bucket, what, folder, objects, self.sizes);
         self.prepared(plan).await
     }
 
@@ -127,23 +134,20 @@ impl<'a> Bench<'a> {
     /// Measures one kind of work and shows the figures. Requests may have failed.
     async fn measure(&self, work: Work) -> Result<Tally, Fatal> {
         let BenchArgs {
-            bucket,
-            size,
-            objects,
-            ..
+            bucket, objects, ..
         } = self.args;
         let now = self.clock.wall();
         let folder = match work {
             Work::Delete => format!("delete-{now}"),
-            _ => format!("{size}-{objects}"),
+            _ => self.sizes.folder(*objects),
         };
         let fresh = format!("new-{now}");
         if work != Work::Put {
             self.prepare(&folder).await?;
         }
         let plan = match work {
-            Work::Delete => Plan::each(bucket, Each::Delete, &folder, *objects, *size),
-            _ => Plan::work(bucket, work, &folder, &fresh, *objects, *size),
+            Work::Delete => Plan::each(bucket, Each::Delete, &folder, *objects, self.sizes),
+            _ => Plan::work(bucket, work, &folder, &fresh, *objects, self.sizes),
         };
         let plan = Rc::new(plan);
         let window = self.window(work);
@@ -214,6 +218,8 @@ impl<'a> Bench<'a> {
         let report = Report::of(&Measured {
             work: work.name(),
             size: self.args.size,
+            max_size: self.args.max_size,
+            range_size: (work == Work::Range).then_some(self.sizes.range),
             clients: self.args.clients,
             objects: self.args.objects,
             took: end.saturating_sub(window.begin),
@@ -268,43 +274,5 @@ fn must(tally: Tally) -> Result<(), Fatal> {
             first,
         )),
         None => Ok(()),
-    }
-}
-
-/// The host and port of an endpoint.
-fn host(endpoint: &str) -> Result<String, Fatal> {
-    let why = "the load speaks http only: http://HOST:PORT";
-    let host = endpoint
-        .strip_prefix("http://")
-        .map(|host| host.trim_end_matches('/'))
-        .filter(|host| !host.is_empty() && !host.contains(['/', '?', '#', '@', ' ']))
-        .ok_or_else(|| Fatal::new(endpoint, why))?;
-    let has_port = host
-        .rsplit_once(':')
-        .is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    Ok(if has_port {
-        host.to_owned()
-    } else {
-        format!("{host}:80")
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_load_speaks_http_only() {
-        assert_eq!(host("http://127.0.0.1:9000/").unwrap(), "127.0.0.1:9000");
-        assert_eq!(host("http://s3").unwrap(), "s3:80");
-        for bad in [
-            "https://127.0.0.1",
-            "127.0.0.1:9000",
-            "http://",
-            "http://a/b",
-            "http://u@a",
-        ] {
-            assert!(host(bad).is_err(), "{bad}");
-        }
     }
 }

@@ -11,6 +11,9 @@ use cairn_model::typed;
 use cairn_node::{certificate, text};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
 use ureq::config::Config;
 use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{
@@ -27,6 +30,14 @@ const SYSTEM_ROOTS: [&str; 4] = [
     "/etc/ssl/ca-bundle.pem",
     "/etc/ssl/cert.pem",
 ];
+
+/// Size of one read below TLS. rustls alone would make a system call for each record, or several.
+const READ_AHEAD: usize = 128 << 10;
+
+/// A connection to a store, with or without TLS.
+pub(crate) trait StoreStream: AsyncRead + AsyncWrite + Unpin + std::fmt::Debug {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + std::fmt::Debug> StoreStream for S {}
 
 fn system_roots() -> Option<PathBuf> {
     let named = text::variable("SSL_CERT_FILE").ok().flatten();
@@ -66,6 +77,22 @@ impl StoreTrust {
         let config = cairn_remote::config_with_authorities(&pem);
         let config = config.map_err(|why| Fatal::new(path.display(), why))?;
         Ok(Self(Some(Arc::new(config))))
+    }
+
+    /// Adds TLS to a connection with `host`, if the endpoint has it.
+    pub(crate) async fn secure(
+        &self,
+        host: &str,
+        plain: TcpStream,
+    ) -> std::io::Result<Box<dyn StoreStream>> {
+        let Some(config) = self.0.clone() else {
+            return Ok(Box::new(plain));
+        };
+        let name = ServerName::try_from(host.to_owned()).map_err(std::io::Error::other)?;
+        let buffered = BufReader::with_capacity(READ_AHEAD, plain);
+        Ok(Box::new(
+            TlsConnector::from(config).connect(name, buffered).await?,
+        ))
     }
 
     /// Returns an HTTP client with these settings.

@@ -16,6 +16,8 @@ pub(crate) enum Work {
     Overwrite,
     /// Read whole objects
     Get,
+    /// Read ranges of --range-size bytes at random offsets
+    Range,
     /// Read the metadata of objects
     Head,
     /// List pages of up to 1,000 keys
@@ -32,6 +34,7 @@ impl Work {
             Self::Put => "put",
             Self::Overwrite => "overwrite",
             Self::Get => "get",
+            Self::Range => "range",
             Self::Head => "head",
             Self::List => "list",
             Self::Delete => "delete",
@@ -46,10 +49,13 @@ pub(crate) struct BenchArgs {
     /// Kinds of work, which run one after another
     #[arg(value_enum, required = true)]
     pub(crate) work: Vec<Work>,
-    /// Address of the store, http://HOST:PORT. By default the address in --dir, or http://127.0.0.1:9000. HTTPS is not
-    /// supported, because TLS would take half of the load's processor time
+    /// Address of the store, http://HOST:PORT or https://HOST:PORT. By default the address in --dir, or
+    /// http://127.0.0.1:9000. The clients are spread over several addresses, which commas separate
     #[arg(long, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
     pub(crate) endpoint: Option<String>,
+    /// Trusted certificates for https (PEM). By default the self-signed one in --dir, or those that the system trusts
+    #[arg(long, value_name = "FILE", env = "CAIRN_CACERT", value_parser = setting::path())]
+    pub(crate) cacert: Option<PathBuf>,
     /// Region in the signature of the requests
     #[arg(long, default_value = "us-east-1")]
     pub(crate) region: String,
@@ -63,6 +69,12 @@ pub(crate) struct BenchArgs {
     /// Size of an object, for example 4096, 4KiB or 64MiB
     #[arg(long, value_parser = parse_size, default_value = "4KiB")]
     pub(crate) size: u64,
+    /// Give the objects sizes from --size up to this one, with equally many between each size and its double
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    pub(crate) max_size: Option<u64>,
+    /// Length of the ranges that the work range reads
+    #[arg(long, value_name = "SIZE", value_parser = parse_size, default_value = "64KiB")]
+    pub(crate) range_size: u64,
     /// Number of connections, each with one request at a time
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=4096))]
     pub(crate) clients: u16,

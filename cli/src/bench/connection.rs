@@ -3,8 +3,12 @@
 use std::io::{Error, ErrorKind};
 
 use cairn_digest::Sha256;
+use cairn_world::Entropy as _;
+use cairn_world::real::OsEntropy;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+
+use super::address::StoreAddress;
+use crate::trust::StoreStream;
 
 /// Size of one read.
 const BUFFER: usize = 256 << 10;
@@ -46,7 +50,7 @@ enum Framing {
 /// An open connection.
 #[derive(Debug)]
 pub(super) struct Connection {
-    stream: TcpStream,
+    stream: Box<dyn StoreStream>,
     input: Vec<u8>,
     /// Number of bytes in `input` that are not processed yet.
     filled: usize,
@@ -54,11 +58,10 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) async fn open(host: &str) -> Result<Self, Error> {
-        let stream = TcpStream::connect(host).await?;
-        stream.set_nodelay(true)?;
-        // The data is incompressible and the same in every run.
-        let mut state = 0x9E37_79B9_7F4A_7C15_u64;
+    pub(super) async fn open(address: &StoreAddress) -> Result<Self, Error> {
+        let stream = address.connect().await?;
+        // Each connection has other data, so that a store cannot deduplicate it against that of an earlier run.
+        let mut state = OsEntropy.next_u64() | 1;
         let mut block = Vec::with_capacity(BLOCK);
         while block.len() < BLOCK {
             state ^= state << 13;
@@ -120,6 +123,8 @@ impl Connection {
                 }
             }
         }
+        // TLS holds back the records that the socket has not taken yet.
+        self.stream.flush().await?;
         self.answer(head_only).await
     }
 
@@ -291,7 +296,7 @@ mod tests {
         len: u64,
     ) -> (Vec<Result<Answer, Error>>, Vec<u8>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let host = listener.local_addr().unwrap().to_string();
+        let address = StoreAddress::of(&listener);
         let server = tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
             let (mut from, mut to) = stream.split();
@@ -306,7 +311,7 @@ mod tests {
             let (_, ()) = tokio::join!(from.read_to_end(&mut received), said);
             received
         });
-        let mut connection = Connection::open(&host).await.unwrap();
+        let mut connection = Connection::open(&address).await.unwrap();
         let mut answered = Vec::new();
         for number in (0..).take(calls) {
             answered.push(
@@ -365,15 +370,30 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_digest_is_of_what_is_sent() {
+    async fn a_later_run_sends_other_bodies() {
         let answers = "HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n";
-        for len in [0, 100, BLOCK as u64 + 1] {
-            let (_, received) = exchange(answers, 1, len).await;
-            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let host = listener.local_addr().unwrap().to_string();
-            let mut connection = Connection::open(&host).await.unwrap();
-            let sent = hex::encode(Sha256::of(&received[6..]));
-            assert_eq!(connection.digest(0, len), sent, "{len}");
+        let (_, first) = exchange(answers, 1, 100).await;
+        let (_, second) = exchange(answers, 1, 100).await;
+        assert_ne!(first, second);
+    }
+
+    #[tokio::test]
+    async fn the_digest_is_of_what_is_sent() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut connection = Connection::open(&StoreAddress::of(&listener))
+            .await
+            .unwrap();
+        let (mut stream, _) = listener.accept().await.unwrap();
+        for len in [0, 100, BLOCK + 1] {
+            let digest = connection.digest(3, len as u64);
+            let mut received = vec![0; len];
+            let server = async {
+                stream.read_exact(&mut received).await.unwrap();
+                stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
+            };
+            let call = connection.call(Vec::new(), 3, len as u64, false);
+            tokio::join!(call, server).0.unwrap();
+            assert_eq!(digest, hex::encode(Sha256::of(&received)), "{len}");
         }
     }
 }

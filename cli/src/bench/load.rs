@@ -21,6 +21,7 @@ use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use tokio::task::JoinSet;
 
+use super::address::StoreAddress;
 use super::connection::{Answer, Connection};
 use super::latency::Latencies;
 use super::plan::{Plan, Request};
@@ -36,8 +37,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The target of the load and its credentials.
 #[derive(Clone, Debug)]
 pub(super) struct Target {
-    /// Host and port.
-    pub(super) host: String,
+    /// The clients are spread evenly over these addresses.
+    pub(super) addresses: Vec<StoreAddress>,
     pub(super) region: String,
     pub(super) keys: Credentials,
     pub(super) clients: u16,
@@ -91,6 +92,11 @@ impl Tally {
     fn note(&mut self, asked: &Request, reply: &Reply) {
         match &reply.answer {
             Ok(answer) if answer.status < 300 => {
+                if let Some(expected) = asked.answer_len.filter(|len| *len != answer.len) {
+                    let why = format!("{} bytes instead of {expected}", answer.len);
+                    self.fail(asked, &why);
+                    return;
+                }
                 self.latencies.note(reply.took);
                 self.bytes += asked.body.map_or(answer.len, |(_, len)| len);
             }
@@ -120,16 +126,20 @@ pub(super) async fn run(
     let tally = Rc::new(RefCell::new(Tally::new()));
     let broken = Rc::new(Cell::new(false));
     let mut clients = JoinSet::new();
-    for number in 0..target.clients {
+    for (number, address) in (0..target.clients).zip(target.addresses.iter().cycle()) {
         let (plan, tally, broken) = (Rc::clone(&plan), Rc::clone(&tally), Rc::clone(&broken));
         let target = target.clone();
+        let address = address.clone();
         let clock = *clock;
         clients.spawn_local(async move {
-            let done = client(&target, number, &plan, window, &tally, &broken, &clock).await;
+            let done = match Client::open(&target, &address, &clock).await {
+                Ok(client) => follow_plan(client, number, &plan, window, &tally, &broken).await,
+                Err(error) => Err(error),
+            };
             if done.is_err() {
                 broken.set(true);
             }
-            done.map_err(|error| Fatal::new(&target.host, error))
+            done.map_err(|error| Fatal::new(&address.authority, error))
         });
     }
     while let Some(done) = clients.join_next().await {
@@ -139,16 +149,15 @@ pub(super) async fn run(
     Ok(tally.borrow().clone())
 }
 
-async fn client(
-    target: &Target,
+async fn follow_plan(
+    mut client: Client<'_>,
     number: u16,
     plan: &Plan,
     window: Window,
     tally: &RefCell<Tally>,
     broken: &Cell<bool>,
-    clock: &RealClock,
 ) -> Result<(), Error> {
-    let mut client = Client::open(target, clock).await?;
+    let clock = client.clock;
     let mut turn = plan.client(number);
     while clock.monotonic() < window.end && !broken.get() {
         let Some(asked) = plan.next(&mut turn) else {
@@ -189,6 +198,7 @@ impl Reply {
 #[derive(Debug)]
 struct Client<'a> {
     target: &'a Target,
+    address: &'a StoreAddress,
     clock: &'a RealClock,
     connection: Connection,
     /// Whether the next request needs another connection.
@@ -197,13 +207,18 @@ struct Client<'a> {
 }
 
 impl<'a> Client<'a> {
-    async fn open(target: &'a Target, clock: &'a RealClock) -> Result<Self, Error> {
+    async fn open(
+        target: &'a Target,
+        address: &'a StoreAddress,
+        clock: &'a RealClock,
+    ) -> Result<Self, Error> {
         Ok(Self {
             target,
+            address,
             clock,
-            connection: Connection::open(&target.host).await?,
+            connection: Connection::open(address).await?,
             is_closed: false,
-            signer: Signer::new(&target.host, &target.region, &target.keys),
+            signer: Signer::new(&address.authority, &target.region, &target.keys),
         })
     }
 
@@ -222,7 +237,7 @@ impl<'a> Client<'a> {
     /// Sends a request once. Returns an error if the store accepts no connection.
     async fn send(&mut self, asked: &Request) -> Result<Reply, Error> {
         if self.is_closed {
-            self.connection = Connection::open(&self.target.host).await?;
+            self.connection = Connection::open(self.address).await?;
         }
         let (body, len) = asked.body.unwrap_or_default();
         let digest = match asked.body {
@@ -236,6 +251,7 @@ impl<'a> Client<'a> {
             query: &asked.query,
             digest: &digest,
             len,
+            range: asked.range.as_ref(),
         };
         let now = Timestamp::from_millis(self.clock.wall());
         let head = self.signer.head(&signed, now);
@@ -272,7 +288,7 @@ mod tests {
             secret_key: "SK".to_owned(),
         };
         let target = Target {
-            host: listener.local_addr().unwrap().to_string(),
+            addresses: vec![StoreAddress::of(&listener)],
             region: "us-east-1".to_owned(),
             keys,
             clients: 1,
@@ -299,6 +315,32 @@ mod tests {
     async fn a_preparing_request_is_repeated_until_the_store_accepts_it() {
         let tally = sent(&[BUSY, NONE, GOOD], PATIENCE).await;
         assert_eq!((tally.failed, tally.latencies.count()), (0, 1));
+    }
+
+    #[test]
+    fn an_answer_of_another_length_is_a_failure() {
+        let asked = Request {
+            answer_len: Some(5),
+            ..Request::default()
+        };
+        let mut tally = Tally::new();
+        for len in [5, 9] {
+            let answer = Ok(Answer {
+                status: 200,
+                len,
+                refusal: None,
+                closes: false,
+            });
+            tally.note(
+                &asked,
+                &Reply {
+                    answer,
+                    took: PAUSE,
+                },
+            );
+        }
+        assert_eq!((tally.failed, tally.bytes), (1, 5));
+        assert!(tally.first.unwrap().ends_with("9 bytes instead of 5"));
     }
 
     #[tokio::test]

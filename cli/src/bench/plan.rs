@@ -3,14 +3,16 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::ops::Range;
 
+use super::sizes::ObjectSizes;
 use crate::args::Work;
 
 /// Number of keys in one LIST.
 const PAGE: u64 = 1_000;
 
 /// A request before it is signed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Request {
     pub(super) method: &'static str,
     pub(super) path: String,
@@ -18,6 +20,10 @@ pub(super) struct Request {
     pub(super) query: String,
     /// The number and the length of the body.
     pub(super) body: Option<(u64, u64)>,
+    /// The bytes that a GET asks for, if not all.
+    pub(super) range: Option<Range<u64>>,
+    /// The length that the body of the answer must have, if it is known.
+    pub(super) answer_len: Option<u64>,
 }
 
 /// An operation on every object of a folder.
@@ -46,7 +52,7 @@ pub(super) struct Plan {
     /// The folder for new objects.
     fresh: String,
     objects: u64,
-    size: u64,
+    sizes: ObjectSizes,
     kind: Kind,
     /// The number of new objects of each client.
     put: RefCell<BTreeMap<u16, u64>>,
@@ -71,24 +77,30 @@ impl Plan {
         folder: &str,
         fresh: &str,
         objects: u64,
-        size: u64,
+        sizes: ObjectSizes,
     ) -> Self {
         Self {
             bucket: bucket.to_owned(),
             folder: folder.to_owned(),
             fresh: fresh.to_owned(),
             objects,
-            size,
+            sizes,
             kind: Kind::Work(work),
             put: RefCell::default(),
         }
     }
 
     /// Plans one request for every object of a folder.
-    pub(super) fn each(bucket: &str, what: Each, folder: &str, objects: u64, size: u64) -> Self {
+    pub(super) fn each(
+        bucket: &str,
+        what: Each,
+        folder: &str,
+        objects: u64,
+        sizes: ObjectSizes,
+    ) -> Self {
         Self {
             kind: Kind::Each(what, Cell::new(0)),
-            ..Self::work(bucket, Work::Put, folder, folder, objects, size)
+            ..Self::work(bucket, Work::Put, folder, folder, objects, sizes)
         }
     }
 
@@ -98,12 +110,12 @@ impl Plan {
         let request = Request {
             method,
             path: format!("/{bucket}{slash}{key}"),
-            query: String::new(),
             body: (method == "PUT").then_some((0, 0)),
+            ..Request::default()
         };
         Self {
             kind: Kind::Once(request),
-            ..Self::work(bucket, Work::Put, "", "", 0, 0)
+            ..Self::work(bucket, Work::Put, "", "", 0, ObjectSizes::fixed(0))
         }
     }
 
@@ -134,10 +146,8 @@ impl Plan {
             Kind::Each(what, next) => self.one_of(*what, next),
             Kind::Work(Work::Delete) => None,
             Kind::Work(Work::Put) => Some(self.put(turn)),
-            Kind::Work(Work::Overwrite) => Some(Request {
-                body: Some((turn.draw(), self.size)),
-                ..self.known("PUT", turn)
-            }),
+            Kind::Work(Work::Overwrite) => Some(self.overwrite(turn)),
+            Kind::Work(Work::Range) => Some(self.range(turn)),
             Kind::Work(Work::Get) => Some(self.known("GET", turn)),
             Kind::Work(Work::Head) => Some(self.known("HEAD", turn)),
             Kind::Work(Work::List) => Some(self.page(turn)),
@@ -152,7 +162,7 @@ impl Plan {
         }
         next.set(number + 1);
         let (method, body) = match what {
-            Each::Put => ("PUT", Some((number, self.size))),
+            Each::Put => ("PUT", Some((number, self.sizes.of(number)))),
             Each::Delete => ("DELETE", None),
         };
         Some(self.request(method, &key(&self.folder, number), body))
@@ -167,13 +177,36 @@ impl Plan {
         self.request(
             "PUT",
             &self.own(turn.client, number),
-            Some((body, self.size)),
+            Some((body, self.sizes.of(body))),
         )
     }
 
     fn known(&self, method: &'static str, turn: &mut Turn) -> Request {
-        let number = turn.draw() % self.objects.max(1);
-        self.request(method, &key(&self.folder, number), None)
+        let number = self.any_object(turn);
+        Request {
+            answer_len: (method == "GET").then(|| self.sizes.of(number)),
+            ..self.request(method, &key(&self.folder, number), None)
+        }
+    }
+
+    /// The object keeps its size, which later reads expect.
+    fn overwrite(&self, turn: &mut Turn) -> Request {
+        let number = self.any_object(turn);
+        let body = (turn.draw(), self.sizes.of(number));
+        self.request("PUT", &key(&self.folder, number), Some(body))
+    }
+
+    fn range(&self, turn: &mut Turn) -> Request {
+        let number = self.any_object(turn);
+        Request {
+            range: Some(self.sizes.range_of(number, turn.draw())),
+            answer_len: Some(self.sizes.range),
+            ..self.request("GET", &key(&self.folder, number), None)
+        }
+    }
+
+    fn any_object(&self, turn: &mut Turn) -> u64 {
+        turn.draw() % self.objects.max(1)
     }
 
     /// Lists one page of keys, after a random key that a whole page follows.
@@ -189,7 +222,7 @@ impl Plan {
             method: "GET",
             path: format!("/{}", self.bucket),
             query,
-            body: None,
+            ..Request::default()
         }
     }
 
@@ -214,8 +247,8 @@ impl Plan {
         Request {
             method,
             path: format!("/{}/{key}", self.bucket),
-            query: String::new(),
             body,
+            ..Request::default()
         }
     }
 }
@@ -245,8 +278,14 @@ mod tests {
 
     use super::*;
 
+    const SIZES: ObjectSizes = ObjectSizes {
+        smallest: 7,
+        largest: 7_000,
+        range: 5,
+    };
+
     fn plan(work: Work) -> Plan {
-        Plan::work("b", work, "there", "new", 5_000, 7)
+        Plan::work("b", work, "there", "new", 5_000, SIZES)
     }
 
     fn first(plan: &Plan, client: u16, calls: usize) -> Vec<Request> {
@@ -291,13 +330,32 @@ mod tests {
     }
 
     #[test]
+    fn all_requests_agree_on_the_size_of_an_object() {
+        let created = first(&Plan::each("b", Each::Put, "there", 5_000, SIZES), 0, 5_000);
+        let sizes: BTreeMap<_, _> = created
+            .into_iter()
+            .map(|put| (put.path, put.body.unwrap().1))
+            .collect();
+        for get in first(&plan(Work::Get), 1, 100) {
+            assert_eq!(get.answer_len, Some(sizes[&get.path]));
+        }
+        for put in first(&plan(Work::Overwrite), 1, 100) {
+            assert_eq!(put.body.unwrap().1, sizes[&put.path]);
+        }
+        for get in first(&plan(Work::Range), 1, 100) {
+            assert!(get.range.unwrap().end <= sizes[&get.path]);
+            assert_eq!(get.answer_len, Some(5));
+        }
+    }
+
+    #[test]
     fn a_page_begins_where_a_whole_page_follows() {
         let asked = first(&plan(Work::List), 0, 100);
         for request in &asked {
             let (_, after) = request.query.split_once("start-after=there%2F").unwrap();
             assert!(after.parse::<u64>().unwrap() < 4_000);
         }
-        let few = Plan::work("b", Work::List, "there", "new", 1_000, 7);
+        let few = Plan::work("b", Work::List, "there", "new", 1_000, SIZES);
         assert_eq!(
             first(&few, 0, 1)[0].query,
             "list-type=2&max-keys=1000&prefix=there%2F"
@@ -324,21 +382,20 @@ mod tests {
 
     #[test]
     fn each_object_has_its_turn_once_whoever_asks() {
-        let plan = Plan::each("b", Each::Put, "there", 10, 7);
+        let plan = Plan::each("b", Each::Put, "there", 10, SIZES);
         let all: Vec<_> = [0, 1]
             .into_iter()
             .flat_map(|client| first(&plan, client, 6))
             .collect();
         let keys: BTreeSet<_> = all.iter().map(|asked| &asked.path).collect();
         assert_eq!((all.len(), keys.len()), (10, 10));
-        let gone = Plan::each("b", Each::Delete, "there", 1, 7);
+        let gone = Plan::each("b", Each::Delete, "there", 1, SIZES);
         assert_eq!(
             first(&gone, 0, 9),
             [Request {
                 method: "DELETE",
                 path: "/b/there/0000000000".to_owned(),
-                query: String::new(),
-                body: None
+                ..Request::default()
             }]
         );
     }

@@ -12,6 +12,8 @@ use super::processes::Usage;
 pub(super) struct Measured<'a> {
     pub(super) work: &'static str,
     pub(super) size: u64,
+    pub(super) max_size: Option<u64>,
+    pub(super) range_size: Option<u64>,
     pub(super) clients: u16,
     pub(super) objects: u64,
     pub(super) took: Duration,
@@ -27,6 +29,10 @@ pub(super) struct Measured<'a> {
 pub(super) struct Report {
     work: &'static str,
     size: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    max_size: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    range_size: Option<u64>,
     clients: u16,
     objects: u64,
     seconds: f64,
@@ -71,6 +77,8 @@ impl Report {
         Self {
             work: measured.work,
             size: measured.size,
+            max_size: measured.max_size,
+            range_size: measured.range_size,
             clients: measured.clients,
             objects: measured.objects,
             seconds,
@@ -121,7 +129,7 @@ impl Report {
         format!(
             "{:<10}{:>9}{:>9}{:>10.0}{:>10.1}{:>10.0}{:>10.0}{:>10.0}{:>10.0}{:>12}{:>10}{:>10}{:>8}",
             self.work,
-            self.size,
+            format!("{}{}", self.size, self.max_size.map_or("", |_| "+")),
             self.clients,
             self.per_second,
             self.megabytes_per_second,
@@ -163,6 +171,8 @@ mod tests {
         let measured = Measured {
             work: "put",
             size: 4_000,
+            max_size: None,
+            range_size: None,
             clients: 16,
             objects: 9,
             took: Duration::from_secs(2),

@@ -5,6 +5,7 @@ use aws_sigv4::sign::v4::{calculate_signature, generate_signing_key};
 use cairn_digest::Sha256;
 use cairn_node::credentials::Credentials;
 use cairn_objects::Timestamp;
+use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
 /// The value of the digest header if the body is not signed.
@@ -24,6 +25,8 @@ pub(super) struct Asked<'a> {
     pub(super) digest: &'a str,
     /// Length of the body.
     pub(super) len: u64,
+    /// The bytes that a GET asks for, if not all.
+    pub(super) range: Option<&'a Range<u64>>,
 }
 
 /// Signs requests for one host with one signing key, which is valid for one day.
@@ -70,6 +73,7 @@ impl Signer {
             query,
             digest,
             len,
+            range,
         } = asked;
         let Self {
             host,
@@ -90,8 +94,11 @@ impl Signer {
             "PUT" | "POST" => format!("content-length: {len}\r\n"),
             _ => String::new(),
         };
+        let range = range.map_or_else(String::new, |range| {
+            format!("range: bytes={}-{}\r\n", range.start, range.end - 1)
+        });
         format!(
-            "{method} {path}{mark}{query} HTTP/1.1\r\nhost: {host}\r\nx-amz-content-sha256: {digest}\r\nx-amz-date: {time}\r\n{length}\
+            "{method} {path}{mark}{query} HTTP/1.1\r\nhost: {host}\r\nx-amz-content-sha256: {digest}\r\nx-amz-date: {time}\r\n{length}{range}\
              authorization: AWS4-HMAC-SHA256 Credential={access_key}/{scope}, SignedHeaders={signed}, Signature={signature}\r\n\r\n"
         )
         .into_bytes()
@@ -152,6 +159,7 @@ mod tests {
                 query,
                 digest: UNSIGNED,
                 len: 7,
+                range: (method == "GET").then_some(&(2..5)),
             };
             let head = String::from_utf8(signer.head(&asked, at)).unwrap();
             let mark = if query.is_empty() { "" } else { "?" };
@@ -159,6 +167,7 @@ mod tests {
             let wanted = format!("Signature={}\r\n", official(method, &uri, UNSIGNED, at));
             assert!(head.contains(&wanted), "{head} {wanted}");
             assert_eq!(head.contains("content-length: 7\r\n"), method == "PUT");
+            assert_eq!(head.contains("range: bytes=2-4\r\n"), method == "GET");
             assert!(head.ends_with("\r\n\r\n"));
         }
     }
