@@ -1,0 +1,233 @@
+//! The processes, directories and addresses of one store. The modules below have the command lines of each kind.
+//!
+//! This needs no other program of the workspace, so a Cairn that is already built is measured without compiling.
+
+pub(super) mod cairn;
+pub(super) mod garage;
+pub(super) mod minio;
+pub(super) mod network;
+
+use std::fs::File;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::time::Duration;
+
+use super::layout::Layout;
+use super::scratch::{ScratchFolder, output_of};
+use crate::stopwatch::Stopwatch;
+use network::{PRIVATE_HOST, PrivateNetwork};
+
+/// The keys of all stores, in the form that Garage demands. They need not be secret, because no other machine reaches
+/// the stores.
+pub(super) const ACCESS_KEY: &str = "GKca1ca1ca1ca1ca1ca1ca1ca1";
+pub(super) const SECRET_KEY: &str =
+    "ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1ca1c";
+
+/// The folder with `public.crt` and `private.key`, for the option `--certs-dir` of Cairn and of MinIO.
+const CERTIFICATES: &str = "certs";
+/// The file with the output of all processes.
+const LOG: &str = "log";
+/// The number of its last lines that explain a failed start.
+const LOG_LINES: usize = 20;
+/// Time limit of each step of a start.
+const PATIENCE: Duration = Duration::from_secs(90);
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The addresses and directories of one process.
+#[derive(Clone, Debug)]
+pub(super) struct StoreMachine {
+    name: String,
+    /// `host:port` of S3.
+    s3_address: String,
+    /// `host:port` for the other machines.
+    node_address: String,
+    pub(super) url: String,
+    directories: Vec<String>,
+}
+
+/// A store. Its processes are killed and its data is deleted when the value is dropped.
+#[derive(Debug)]
+pub(super) struct Deployment {
+    pub(super) machines: Vec<StoreMachine>,
+    tls: bool,
+    processes: Vec<Child>,
+    network: Option<PrivateNetwork>,
+    folder: ScratchFolder,
+}
+
+impl Deployment {
+    /// Prepares a store that has no processes yet.
+    pub(super) fn new(layout: Layout, tls: bool) -> Result<Self, String> {
+        let folder = ScratchFolder::new()?;
+        let is_cluster = layout.machines() > 1;
+        let network = is_cluster.then(PrivateNetwork::new).transpose()?;
+        let host = if is_cluster {
+            PRIVATE_HOST
+        } else {
+            "127.0.0.1"
+        };
+        let scheme = if tls { "https" } else { "http" };
+        let root = folder.path().display();
+        let machines = (1..=layout.machines()).map(|number| {
+            let s3_port = network::free_port()?;
+            let node_port = network::free_port()?;
+            let name = format!("machine{number}");
+            let disks = 1..=layout.directories_per_machine();
+            Ok(StoreMachine {
+                s3_address: format!("{host}:{s3_port}"),
+                node_address: format!("{host}:{node_port}"),
+                url: format!("{scheme}://{host}:{s3_port}"),
+                directories: disks
+                    .map(|disk| format!("{root}/{name}/disk{disk}"))
+                    .collect(),
+                name,
+            })
+        });
+        let deployment = Self {
+            machines: machines.collect::<Result<_, String>>()?,
+            tls,
+            processes: Vec::new(),
+            network,
+            folder,
+        };
+        if tls {
+            deployment.create_certificate(host)?;
+        }
+        Ok(deployment)
+    }
+
+    fn create_certificate(&self, host: &str) -> Result<(), String> {
+        let folder = self.folder.path().join(CERTIFICATES);
+        std::fs::create_dir(&folder).map_err(|why| format!("{}: {why}", folder.display()))?;
+        let mut openssl = self.command("openssl");
+        openssl.args(["req", "-x509", "-nodes", "-subj", "/CN=bench"]);
+        openssl.args(["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1"]);
+        openssl.args(["-addext", &format!("subjectAltName=IP:{host}")]);
+        openssl.args(["-keyout", "private.key", "-out", "public.crt"]);
+        output_of(openssl.current_dir(folder)).map(drop)
+    }
+
+    pub(super) fn certificate(&self) -> Option<PathBuf> {
+        self.tls
+            .then(|| self.folder.path().join(CERTIFICATES).join("public.crt"))
+    }
+
+    pub(super) fn network_file(&self) -> Option<String> {
+        self.network.as_ref().map(PrivateNetwork::file)
+    }
+
+    /// The ids of all processes, separated by commas.
+    pub(super) fn pids(&self) -> String {
+        let pids: Vec<String> = self
+            .processes
+            .iter()
+            .map(|process| process.id().to_string())
+            .collect();
+        pids.join(",")
+    }
+
+    /// Prepares a program that runs in the folder and in the network of the store.
+    fn command(&self, program: impl AsRef<Path>) -> Command {
+        let command = network::command_in(self.network_file().as_deref(), program.as_ref());
+        self.folder.isolate(command)
+    }
+
+    /// Starts the process of a machine.
+    fn spawn(&mut self, command: &mut Command) -> Result<(), String> {
+        let path = self.folder.path().join(LOG);
+        let log = || {
+            let file = File::options().create(true).append(true).open(&path);
+            file.map_err(|why| format!("{}: {why}", path.display()))
+        };
+        let process = command.stdout(log()?).stderr(log()?).spawn();
+        let told = |why| format!("{}: {why}", command.get_program().display());
+        self.processes.push(process.map_err(told)?);
+        Ok(())
+    }
+
+    /// Repeats an attempt until it succeeds, a process of the store ends, or the time is over.
+    fn wait_for<T>(&mut self, mut attempt: impl FnMut() -> Result<T, String>) -> Result<T, String> {
+        let stopwatch = Stopwatch::start();
+        loop {
+            let why = match attempt() {
+                Ok(value) => return Ok(value),
+                Err(why) => why,
+            };
+            let ended = self
+                .processes
+                .iter_mut()
+                .find_map(|process| process.try_wait().ok().flatten());
+            if let Some(status) = ended {
+                return Err(format!(
+                    "a process ended with {status}\n{}",
+                    self.end_of_log()
+                ));
+            }
+            if stopwatch.elapsed() > PATIENCE {
+                return Err(format!(
+                    "it did not get ready: {why}\n{}",
+                    self.end_of_log()
+                ));
+            }
+            std::thread::sleep(PAUSE);
+        }
+    }
+
+    /// Waits until every machine answers a GET of `path` with success.
+    fn wait_for_health(&mut self, path: &str) -> Result<(), String> {
+        let mut curl = self.command("curl");
+        curl.args(["--silent", "--show-error", "--max-time", "5"]);
+        curl.args(["--fail", "--fail-early"]);
+        curl.envs(self.certificate().map(|file| ("CURL_CA_BUNDLE", file)));
+        curl.args(
+            self.machines
+                .iter()
+                .map(|machine| format!("{}{path}", machine.url)),
+        );
+        self.wait_for(|| output_of(&mut curl)).map(drop)
+    }
+
+    fn end_of_log(&self) -> String {
+        let log = std::fs::read_to_string(self.folder.path().join(LOG)).unwrap_or_default();
+        let skipped = log.lines().count().saturating_sub(LOG_LINES);
+        log.split_inclusive('\n').skip(skipped).collect()
+    }
+}
+
+impl Drop for Deployment {
+    fn drop(&mut self) {
+        for process in &mut self.processes {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_store_leaves_neither_a_process_nor_a_folder() {
+        let mut store = Deployment::new(Layout::SixDirectories, false).unwrap();
+        store.spawn(store.command("sleep").arg("600")).unwrap();
+        let traces = [
+            Path::new("/proc").join(store.pids()),
+            store.folder.path().to_owned(),
+        ];
+        assert!(traces.iter().all(|path| path.exists()));
+        drop(store);
+        assert!(!traces.iter().any(|path| path.exists()));
+    }
+
+    #[test]
+    fn a_failed_start_shows_what_the_process_printed() {
+        let mut store = Deployment::new(Layout::OneDirectory, false).unwrap();
+        store.spawn(store.command("echo").arg("no disks")).unwrap();
+        let why = store.wait_for::<()>(|| Err(String::new())).unwrap_err();
+        assert!(
+            why.starts_with("a process ended") && why.contains("no disks"),
+            "{why}"
+        );
+    }
+}

@@ -1,0 +1,118 @@
+//! Runs `cairn server`, alone or as the machines of a cluster.
+
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+
+use super::{ACCESS_KEY, CERTIFICATES, Deployment, SECRET_KEY, StoreMachine};
+use crate::test::peers::layout::ErasureCoding;
+use crate::test::peers::scratch::output_of;
+
+pub(in crate::test::peers) fn start(
+    store: &mut Deployment,
+    program: &Path,
+    coding: Option<ErasureCoding>,
+) -> Result<(), String> {
+    let machines = store.machines.clone();
+    let is_cluster = machines.len() > 1;
+    for (index, machine) in machines.iter().enumerate() {
+        let mut server = command(store, program);
+        server.arg("server").args(&machine.directories);
+        server.args(["--console", "off", "--listen", &machine.s3_address]);
+        if store.tls {
+            server.args(["--certs-dir", CERTIFICATES]);
+        }
+        if is_cluster {
+            server.args(["--advertise", &machine.node_address]);
+            server.args(["--node-listen", &machine.node_address]);
+            if index == 0 {
+                let issue = |other: &StoreMachine| format!("--issue=server={}.token", other.name);
+                server.args(["--failure-domain", "node"]);
+                server.args(machines.iter().skip(1).map(issue));
+            } else {
+                server.arg(format!("--token-file={}.token", machine.name));
+            }
+        } else {
+            server.args(coding.map(|coding| format!("--coding={coding}")));
+        }
+        store.spawn(&mut server)?;
+    }
+    store.wait_for_health("/health/writes")?;
+    match coding {
+        Some(coding) if is_cluster => set_coding(store, program, coding),
+        _ => Ok(()),
+    }
+}
+
+/// Sets the coding when all machines have joined. Each machine gets the command, because it would otherwise write with
+/// the first coding for up to ten seconds.
+fn set_coding(store: &mut Deployment, program: &Path, coding: ErasureCoding) -> Result<(), String> {
+    let machines = store.machines.clone();
+    let disks = machines
+        .iter()
+        .map(|machine| machine.directories.len())
+        .sum();
+    for machine in &machines {
+        let admin = ["admin", "--endpoint", &machine.url];
+        let mut cluster = command(store, program);
+        cluster.args(admin).args(["cluster", "--json"]);
+        store.wait_for(|| check_members(&output_of(&mut cluster)?, machines.len(), disks))?;
+        let change = ["coding", "set", &coding.to_string()];
+        // An impossible coding fails at once. The change itself is repeated, because a cluster refuses it while it changes.
+        output_of(
+            command(store, program)
+                .args(admin)
+                .args(change)
+                .arg("--dry-run"),
+        )?;
+        let mut set = command(store, program);
+        set.args(admin).args(change);
+        store.wait_for(|| output_of(&mut set))?;
+    }
+    store.wait_for_health("/health/writes")
+}
+
+/// A cluster accepts writes before all its machines vote, and would be too fast then.
+fn check_members(json: &str, voters: usize, disks: usize) -> Result<(), String> {
+    let cluster: Value = serde_json::from_str(json).map_err(|why| why.to_string())?;
+    let count = |list: &str, field: &str| {
+        let all = cluster
+            .get(list)
+            .and_then(Value::as_array)
+            .into_iter()
+            .flatten();
+        all.filter(|one| one.get(field) == Some(&Value::Bool(true)))
+            .count()
+    };
+    let voting = count("nodes", "votes");
+    let ready = count("disks", "ready");
+    if voting == voters && ready == disks {
+        Ok(())
+    } else {
+        Err(format!(
+            "{voting} machines vote, and {ready} disks are ready"
+        ))
+    }
+}
+
+fn command(store: &Deployment, program: &Path) -> Command {
+    let mut command = store.command(program);
+    command.env("CAIRN_ROOT_ACCESS_KEY", ACCESS_KEY);
+    command.env("CAIRN_ROOT_SECRET_KEY", SECRET_KEY);
+    command.envs(store.certificate().map(|file| ("CAIRN_CACERT", file)));
+    command
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cluster_is_measured_only_with_all_voters_and_disks() {
+        let json = r#"{"nodes":[{"votes":true},{"votes":false}],"disks":[{"ready":true}]}"#;
+        assert!(check_members(json, 1, 1).is_ok());
+        assert!(check_members(json, 2, 1).is_err());
+        assert!(check_members(json, 1, 2).is_err());
+    }
+}

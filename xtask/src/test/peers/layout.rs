@@ -1,0 +1,93 @@
+//! The processes and directories of the stores that are compared.
+
+use std::fmt;
+
+/// The layouts of `with-cluster`.
+pub(super) const VIRTUAL: [Layout; 4] = [
+    Layout::Virtual("one-host"),
+    Layout::Virtual("mtu-1500"),
+    Layout::Virtual("mtu-9000"),
+    Layout::Virtual("one-process"),
+];
+
+/// How each store is deployed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Layout {
+    OneDirectory,
+    /// One process with six directories.
+    SixDirectories,
+    /// Three processes with four directories each.
+    ThreeMachines,
+    /// Six directories in a virtual network, which `with-cluster` sets up.
+    Virtual(&'static str),
+}
+
+impl Layout {
+    pub(super) fn named(name: &str) -> Option<Self> {
+        let own = [
+            Self::OneDirectory,
+            Self::SixDirectories,
+            Self::ThreeMachines,
+        ];
+        own.into_iter()
+            .chain(VIRTUAL)
+            .find(|layout| layout.name() == name)
+    }
+
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Self::OneDirectory => "one-directory",
+            Self::SixDirectories => "six-directories",
+            Self::ThreeMachines => "three-machines",
+            Self::Virtual(name) => name,
+        }
+    }
+
+    pub(super) fn is_virtual(self) -> bool {
+        matches!(self, Self::Virtual(_))
+    }
+
+    pub(super) fn machines(self) -> u8 {
+        if self == Self::ThreeMachines { 3 } else { 1 }
+    }
+
+    pub(super) fn directories_per_machine(self) -> u8 {
+        match self {
+            Self::OneDirectory => 1,
+            Self::SixDirectories | Self::Virtual(_) => 6,
+            Self::ThreeMachines => 4,
+        }
+    }
+
+    /// The default coding. It has a shard in every directory, because MinIO knows no other kind.
+    pub(super) fn coding(self) -> Option<ErasureCoding> {
+        match self {
+            Self::OneDirectory => None,
+            Self::SixDirectories | Self::Virtual(_) => Some(ErasureCoding { data: 4, parity: 2 }),
+            Self::ThreeMachines => Some(ErasureCoding { data: 8, parity: 4 }),
+        }
+    }
+}
+
+/// The numbers of shards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct ErasureCoding {
+    pub(super) data: u8,
+    pub(super) parity: u8,
+}
+
+impl ErasureCoding {
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let (data, parity) = text.split_once('+')?;
+        Some(Self {
+            data: data.parse().ok()?,
+            parity: parity.parse().ok()?,
+        })
+    }
+}
+
+impl fmt::Display for ErasureCoding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}+{}", self.data, self.parity)
+    }
+}

@@ -1,0 +1,60 @@
+//! A temporary folder, and programs that run in it.
+
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
+
+/// A folder that only this user can read. It is deleted when the value is dropped.
+#[derive(Debug)]
+pub(super) struct ScratchFolder(PathBuf);
+
+impl ScratchFolder {
+    pub(super) fn new() -> Result<Self, String> {
+        static CREATED: AtomicU32 = AtomicU32::new(0);
+        let number = CREATED.fetch_add(1, Ordering::Relaxed);
+        let path =
+            std::env::temp_dir().join(format!("cairn-peers-{}-{number}", std::process::id()));
+        let created = std::fs::DirBuilder::new().mode(0o700).create(&path);
+        created.map_err(|why| format!("{}: {why}", path.display()))?;
+        Ok(Self(path))
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// Lets a command run in the folder, which is also its home. No proxy, profile or setting of the user reaches it.
+    pub(super) fn isolate(&self, mut command: Command) -> Command {
+        command
+            .env_clear()
+            .current_dir(&self.0)
+            .env("HOME", &self.0);
+        command.envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+        command.stdin(Stdio::null());
+        command
+    }
+}
+
+impl Drop for ScratchFolder {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
+/// Runs a command and returns its standard output. An error has all that it printed.
+pub(super) fn output_of(command: &mut Command) -> Result<String, String> {
+    let program = command.get_program().display().to_string();
+    let output = command
+        .output()
+        .map_err(|why| format!("{program}: {why}"))?;
+    let printed = String::from_utf8_lossy(&output.stdout);
+    if output.status.success() {
+        return Ok(printed.trim().to_owned());
+    }
+    let errors = String::from_utf8_lossy(&output.stderr);
+    Err(format!(
+        "{program} ended with {}: {printed}{errors}",
+        output.status
+    ))
+}
