@@ -14,10 +14,12 @@ pub(crate) struct Measured {
     pub(crate) per_second: f64,
     /// Mean duration of a request.
     pub(crate) mean: f64,
+    /// The 99th percentile of the durations.
+    pub(crate) p99: Option<f64>,
     /// CPU time of the server per request.
     pub(crate) server: f64,
     /// CPU time of the load generator per request.
-    pub(crate) load: f64,
+    pub(crate) load: Option<f64>,
 }
 
 impl Measured {
@@ -33,8 +35,9 @@ impl Measured {
             per_second: number("per_second")?,
             // Older programs, which can be measured too, print no mean.
             mean: number("mean").or_else(|| number("p50"))?,
+            p99: number("p99"),
             server: number("server_micros_per_request")?,
-            load: number("load_micros_per_request")?,
+            load: number("load_micros_per_request"),
         })
     }
 }
@@ -53,7 +56,7 @@ mod tests {
         );
         assert_eq!(
             (measured.server, measured.load, measured.mean),
-            (30.0, 12.0, 2.0)
+            (30.0, Some(12.0), 2.0)
         );
         assert_eq!(measured.failed, 5);
         for bad in [

@@ -10,7 +10,7 @@ pub(crate) struct Stopwatch {
 impl Stopwatch {
     #[allow(
         clippy::disallowed_methods,
-        reason = "the duration of a stage is printed and has no other effect"
+        reason = "this tool runs in real time, and never in the simulation"
     )]
     pub(crate) fn start() -> Self {
         Self {

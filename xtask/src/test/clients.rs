@@ -30,6 +30,8 @@ const MOTO: (&str, &str) = ("moto", "moto.txt");
 const JUICEFS: (&str, &str) = ("juicefs", "juicefs.txt");
 /// A server of conda-forge for `bench-peers`.
 const SEAWEEDFS: &[&str] = &["seaweedfs=4.18"];
+/// `bench-peers` measures this optimised build. The Garage of the long run is newer, but compiled to save time.
+const GARAGE_RELEASE: &[&str] = &["garage=2.2.0"];
 /// The tests move a real MinIO with its users to Cairn. `bench-peers` measures it.
 const MINIO: &[&str] = &[
     "minio-server=2025.01.20.14.49.07",
@@ -241,9 +243,15 @@ pub(super) fn install_server(bench: &Bench<'_>, name: &str) -> Result<(), String
             python_environment(bench, pip)?;
             python_environment(bench, JUICEFS)
         }
-        "garage" => garage(bench),
+        "garage-release" => from_conda(bench, name, GARAGE_RELEASE),
         _ => Err(format!("{name} cannot be installed")),
     }
+}
+
+/// Installs aws-cli in `target/clients/venv`.
+pub(super) fn install_aws(bench: &Bench<'_>) -> Result<(), String> {
+    let [with_aws, ..] = ENVIRONMENTS;
+    python_environment(bench, with_aws)
 }
 
 fn from_conda(bench: &Bench<'_>, name: &str, packages: &[&str]) -> Result<(), String> {

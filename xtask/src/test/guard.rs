@@ -110,8 +110,8 @@ fn measure(bench: &Bench<'_>) -> Option<Ratios> {
 
 /// The ratio of one line of `cairn bench --json`.
 fn ratio(line: &str) -> Option<((String, u64), f64)> {
-    let measured = Measured::parse(line).filter(|measured| measured.load > 0.0)?;
-    let ratio = measured.server / measured.load;
+    let measured = Measured::parse(line)?;
+    let ratio = measured.server / measured.load.filter(|load| *load > 0.0)?;
     Some(((measured.work, measured.size), ratio))
 }
 

@@ -2,23 +2,24 @@
 //! and prints a table.
 //!
 //! ```text
-//!   with-server ─ Cairn ──────┐
-//!   with-peer ─── SeaweedFS ──┼─ for each round, load and server: cairn bench ─► middle of the rounds ─► table
-//!   with-peer ─── JuiceFS ────┘
+//!   Cairn ──┐
+//!   MinIO ──┼─ for each round, load and server: cairn bench or aws s3 cp ─► middle of the rounds ─► tables
+//!   Garage ─┘
 //! ```
 //!
-//! All servers run on this machine at the same time, each with one directory, and one at a time has load. Cairn and
-//! MinIO answer a write after it was synced to the disk, the others before. What they have not written yet is synced
-//! before the next server has its turn. Requests that a server refuses are counted, and the table shows their number.
-//!
-//! With `--cluster`, Cairn and MinIO have six directories and two parity shards, and their processes are in a virtual
-//! network, see `with-cluster`.
+//! All servers run on this machine at the same time, and one at a time has load. What a server has not written yet is
+//! synced before the next one has its turn. `docs/operations/benchmarks.md` describes the options and the conditions.
 //!
 //! The floor is `gateway/examples/floor.rs`: hyper and the digests without a store. No S3 server on this machine can
 //! need less CPU time.
 
+mod aws_copy;
+mod deployment;
+mod layout;
 mod loads;
 mod options;
+mod running;
+mod scratch;
 mod servers;
 mod table;
 
@@ -27,30 +28,41 @@ use std::process::Command;
 
 pub(crate) use options::Options;
 
-use super::Bench;
+use super::{Bench, clients};
 use crate::console;
 use crate::measured::Measured;
 use crate::subprocess::{cargo, run_quiet, run_shown};
-use loads::{CLUSTER_LOADS, LOADS, Load};
-use servers::{Running, Server};
+use layout::Layout;
+use loads::Load;
+use running::Running;
+use servers::Server;
 use table::Row;
 
-/// Prints a table, or one for each layout. Returns whether all are complete.
+/// Prints the tables of each layout. Returns whether all are complete.
 pub(super) fn run(bench: &Bench<'_>, options: &Options) -> bool {
     let ran = install(bench, options).and_then(|cairn| {
-        let layouts = options.layouts.iter().copied().map(Some);
-        let layouts: Vec<Option<&str>> = if options.layouts.is_empty() {
-            vec![None]
-        } else {
-            layouts.collect()
-        };
+        let generator = existing(options.generator.as_ref().unwrap_or(&cairn))?;
         let mut complete = true;
-        for layout in layouts {
-            let rows = measure(bench, options, &cairn, layout)?;
-            if let Some(layout) = layout {
-                console::say(&format!("\n{layout}\n"));
-            }
-            console::say(&table::render(&options.all_servers(), &rows));
+        for &layout in &options.layouts {
+            let comparison = Comparison {
+                bench,
+                options,
+                layout,
+                cairn: &cairn,
+                generator: &generator,
+            };
+            let rows = comparison.measure()?;
+            let servers = options.all_servers().into_iter();
+            let titles: Vec<String> = servers.map(|server| server.title(options.tls)).collect();
+            let coding = options
+                .coding_of(layout)
+                .map(|coding| format!(", coding {coding}"));
+            console::say(&format!(
+                "\n{}{}\n",
+                layout.name(),
+                coding.unwrap_or_default()
+            ));
+            console::say(&table::render(&titles, &rows));
             complete &= rows.iter().all(Row::is_complete);
         }
         Ok(complete)
@@ -61,53 +73,115 @@ pub(super) fn run(bench: &Bench<'_>, options: &Options) -> bool {
     })
 }
 
-/// Installs or builds all servers. Returns the Cairn that is measured.
+/// The comparison of all servers in one layout.
+struct Comparison<'a> {
+    bench: &'a Bench<'a>,
+    options: &'a Options,
+    layout: Layout,
+    /// The Cairn that is measured.
+    cairn: &'a Path,
+    /// The Cairn whose `bench` makes the load.
+    generator: &'a Path,
+}
+
+impl Comparison<'_> {
+    fn measure(&self) -> Result<Vec<Row>, String> {
+        let options = self.options;
+        let servers = options.all_servers();
+        let running = self.start(&servers)?;
+        let loads = options.loads_of(self.layout);
+        let mut rows: Vec<Row> = loads
+            .iter()
+            .map(|load| Row::new(load, servers.len()))
+            .collect();
+        for round in 0..options.rounds {
+            console::say(&format!("round {} of {}", round + 1, options.rounds));
+            for (load, row) in loads.iter().zip(&mut rows) {
+                // The servers take turns at being the first.
+                for turn in 0..servers.len() {
+                    let at = (turn + round) % servers.len();
+                    let Some((server, running)) = servers.get(at).zip(running.get(at)) else {
+                        continue;
+                    };
+                    match self.under_load(running, load) {
+                        Ok(measured) => row.add(at, &measured),
+                        Err(why) => {
+                            console::say(&format!("{}, {}: {why}", server.name(), load.name()));
+                            row.add_failed_turn(at);
+                        }
+                    }
+                }
+            }
+        }
+        Ok(rows)
+    }
+
+    /// Starts all servers at once, because most of a start is waiting.
+    fn start(&self, servers: &[Server]) -> Result<Vec<Running>, String> {
+        let start = |server: Server| {
+            let name = server.name();
+            console::say(&format!("starting {name}"));
+            let running = server.start(self).map_err(|why| format!("{name}: {why}"))?;
+            console::say(&format!(
+                "{name} is ready, with the process ids {}",
+                running.pids
+            ));
+            Ok(running)
+        };
+        std::thread::scope(|scope| {
+            let threads: Vec<_> = servers
+                .iter()
+                .map(|&server| scope.spawn(move || start(server)))
+                .collect();
+            let panicked = |_| Err("the start of a server panicked".to_owned());
+            threads
+                .into_iter()
+                .map(|thread| thread.join().unwrap_or_else(panicked))
+                .collect()
+        })
+    }
+
+    /// Runs one load on one server. Returns the output of the load if no request succeeded.
+    fn under_load(&self, server: &Running, load: &Load) -> Result<Measured, String> {
+        if load.is_copy() {
+            return aws_copy::measure(&self.bench.clients().join("venv/bin/aws"), server, load);
+        }
+        let folder = self.bench.repository.root();
+        run_quiet(&mut Command::new("sync"), folder);
+        let mut command = server.client(self.generator);
+        command
+            .arg("bench")
+            .args(load.arguments(self.options.seconds))
+            .arg("--json");
+        command.args(["--warm-up", &self.options.warm_up.to_string()]);
+        let finished = run_quiet(&mut command, folder);
+        let measured = finished.output.lines().find_map(Measured::parse);
+        let Some(measured) = measured.filter(|measured| measured.per_second > 0.0) else {
+            return Err(format!(
+                "no request succeeded in the measured time: {}",
+                finished.output
+            ));
+        };
+        if !finished.success {
+            console::say(finished.output.trim_end());
+        }
+        Ok(measured)
+    }
+}
+
+/// Installs or builds all programs. Returns the Cairn that is measured.
 fn install(bench: &Bench<'_>, options: &Options) -> Result<PathBuf, String> {
     for server in &options.servers {
         server.install(bench)?;
     }
-    program(bench, options)
-}
-
-fn measure(
-    bench: &Bench<'_>,
-    options: &Options,
-    cairn: &Path,
-    layout: Option<&str>,
-) -> Result<Vec<Row>, String> {
-    let servers = options.all_servers();
-    let started = servers.iter().map(|server| {
-        console::say(&format!("starting {}", server.title()));
-        Running::start(server.command(bench, cairn, layout))
-    });
-    let running: Vec<Running> = started.collect::<Result<_, _>>()?;
-    let loads: &'static [Load] = match layout {
-        Some(_) => &CLUSTER_LOADS,
-        None => &LOADS,
-    };
-    let row = |load| Row::new(load, servers.len());
-    let mut rows: Vec<Row> = loads.iter().map(row).collect();
-    for round in 0..options.rounds {
-        console::say(&format!("round {} of {}", round + 1, options.rounds));
-        for (load, row) in loads.iter().zip(&mut rows) {
-            // The servers take turns at being the first.
-            for turn in 0..servers.len() {
-                let at = (turn + round) % servers.len();
-                let Some((server, running)) = servers.get(at).zip(running.get(at)) else {
-                    continue;
-                };
-                match under_load(bench.repository.root(), cairn, running, load) {
-                    Ok(measured) => row.add(at, &measured),
-                    Err(why) => console::say(&format!("{}: {why}", server.title())),
-                }
-            }
+    let mut launchers = Vec::new();
+    for &layout in &options.layouts {
+        if options.loads_of(layout).into_iter().any(Load::is_copy) {
+            clients::install_aws(bench)?;
         }
+        let servers = options.all_servers().into_iter();
+        launchers.extend(servers.filter_map(|server| server.launcher(bench, layout)));
     }
-    Ok(rows)
-}
-
-/// Builds the programs that start the servers, and returns the Cairn that is measured.
-fn program(bench: &Bench<'_>, options: &Options) -> Result<PathBuf, String> {
     let built = |what: &[&str]| {
         let mut build = cargo();
         build.args(["build", "--locked"]).args(what);
@@ -117,32 +191,24 @@ fn program(bench: &Bench<'_>, options: &Options) -> Result<PathBuf, String> {
             Err("the build failed".to_owned())
         }
     };
-    // The tests build the same, with the same features of all crates.
-    built(&["--workspace", "--bins"])?;
+    let needs_build =
+        |launcher: &Command| options.cairn.is_none() || !Path::new(launcher.get_program()).exists();
     if options.servers.contains(&Server::Floor) {
         built(&["--release", "-p", "cairn-gateway", "--example", "floor"])?;
+    } else if launchers.iter().any(needs_build) {
+        // The tests build the same, with the same features of all crates.
+        built(&["--workspace", "--bins"])?;
     }
     if let Some(cairn) = &options.cairn {
-        let told = |why: std::io::Error| format!("{}: {why}", cairn.display());
-        return cairn.canonicalize().map_err(told);
+        return existing(cairn);
     }
     built(&["--release", "-p", "cairn"])?;
     Ok(bench.target.join("release/cairn"))
 }
 
-/// Runs one load on one server. Returns the output of the load if no request succeeded.
-fn under_load(
-    folder: &Path,
-    cairn: &Path,
-    server: &Running,
-    load: &Load,
-) -> Result<Measured, String> {
-    run_quiet(&mut Command::new("sync"), folder);
-    let mut command = server.client(cairn);
-    command.arg("bench").args(load.arguments()).arg("--json");
-    let finished = run_quiet(&mut command, folder);
-    let measured = finished.output.lines().find_map(Measured::parse);
-    measured
-        .filter(|measured| measured.per_second > 0.0)
-        .ok_or(finished.output)
+/// The absolute path of a program, which runs in another folder.
+fn existing(program: &Path) -> Result<PathBuf, String> {
+    program
+        .canonicalize()
+        .map_err(|why| format!("{}: {why}", program.display()))
 }

@@ -1,9 +1,9 @@
 //! The loads under which the servers are compared.
 
 /// One kind of request.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Load {
-    /// The work of `cairn bench`.
+    /// The work of `cairn bench`, or the direction of `aws s3 cp`.
     pub(super) work: &'static str,
     /// The size of the objects, as the table shows it.
     pub(super) size: &'static str,
@@ -26,7 +26,7 @@ const fn load(
     }
 }
 
-pub(super) const LOADS: [Load; 11] = [
+pub(super) static LOADS: [Load; 15] = [
     load("put", "4 KiB", "16", "1000"),
     load("put", "128 KiB", "8", "1000"),
     load("get", "4 KiB", "16", "1000"),
@@ -38,40 +38,89 @@ pub(super) const LOADS: [Load; 11] = [
     load("get", "1 MiB", "4", "64"),
     load("get", "64 MiB", "1", "8"),
     load("get", "64 MiB", "2", "8"),
+    load("mixed", "4 KiB", "16", "200"),
+    load("range", "64 MiB", "16", "8"),
+    load("cp-up", "512 MiB", "1", "1"),
+    load("cp-down", "512 MiB", "1", "1"),
 ];
 
-/// The loads of stores with six directories.
-pub(super) const CLUSTER_LOADS: [Load; 4] = [
-    load("put", "4 KiB", "16", "1000"),
-    load("get", "4 KiB", "16", "1000"),
-    load("put", "64 MiB", "1", "8"),
-    load("get", "64 MiB", "2", "8"),
-];
+/// The default loads of stores with several directories.
+pub(super) const CLUSTER_LOADS: &str = "put-4KiB,get-4KiB,put-64MiB-1,get-64MiB-2,mixed,range,cp";
+/// The loads that the floor can answer.
+pub(super) const FLOOR_LOADS: &str = "put,get,head,list";
+
+/// The size of the largest objects of the mixed load.
+const MIXED_MAX_SIZE: &str = "16 MiB";
+const RANGE_SIZE: &str = "64 KiB";
+
+/// The loads with these names, which commas separate. The first parts of a name select all loads that begin with them.
+pub(super) fn selected(names: &str) -> Vec<&'static Load> {
+    let is_selected = |load: &&Load| {
+        let whole = format!("{}-", load.name().to_lowercase());
+        names
+            .split(',')
+            .any(|name| whole.starts_with(&format!("{}-", name.to_lowercase())))
+    };
+    LOADS.iter().filter(is_selected).collect()
+}
 
 impl Load {
+    /// The name on the command line.
+    pub(super) fn name(&self) -> String {
+        match self.work {
+            "put" | "get" => format!(
+                "{}-{}-{}",
+                self.work,
+                self.size.replace(' ', ""),
+                self.clients
+            ),
+            work => work.to_owned(),
+        }
+    }
+
+    /// The name in the tables.
+    pub(super) fn title(&self) -> String {
+        let Self { size, clients, .. } = *self;
+        let what = match self.work {
+            "cp-up" => return format!("aws s3 cp, upload of {size}"),
+            "cp-down" => return format!("aws s3 cp, download of {size}"),
+            "head" => "HEAD".to_owned(),
+            "list" => "LIST 1,000 keys".to_owned(),
+            "mixed" => format!("mixed, {size} to {MIXED_MAX_SIZE}"),
+            "range" => format!("GET {RANGE_SIZE} of {size}"),
+            work => format!("{} {size}", work.to_uppercase()),
+        };
+        let many = if clients == "1" { "" } else { "s" };
+        format!("{what}, {clients} client{many}")
+    }
+
+    /// Whether aws-cli makes the load.
+    pub(super) fn is_copy(&self) -> bool {
+        self.work.starts_with("cp-")
+    }
+
     /// Whether its rate is shown in bytes.
     pub(super) fn is_large(&self) -> bool {
-        self.size.ends_with("MiB")
+        self.size.ends_with("MiB") && self.work != "range"
     }
 
     /// The arguments of `cairn bench`. Objects for reads are kept for the next round. So are small new objects, because
     /// deleting them takes longer than the measurement.
-    pub(super) fn arguments(&self) -> Vec<String> {
-        let size = self.size.replace(' ', "");
-        let mut arguments = vec![self.work];
-        arguments.extend(["--size", &size, "--clients", self.clients]);
-        arguments.extend([
-            "--objects",
-            self.objects,
-            "--seconds",
-            "2",
-            "--warm-up",
-            "1",
-        ]);
+    pub(super) fn arguments(&self, seconds: Option<usize>) -> Vec<String> {
+        // The 99th percentile of the mixed load needs more requests than two seconds bring.
+        let usual = if self.work == "mixed" { 5 } else { 2 };
+        let seconds = seconds.unwrap_or(usual).to_string();
+        let mut arguments = vec![self.work, "--size", self.size, "--clients", self.clients];
+        arguments.extend(["--objects", self.objects, "--seconds", &seconds]);
+        match self.work {
+            "mixed" => arguments.extend(["--max-size", MIXED_MAX_SIZE]),
+            "range" => arguments.extend(["--range-size", RANGE_SIZE]),
+            _ => {}
+        }
         if self.work != "put" || !self.is_large() {
             arguments.push("--keep");
         }
-        arguments.into_iter().map(str::to_owned).collect()
+        arguments.iter().map(|word| word.replace(' ', "")).collect()
     }
 }
 
@@ -81,10 +130,24 @@ mod tests {
 
     #[test]
     fn only_large_new_objects_are_deleted() {
-        let kept = |load: &&Load| load.arguments().iter().any(|word| word == "--keep");
+        let kept = |load: &&Load| load.arguments(None).iter().any(|word| word == "--keep");
         let deleted = LOADS.iter().filter(|load| !kept(load)).count();
         assert_eq!(deleted, 3);
-        let line = LOADS[5].arguments().join(" ");
-        assert!(line.starts_with("put --size 8MiB --clients 8 "), "{line}");
+        let line = LOADS[5].arguments(Some(7)).join(" ");
+        assert_eq!(line, "put --size 8MiB --clients 8 --objects 8 --seconds 7");
+    }
+
+    #[test]
+    fn loads_are_selected_by_whole_parts_of_their_names() {
+        for load in &LOADS {
+            assert_eq!(selected(&load.name()), [load]);
+        }
+        let names: Vec<String> = selected("cp,get-64mib")
+            .into_iter()
+            .map(Load::name)
+            .collect();
+        assert_eq!(names, ["get-64MiB-1", "get-64MiB-2", "cp-up", "cp-down"]);
+        assert!(selected("put-4KiB-1,").is_empty());
+        assert_eq!(selected(CLUSTER_LOADS).len(), 8);
     }
 }

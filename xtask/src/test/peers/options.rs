@@ -2,30 +2,44 @@
 
 use std::path::PathBuf;
 
+use super::layout::{ErasureCoding, Layout, VIRTUAL};
+use super::loads::{self, CLUSTER_LOADS, FLOOR_LOADS, LOADS, Load};
 use super::servers::Server;
 
 /// Help text of the command.
-const USAGE: &str = "usage: cargo xtask bench-peers [--rounds N] [--cairn PROGRAM] \
-[seaweedfs] [juicefs] [minio] [garage] [cluster]\n       cargo xtask bench-peers [--rounds N] [--cairn PROGRAM] \
---cluster [one-host] [mtu-1500] [mtu-9000] [one-process]";
+const USAGE: &str = "\
+usage: cargo xtask bench-peers [OPTION ...] [LAYOUT ...] [SERVER ...]
+       cargo xtask bench-peers [OPTION ...] --cluster [one-host] [mtu-1500] [mtu-9000] [one-process]
+layouts: one-directory six-directories three-machines
+servers: minio minio-http garage seaweedfs juicefs cluster
+options: --tls --alone --loads NAME,... --seconds N --warm-up N --rounds N --coding K+M
+         --cairn PROGRAM --generator PROGRAM";
 
-/// The servers that are compared if none is named.
+/// The servers that are compared on one directory and without TLS, if none is named.
 const DEFAULT: [Server; 2] = [Server::SeaweedFs, Server::JuiceFs];
-
-/// The layouts of `with-cluster`.
-const LAYOUTS: [&str; 4] = ["one-host", "mtu-1500", "mtu-9000", "one-process"];
 
 /// What is compared.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Options {
     /// The servers beside Cairn.
     pub(super) servers: Vec<Server>,
-    /// Where the processes of stores with six directories run. Without any, each server has one directory.
-    pub(super) layouts: Vec<&'static str>,
+    pub(super) layouts: Vec<Layout>,
+    /// Whether Cairn and MinIO get a certificate.
+    pub(super) tls: bool,
+    /// The coding, instead of that of the layout.
+    coding: Option<ErasureCoding>,
+    /// The loads. Without any, those of the layout run.
+    loads: Vec<&'static Load>,
+    /// The measured seconds of a turn, instead of those of its load.
+    pub(super) seconds: Option<usize>,
+    /// The seconds of load before them.
+    pub(super) warm_up: usize,
     /// How often each load runs on each server.
     pub(super) rounds: usize,
     /// The program to measure, instead of a new release build.
     pub(super) cairn: Option<PathBuf>,
+    /// The program whose `bench` makes the load, instead of the measured one.
+    pub(super) generator: Option<PathBuf>,
 }
 
 impl Options {
@@ -33,9 +47,15 @@ impl Options {
     pub(crate) fn floor() -> Self {
         Self {
             servers: vec![Server::Floor],
-            layouts: Vec::new(),
+            layouts: vec![Layout::OneDirectory],
+            tls: false,
+            coding: None,
+            loads: loads::selected(FLOOR_LOADS),
+            seconds: None,
+            warm_up: 1,
             rounds: 3,
             cairn: None,
+            generator: None,
         }
     }
 
@@ -43,53 +63,114 @@ impl Options {
     pub(crate) fn parse(words: &[&str]) -> Result<Self, String> {
         let mut options = Self {
             servers: Vec::new(),
+            layouts: Vec::new(),
+            loads: Vec::new(),
             ..Self::floor()
         };
-        let (mut is_cluster, mut names) = (false, Vec::new());
+        let mut is_cluster = false;
+        let mut is_alone = false;
         let mut words = words.iter();
         while let Some(word) = words.next() {
             let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
+            let number = |text: &str, least: usize, most: usize| {
+                let number = text
+                    .parse()
+                    .ok()
+                    .filter(|number| (least..=most).contains(number));
+                number.ok_or_else(|| format!("{word} is a number from {least} to {most}"))
+            };
             match *word {
                 "--cairn" => options.cairn = Some(value()?.into()),
-                "--rounds" => {
-                    let rounds = value()?
-                        .parse()
-                        .ok()
-                        .filter(|rounds| (1..=100).contains(rounds));
-                    options.rounds = rounds.ok_or("--rounds is a number from 1 to 100")?;
+                "--generator" => options.generator = Some(value()?.into()),
+                "--rounds" => options.rounds = number(value()?, 1, 100)?,
+                "--seconds" => options.seconds = Some(number(value()?, 1, 3_600)?),
+                "--warm-up" => options.warm_up = number(value()?, 0, 3_600)?,
+                "--loads" => options.add_loads(value()?)?,
+                "--coding" => {
+                    let coding = ErasureCoding::parse(value()?);
+                    options.coding = Some(coding.ok_or("--coding is K+M, for example 7+5")?);
                 }
+                "--tls" => options.tls = true,
+                "--alone" => is_alone = true,
                 "--cluster" => is_cluster = true,
-                name => names.push(name),
+                name => match Layout::named(name) {
+                    Some(layout) => options.layouts.push(layout),
+                    None => options.servers.push(Server::named(name).ok_or(USAGE)?),
+                },
             }
         }
-        if is_cluster {
-            options.add_layouts(&names)?;
-        } else {
-            options.add_servers(&names)?;
+        let is_foreign = |layout: &Layout| layout.is_virtual() != is_cluster;
+        let has_servers = !options.servers.is_empty();
+        if options.layouts.iter().any(is_foreign) || (has_servers && (is_cluster || is_alone)) {
+            return Err(USAGE.to_owned());
         }
+        if options.layouts.is_empty() {
+            options.layouts = if is_cluster {
+                VIRTUAL.to_vec()
+            } else {
+                vec![Layout::OneDirectory]
+            };
+        }
+        if !has_servers && !is_alone {
+            options.servers = options.default_servers();
+        }
+        options
+            .layouts
+            .iter()
+            .try_for_each(|&layout| options.check(layout))?;
         Ok(options)
     }
 
-    fn add_servers(&mut self, names: &[&str]) -> Result<(), String> {
-        let servers = names.iter().map(|name| Server::named(name));
-        self.servers = servers
-            .collect::<Option<_>>()
-            .ok_or_else(|| USAGE.to_owned())?;
-        if self.servers.is_empty() {
-            self.servers = DEFAULT.to_vec();
+    fn add_loads(&mut self, names: &str) -> Result<(), String> {
+        if let Some(unknown) = names
+            .split(',')
+            .find(|name| loads::selected(name).is_empty())
+        {
+            let all: Vec<String> = LOADS.iter().map(Load::name).collect();
+            return Err(format!(
+                "unknown load {unknown:?}; there are {}",
+                all.join(", ")
+            ));
+        }
+        self.loads.extend(loads::selected(names));
+        Ok(())
+    }
+
+    fn default_servers(&self) -> Vec<Server> {
+        if self.layouts == [Layout::OneDirectory] && !self.tls {
+            DEFAULT.to_vec()
+        } else {
+            vec![Server::MinIo]
+        }
+    }
+
+    /// Refuses what would have no effect in a layout.
+    fn check(&self, layout: Layout) -> Result<(), String> {
+        let name = layout.name();
+        if let Some(server) = self.servers.iter().find(|server| !server.supports(layout)) {
+            return Err(format!("{} cannot run in the layout {name}", server.name()));
+        }
+        if self.tls && layout.is_virtual() {
+            return Err(format!("the layout {name} has no TLS"));
+        }
+        if self.coding.is_some() && (layout.is_virtual() || layout.coding().is_none()) {
+            return Err(format!("the layout {name} has a fixed coding"));
         }
         Ok(())
     }
 
-    /// Compares Cairn with MinIO in these layouts, or in all.
-    fn add_layouts(&mut self, names: &[&str]) -> Result<(), String> {
-        if names.iter().any(|name| !LAYOUTS.contains(name)) {
-            return Err(USAGE.to_owned());
+    pub(super) fn coding_of(&self, layout: Layout) -> Option<ErasureCoding> {
+        self.coding.or(layout.coding())
+    }
+
+    pub(super) fn loads_of(&self, layout: Layout) -> Vec<&'static Load> {
+        if !self.loads.is_empty() {
+            self.loads.clone()
+        } else if layout == Layout::OneDirectory {
+            LOADS.iter().collect()
+        } else {
+            loads::selected(CLUSTER_LOADS)
         }
-        let chosen = |layout: &&str| names.is_empty() || names.contains(layout);
-        self.layouts = LAYOUTS.into_iter().filter(chosen).collect();
-        self.servers = vec![Server::MinIo];
-        Ok(())
     }
 
     /// Cairn, and the servers with which it is compared.
@@ -132,9 +213,40 @@ mod tests {
     #[test]
     fn clusters_are_compared_in_all_layouts_or_in_those_named() {
         let all = Options::parse(&["--cluster"]).unwrap();
-        assert_eq!(all.layouts, LAYOUTS);
+        assert_eq!(all.layouts, VIRTUAL);
         assert_eq!(all.all_servers(), [Server::Cairn, Server::MinIo]);
         let some = Options::parse(&["mtu-9000", "--cluster", "one-host"]).unwrap();
-        assert_eq!(some.layouts, ["one-host", "mtu-9000"]);
+        assert_eq!(some.layouts, ["mtu-9000", "one-host"].map(Layout::Virtual));
+    }
+
+    fn parsed(line: &str) -> Result<Options, String> {
+        Options::parse(&line.split(' ').collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn one_row_can_be_chosen() {
+        let options =
+            parsed("three-machines --tls --loads mixed --seconds 9 --coding 7+5").unwrap();
+        let layout = Layout::ThreeMachines;
+        assert_eq!(options.layouts, [layout]);
+        assert_eq!(options.servers, [Server::MinIo]);
+        assert_eq!(options.loads_of(layout), loads::selected("mixed"));
+        assert_eq!(options.seconds, Some(9));
+        assert_eq!(options.coding_of(layout).unwrap().to_string(), "7+5");
+        assert_eq!(parsed("--alone").unwrap().all_servers(), [Server::Cairn]);
+    }
+
+    #[test]
+    fn no_choice_is_ignored() {
+        for (line, cause) in [
+            ("--cluster --tls", "has no TLS"),
+            ("--coding 4+2", "fixed coding"),
+            ("three-machines seaweedfs", "cannot run"),
+            ("--loads mixed,post", "unknown load"),
+            ("--seconds 0", "from 1"),
+            ("--alone minio", "usage"),
+        ] {
+            assert!(parsed(line).unwrap_err().contains(cause), "{line}");
+        }
     }
 }

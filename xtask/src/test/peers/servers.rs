@@ -1,9 +1,11 @@
-//! Starts the servers that are compared.
+//! The servers that are compared, and what starts each of them.
 
-use std::io::{BufRead as _, BufReader};
-use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
+use super::Comparison;
+use super::deployment::{Deployment, cairn, garage, minio};
+use super::layout::Layout;
+use super::running::Running;
 use crate::test::{Bench, clients};
 
 /// A server that can be measured.
@@ -15,17 +17,20 @@ pub(super) enum Server {
     SeaweedFs,
     JuiceFs,
     MinIo,
+    /// MinIO without TLS, also if the others have it.
+    MinIoHttp,
     Garage,
     /// hyper and the digests without a store.
     Floor,
 }
 
 /// The servers that can be named on the command line.
-const NAMED: [Server; 5] = [
+const NAMED: [Server; 6] = [
     Server::Cluster,
     Server::SeaweedFs,
     Server::JuiceFs,
     Server::MinIo,
+    Server::MinIoHttp,
     Server::Garage,
 ];
 
@@ -34,7 +39,7 @@ impl Server {
         NAMED.into_iter().find(|server| server.name() == name)
     }
 
-    /// The name of the server, and of its folder below `target/clients`.
+    /// The name on the command line.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Cairn => "cairn",
@@ -42,21 +47,43 @@ impl Server {
             Self::SeaweedFs => "seaweedfs",
             Self::JuiceFs => "juicefs",
             Self::MinIo => "minio",
+            Self::MinIoHttp => "minio-http",
             Self::Garage => "garage",
             Self::Floor => "floor",
         }
     }
 
-    /// The name in the table.
-    pub(super) fn title(self) -> &'static str {
-        match self {
+    /// The name in the table. In a comparison with TLS, it says whether this server has it.
+    pub(super) fn title(self, tls: bool) -> String {
+        let title = match self {
             Self::Cairn => "Cairn",
             Self::Cluster => "Cairn cluster",
             Self::SeaweedFs => "SeaweedFS",
             Self::JuiceFs => "JuiceFS gateway",
-            Self::MinIo => "MinIO",
+            Self::MinIo | Self::MinIoHttp => "MinIO",
             Self::Garage => "Garage",
             Self::Floor => "floor",
+        };
+        if !tls {
+            return title.to_owned();
+        }
+        let scheme = if self.takes_certificate() {
+            "HTTPS"
+        } else {
+            "HTTP"
+        };
+        format!("{title} ({scheme})")
+    }
+
+    fn takes_certificate(self) -> bool {
+        matches!(self, Self::Cairn | Self::MinIo)
+    }
+
+    pub(super) fn supports(self, layout: Layout) -> bool {
+        match self {
+            Self::Cairn | Self::MinIo => true,
+            Self::MinIoHttp | Self::Garage => !layout.is_virtual(),
+            _ => layout == Layout::OneDirectory,
         }
     }
 
@@ -64,108 +91,63 @@ impl Server {
     pub(super) fn install(self, bench: &Bench<'_>) -> Result<(), String> {
         match self {
             Self::Cairn | Self::Cluster | Self::Floor => Ok(()),
+            Self::MinIoHttp => Self::MinIo.install(bench),
+            Self::Garage => clients::install_server(bench, garage::FOLDER),
             peer => clients::install_server(bench, peer.name()),
         }
     }
 
-    /// Returns a command that starts the server and runs the command that follows. With a layout, the server has six
-    /// directories in a virtual network.
-    pub(super) fn command(self, bench: &Bench<'_>, cairn: &Path, layout: Option<&str>) -> Command {
-        if let Some(layout) = layout {
-            let mut command = Command::new(bench.binaries().join("with-cluster"));
-            command.env("CAIRN_BIN", cairn);
-            command.args([self.name(), layout, "--tools"]);
-            command.arg(bench.clients()).arg("--");
-            return command;
+    /// Starts the server on empty directories, and waits until it is ready.
+    pub(super) fn start(self, comparison: &Comparison<'_>) -> Result<Running, String> {
+        let Comparison {
+            bench,
+            options,
+            layout,
+            ..
+        } = *comparison;
+        if let Some(mut launcher) = self.launcher(bench, layout) {
+            launcher.env("CAIRN_BIN", comparison.cairn);
+            return Running::launch(launcher);
+        }
+        let mut deployment = Deployment::new(layout, options.tls && self.takes_certificate())?;
+        let coding = options.coding_of(layout);
+        match self {
+            Self::Garage => garage::start(&mut deployment, &bench.clients())?,
+            Self::MinIo | Self::MinIoHttp => {
+                minio::start(&mut deployment, &bench.clients(), coding)?
+            }
+            _ => cairn::start(&mut deployment, comparison.cairn, coding)?,
+        }
+        Ok(Running::deployed(deployment))
+    }
+
+    /// A program of the workspace that starts the server and runs the command that follows. Servers without one are
+    /// started as a [`Deployment`].
+    pub(super) fn launcher(self, bench: &Bench<'_>, layout: Layout) -> Option<Command> {
+        let with_tools = |program: &str, words: [&str; 2]| {
+            let mut command = Command::new(bench.binaries().join(program));
+            command
+                .args(words)
+                .arg("--tools")
+                .arg(bench.clients())
+                .arg("--");
+            Some(command)
+        };
+        if layout.is_virtual() {
+            return with_tools("with-cluster", [self.name(), layout.name()]);
         }
         match self {
-            Self::Cairn | Self::Cluster => {
+            Self::Cairn | Self::MinIo | Self::MinIoHttp | Self::Garage => None,
+            Self::SeaweedFs | Self::JuiceFs => {
+                with_tools("cairn-compat-suite", ["with-peer", self.name()])
+            }
+            Self::Cluster => {
                 let mut command = Command::new(bench.binaries().join("with-server"));
-                let kind = (self == Self::Cluster).then_some("--cluster");
-                command.env("CAIRN_BIN", cairn).args(kind).arg("--");
-                command
+                command.args(["--cluster", "--"]);
+                Some(command)
             }
-            Self::Floor => Command::new(bench.target.join("release/examples/floor")),
-            peer => {
-                let mut command = Command::new(bench.binaries().join("cairn-compat-suite"));
-                command.args(["with-peer", peer.name(), "--tools"]);
-                command.arg(bench.clients()).arg("--");
-                command
-            }
+            Self::Floor => Some(Command::new(bench.target.join("release/examples/floor"))),
         }
-    }
-}
-
-/// The variables that a server gives to its command, and `cairn bench` reads.
-const VARIABLES: [&str; 4] = [
-    "CAIRN_ENDPOINT",
-    "CAIRN_ROOT_ACCESS_KEY",
-    "CAIRN_ROOT_SECRET_KEY",
-    "CAIRN_SERVER_PID",
-];
-/// The command of a server: prints the variables, and ends with its standard input. The last variable is only set for
-/// servers in a virtual network.
-const HOLD: &str = "echo ready $CAIRN_ENDPOINT $CAIRN_ROOT_ACCESS_KEY $CAIRN_ROOT_SECRET_KEY $CAIRN_SERVER_PID \
-    $CAIRN_LOAD_NETWORK; cat";
-
-/// A running server. It is stopped when the value is dropped.
-#[derive(Debug)]
-pub(super) struct Running {
-    process: Child,
-    values: Vec<String>,
-    /// The file of the network namespace in which the server can be reached, if it is not that of this process.
-    network: Option<String>,
-}
-
-impl Running {
-    /// Starts a server with the command of [`Server::command`], and waits until it is ready.
-    pub(super) fn start(mut command: Command) -> Result<Self, String> {
-        command.args(["sh", "-c", HOLD]);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let program = command.get_program().to_string_lossy().into_owned();
-        let process = command.spawn();
-        let mut running = Self {
-            process: process.map_err(|why| format!("{program}: {why}"))?,
-            values: Vec::new(),
-            network: None,
-        };
-        let mut line = String::new();
-        if let Some(printed) = running.process.stdout.as_mut() {
-            let read = BufReader::new(printed).read_line(&mut line);
-            read.map_err(|why| format!("{program}: {why}"))?;
-        }
-        let values = line.strip_prefix("ready ").unwrap_or_default();
-        running.values = values.split_whitespace().map(str::to_owned).collect();
-        if running.values.len() > VARIABLES.len() {
-            running.network = running.values.pop();
-        }
-        if running.values.len() == VARIABLES.len() {
-            Ok(running)
-        } else {
-            Err(format!("{program} started no server: {line}"))
-        }
-    }
-
-    /// Returns a command that runs `program` where it reaches the server, with the environment variables of `cairn bench`.
-    pub(super) fn client(&self, program: &Path) -> Command {
-        let mut command = match &self.network {
-            Some(network) => {
-                let mut command = Command::new("nsenter");
-                command.arg(format!("--net={network}")).arg(program);
-                command
-            }
-            None => Command::new(program),
-        };
-        command.envs(VARIABLES.into_iter().zip(&self.values));
-        command
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        // The command of the server reads the end of its input, and the server is stopped.
-        drop(self.process.stdin.take());
-        let _ = self.process.wait();
     }
 }
 
@@ -174,34 +156,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_is_held_until_it_is_dropped() {
-        let mut command = Command::new("env");
-        command.args(VARIABLES.map(|name| format!("{name}={name}-value")));
-        let running = Running::start(command).unwrap();
-        let client = running.client(Path::new("bench"));
-        assert_eq!(client.get_program(), "bench");
-        assert_eq!(client.get_envs().count(), VARIABLES.len());
-        for (name, value) in client.get_envs() {
-            let expected = format!("{}-value", name.display());
-            assert_eq!(value, Some(expected.as_ref()));
-        }
-        drop(running);
-        let mut none = Command::new("env");
-        none.args(VARIABLES.map(|name| format!("{name}=")));
-        let refused = Running::start(none).unwrap_err();
-        assert!(refused.contains("started no server"), "{refused}");
-    }
-
-    #[test]
-    fn load_runs_in_the_network_of_its_server() {
-        let mut command = Command::new("env");
-        command.args(VARIABLES.map(|name| format!("{name}=x")));
-        command.arg("CAIRN_LOAD_NETWORK=/run/netns/a");
-        let running = Running::start(command).unwrap();
-        let client = running.client(Path::new("bench"));
-        assert_eq!(client.get_program(), "nsenter");
-        let words: Vec<_> = client.get_args().collect();
-        assert_eq!(words, ["--net=/run/netns/a", "bench"]);
+    fn a_comparison_with_tls_names_the_servers_without_it() {
+        let titles =
+            [Server::MinIo, Server::MinIoHttp, Server::Garage].map(|server| server.title(true));
+        assert_eq!(titles, ["MinIO (HTTPS)", "MinIO (HTTP)", "Garage (HTTP)"]);
     }
 
     #[test]

@@ -1,7 +1,6 @@
-//! The table that compares the servers, in Markdown.
+//! The tables that compare the servers, in Markdown.
 
 use super::loads::Load;
-use super::servers::Server;
 use crate::measured::Measured;
 
 const MIB: f64 = 1_048_576.0;
@@ -19,15 +18,19 @@ struct Rounds {
     figures: Vec<Figures>,
     /// The number of requests that failed.
     failed: u64,
+    /// The number of turns that gave no figure.
+    failed_turns: u64,
 }
 
 impl Rounds {
     /// The middle of the rounds, or `None` if there is no figure.
     fn middle(&self) -> Option<Figures> {
         let of = |number: fn(&Figures) -> f64| middle(self.figures.iter().map(number));
+        let p99: Option<Vec<f64>> = self.figures.iter().map(|one| one.p99).collect();
         (!self.figures.is_empty()).then(|| Figures {
             rate: of(|one| one.rate),
             cpu: of(|one| one.cpu),
+            p99: p99.map(|all| middle(all.into_iter())),
         })
     }
 
@@ -35,11 +38,14 @@ impl Rounds {
         let Some(middle) = self.middle() else {
             return "no figure".to_owned();
         };
-        let shown = middle.shown(is_large);
-        match self.failed {
-            0 => shown,
-            failed => format!("{shown} ({failed} failed)"),
+        let mut shown = middle.shown(is_large);
+        if self.failed > 0 {
+            shown = format!("{shown} ({} failed)", self.failed);
         }
+        if self.failed_turns > 0 {
+            shown = format!("{shown} (failed turns: {})", self.failed_turns);
+        }
+        shown
     }
 }
 
@@ -49,6 +55,8 @@ impl Rounds {
 struct Figures {
     rate: f64,
     cpu: f64,
+    /// The 99th percentile of the durations in microseconds.
+    p99: Option<f64>,
 }
 
 impl Figures {
@@ -59,6 +67,7 @@ impl Figures {
             return Self {
                 rate: measured.per_second,
                 cpu: measured.server,
+                p99: measured.p99,
             };
         }
         let (size, clients) = (measured.size as f64, measured.clients as f64);
@@ -66,16 +75,42 @@ impl Figures {
         Self {
             rate: rate * size / MIB,
             cpu: measured.server * measured.per_second / rate * 1e3 / size,
+            p99: measured.p99,
         }
     }
 
     fn shown(self, is_large: bool) -> String {
         let (rate, cpu) = (number(self.rate), number(self.cpu));
+        let p99 = self
+            .p99
+            .map(|p99| format!(", p99 {} ms", number(p99 / 1e3)))
+            .unwrap_or_default();
         if is_large {
-            format!("{rate} MiB/s, {cpu} ns/B")
+            format!("{rate} MiB/s, {cpu} ns/B{p99}")
         } else {
-            format!("{rate}/s, {cpu} µs")
+            format!("{rate}/s, {cpu} µs{p99}")
         }
+    }
+
+    /// The better one of each figure.
+    fn best(self, other: Self) -> Self {
+        Self {
+            rate: self.rate.max(other.rate),
+            cpu: self.cpu.min(other.cpu),
+            p99: self.p99.into_iter().chain(other.p99).reduce(f64::min),
+        }
+    }
+
+    fn divided_by(self, other: Self) -> String {
+        let p99 = match self.p99.zip(other.p99) {
+            Some((own, other)) => format!("{:.2}", own / other),
+            None => "-".to_owned(),
+        };
+        format!(
+            "{:.2} / {:.2} / {p99}",
+            self.rate / other.rate,
+            self.cpu / other.cpu
+        )
     }
 }
 
@@ -96,62 +131,61 @@ impl Row {
         }
     }
 
+    pub(super) fn add_failed_turn(&mut self, server: usize) {
+        if let Some(rounds) = self.servers.get_mut(server) {
+            rounds.failed_turns += 1;
+        }
+    }
+
     /// Whether there is a figure for every server.
     pub(super) fn is_complete(&self) -> bool {
         (self.servers.iter()).all(|rounds| !rounds.figures.is_empty())
     }
 
     fn cells(&self) -> Vec<String> {
-        let Load {
-            work,
-            size,
-            clients,
-            ..
-        } = self.load;
-        let what = match *work {
-            "head" => String::new(),
-            "list" => " 1,000 keys".to_owned(),
-            _ => format!(" {size}"),
-        };
-        let many = if *clients == "1" { "" } else { "s" };
-        let work = work.to_uppercase();
-        let mut cells = vec![format!("{work}{what}, {clients} client{many}")];
         let is_large = self.load.is_large();
-        cells.extend(self.servers.iter().map(|rounds| rounds.shown(is_large)));
-        cells.extend(self.ratios());
-        cells
+        self.servers
+            .iter()
+            .map(|rounds| rounds.shown(is_large))
+            .collect()
     }
 
-    /// Rate and processor time of Cairn, each divided by that of the best other server.
-    fn ratios(&self) -> [String; 2] {
+    /// The figures of Cairn divided by those of each other server, and by the best of them if there are several.
+    fn ratios(&self) -> Vec<String> {
         let mut middles = self.servers.iter().map(Rounds::middle);
         let cairn = middles.next().flatten();
-        let others: Vec<Figures> = middles.flatten().collect();
-        let fastest = others.iter().map(|one| one.rate).reduce(f64::max);
-        let cheapest = others.iter().map(|one| one.cpu).reduce(f64::min);
-        let ratio = |cairn: Option<f64>, other: Option<f64>| {
-            let both = cairn.zip(other);
-            both.map_or_else(String::new, |(cairn, other)| number(cairn / other))
+        let mut others: Vec<Option<Figures>> = middles.collect();
+        if others.len() > 1 {
+            others.push(others.iter().flatten().copied().reduce(Figures::best));
+        }
+        let ratio = |other| match cairn.zip(other) {
+            Some((cairn, other)) => cairn.divided_by(other),
+            None => "no figure".to_owned(),
         };
-        [
-            ratio(cairn.map(|one| one.rate), fastest),
-            ratio(cairn.map(|one| one.cpu), cheapest),
-        ]
+        others.into_iter().map(ratio).collect()
     }
 }
 
-/// Writes the table. Cairn is the first server.
-pub(super) fn render(servers: &[Server], rows: &[Row]) -> String {
-    let mut header = vec!["work".to_owned()];
-    header.extend(servers.iter().map(|server| server.title().to_owned()));
-    header.push("rate, Cairn / best other".to_owned());
-    header.push("processor time, Cairn / best other".to_owned());
-    let cells: Vec<Vec<String>> = rows.iter().map(Row::cells).collect();
-    let rule = vec!["---".to_owned(); header.len()];
-    let lines = [header, rule].into_iter().chain(cells);
-    let lines: Vec<String> = lines
-        .map(|cells| format!("| {} |", cells.join(" | ")))
-        .collect();
+/// Writes the table of the figures and that of the ratios. Cairn is the first server.
+pub(super) fn render(servers: &[String], rows: &[Row]) -> String {
+    let figures = markdown(servers, rows, Row::cells);
+    let mut others: Vec<String> = servers.iter().skip(1).cloned().collect();
+    if others.is_empty() {
+        return figures;
+    }
+    if others.len() > 1 {
+        others.push("best other".to_owned());
+    }
+    let caption = "Cairn divided by the others: rate / processor time / 99th percentile";
+    let ratios = markdown(&others, rows, Row::ratios);
+    format!("{figures}\n\n{caption}\n\n{ratios}")
+}
+
+fn markdown(columns: &[String], rows: &[Row], cells: fn(&Row) -> Vec<String>) -> String {
+    let line = |first: &str, rest: &[String]| format!("| {first} | {} |", rest.join(" | "));
+    let rule = vec!["---".to_owned(); columns.len()];
+    let mut lines = vec![line("work", columns), line("---", &rule)];
+    lines.extend(rows.iter().map(|row| line(&row.load.title(), &cells(row))));
     lines.join("\n")
 }
 
@@ -194,7 +228,8 @@ mod tests {
             per_second,
             mean,
             server,
-            load: 1.0,
+            p99: None,
+            load: None,
         }
     }
 
@@ -220,27 +255,33 @@ mod tests {
         row.add(1, &some);
         row.add(1, &some);
         assert!(!row.is_complete());
-        let cells = "9,000/s, 100 µs | 3,000/s, 300 µs (4 failed) | no figure | 3.0 | 0.33";
+        let cells = "9,000/s, 100 µs | 3,000/s, 300 µs (4 failed) | no figure";
+        assert_eq!(row.cells().join(" | "), cells);
         assert_eq!(
-            row.cells().join(" | "),
-            format!("HEAD, 16 clients | {cells}")
+            row.ratios(),
+            ["3.00 / 0.33 / -", "no figure", "3.00 / 0.33 / -"]
         );
+        row.add_failed_turn(0);
+        assert!(row.cells()[0].ends_with("(failed turns: 1)"));
         row.add(2, &some);
         assert!(row.is_complete());
     }
 
     #[test]
-    fn a_row_compares_cairn_with_the_best_other_server() {
+    fn a_row_compares_cairn_with_each_other_server_and_with_the_best_of_each_figure() {
         let (head, large) = (&LOADS[3], &LOADS[7]);
         let mut small = Row::new(head, 3);
-        for (server, rate) in [(0, 9_000.0), (1, 3_000.0), (2, 1_000.0)] {
-            small.add(server, &measured(rate, 0.0, 1e6 / rate, 4_096));
+        for (server, rate, p99) in [(0, 9e3, 1e3), (1, 3e3, 4e3), (2, 1e3, 2e3)] {
+            let mut turn = measured(rate, 0.0, 1e6 / rate, 4_096);
+            turn.p99 = Some(p99);
+            small.add(server, &turn);
         }
-        let table = render(&[Server::Cairn, Server::MinIo, Server::Garage], &[small]);
-        let last = table.lines().last().unwrap();
-        let cells = "9,000/s, 111 µs | 3,000/s, 333 µs | 1,000/s, 1,000 µs | 3.0 | 0.33";
-        assert_eq!(last, format!("| HEAD, 16 clients | {cells} |"));
-        assert_eq!(table.lines().count(), 3);
+        let table = render(&["Cairn", "MinIO", "Garage"].map(str::to_owned), &[small]);
+        assert!(table.contains("| HEAD, 16 clients | 9,000/s, 111 µs, p99 1.0 ms | 3,000/s,"));
+        assert!(table.contains("| work | MinIO | Garage | best other |"));
+        assert!(
+            table.ends_with("| 3.00 / 0.33 / 0.25 | 9.00 / 0.11 / 0.50 | 3.00 / 0.33 / 0.50 |")
+        );
         // Two clients with requests of half a second. One of the four has ended outside of the measured second.
         let half = Figures::new(&measured(3.0, 5e5, 2e5, 64 << 20), large.is_large());
         assert_eq!(half.rate, 256.0);
