@@ -1,14 +1,19 @@
 //! Runs load on a cluster during a test.
 
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use cairn_compat_suite::Client;
 use cairn_tests::history::{History, Score};
+use cairn_tests::patience::Stopwatch;
 use cairn_tests::steady_load::StopAtEnd;
 use cairn_tests::workload::Worker;
 
-/// Runs players on shared keys while `meanwhile` runs. Each of them uses all `clients`. Returns the sum of
-/// their counters.
+/// How much longer the players may run on a slow machine.
+const OVERTIME: Duration = Duration::from_secs(120);
+
+/// Runs players on shared keys while `meanwhile` runs, and then until there are enough operations. Each of them uses
+/// all `clients`. Returns their counters.
 pub(crate) fn play<T>(
     history: &History,
     players: u64,
@@ -17,33 +22,31 @@ pub(crate) fn play<T>(
     meanwhile: impl FnOnce() -> T,
 ) -> (Score, T) {
     let stop = AtomicBool::new(false);
-    std::thread::scope(|scope| {
-        let running: Vec<_> = (0..players)
-            .map(|name| {
-                scope.spawn({
-                    let stop = &stop;
-                    move || history.play(name, clients, seed, stop)
-                })
-            })
-            .collect();
-        let guard = StopAtEnd::new(&stop);
-        let done = meanwhile();
-        drop(guard);
-        let mut total = Score::default();
-        for player in running {
-            total += player.join().expect("the client does not panic");
+    let done = std::thread::scope(|scope| {
+        for name in 0..players {
+            let stop = &stop;
+            scope.spawn(move || history.play(name, clients, seed, stop));
         }
-        (total, done)
-    })
+        let _guard = StopAtEnd::new(&stop);
+        let done = meanwhile();
+        // Wrong responses do not count. A panic at the time limit would hide them from `must_be_linearizable`.
+        let watch = Stopwatch::start();
+        while !is_enough(history.score()) && watch.elapsed() < OVERTIME {
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        done
+    });
+    (history.score(), done)
+}
+
+fn is_enough(score: Score) -> bool {
+    score.written > 100 && score.mismatched > 20 && score.read > 100
 }
 
 /// Fails if no order of the operations explains their results, or if there were too few operations.
 pub(crate) fn must_be_linearizable(history: &History, score: Score, seed: u64) {
     assert_eq!(history.violations(), Vec::<String>::new(), "seed {seed}");
-    assert!(
-        score.written > 100 && score.mismatched > 20 && score.read > 100,
-        "there were too few operations: {score:?}"
-    );
+    assert!(is_enough(score), "there were too few operations: {score:?}");
 }
 
 /// Runs workers on their own keys while `meanwhile` runs. Each of them uses all `clients`.

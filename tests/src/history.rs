@@ -42,9 +42,10 @@ pub struct History {
     calls: AtomicU64,
     spans: Mutex<BTreeMap<String, Vec<Span>>>,
     faults: Mutex<Vec<String>>,
+    score: Mutex<Score>,
 }
 
-/// Counters of one player.
+/// Counters of all players.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Score {
     /// Acknowledged writes.
@@ -57,16 +58,6 @@ pub struct Score {
     pub unknown: u64,
     /// Requests without an effect, and reads without a response.
     pub refused: u64,
-}
-
-impl std::ops::AddAssign for Score {
-    fn add_assign(&mut self, other: Self) {
-        self.written += other.written;
-        self.mismatched += other.mismatched;
-        self.read += other.read;
-        self.unknown += other.unknown;
-        self.refused += other.refused;
-    }
 }
 
 /// A response in the terms of the history.
@@ -91,6 +82,7 @@ impl History {
             calls: AtomicU64::new(0),
             spans: Mutex::default(),
             faults: Mutex::default(),
+            score: Mutex::default(),
         }
     }
 
@@ -104,19 +96,22 @@ impl History {
     }
 
     /// Sends random operations to `clients` until `stop` is set.
-    #[must_use]
-    pub fn play(&self, name: u64, clients: &[Client], seed: u64, stop: &AtomicBool) -> Score {
+    pub fn play(&self, name: u64, clients: &[Client], seed: u64, stop: &AtomicBool) {
         let mut player = Player {
             history: self,
             name,
             random: Random::new(seed ^ (name << 40)),
             last: BTreeMap::new(),
-            score: Score::default(),
         };
         while !stop.load(Ordering::Relaxed) {
             player.step(clients);
         }
-        player.score
+    }
+
+    /// The counters so far.
+    #[must_use]
+    pub fn score(&self) -> Score {
+        *lock(&self.score)
     }
 
     /// Reads every key of the history once more and records the result.
@@ -174,7 +169,6 @@ struct Player<'h> {
     random: Random,
     /// The last state of each key that this player knows.
     last: BTreeMap<String, State>,
-    score: Score,
 }
 
 impl Player<'_> {
@@ -231,8 +225,8 @@ impl Player<'_> {
         self.last.insert(key.to_owned(), state);
     }
 
-    fn count(&mut self, operation: &Operation, received: &Heard) {
-        let score = &mut self.score;
+    fn count(&self, operation: &Operation, received: &Heard) {
+        let mut score = lock(&self.history.score);
         let counter = match (operation, received) {
             (_, Heard::Outcome(Outcome::Done | Outcome::Either)) => &mut score.written,
             (_, Heard::Outcome(Outcome::Mismatch)) => &mut score.mismatched,
