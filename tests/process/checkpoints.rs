@@ -140,8 +140,14 @@ fn a_read_that_meets_a_damaged_table_has_it_repaired_without_a_restart() {
     back_up(&server, &site.home().join("backup"));
     server.stop();
     damage(&site.directories[0].join("metadata/gen-1/values-34/blobs/0"));
-    objects.must_be_there(&site.start().client, PATIENCE, "after the repair");
-    assert!(site.printed().contains("repaired from a checkpoint"));
+    let server = site.start();
+    objects.must_be_there(&server.client, PATIENCE, "after the repair");
+    // Reads succeed once the table is overwritten, but the message follows its sync.
+    eventually("the repair is logged", PATIENCE, || {
+        let printed = site.printed();
+        let is_logged = printed.contains("repaired from a checkpoint");
+        is_logged.then_some(()).ok_or(printed)
+    });
 }
 
 #[test]
