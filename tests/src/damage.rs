@@ -1,7 +1,7 @@
-//! Damages files of a stopped server.
+//! Finds files of a server, which may be running, and damages those of a stopped one.
 
 use std::fs::{self, OpenOptions};
-use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
+use std::io::{ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 
 use crate::random::Random;
@@ -42,7 +42,12 @@ fn files_of(directory: &Path, name: &str) -> Vec<PathBuf> {
             .expect("the file is below the directory")
             .iter())
         .any(|part| part == name);
-        for entry in fs::read_dir(&folder).expect("the directory is readable") {
+        let entries = match fs::read_dir(&folder) {
+            // A running server removes the folders of stores that it has replaced or converted.
+            Err(error) if error.kind() == ErrorKind::NotFound && folder != directory => continue,
+            entries => entries.expect("the directory is readable"),
+        };
+        for entry in entries {
             let path = entry.expect("the entry is readable").path();
             if path.is_dir() {
                 open.push(path);
@@ -58,17 +63,18 @@ fn files_of(directory: &Path, name: &str) -> Vec<PathBuf> {
 /// Size of the blocks in which bits are flipped.
 const BLOCK: usize = 4_096;
 
-/// Returns the offsets of all blocks that are not filled with zeros.
+/// Returns the offsets of all blocks that are not filled with zeros. A file that is gone has none, because a running
+/// server removes the segments that it has emptied.
 ///
 /// # Panics
 /// The file cannot be read.
 #[must_use]
 pub fn blocks_with_data(path: &Path) -> Vec<u64> {
     static ZEROS: [u8; BLOCK] = [0; BLOCK];
-    let mut file = OpenOptions::new()
-        .read(true)
-        .open(path)
-        .expect("the file is accessible");
+    let mut file = match fs::File::open(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Vec::new(),
+        file => file.expect("the file is accessible"),
+    };
     let mut found = Vec::new();
     let mut block = Vec::with_capacity(BLOCK);
     for at in (0..).step_by(BLOCK) {

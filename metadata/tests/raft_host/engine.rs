@@ -200,7 +200,10 @@ fn damage(path: &Path) {
     }
     let mut bytes = std::fs::read(path).unwrap();
     let middle = bytes.len() / 2;
-    bytes[middle] ^= 1;
+    // The copy of a running host can have a file that a flush or a merge had only just created.
+    if let Some(byte) = bytes.get_mut(middle) {
+        *byte ^= 1;
+    }
     std::fs::write(path, bytes).unwrap();
 }
 

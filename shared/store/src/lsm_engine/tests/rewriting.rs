@@ -12,7 +12,11 @@ fn with_secret(dir: &Path) -> Vec<std::path::PathBuf> {
         if path.is_dir() {
             found.extend(with_secret(&path));
         } else {
-            let bytes = std::fs::read(&path).unwrap();
+            let bytes = match std::fs::read(&path) {
+                // A merge in the background removes the file of the former version of the tree.
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
+                bytes => bytes.unwrap(),
+            };
             let contains = bytes.windows(SECRET.len()).any(|part| part == SECRET);
             found.extend(contains.then_some(path));
         }
