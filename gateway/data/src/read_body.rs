@@ -74,6 +74,10 @@ impl Permits {
             if permits.ahead.is_some() {
                 needed = steps_of(tuning::READ_STRIPES);
                 permits.far_memory = steps_of(tuning::READ_STRIPES_FAR) - needed;
+                if needed == length {
+                    // It has memory for all its bytes, so each disk is asked only once.
+                    reader.in_long_steps();
+                }
             } else {
                 // The end of one step is still being sent when the next is read.
                 needed = length.min(2 * stripe);

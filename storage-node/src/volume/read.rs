@@ -3,7 +3,7 @@
 //! The checksum of a cell depends on the segment, the incarnation, the shard and the cell number,
 //! so one aligned read of the cell alone proves that it is the right one. A read that starts at the
 //! first cell also checks the record's header, and a read that asks for the cell table checks the
-//! trailer. Small records are read completely in one piece.
+//! trailer. Small records, and short ones of which everything is needed, are read in one piece.
 //!
 //! Clients read through the page cache. It serves popular objects from memory, and for others the
 //! kernel reads ahead, so that the disk works while cells are checked and sent. Writes, scrubbing,
@@ -42,7 +42,7 @@ impl Volume {
             return None;
         }
         let reader = self.reader(&entry, Source::Memory).ok()?;
-        if reader.is_small() {
+        if reader.takes_one_piece(read) {
             return Some((reader.whole(read).ok()?, None));
         }
         let table = reader.table(read).ok()?;
@@ -138,7 +138,7 @@ impl Volume {
         source: Source,
     ) -> Result<ShardCells, Unreadable> {
         let reader = self.reader(entry, source)?;
-        if reader.is_small() {
+        if reader.takes_one_piece(read) {
             return reader.whole(read);
         }
         let table = reader.table(read);
@@ -190,8 +190,10 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     /// Whether the record is read completely, in one piece.
-    fn is_small(&self) -> bool {
-        self.entry.place.units <= SMALL_UNITS
+    fn takes_one_piece(&self, read: &ShardRead) -> bool {
+        let shape = &self.entry.shape;
+        let wants_all = read.with_table && self.range(read) == (0..shape.cells());
+        self.entry.place.units <= SMALL_UNITS || (wants_all && shape.len() <= READ_CACHED_LEN)
     }
 
     /// The requested cells that exist.

@@ -368,6 +368,18 @@ async fn the_first_readers_of_long_ranges_take_long_steps() {
 }
 
 #[tokio::test]
+async fn a_download_of_one_mebibyte_asks_each_data_shard_once() {
+    let rig = Rig::new(4, 2, 6).await;
+    let body = pattern(1 << 20);
+    rig.put("key", Script::new(body.clone())).await.unwrap();
+    let reader = rig.reader("key", 0..1 << 20).await;
+    let read = ReadBody::open(&rig.path, reader, 1 << 20).await.unwrap();
+    let sent: Vec<Bytes> = read.try_collect().await.unwrap();
+    assert!(sent.concat() == body);
+    assert_eq!(rig.disks.reads().0, 4);
+}
+
+#[tokio::test]
 async fn without_memory_a_download_reads_single_cells() {
     let rig = Rig::new(4, 2, 6).await;
     let body = pattern((1 << 20) + 100_001);

@@ -348,7 +348,7 @@ async fn uploading_a_suspect_chunk_heals_it() {
 #[tokio::test]
 async fn a_full_read_that_is_not_what_its_name_says_never_ends_well() {
     let site = Site::new(2, 1);
-    let bytes = pattern(1_000_000);
+    let bytes = pattern(2_000_000);
     let rename = |from: Sha256, to: Sha256| {
         let [old, new] = [from, to].map(|hash| ChunkKey(chunk(&site, hash)));
         let row = site.metadata.row(&old).unwrap();

@@ -35,7 +35,7 @@ fn a_rebuilt_shard_that_fails_its_check_replaces_nothing() {
     let former = fleet.target.place(&fleet.chunk, 0);
     fleet.target.spoil(&fleet.chunk, 0, 2);
     let (file, _) = former.clone();
-    let elsewhere = Fault::new(FaultOn::Read).named("segments").nth(3).lasting();
+    let elsewhere = Fault::new(FaultOn::Read).named("segments").nth(1).lasting();
     fleet.target.sim.inject(elsewhere);
     let outcome = fleet.rebuild(fleet.order(0));
     assert!(
