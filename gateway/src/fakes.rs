@@ -14,4 +14,4 @@ pub(crate) use client::Signer;
 pub(crate) use listener::{Reply, listen};
 pub(crate) use old_bucket::OldBucket;
 pub(crate) use provider::Provider;
-pub(crate) use site::{Got, Site};
+pub(crate) use site::{Got, Site, settings};

@@ -37,6 +37,10 @@ pub use x509::ValidityPeriod;
 const H2: &[u8] = b"h2";
 const HTTP_1_1: &[u8] = b"http/1.1";
 
+/// The longest record that is sent. rustls copies its content to 5 bytes behind the start of a page, and on AMD Zen 3 such
+/// a copy takes up to 13 times as long if its source begins on a page. With the full 16 KiB, every record of a buffer would.
+const RECORD_LEN: usize = (16 << 10) - 64;
+
 /// The reason why a certificate and its key cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
@@ -238,6 +242,7 @@ fn config(
         .with_single_cert(chain, key)
         .map_err(refused)?;
     config.alpn_protocols = vec![H2.to_vec(), HTTP_1_1.to_vec()];
+    config.max_fragment_size = Some(RECORD_LEN);
     config.ticketer = aws_lc_rs::Ticketer::new().map_err(refused)?;
     Ok(config)
 }

@@ -66,7 +66,7 @@ pub(crate) struct Site {
     pub(crate) clock: Arc<HandClock>,
 }
 
-fn settings() -> Settings {
+pub(crate) fn settings() -> Settings {
     Settings {
         domains: vec!["vhost.test".to_owned()],
         website_domains: vec!["web.test".to_owned()],

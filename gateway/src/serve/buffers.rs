@@ -15,6 +15,8 @@ pub(super) struct BufferSizes {
     pub(super) http1: usize,
     /// The encrypted bytes that wait for the socket.
     pub(super) tls: usize,
+    /// The encrypted bytes that are received at once. rustls by itself asks the kernel for 4 to 18 KiB at a time.
+    pub(super) tls_received: usize,
     /// The flow-control window of an HTTP/2 stream.
     pub(super) stream_window: u32,
     /// The bytes that wait in the kernel and are not on their way yet. Without a limit, Linux keeps 4 MiB for a slow
@@ -26,7 +28,8 @@ impl BufferSizes {
     /// The sizes with which a transfer takes the least processor time.
     pub(super) const LARGE: Self = Self {
         http1: 256 << 10,
-        tls: 64 << 10,
+        tls: 256 << 10,
+        tls_received: 64 << 10,
         stream_window: tuning::STREAM_WINDOW,
         unsent: None,
     };
@@ -35,6 +38,8 @@ impl BufferSizes {
     pub(super) const SMALL: Self = Self {
         http1: 48 << 10,
         tls: 16 << 10,
+        // Every read passes by such a buffer. tokio permits no empty one.
+        tls_received: 1,
         stream_window: tuning::STREAM_WINDOW / 4,
         unsent: Some(16 << 10),
     };

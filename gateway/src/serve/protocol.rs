@@ -12,7 +12,7 @@ use futures_util::FutureExt as _;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
@@ -83,6 +83,7 @@ impl Port {
             }
         }
         let patience = Duration::from_secs(limits::TLS_HANDSHAKE_TIMEOUT_SECS);
+        let stream = BufReader::with_capacity(self.buffers.tls_received, stream);
         let handshake = self.within(patience, "the TLS handshake", tls.accept(stream));
         let Some(secured) = unless_stopping(&mut stopping, handshake).await else {
             return Ok(());

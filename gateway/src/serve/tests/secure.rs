@@ -166,3 +166,25 @@ async fn a_drain_ends_a_connection_that_asked_for_nothing() {
     ended.unwrap().unwrap().unwrap();
     drop((silent, hanging, stream));
 }
+
+#[tokio::test]
+async fn a_long_body_passes_both_ways_with_large_and_with_small_buffers() {
+    let pair = made();
+    let body = pattern(700_001);
+    for large_buffers in [0, 1] {
+        let mut settings = crate::fakes::settings();
+        settings.connections.large_buffers = large_buffers;
+        let site = Site::with_settings(1, 0, settings).with_bucket().await;
+        let served = serve(site, Some(tls(&pair))).await;
+        let mut stream = shake(&served, &trusting(&pair, &[])).await.unwrap();
+        let framing = format!("content-length: {}\r\n", body.len());
+        let put = served.head(&Method::PUT, "/bucket/key", &body, &framing);
+        let get = served.head(&Method::GET, "/bucket/key", b"", "connection: close\r\n");
+        let sent = [put.as_bytes(), &body, get.as_bytes()].concat();
+        stream.write_all(&sent).await.unwrap();
+        stream.flush().await.unwrap();
+        let mut received = Vec::new();
+        stream.read_to_end(&mut received).await.unwrap();
+        assert!(received.ends_with(&body), "{large_buffers}");
+    }
+}
