@@ -17,7 +17,10 @@ export class VirtualList {
     this.space = h('div', { role: 'presentation' })
     this.element = h('div', {
       class: 'rows', role: 'listbox', tabindex: '0', 'aria-label': label, 'aria-multiselectable': 'true',
-      onscroll: () => this.draw(), onkeydown: (event) => this.press(event), onclick: (event) => this.click(event),
+      onscroll: () => { this.isPressed = false; this.draw() },
+      onkeydown: (event) => this.press(event), onclick: (event) => this.click(event),
+      onmousedown: (event) => { this.isPressed = event.button === 0 && event.target.closest('.row') !== null },
+      onmouseleave: () => this.release(),
     }, this.space)
     this.observer = new ResizeObserver(() => this.draw())
     this.observer.observe(this.element)
@@ -37,7 +40,15 @@ export class VirtualList {
     this.draw()
   }
 
+  release() {
+    if (!this.isPressed) return
+    this.isPressed = false
+    this.draw()
+  }
+
   draw() {
+    // Browsers drop a click whose row is replaced while the button is down.
+    if (this.isPressed) return
     const { clientHeight, scrollTop } = this.element
     const first = Math.max(0, Math.floor(scrollTop / HEIGHT) - MARGIN)
     const last = Math.min(this.items.length, Math.ceil((scrollTop + clientHeight) / HEIGHT) + MARGIN)
@@ -68,6 +79,7 @@ export class VirtualList {
 
   click(event) {
     const row = event.target.closest('.row')
+    this.release()
     if (!row) return
     const index = Number(row.dataset.index)
     const isBox = event.target.classList.contains('tick')
