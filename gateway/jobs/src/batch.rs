@@ -131,6 +131,11 @@ impl From<Result<Self, S3Error>> for Outcome {
 /// An operation on some items.
 #[async_trait]
 trait Operation: Sync {
+    /// Returns how many items [`Operation::apply`] gets together.
+    fn at_once(&self, _batch: &Batch<'_>) -> usize {
+        AT_ONCE
+    }
+
     /// Carries out the operation. Returns one outcome for each item.
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome>;
 
@@ -189,7 +194,7 @@ async fn step(
             Err(error) => return Err(error),
         };
         tally.expected = page.expected.or(tally.expected);
-        for items in page.items.chunks(AT_ONCE) {
+        for items in page.items.chunks(operation.at_once(&batch)) {
             batch.counted = work.counted + tally.objects;
             let outcomes = operation.apply(&batch, items).await;
             // If the snapshot is gone, the job fails, and not each of its remaining objects.

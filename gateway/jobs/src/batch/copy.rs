@@ -16,7 +16,10 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::objects::{Item, Objects, Versions};
-use super::{Batch, Operation, Outcome, Specified, conditions};
+use super::{AT_ONCE, Batch, Operation, Outcome, Specified, conditions};
+
+/// The objects in one commit of a fork. They share the cost of an entry.
+const FORKED_AT_ONCE: usize = 125;
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -245,6 +248,14 @@ fn is_equal(one: &wire::Object, other: &wire::Object) -> bool {
 
 #[async_trait]
 impl Operation for Specification {
+    fn at_once(&self, batch: &Batch<'_>) -> usize {
+        if self.is_fork(batch) {
+            FORKED_AT_ONCE
+        } else {
+            AT_ONCE
+        }
+    }
+
     async fn apply(&self, batch: &Batch<'_>, items: &[Item]) -> Vec<Outcome> {
         if self.is_fork(batch) {
             match self.copy_at_once(batch, items).await {
@@ -255,12 +266,12 @@ impl Operation for Specification {
                 Err(_) => {}
             }
         }
-        let copied = items.iter().map(|item| self.copy(batch, item));
-        join_all(copied)
-            .await
-            .into_iter()
-            .map(Outcome::from)
-            .collect()
+        let mut outcomes = Vec::new();
+        for items in items.chunks(AT_ONCE) {
+            let copied = items.iter().map(|item| self.copy(batch, item));
+            outcomes.extend(join_all(copied).await.into_iter().map(Outcome::from));
+        }
+        outcomes
     }
 }
 
