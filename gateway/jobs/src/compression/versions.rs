@@ -226,7 +226,10 @@ impl<'a> VersionCompressor<'a> {
         self.done.entry(due.bucket).or_default().add(done);
         self.tally.bytes += done.bytes_before;
         if done.unreadable_chunks > 0 {
-            self.tally.failures.push(due.unreadable());
+            // The report of the job ends with its next rest, which may be seconds away.
+            let failure = due.unreadable();
+            tracing::error!(bucket = failure.bucket, key = ?failure.key, version = failure.version_id, "a version cannot be read, and is not compressed");
+            self.tally.failures.push(failure);
         } else if is_complete {
             self.tally.objects += 1;
         }
