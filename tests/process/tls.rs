@@ -65,6 +65,20 @@ fn curl_speaks_both_http_versions_to_a_self_signed_server() {
 }
 
 #[test]
+fn the_benchmark_measures_a_self_signed_server() {
+    let site = self_signed();
+    let _server = site.start();
+    let mut bench = Command::new(cairn_tests::binary::cairn());
+    bench.args(
+        "bench range --size 200KiB --objects 2 --clients 1 --seconds 2 --warm-up 0 --json --dir"
+            .split(' '),
+    );
+    cairn_tests::server::give_credentials(bench.args(&site.directories));
+    let shown: serde_json::Value = serde_json::from_str(&must_run(&mut bench)).unwrap();
+    assert!(shown["per_second"].as_f64().unwrap() > 0.0, "{shown}");
+}
+
+#[test]
 fn curl_speaks_http_2_without_tls_by_prior_knowledge() {
     let Some(program) = Tool::Curl.find() else {
         return skip::missing_tool("curl");
