@@ -1,6 +1,7 @@
 //! The web console: a user signs in with a browser and works on a bucket.
 
 mod buckets;
+mod compression;
 mod renames;
 mod search;
 mod sites;

@@ -18,7 +18,7 @@ const PICTURE: [u8; 9_000] = [7; 9_000];
 const COMMIT: &str = r#"{"token": "t", "operations": [
     {"copy": {"from": "latest", "key": "previous"}}, {"put": {"key": "latest", "base64": "dHdv"}}]}"#;
 
-fn site() -> Site {
+pub(crate) fn site() -> Site {
     let mut site = Site::new(0);
     site.directories = vec![site.home().join("data")];
     site

@@ -14,6 +14,7 @@ mod cluster_leaders;
 mod cluster_snapshot;
 mod cluster_upgrade;
 mod cluster_versions;
+mod compression;
 mod contents;
 mod digests_and_leases;
 mod growth;

@@ -52,6 +52,7 @@ pub mod flushes;
 pub mod history;
 pub mod jobs;
 pub mod linear;
+pub mod log_files;
 pub mod machines;
 pub mod network;
 pub mod objects;

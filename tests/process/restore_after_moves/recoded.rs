@@ -2,8 +2,8 @@
 
 use cairn_compat_suite::{Call, Client};
 use cairn_tests::objects::Objects;
-use cairn_tests::s3;
 use cairn_tests::server::{Server, Site};
+use cairn_tests::{log_files, s3};
 use serde_json::Value;
 
 use super::server::{backup_of, restore_backup};
@@ -66,6 +66,33 @@ fn a_backup_from_before_a_recoding_restores_every_object() {
     assert_eq!(number(&state, "/protection/0/spare"), Some(2), "{state}");
     objects.write(&server.client, &[300_000]);
     objects.must_be_there(&server.client, PATIENCE, "after the restore");
+    server.stop();
+}
+
+#[test]
+fn compressed_chunks_are_recoded_adopted_after_a_restore_and_repaired() {
+    let mut site = Site::new(DIRECTORIES);
+    let later = site.directories.split_off(1);
+    let server = site.start();
+    log_files::write(&server.client);
+    admin(&server.client, &["backup", &backup_of(&site)]);
+    log_files::compress(&server.client);
+    server.stop();
+    site.directories.extend(later);
+    recode(&site, site.launch(), "2+2");
+    let server = site.launch();
+    log_files::must_be_compressed(&server.client);
+    server.stop();
+
+    site.directories.pop();
+    site.directories.push(site.home().join("replacement"));
+    restore_backup(&site);
+    let server = site.launch();
+    await_thaw(&server.client);
+    log_files::must_be_compressed(&server.client);
+    admin_until(&server.client, &["repair", "--json"], |shown| {
+        number(shown, "/protection/0/spare") == Some(2)
+    });
     server.stop();
 }
 
