@@ -24,10 +24,11 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// merge accounts part by part, and give united buckets the stricter settings; leases count towards quotas, and can have
 /// a target. Level 14: pools, so that codings can change, and kinds of disks. Level 15: snapshots are checkpoints of the
 /// store, checks store their positions, and there is a catalog. Level 16: renames, atomic changes, and snapshots of buckets.
-/// Level 17: compressed chunks.
+/// Level 17: compressed chunks. Level 18: sites have local buckets and buckets without versioning, need one open port, and take
+/// over from each other.
 ///
-/// All levels up to 17 have been released, so whatever changes the outcome of their entries needs a new level.
-pub const FEATURE_LEVEL: u32 = 17;
+/// All levels up to 18 have been released, so whatever changes the outcome of their entries needs a new level.
+pub const FEATURE_LEVEL: u32 = 18;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -86,6 +87,12 @@ pub const LEVEL_OF_ATOMIC_CHANGES: u32 = 16;
 pub const LEVEL_OF_BUCKET_SNAPSHOTS: u32 = 16;
 /// From this level on, chunks can be compressed.
 pub const LEVEL_OF_COMPRESSION: u32 = 17;
+/// From this level on, a site can have buckets without versioning, and buckets that it does not share.
+pub const LEVEL_OF_BUCKET_SHARING: u32 = 18;
+/// From this level on, a site can have no address, or addresses for HTTPS.
+pub const LEVEL_OF_SITE_ROUTES: u32 = 18;
+/// From this level on, sites accept each other's temporary credentials, and can share replication rules.
+pub const LEVEL_OF_FAILOVER: u32 = 18;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].
