@@ -180,6 +180,7 @@ impl PeerServer {
             options: self.exchange.local_options.clone(),
             repair: Some(orders::read(service, receiver).await?),
             repaired: line.repaired_asked,
+            ..SiteNotes::default()
         };
         batch::seal(
             &Batch {

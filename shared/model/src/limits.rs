@@ -392,6 +392,8 @@ pub const REPLICATION_ID_LEN_MAX: usize = 255;
 pub const DESTINATIONS_MAX: usize = 32;
 /// Maximum number of destinations of a bucket, including those whose rows are still being deleted.
 pub const DESTINATION_ROWS_MAX: usize = 64;
+/// Maximum length of the replication rules that sites share. One entry merges them with the lifecycle rules and the policy.
+pub const SHARED_RULES_LEN_MAX: usize = 32 << 10;
 /// Number of destinations after which a page of all of them ends with the next bucket.
 pub const DESTINATIONS_PER_ANSWER: usize = 32;
 /// Maximum length of the stored progress of a destination.

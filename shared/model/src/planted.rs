@@ -250,6 +250,10 @@ bugs! {
     SiteRecordMergedWhole = "site-record-merged-whole",
     /// The later setting of a bucket wins although it gives more access.
     SiteLaterSettingWins = "site-later-setting-wins",
+    /// A shared replication rule copies the versions of a bucket that was united with its own.
+    SiteReplicationSpreads = "site-replication-spreads",
+    /// A site accepts temporary credentials under a key that a removed site has got.
+    SiteCredentialKeyKept = "site-credential-key-kept",
     /// The versions of a deleted bucket get the settings of a new one with its name.
     SiteRecreationUnnoticed = "site-recreation-unnoticed",
     /// A site that was put back from a copy claims the own changes that it has lost, and no comparison repairs that.
