@@ -257,6 +257,7 @@ impl Exchange {
         let call = Call::Join(Join {
             secret: token.secret,
             member: Some(own.clone()),
+            knows_routes: false,
         });
         let PeerAnswer::Other(Outcome::Welcome(welcome)) = self
             .call(

@@ -141,6 +141,9 @@ impl PeerServer {
             Call::Digest(query) => urgent(Outcome::Digest(metadata.digest(query).await?)),
             Call::Scan(query) => urgent(Outcome::Scanned(metadata.scan(query).await?)),
             Call::Join(_) | Call::Probe(_) => urgent(Outcome::Probe(Probe {})),
+            Call::Offer(_) | Call::Relay(_) | Call::Relayed(_) => {
+                urgent(refusal("this request cannot be relayed"))
+            }
         })
     }
 

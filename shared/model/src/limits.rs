@@ -593,6 +593,10 @@ pub const SITE_SCAN_ROWS: usize = 10_000;
 pub const SITE_CONNECTIONS_MAX: usize = 512;
 /// The calls of another site that run at the same time on one connection.
 pub const SITE_CALLS_MAX: u32 = 384;
+/// Maximum length of a message in a tunnel between sites.
+pub const SITE_TUNNEL_MESSAGE_LEN_MAX: u16 = 8 << 10;
+/// The gateways of one other site to which a gateway offers a connection.
+pub const SITE_OFFERS_MAX: usize = 32;
 /// Entries between two comparisons of the voters' state hashes.
 pub const STATE_HASH_EVERY: u64 = 1_000;
 /// The longest manifest of a checkpoint of the metadata. It has about 100 bytes for each table.

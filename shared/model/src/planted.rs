@@ -270,6 +270,8 @@ bugs! {
     ExchangeLifecycleAlone = "exchange-lifecycle-alone",
     /// A site keeps only one of two versions of a KMS key that have the same number.
     ExchangeKeyVersionLost = "exchange-key-version-lost",
+    /// A gateway keeps the lease for pulling although a site without an address reaches only another one.
+    ExchangeLeaseStays = "exchange-lease-stays",
 
     // Receipts.
     /// A log lacks one of the changes that were read together.
