@@ -48,6 +48,11 @@ pub struct Version<C, V> {
     /// For each site, the last time that a client has changed an annotation there. Each annotation is a [`Record`](crate::Record)
     /// of its own, and this makes the version announce them.
     pub annotated: Vector,
+    /// For each site, its last null version of this key that clients have overwritten or deleted with this one. These have
+    /// no tombstones, so no site can lose an object before it has the next one.
+    pub replaced: Vector,
+    /// When the bucket was shared, if it was local before. Vectors can cover all other stamps although the version was never sent.
+    pub shared: Vector,
 }
 
 impl<C: Content, V: Clone> Version<C, V> {
@@ -61,6 +66,8 @@ impl<C: Content, V: Clone> Version<C, V> {
             deletions: Vector::default(),
             lifted: Vector::default(),
             annotated: Vector::default(),
+            replaced: Vector::default(),
+            shared: Vector::default(),
         }
     }
 
@@ -77,6 +84,25 @@ impl<C: Content, V: Clone> Version<C, V> {
         self.deletions.include(stamp);
         self.lifted.join(&self.lock.protections);
         self.drop_content();
+    }
+
+    /// Notes that a client overwrites or deletes an older null version of the key with this one.
+    pub fn replace(&mut self, older: &Self) {
+        self.replaced.include(older.id.timed().unwrap_or_default());
+        if !planted(Bug::SiteReplacementForgotten) {
+            self.replaced.join(&older.replaced);
+        }
+    }
+
+    /// Returns whether this version or tombstone ends a null version of its key. Locks need versioning, so the site that has
+    /// replaced a version cannot have known its lock.
+    #[must_use]
+    pub fn replaces(&self, other: &Self) -> bool {
+        let is_locked =
+            !other.lock.protections.is_empty() && !planted(Bug::SiteOverwriteBreaksLock);
+        let is_named = self.replaced.covers(other.id.timed().unwrap_or_default())
+            || planted(Bug::SiteLoserReplaced);
+        other.id < self.id && is_named && !is_locked
     }
 
     fn drop_content(&mut self) {
@@ -103,7 +129,9 @@ impl<C: Content, V: Clone> Row for Version<C, V> {
             | self.lock.merge(&other.lock)
             | self.deletions.join(&other.deletions)
             | self.lifted.join(&other.lifted)
-            | self.annotated.join(&other.annotated);
+            | self.annotated.join(&other.annotated)
+            | self.replaced.join(&other.replaced)
+            | self.shared.join(&other.shared);
         if self.is_tombstone() {
             self.drop_content();
         } else if self.content.is_none() {
@@ -119,7 +147,8 @@ impl<C: Content, V: Clone> Row for Version<C, V> {
         let changes = attributes.chain(self.lock.stamps());
         let all = changes
             .chain(self.deletions.stamps())
-            .chain(self.annotated.stamps());
+            .chain(self.annotated.stamps())
+            .chain(self.shared.stamps());
         [created].into_iter().chain(all).collect()
     }
 

@@ -589,6 +589,10 @@ pub const SITE_CREATIONS_MAX: usize = 64;
 pub const SITE_RESTRICTIONS_MAX: usize = 100;
 /// The versions that one query adds up for a comparison of sites.
 pub const SITE_SCAN_ROWS: usize = 10_000;
+/// The local buckets that the first token of a site can name, and that the list of sites shows.
+pub const SITE_LOCAL_BUCKETS_NAMED: usize = 1_000;
+/// The local buckets whose sharing can be unfinished at once.
+pub const SITE_SHARINGS_MAX: usize = 100;
 /// The connections that a gateway accepts from other sites.
 pub const SITE_CONNECTIONS_MAX: usize = 512;
 /// The calls of another site that run at the same time on one connection.

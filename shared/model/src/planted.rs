@@ -256,6 +256,20 @@ bugs! {
     SiteCredentialKeyKept = "site-credential-key-kept",
     /// The versions of a deleted bucket get the settings of a new one with its name.
     SiteRecreationUnnoticed = "site-recreation-unnoticed",
+    /// A null version replaces all older ones, also those that its site did not have.
+    SiteLoserReplaced = "site-loser-replaced",
+    /// A null version does not take over what the one before it has replaced.
+    SiteReplacementForgotten = "site-replacement-forgotten",
+    /// A null version replaces one that another site has locked.
+    SiteOverwriteBreaksLock = "site-overwrite-breaks-lock",
+    /// The deletion of a moved object passes its copy.
+    ExchangeDeletionPassesCopy = "exchange-deletion-passes-copy",
+    /// An ordered bucket gets a null version at the place of the one that it has replaced.
+    ExchangeOverwriteOutOfOrder = "exchange-overwrite-out-of-order",
+    /// The changes of a local bucket are sent to other sites.
+    ExchangeLocalBucketSent = "exchange-local-bucket-sent",
+    /// The versions of a bucket that is shared later keep the stamps that other sites cover already.
+    ExchangeSharingUnstamped = "exchange-sharing-unstamped",
     /// A site that was put back from a copy claims the own changes that it has lost, and no comparison repairs that.
     ExchangePutBackUnnoticed = "exchange-put-back-unnoticed",
     /// A line waits for ever for a version that was deleted on its way.
