@@ -94,6 +94,14 @@ pub fn of_refusal(refusal: Refusal, detail: &str) -> S3Error {
                 "This site accepts no changes until it has caught up with the other sites.";
             return S3Error::because(Code::ServiceUnavailable, message);
         }
+        Refusal::LocalElsewhere => {
+            let message = format!("The site {detail} has a local bucket with this name.");
+            return S3Error::because(Code::BucketAlreadyExists, message);
+        }
+        Refusal::OlderSite => {
+            let message = format!("The site {detail} must be upgraded first.");
+            return S3Error::because(Code::InvalidRequest, message);
+        }
         Refusal::BucketExists => Code::BucketAlreadyExists,
         Refusal::NoSuchBucket => Code::NoSuchBucket,
         Refusal::BucketNotEmpty => Code::BucketNotEmpty,

@@ -144,6 +144,7 @@ pub fn event_name(event: ChangeEvent) -> &'static str {
         ChangeEvent::StorageClassChanged => "StorageClassChanged",
         ChangeEvent::TargetChanged => "TargetChanged",
         ChangeEvent::SitesChanged => "SitesChanged",
+        ChangeEvent::LocalBucketChanged => "LocalBucketChanged",
         ChangeEvent::RowMerged => "RowMerged",
         _ => "Unknown",
     }

@@ -195,6 +195,8 @@ impl Exchange {
                     &site.addresses,
                 )?),
                 sponsor: None,
+                local_buckets: Vec::new(),
+                defaults: None,
                 sum_key: Bytes::copy_from_slice(&self.random::<16>()),
                 sealed_key: secrets::seal_shared_key(&self.service, &self.random::<32>()).await?,
             };
@@ -274,6 +276,8 @@ impl Exchange {
             member: Some(own),
             sponsor,
             sum_key: welcome.sum_key,
+            local_buckets: Vec::new(),
+            defaults: None,
             sealed_key,
         };
         self.change_sites(Change::Begin(Box::new(begin))).await
@@ -322,6 +326,7 @@ impl Exchange {
         let keys = SiteKeys::open(&self.service, &members.answer.sealed_key).await?;
         Ok(Welcome {
             sponsor: Some(members.own.clone()),
+            defaults: None,
             sum_key: members.answer.sum_key.clone(),
             key: Bytes::copy_from_slice(keys.shared.as_bytes()),
         })

@@ -64,7 +64,7 @@ pub(crate) async fn read_again(line: &Arc<PeerLine>, orders: &[&RepairOrder]) {
     tracing::info!(site = line.peer.name, "all rows of a site were read again");
 }
 
-fn stamp(bytes: &[u8]) -> Stamp {
+pub(crate) fn stamp(bytes: &[u8]) -> Stamp {
     RowVersion::from_bytes(bytes)
         .and_then(|version| version.timed())
         .unwrap_or_default()
@@ -145,6 +145,7 @@ impl RepairPass<'_> {
             Row::BucketSnapshot(row) => {
                 !row.deleted.is_empty() || self.may_add(&row.bucket, &row.stamp)
             }
+            Row::LocalBucket(row) => row.released || self.is_recent(&row.stamp),
             // These rows stay after a deletion.
             Row::Member(_) | Row::Account(_) | Row::EncryptionKey(_) => true,
             Row::Annotation(_) => return Err(UNEXPECTED),

@@ -42,7 +42,9 @@ impl Audit {
             }
             BucketKey::PREFIX => {
                 let (BucketKey(id), row) = decode::<BucketKey>(key, value)?;
-                let name = match get(view, &ShadowedKey(SharedBucketKey::of(&row)))? {
+                let name = match get(view, &ShadowedKey(SharedBucketKey::of(&row)))?
+                    .filter(|_| !row.is_local)
+                {
                     None => get(view, &BucketNameKey(row.name))?,
                     shadowed => shadowed,
                 };

@@ -67,6 +67,12 @@ pub struct ObjectRow {
     /// A vector with what the site had of the others when it wrote the version, or `None` if it was no site.
     #[prost(bytes = "bytes", optional, tag = "13")]
     pub knew: Option<Bytes>,
+    /// It was written as a null version, and has an id only while a conflicting one of another site is newer.
+    #[prost(bool, tag = "14")]
+    pub is_loser: bool,
+    /// In the null version, the ids of the losers of its key (12 bytes each).
+    #[prost(bytes = "bytes", tag = "15")]
+    pub losers: Bytes,
 }
 
 impl ObjectRow {
@@ -357,7 +363,7 @@ mod tests {
             annotations: Some(Annotations::default()),
             stamps: Some(Stamps::default()),
             digest: Bytes::from_static(b"d"),
-            knew: None,
+            ..ObjectRow::default()
         };
         let value = ObjectKey::encode_row(&row);
         let listed = ListedRow {

@@ -204,9 +204,21 @@ pub enum RegisterKey {
     Record(RecordKey),
     /// The annotation of a version that has this name.
     Annotation(TombstoneKey, String),
+    /// The name of a local bucket.
+    LocalBucket {
+        /// The name.
+        name: String,
+        /// The site that has the bucket.
+        member: u32,
+    },
 }
 
-/// The tombstone of a register, or an access key of another site that the root user of this one has too.
+impl RegisterKey {
+    /// The start of the keys of all local buckets.
+    pub const LOCAL_BUCKETS: [u8; 2] = [Self::PREFIX, 10];
+}
+
+/// The tombstone of a register, the name of a local bucket, or an access key of another site that the root user of this one has too.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RegisterRow {
     /// The row as deltas have it.
@@ -231,6 +243,11 @@ impl KeyKind for RegisterKey {
                 out.push(2);
                 record.write(out);
             }
+            Self::LocalBucket { name, member } => {
+                out.push(10);
+                out.extend_from_slice(&member.to_be_bytes());
+                out.extend_from_slice(name.as_bytes());
+            }
             Self::Annotation(version, name) => {
                 out.push(3);
                 version.write(out);
@@ -244,6 +261,13 @@ impl KeyKind for RegisterKey {
         match fields.split_first()? {
             (1, rest) => text(rest).map(Self::AccessKey),
             (2, rest) => RecordKey::read(rest).map(Self::Record),
+            (10, rest) => {
+                let (member, name) = rest.split_first_chunk()?;
+                Some(Self::LocalBucket {
+                    name: text(name)?,
+                    member: u32::from_be_bytes(*member),
+                })
+            }
             (3, rest) => {
                 let (version, name) = TombstoneKey::read_first(rest)?;
                 Some(Self::Annotation(version, text(name)?))
@@ -281,8 +305,8 @@ impl KeyKind for ConflictKey {
     }
 }
 
-/// A bucket of another site whose name a bucket of another owner has here. This row replaces its `0x20` row, so clients
-/// cannot reach it.
+/// A bucket of another site whose name a local bucket or one of another owner has here. This row replaces its `0x20` row, so
+/// clients cannot reach it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShadowedKey(pub SharedBucketKey);
 

@@ -156,6 +156,11 @@ impl Context {
         self.cluster.as_ref().is_some_and(|cluster| cluster.is_site)
     }
 
+    /// Whether other sites get the changes of a bucket.
+    pub(crate) fn shares(&self, bucket: &cairn_wire::metadata::Bucket) -> bool {
+        self.is_site() && !bucket.is_local
+    }
+
     /// Whether the cluster is a site that has reached [`LEVEL_OF_SAFE_MERGES`].
     pub(crate) fn merges_safely(&self) -> bool {
         let cluster = self.cluster.as_ref();
@@ -363,7 +368,7 @@ fn carry_out(
         Command::ChangeSites(command) => sites::members::change(txn, context, command),
         Command::MergeDelta(command) => sites::merge(txn, context, command),
         Command::PurgeTombstones(command) => sites::tombstones::purge(txn, context, &command),
-        Command::SumVersions(_) => sites::sums::add_next(txn),
+        Command::SumVersions(_) => sites::visit_versions(txn, context),
         Command::PutSiteOptions(command) => sites::buckets::put_options(txn, context, command),
         Command::CreateBucketSnapshot(command) => bucket_snapshots::create(txn, context, command),
         Command::DeleteBucketSnapshot(command) => bucket_snapshots::delete(txn, context, command),

@@ -305,7 +305,7 @@ fn store(
         0 => Delta::default(),
         _ => Delta::unlimited(),
     };
-    if let Some(stamp) = stamp.filter(|_| context.is_site() && record.sender == 0) {
+    if let Some(stamp) = stamp.filter(|_| context.shares(&bucket) && record.sender == 0) {
         sites::annotations::note_change(
             txn,
             context,

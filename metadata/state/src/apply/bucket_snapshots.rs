@@ -56,7 +56,7 @@ pub(super) fn create(
         objects: usage.usage.unwrap_or_default().objects,
         ..BucketSnapshot::default()
     };
-    if context.is_site() {
+    if context.shares(&bucket) {
         row.vector = sites::bucket_snapshots::vector_of_new(txn)?;
     }
     let record = record(ChangeEvent::SnapshotCreated, bucket.id, &row);
@@ -82,8 +82,9 @@ pub(super) fn delete(
     let position = txn.next_version();
     let record = record(ChangeEvent::SnapshotDeleted, bucket.id, &row);
     changes::log_at(txn, context, position, record, command.origin.as_ref())?;
+    let is_shared = context.shares(&bucket);
     remove(txn, bucket, &row);
-    if context.is_site() {
+    if is_shared {
         row.deleted = stamps::stored(Some(position));
         sites::bucket_snapshots::put_tombstone(txn, row, position);
     }

@@ -31,16 +31,21 @@ pub(super) fn create(
     }
     let mut bucket = reserve(txn, context, command.name, command.owner)?;
     bucket.location = command.location;
+    let kind = sites::local_buckets::admit_new(txn, context, &bucket.name, command.is_local)?;
+    if kind.local {
+        bucket.is_local = true;
+        sites::local_buckets::take_name(txn, context, &bucket.name)?;
+    }
     if settings::exist(context) {
         bucket.settings = settings::begin_with(txn, context, bucket.id, command.settings)?;
     }
-    if versions::exist(context) && (command.object_lock || context.is_site()) {
+    if versions::exist(context) && (command.object_lock || !kind.without_versioning) {
         bucket.set_versioning(Versioning::Enabled);
         bucket.versioned_since_ms = context.now_ms;
         bucket.object_lock = command.object_lock;
     }
     let stamp = changes::stamp(txn, context);
-    if let Some(stamp) = stamp.filter(|_| context.is_site()) {
+    if let Some(stamp) = stamp.filter(|_| context.shares(&bucket)) {
         sites::buckets::note_creation(txn, context, &mut bucket, stamp)?;
     }
     txn.put(&BucketKey(bucket.id), &bucket);
@@ -120,9 +125,12 @@ pub(super) fn delete(
     }
     if versions::exist(context) {
         let bucket = require(txn, id)?;
+        if bucket.is_local {
+            sites::local_buckets::release_name(txn, context, &bucket.name)?;
+        }
         let stamp = changes::stamp(txn, context);
         note_deletion(txn, &bucket, stamp)?;
-        if let Some(stamp) = stamp.filter(|_| context.is_site()) {
+        if let Some(stamp) = stamp.filter(|_| context.shares(&bucket)) {
             sites::buckets::note_deletion(txn, &bucket, stamp)?;
         }
         let record = changes::of_bucket(ChangeEvent::BucketDeleted, &bucket);

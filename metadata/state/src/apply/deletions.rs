@@ -8,7 +8,7 @@ use cairn_wire::metadata::{
 };
 
 use super::usage::Delta;
-use super::versions::{Deletion, Found};
+use super::versions::{Deletion, Found, NewMarker};
 use super::{
     Context, Stop, Transaction, bucket_snapshots, buckets, changes, conditions, imports, locks,
     malformed, objects, sites, targets, usage, versions,
@@ -94,6 +94,10 @@ pub(super) fn delete_one(
         Err(stop) => return refused(stop),
     };
     let is_unversioned = bucket.versioning() == Versioning::None;
+    if is_unversioned && context.shares(bucket) {
+        return delete_shared(txn, context, bucket, key, cause);
+    }
+    let stamps = succession.note_at_site(txn, context, bucket, key)?;
     if is_unversioned && let Some(row) = succession.lost() {
         let record = changes::of_object(cause.deleted, bucket, key, row);
         changes::log(txn, context, record, cause.origin)?;
@@ -111,9 +115,13 @@ pub(super) fn delete_one(
     };
     if !is_unversioned {
         let attributes = cause.of_marker(context);
-        let written =
-            versions::put_marker(txn, context, bucket, key, (attributes, knew), &mut usage);
-        let (version, marker) = written?;
+        let marker = NewMarker {
+            attributes,
+            knew,
+            stamps,
+        };
+        let (version, marker) =
+            versions::put_marker(txn, context, bucket, key, marker, &mut usage)?;
         let record = changes::of_object(cause.marked, bucket, key, &marker);
         changes::log_at(txn, context, version, record, cause.origin)?;
         outcome.version = marker.version;
@@ -121,6 +129,31 @@ pub(super) fn delete_one(
         outcome.delete_marker = true;
     }
     usage::record(txn, context, bucket, key, usage)?;
+    Ok(outcome)
+}
+
+/// Deletes an object of a shared bucket without versioning. Other sites need the tombstone of its version.
+fn delete_shared(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    bucket: &Bucket,
+    key: &[u8],
+    cause: &Cause<'_>,
+) -> Result<DeleteOutcome, Stop> {
+    let Some(row) = objects::current(txn, bucket.id, key)? else {
+        return Ok(DeleteOutcome::default());
+    };
+    let mut deletion = Deletion::default();
+    let outcome = remove_version(
+        txn,
+        context,
+        bucket,
+        key,
+        Found::newest(row),
+        cause,
+        &mut deletion,
+    )?;
+    deletion.complete(txn, context, bucket, key)?;
     Ok(outcome)
 }
 
@@ -197,17 +230,24 @@ pub(super) fn remove_version(
     context: &Context,
     bucket: &Bucket,
     key: &[u8],
-    found: Found,
+    mut found: Found,
     cause: &Cause<'_>,
     deletion: &mut Deletion,
 ) -> Result<DeleteOutcome, Stop> {
-    let row = &found.row;
-    if let Err(stop) = locks::check_removal(txn, context, row, cause.bypass_governance) {
+    if let Err(stop) = locks::check_removal(txn, context, &found.row, cause.bypass_governance) {
         return refused(stop);
     }
     if let Err(stop) = bucket_snapshots::check_removal(txn, bucket, key, &found) {
         return refused(stop);
     }
+    // Without versioning, clients expect that no older object takes the place of a deleted one.
+    if bucket.versioning() == Versioning::None
+        && let Err(stop) =
+            sites::null_versions::delete_losers(txn, context, bucket, key, &mut found.row, deletion)
+    {
+        return refused(stop);
+    }
+    let row = &found.row;
     let record = changes::of_object(cause.deleted, bucket, key, row);
     if !planted(Bug::DeletionNotLogged) {
         let stamp = changes::stamp(txn, context);

@@ -273,6 +273,7 @@ pub(super) fn replace(
     if planted(Bug::ReferencesLeak) {
         succession = succession.leaking();
     }
+    let stamps = succession.note_at_site(txn, context, bucket, key)?;
     succession.carry_out(txn, bucket, key, &mut usage)?;
     let new = txn.next_version();
     let version = Bytes::copy_from_slice(&new.to_bytes());
@@ -287,6 +288,7 @@ pub(super) fn replace(
         attributes,
         content,
         knew,
+        stamps,
         ..row
     };
     txn.put(&newest(bucket.id, key), &row);

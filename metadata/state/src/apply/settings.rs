@@ -9,7 +9,9 @@ use cairn_wire::metadata::{
     PutBucketSetting, Refusal, Reply,
 };
 
-use super::{Context, Stop, Transaction, buckets, changes, malformed, objects, refuse, stamps};
+use super::{
+    Context, Stop, Transaction, buckets, changes, malformed, objects, refuse, sites, stamps,
+};
 use crate::keyspace::bucket::{BucketKey, BucketSettingKey, BucketSettingRow};
 
 /// Whether the cluster has reached the level of settings. Below it, the commands have the outcome
@@ -135,6 +137,9 @@ pub(super) fn revise(
         BucketPart::Versioning => bucket.versioning_stamp = stamp,
         BucketPart::ObjectLock => bucket.lock_stamp = stamp,
         BucketPart::SiteOptions => bucket.site_options.get_or_insert_default().stamp = stamp,
+    }
+    if part == BucketPart::Versioning && context.shares(&bucket) {
+        sites::buckets::note_versioning(txn, &mut bucket, position)?;
     }
     let changed = (position, part as u32);
     revise_at(txn, context, bucket, changed, origin)

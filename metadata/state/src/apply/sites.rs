@@ -10,14 +10,17 @@ pub(crate) mod conflicts;
 pub(crate) mod encoding;
 pub(crate) mod histories;
 pub(crate) mod kms_keys;
+pub(crate) mod local_buckets;
 pub(crate) mod members;
 pub(crate) mod names;
+pub(crate) mod null_versions;
 pub(crate) mod progress;
 mod restrictions;
 pub(crate) mod sums;
 pub(crate) mod tombstones;
 pub(crate) mod uniting;
 pub(crate) mod version_row;
+pub(crate) mod versioning;
 pub(crate) mod versions;
 
 use std::collections::BTreeSet;
@@ -165,6 +168,7 @@ fn merge_rows(
                 touched.insert(versions::merge(txn, context, source, *row)?);
             }
             Some(Row::Member(row)) => members::merge(txn, context, exchange, source, &row)?,
+            Some(Row::LocalBucket(row)) => local_buckets::merge(txn, context, source, row)?,
             Some(Row::Account(row)) => merge_parts(txn, SharedAccountRow::Account(row))?,
             Some(Row::Record(row)) => merge_parts(txn, SharedAccountRow::Record(row))?,
             Some(Row::AccessKey(row)) => merge_parts(txn, SharedAccountRow::AccessKey(row))?,
@@ -214,6 +218,15 @@ fn refusal(refusal: cairn_sites::Refusal) -> Stop {
     Stop::Refused(kind, refusal.to_string())
 }
 
+/// Goes on with the sums of the versions from before the cluster became a site, and then with the sharing of local buckets.
+pub(super) fn visit_versions(txn: &mut Transaction<'_>, context: &Context) -> Result<Reply, Stop> {
+    if context.cluster()?.is_summing {
+        sums::add_next(txn)
+    } else {
+        local_buckets::stamp_next(txn, context)
+    }
+}
+
 /// Refuses a change of a client while the site waits for the others.
 pub(super) fn require_caught_up(context: &Context) -> Result<(), Stop> {
     if context
@@ -237,13 +250,18 @@ pub(super) fn complete_record(
 ) -> Result<(), Stop> {
     if record.bucket != 0 && record.bucket_owner.is_empty() {
         require_caught_up(context)?;
-        record.bucket_owner = super::buckets::require(txn, record.bucket)?.owner;
+        let bucket = super::buckets::require(txn, record.bucket)?;
+        if names::is_shared(&bucket) {
+            record.bucket_owner = bucket.owner;
+        }
     }
     let is_shared = !record.bucket_owner.is_empty()
         || !record.account.is_empty()
         || matches!(
             record.event(),
-            ChangeEvent::SitesChanged | ChangeEvent::EncryptionKeyChanged
+            ChangeEvent::SitesChanged
+                | ChangeEvent::LocalBucketChanged
+                | ChangeEvent::EncryptionKeyChanged
         );
     let counters = txn.counters_mut();
     (record.own_changes, record.own_written) = (counters.own_changes, counters.own_written);

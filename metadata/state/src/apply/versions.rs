@@ -8,7 +8,8 @@
 //!   0x36   names the null version if it is among them
 //! ```
 //!
-//! In an unversioned bucket the newest version is the only one, and the other rows do not exist.
+//! In an unversioned bucket the newest version is the only one, and the other rows do not exist, except for the
+//! [losers](sites::null_versions) of conflicts between sites.
 
 use std::ops::Bound;
 
@@ -19,7 +20,7 @@ use cairn_model::planted::{Bug, planted};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{
     Attributes, Bucket, BucketPart, ChangeEvent, ChangeRecord, Origin, PutVersioning, Refusal,
-    Reply, Versioning,
+    Reply, Stamps, Versioning,
 };
 
 use super::stamps::Part;
@@ -48,10 +49,12 @@ pub(super) fn put_versioning(
     let mut bucket = buckets::require(txn, command.bucket)?;
     // The counting of older objects expects one version of each key and no delete markers.
     usage::require_counted(txn, bucket.id)?;
+    let must_stay =
+        bucket.object_lock || context.shares(&bucket) && bucket.versioning() == Versioning::Enabled;
     match Versioning::try_from(command.versioning) {
         Ok(Versioning::Enabled) if bucket.versioning() == Versioning::Enabled => {}
         Ok(Versioning::Enabled) => bucket.versioned_since_ms = context.now_ms,
-        Ok(Versioning::Suspended) if bucket.object_lock || context.is_site() => {
+        Ok(Versioning::Suspended) if must_stay => {
             return refuse(Refusal::BucketState);
         }
         Ok(Versioning::Suspended) if replication::has_rules(txn, bucket.id)? => {
@@ -160,6 +163,14 @@ pub(super) fn require(
 }
 
 impl Found {
+    /// The version in a `0x30` row.
+    pub(super) fn newest(row: ObjectRow) -> Self {
+        Self {
+            row,
+            is_newest: true,
+        }
+    }
+
     /// Whether the version is the newest one of its key, and no delete marker.
     pub(super) fn is_newest(&self) -> bool {
         self.is_newest
@@ -178,6 +189,26 @@ impl Found {
             txn.put(&older_key(bucket, key, &self.row)?, &self.row);
         }
         Ok(())
+    }
+
+    /// Like [`Found::save`], and makes the version a loser or the null version.
+    pub(super) fn save_as_loser(
+        mut self,
+        txn: &mut Transaction<'_>,
+        bucket: u64,
+        key: &[u8],
+        is_loser: bool,
+    ) -> Result<(), Stop> {
+        if !self.is_newest && !self.row.versioned {
+            txn.delete(&null_key(bucket, key));
+        }
+        self.row.is_loser = is_loser;
+        self.row.versioned = is_loser;
+        if self.is_newest {
+            self.save(txn, bucket, key)
+        } else {
+            put_older(txn, bucket, key, &self.row)
+        }
     }
 
     /// Writes the changed row in place of the old one, and logs the change.
@@ -229,6 +260,8 @@ impl Found {
 pub(super) struct Succession {
     /// The version that the new one replaces.
     lost: Option<Found>,
+    /// The losers of that version.
+    losers: Vec<Found>,
     /// The newest version so far, if it is kept as an older one.
     kept: Option<ObjectRow>,
 }
@@ -243,7 +276,12 @@ pub(super) fn succession(
     key: &[u8],
     current: Option<ObjectRow>,
 ) -> Result<Succession, Stop> {
-    let (lost, kept) = match (bucket.versioning(), current) {
+    let versioning = match bucket.versioning() {
+        // The versions of a deleted bucket with the same name stay until their tombstones arrive.
+        Versioning::None if context.shares(bucket) => Versioning::Suspended,
+        versioning => versioning,
+    };
+    let (lost, kept) = match (versioning, current) {
         (Versioning::Enabled, current) if !planted(Bug::OverwriteLosesVersion) => (None, current),
         (Versioning::Suspended, current) if current.as_ref().is_none_or(|row| row.versioned) => {
             (find_older_null(txn, bucket.id, key)?, current)
@@ -253,16 +291,41 @@ pub(super) fn succession(
             (current.map(|row| Found { row, is_newest }), None)
         }
     };
+    let mut losers = Vec::new();
     if let Some(found) = &lost {
         locks::check_removal(txn, context, &found.row, false)?;
+        losers = sites::null_versions::losers_of(txn, context, bucket.id, key, &found.row)?;
     }
-    Ok(Succession { lost, kept })
+    Ok(Succession { lost, losers, kept })
 }
 
 impl Succession {
     /// The version that is lost.
     pub(super) fn lost(&self) -> Option<&ObjectRow> {
         self.lost.as_ref().map(|found| &found.row)
+    }
+
+    /// At a site, takes what is lost out of the sum, and returns the stamps by which the next version names it.
+    pub(super) fn note_at_site(
+        &self,
+        txn: &mut Transaction<'_>,
+        context: &Context,
+        bucket: &Bucket,
+        key: &[u8],
+    ) -> Result<Option<Stamps>, Stop> {
+        let Some(lost) = self.lost.as_ref().filter(|_| context.is_site()) else {
+            return Ok(None);
+        };
+        // The next version has no id yet, and its stamps do not depend on it.
+        let mut next = ObjectRow {
+            version: lost.row.version.clone(),
+            ..ObjectRow::default()
+        };
+        for found in self.losers.iter().chain([lost]) {
+            sites::null_versions::note_replacement(&mut next, &found.row)?;
+            sites::null_versions::forget(txn, context, bucket.id, key, &found.row)?;
+        }
+        Ok(next.stamps)
     }
 
     /// Forgets the version that is lost instead of releasing its content. This is a planted bug.
@@ -279,7 +342,7 @@ impl Succession {
         key: &[u8],
         usage: &mut Delta,
     ) -> Result<(), Stop> {
-        if let Some(found) = self.lost {
+        for found in self.lost.into_iter().chain(self.losers) {
             found.release(txn, bucket, key, usage)?;
         }
         match &self.kept {
@@ -289,14 +352,25 @@ impl Succession {
     }
 }
 
-/// Writes a delete marker as the newest version. `attributes` say who else wrote it, if not a client. Returns its
-/// version and its row.
+/// What a new delete marker records.
+pub(super) struct NewMarker {
+    /// Who else wrote it, if not a client.
+    pub(super) attributes: Attributes,
+    pub(super) knew: Option<Bytes>,
+    pub(super) stamps: Option<Stamps>,
+}
+
+/// Writes a delete marker as the newest version. Returns its version and its row.
 pub(super) fn put_marker(
     txn: &mut Transaction<'_>,
     context: &Context,
     bucket: &Bucket,
     key: &[u8],
-    (attributes, knew): (Attributes, Option<Bytes>),
+    NewMarker {
+        attributes,
+        knew,
+        stamps,
+    }: NewMarker,
     usage: &mut Delta,
 ) -> Result<(RowVersion, ObjectRow), Stop> {
     let version = txn.next_version();
@@ -308,6 +382,7 @@ pub(super) fn put_marker(
         versioned: bucket.versioning() == Versioning::Enabled,
         delete_marker: true,
         knew,
+        stamps,
         ..ObjectRow::default()
     };
     sites::sums::replace(txn, context, (bucket.id, key), None, &row)?;
@@ -392,6 +467,8 @@ pub(super) fn remove(
 ) -> Result<(), Stop> {
     let behind = Bound::Excluded(older_key(bucket.id, key, &found.row)?.encode());
     let (is_newest, is_marker) = (found.is_newest, found.row.delete_marker);
+    let losers = found.row.losers.clone();
+    let has_rivals = found.row.is_loser || !losers.is_empty();
     found.release(txn, bucket, key, &mut deletion.usage)?;
     if is_newest {
         txn.delete(&objects::newest(bucket.id, key));
@@ -404,6 +481,9 @@ pub(super) fn remove(
     {
         // Only a delete marker can be the newest version without a `0x30` row.
         deletion.next = Some(Bound::Included(VersionKey::versions_of(bucket.id, key)));
+    }
+    if has_rivals {
+        sites::null_versions::rank(txn, bucket.id, key, &losers)?;
     }
     Ok(())
 }

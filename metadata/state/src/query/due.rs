@@ -41,7 +41,11 @@ pub(super) fn find(rows: &Rows<'_>, query: &FindDue) -> Result<DueAnswer, QueryE
     if query.older {
         answer.versions = bucket_snapshots::spare_held(rows, query.bucket, answer.versions)?;
     }
-    if let Some(progress) = rows.get(&ProgressKey)? {
+    if let Some(progress) = rows.get(&ProgressKey)?
+        && rows
+            .get(&BucketKey(query.bucket))?
+            .is_none_or(|bucket| !bucket.is_local)
+    {
         answer
             .versions
             .retain(|due| duties::applies_lifecycle(&progress, &due.version));
@@ -377,7 +381,7 @@ pub(super) fn configured(
         if let Some(bucket) = rows.get(&BucketKey(id))?
             && rows
                 .get(&ShadowedKey(SharedBucketKey::of(&bucket)))?
-                .is_none()
+                .is_none_or(|shadowed| shadowed.id != id)
         {
             buckets.push(bucket);
         }

@@ -76,13 +76,13 @@ pub fn site_work(view: &dyn View) -> Result<Option<Command>, ApplyError> {
             return Ok(None);
         };
         // A tombstone stays for as long as the log has its change, so that a site can be restored from a backup of that age.
-        let progress = progress::load(txn)?.progress;
+        let exchange = progress::load(txn)?;
+        let progress = exchange.progress;
         if !tombstones::confirmed(txn, &progress, progress.trimmed, 1)?.is_empty() {
             let last = encoding::stamp_bytes(progress.trimmed);
             return Ok(Some(Command::PurgeTombstones(PurgeTombstones { last })));
         }
-        Ok(cluster
-            .is_summing
-            .then_some(Command::SumVersions(SumVersions {})))
+        let is_sharing = !exchange.sharings.is_empty() && progress.accepts_writes();
+        Ok((cluster.is_summing || is_sharing).then_some(Command::SumVersions(SumVersions {})))
     })
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::settings::CREATION;
-use cairn_sites::{Progress, Row as _, SiteVectors, Stamped};
+use cairn_sites::{Progress, Row as _, SiteVectors, Stamp, Stamped};
 use cairn_wire::metadata::{
     Bucket, BucketPart, ChangeEvent, ChangeRecord, ConflictPolicy, PutSiteOptions, Refusal, Reply,
     SharedBucket, SharedSetting, Versioning,
@@ -17,7 +17,8 @@ use prost::Message as _;
 
 use super::encoding::{optional_stamp, stamp, stamp_bytes, timed};
 use super::names::{self, find as local};
-use super::{Source, progress, tombstones, uniting};
+use super::versioning::{self, VERSIONING};
+use super::{Source, local_buckets, progress, tombstones, uniting};
 use crate::apply::{
     Context, Stop, Transaction, buckets, changes, malformed, refuse, settings, stamps,
 };
@@ -42,6 +43,7 @@ pub(crate) fn read(txn: &Transaction<'_>, key: &SharedBucketKey) -> Result<Optio
     let mut shared = of_message(&stored.unwrap_or_default())?;
     if is_from_before {
         shared.set(shared.exists.stamp, CREATION, creation(&bucket));
+        versioning::begin(&mut shared, Stamp::default(), &bucket);
     }
     if bucket.object_lock {
         let lock = Bucket {
@@ -132,19 +134,19 @@ pub(crate) fn to_message(key: &SharedBucketKey, shared: &Shared) -> SharedBucket
     }
 }
 
-/// Writes the `0x72` row. `is_local` tells whether ordinary rows have the settings.
+/// Writes the `0x72` row. `has_rows` tells whether ordinary rows have the settings.
 fn put(
     txn: &mut Transaction<'_>,
     key: &SharedBucketKey,
     shared: &Shared,
-    is_local: bool,
+    has_rows: bool,
     position: RowVersion,
 ) -> Result<(), Stop> {
     let mut bucket = to_message(key, shared);
     bucket.seen = uniting::seen(txn, key)?;
     bucket
         .settings
-        .retain(|setting| !is_local || setting.kind == CREATION);
+        .retain(|setting| !has_rows || [CREATION, VERSIONING].contains(&setting.kind));
     let row = SharedBucketRow {
         bucket: Some(bucket),
         position: stamps::stored(Some(position)),
@@ -171,8 +173,50 @@ pub(in crate::apply) fn note_creation(
     let exchange = progress::load(txn)?;
     let mut shared = Shared::create(timed(position), earlier.as_ref(), &exchange.progress);
     shared.set(timed(position), CREATION, creation(bucket));
+    versioning::begin(&mut shared, timed(position), bucket);
     bucket.lock_stamp = stamps::stored(Some(position).filter(|_| bucket.object_lock));
     put(txn, &key, &shared, true, position)
+}
+
+/// Notes that a local bucket is shared. Its settings get a new stamp, or they could count as those of an earlier bucket.
+pub(super) fn note_sharing(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    bucket: &mut Bucket,
+    position: RowVersion,
+) -> Result<(), Stop> {
+    let stamp = stamps::stored(Some(position));
+    for (key, mut row) in shared_settings(txn, bucket.id)? {
+        row.stamp = stamp.clone();
+        txn.put(&key, &row);
+    }
+    if let Some(options) = &mut bucket.site_options {
+        options.stamp = stamp.clone();
+    }
+    bucket.settings = stamp;
+    bucket.is_local = false;
+    note_creation(txn, context, bucket, position)
+}
+
+/// Notes that a client changes the versioning of a bucket, whose row is not written yet.
+pub(in crate::apply) fn note_versioning(
+    txn: &mut Transaction<'_>,
+    bucket: &mut Bucket,
+    position: RowVersion,
+) -> Result<(), Stop> {
+    let key = SharedBucketKey::of(bucket);
+    if let Some(mut shared) = read(txn, &key)?
+        && local(txn, &key)?.is_some_and(|before| before.versioning != bucket.versioning)
+    {
+        shared.set(
+            timed(position),
+            VERSIONING,
+            versioning::document(bucket.versioning()),
+        );
+        versioning::apply(&shared, bucket);
+        put(txn, &key, &shared, true, position)?;
+    }
+    Ok(())
 }
 
 /// Notes that a client deletes a bucket, whose rows still exist.
@@ -226,7 +270,7 @@ pub(super) fn merge(
     received
         .settings
         .iter()
-        .try_for_each(|(kind, setting)| check_setting(*kind, &setting.value))?;
+        .try_for_each(|(kind, setting)| check_setting(context, *kind, &setting.value))?;
     // A long row arrives in pieces. The one with its creation has all settings for which conflicts matter.
     let is_guarded = context.merges_safely() && received.settings.contains_key(&CREATION);
     match read(txn, &key)? {
@@ -255,9 +299,12 @@ pub(super) fn checked_key(name: &str, owner: &str) -> Result<SharedBucketKey, St
     Ok(SharedBucketKey { name, owner })
 }
 
-fn check_setting(kind: u32, document: &Bytes) -> Result<(), Stop> {
+fn check_setting(context: &Context, kind: u32, document: &Bytes) -> Result<(), Stop> {
     let is_valid = match (kind, u8::try_from(kind)) {
         (CREATION | OBJECT_LOCK | SITE_OPTIONS, _) => Bucket::decode(document.clone()).is_ok(),
+        (VERSIONING, _) => {
+            local_buckets::exist(context) && Bucket::decode(document.clone()).is_ok()
+        }
         (_, Ok(kind)) => {
             usize::from(kind) <= limits::BUCKET_SETTINGS_MAX && !LOCAL_SETTINGS.contains(&kind)
         }
@@ -370,8 +417,8 @@ pub(super) fn write(
         .as_ref()
         .map(|bucket| buckets::has_content(txn, bucket.id))
         .transpose()?;
-    let is_local = !shared.is_tombstone() || gets_version || has_content == Some(true);
-    let (event, bucket) = match (before, is_local) {
+    let has_rows = !shared.is_tombstone() || gets_version || has_content == Some(true);
+    let (event, bucket) = match (before, has_rows) {
         (Some(bucket), true) => (ChangeEvent::BucketChanged, bucket),
         (Some(bucket), false) => (ChangeEvent::BucketDeleted, bucket),
         (None, true) => (
@@ -387,7 +434,7 @@ pub(super) fn write(
         ..changes::of_bucket(event, &bucket)
     };
     changes::log_at(txn, context, position, record, None)?;
-    put(txn, key, shared, is_local, position)?;
+    put(txn, key, shared, has_rows, position)?;
     match event {
         ChangeEvent::RowMerged => Ok(()),
         ChangeEvent::BucketDeleted => buckets::remove(txn, context, bucket.id, &bucket.name),
@@ -430,7 +477,7 @@ fn write_local(
             );
         }
     }
-    let bucket = Bucket {
+    let mut bucket = Bucket {
         created_ms: created.created_ms,
         location: created.location,
         versioning: Versioning::Enabled.into(),
@@ -442,6 +489,7 @@ fn write_local(
         settings: stamps::stored(Some(revision)),
         ..bucket
     };
+    versioning::apply(shared, &mut bucket);
     txn.put(&BucketKey(bucket.id), &bucket);
     Ok(())
 }

@@ -76,10 +76,35 @@ pub(super) fn note(
         if other.supersedes(*stamp) {
             return Ok(());
         }
-        if pair.iter().any(|one| one.supersedes(other.stamp)) {
+        if pair.iter().any(|one| one.supersedes(other.stamp))
+            && txn.get(&place.0)?.is_none_or(|version| !version.is_loser)
+        {
             txn.delete(&place);
         }
     }
+    list(txn, (bucket, key), older, newer)
+}
+
+/// Lists a null version that a newer one hides. It takes space that clients do not expect, so equal content is listed too.
+pub(super) fn note_loser(
+    txn: &mut Transaction<'_>,
+    (bucket, key): (u64, &[u8]),
+    loser: &ObjectRow,
+    null: &ObjectRow,
+) -> Result<(), Stop> {
+    let listed = txn.get(&ConflictKey(versions::older_key(bucket, key, loser)?))?;
+    if loser.delete_marker || listed.is_some_and(|row| row.newer == null.version) {
+        return Ok(());
+    }
+    list(txn, (bucket, key), loser, null)
+}
+
+fn list(
+    txn: &mut Transaction<'_>,
+    (bucket, key): (u64, &[u8]),
+    older: &ObjectRow,
+    newer: &ObjectRow,
+) -> Result<(), Stop> {
     let row = ConflictRow {
         newer: newer.version.clone(),
         knew: older.knew.clone(),

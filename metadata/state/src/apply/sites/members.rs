@@ -9,8 +9,8 @@ use cairn_wire::metadata::{
 };
 
 use super::progress::{self, Exchange};
-use super::{Source, encoding, sums};
-use crate::apply::{Context, Stop, Transaction, changes, malformed, refuse, stamps};
+use super::{Source, encoding, local_buckets, sums};
+use crate::apply::{Context, Stop, Transaction, changes, malformed, refuse, stamps, usage};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
@@ -27,8 +27,16 @@ pub(in crate::apply) fn change(
     let origin = command.origin.as_ref();
     let change = match command.change {
         Some(Change::Begin(site)) => return begin(txn, context, *site, origin),
+        Some(Change::Share(bucket)) if local_buckets::exist(context) => {
+            return local_buckets::share(txn, context, bucket, origin);
+        }
+        Some(Change::Defaults(defaults)) if local_buckets::exist(context) => {
+            return local_buckets::put_defaults(txn, defaults);
+        }
+        Some(Change::Share(_) | Change::Defaults(_)) | None => {
+            return malformed("the change of sites names no member");
+        }
         Some(change) => change,
-        None => return malformed("the change of sites names no member"),
     };
     let mut exchange = progress::load(txn)?;
     let progress = &exchange.progress;
@@ -36,7 +44,7 @@ pub(in crate::apply) fn change(
     let must_wait = match change {
         Change::Relocate(_) => false,
         Change::Remove(_) => progress.is_joining,
-        Change::Add(_) | Change::Begin(_) => !progress.accepts_writes(),
+        _ => !progress.accepts_writes(),
     };
     if must_wait {
         return refuse(Refusal::AwaitsSites);
@@ -51,7 +59,7 @@ pub(in crate::apply) fn change(
             addresses: row.addresses,
             ..present(txn, row.member)?
         },
-        Change::Remove(_) | Change::Begin(_) => return refuse(Refusal::InUse),
+        _ => return refuse(Refusal::InUse),
     };
     let position = txn.next_version();
     row.stamp = stamps::stored(Some(position));
@@ -125,7 +133,7 @@ fn begin(
     let (member, first) = (Member(own.member), encoding::timed(position));
     let mut exchange = match site.sponsor {
         None => {
-            require_versioning(txn)?;
+            check_buckets(txn, context)?;
             own.stamp = stamps::stored(Some(position));
             Exchange::new(Progress::first(member, first))
         }
@@ -157,18 +165,25 @@ fn begin(
         ..context.cluster()?.clone()
     };
     txn.put(&ClusterKey, &cluster);
+    exchange.defaults = site.defaults.filter(|_| local_buckets::exist(context));
     progress::store(txn, &exchange)?;
+    if local_buckets::exist(context) {
+        local_buckets::keep(txn, context, site.local_buckets)?;
+    }
     sums::add_next(txn)
 }
 
-fn require_versioning(txn: &Transaction<'_>) -> Result<(), Stop> {
-    let mut buckets = txn
-        .scan::<BucketKey>(&[BucketKey::PREFIX], usize::MAX)?
-        .into_iter();
-    match buckets.find(|(_, bucket)| bucket.versioning() != Versioning::Enabled) {
-        Some((_, bucket)) => Err(Stop::Refused(Refusal::BucketState, bucket.name)),
-        None => Ok(()),
+/// Refuses to make a site of a cluster whose buckets it could not keep.
+fn check_buckets(txn: &Transaction<'_>, context: &Context) -> Result<(), Stop> {
+    for (_, bucket) in txn.scan::<BucketKey>(&[BucketKey::PREFIX], usize::MAX)? {
+        if local_buckets::exist(context) {
+            // The sum of a bucket is in its usage row.
+            usage::require_counted(txn, bucket.id)?;
+        } else if bucket.versioning() != Versioning::Enabled {
+            return Err(Stop::Refused(Refusal::BucketState, bucket.name));
+        }
     }
+    Ok(())
 }
 
 /// Describes something that sites would share, if the cluster has any. Its numbers and stamps could contradict those of

@@ -1,20 +1,27 @@
 //! The names of buckets at a site. If two owners have created a bucket with the same name at different sites, each site has
-//! the rows of both. The name stays with the bucket that had it first there, and passes on when that one is deleted.
+//! the rows of both. The name stays with the bucket that had it first there, and passes on when that one is deleted. The
+//! same holds for a local and a shared bucket.
 
+use cairn_model::planted::{Bug, planted};
 use cairn_wire::metadata::Bucket;
 
 use crate::apply::{Context, Stop, Transaction, buckets};
 use crate::keyspace::bucket::{BucketKey, BucketNameKey, BucketNameRow};
 use crate::keyspace::site::{ShadowedKey, SharedBucketKey};
 
-/// The ordinary row of a bucket, if this site has one.
+/// Whether deltas may find a bucket.
+pub(super) fn is_shared(bucket: &Bucket) -> bool {
+    !bucket.is_local || planted(Bug::ExchangeLocalBucketSent)
+}
+
+/// The ordinary row of a shared bucket, if this site has one.
 pub(crate) fn find(txn: &Transaction<'_>, key: &SharedBucketKey) -> Result<Option<Bucket>, Stop> {
     let Some(name) = txn.get(&BucketNameKey(key.name.clone()))? else {
         return Ok(None);
     };
     if let Some(bucket) = txn
         .get(&BucketKey(name.id))?
-        .filter(|bucket| bucket.owner == key.owner)
+        .filter(|bucket| bucket.owner == key.owner && is_shared(bucket))
     {
         return Ok(Some(bucket));
     }
@@ -48,7 +55,7 @@ pub(in crate::apply) fn release(txn: &mut Transaction<'_>, bucket: &Bucket) -> R
         ShadowedKey(SharedBucketKey::of(bucket)),
         BucketNameKey(bucket.name.clone()),
     );
-    if txn.get(&own)?.is_some() {
+    if !bucket.is_local && txn.get(&own)?.is_some() {
         txn.delete(&own);
         return Ok(());
     }

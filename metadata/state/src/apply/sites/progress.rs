@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::{Comparison, Head, Member, Peer, Progress, Stamp, Vector};
-use cairn_wire::metadata::{Refusal, SitePeer, SiteProgress};
+use cairn_wire::metadata::{BucketDefaults, BucketSharing, Refusal, SitePeer, SiteProgress};
 
 use super::encoding::{stamp, stamp_bytes, timed, vector, vector_bytes};
 use crate::apply::{Stop, Transaction, malformed, refuse};
@@ -23,6 +23,8 @@ pub(crate) struct Exchange {
     pub(super) levels: BTreeMap<Member, u32>,
     /// As [`SiteProgress::summed`].
     summed: Bytes,
+    pub(crate) sharings: Vec<BucketSharing>,
+    pub(super) defaults: Option<BucketDefaults>,
 }
 
 impl Exchange {
@@ -33,6 +35,8 @@ impl Exchange {
             heard: BTreeMap::new(),
             levels: BTreeMap::new(),
             summed: Bytes::new(),
+            sharings: Vec::new(),
+            defaults: None,
         }
     }
 
@@ -73,6 +77,8 @@ impl Exchange {
             is_joining: progress.is_joining,
             peers: progress.peers.iter().map(peer).collect(),
             summed: self.summed.clone(),
+            sharings: self.sharings.clone(),
+            defaults: self.defaults,
         }
     }
 
@@ -87,6 +93,8 @@ impl Exchange {
             is_joining: row.is_joining,
         });
         exchange.summed = row.summed;
+        exchange.sharings = row.sharings;
+        exchange.defaults = row.defaults;
         for stored in row.peers {
             let member = Member(stored.member);
             let peer = Peer {

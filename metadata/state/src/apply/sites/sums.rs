@@ -7,7 +7,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
-use cairn_sites::{Row as _, Sum, SumKey};
+use cairn_sites::{Row as _, Stamp, Sum, SumKey};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{Reply, SiteProgress};
 
@@ -69,6 +69,24 @@ pub(in crate::apply) fn replace(
         old,
         new,
         context.merges_safely(),
+    )
+}
+
+/// Updates the sum of a bucket for a version that is gone without a tombstone.
+pub(super) fn remove(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    place: (u64, &[u8]),
+    row: &ObjectRow,
+) -> Result<(), Stop> {
+    let mut version = version_row::read(row)?;
+    version.delete(Stamp::default());
+    replace(
+        txn,
+        context,
+        place,
+        Some(row),
+        &version_row::write(&version),
     )
 }
 

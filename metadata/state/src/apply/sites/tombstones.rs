@@ -114,7 +114,7 @@ fn purge_register(txn: &mut Transaction<'_>, key: &[u8], position: &[u8]) -> Res
         match key {
             RegisterKey::AccessKey(access_key) => txn.delete(&HistoryKey::AccessKey(access_key)),
             RegisterKey::Record(record) => txn.delete(&HistoryKey::Record(record)),
-            RegisterKey::Annotation(..) => {}
+            RegisterKey::Annotation(..) | RegisterKey::LocalBucket { .. } => {}
         }
     }
     Ok(())

@@ -13,7 +13,8 @@ use prost::Message as _;
 
 use super::buckets::{self, OBJECT_LOCK, Shared};
 use super::encoding::{stamp, stamp_bytes, timed, vector, vector_bytes};
-use super::{Source, names, restrictions, sums, tombstones, version_row};
+use super::versioning::{self, VERSIONING};
+use super::{Source, local_buckets, names, restrictions, sums, tombstones, version_row};
 use crate::apply::{Context, Stop, Transaction, stamps};
 use crate::keyspace::site::{FormerBucketKey, SharedBucketKey, SharedBucketRow};
 use crate::keyspace::usage::BucketUsageKey;
@@ -184,6 +185,9 @@ fn has_versions_beyond(
     let Some(bucket) = names::find(txn, key)? else {
         return Ok(false);
     };
+    if local_buckets::is_sharing(txn, bucket.id)? {
+        return Ok(true);
+    }
     let most = limits::COUNT_OBJECTS_PER_ENTRY;
     let first = VersionKey::keys_with(bucket.id, b"");
     let versions = sums::versions_after(txn, &first, Some(bucket.id), most)?;
@@ -198,6 +202,9 @@ fn has_versions_beyond(
 }
 
 fn stricter(kind: u32, earlier: Option<&Bytes>, later: &Bytes) -> Option<Bytes> {
+    if kind == VERSIONING {
+        return Some(versioning::stricter(earlier, later));
+    }
     if kind == OBJECT_LOCK {
         let rank = |document: &&Bytes| {
             let retention = Bucket::decode(&document[..]).ok()?.default_retention?;

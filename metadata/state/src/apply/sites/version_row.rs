@@ -58,6 +58,8 @@ pub(crate) fn read(row: &ObjectRow) -> Result<Shared<'_>, Stop> {
     version.deletions = vector(&stamps.deletions)?;
     version.lifted = vector(&stamps.lifted)?;
     version.annotated = vector(&stamps.annotated)?;
+    version.replaced = vector(&stamps.replaced)?;
+    version.shared = vector(&stamps.shared)?;
     if cairn_sites::Row::is_tombstone(&version) {
         version.content = None;
     }
@@ -95,6 +97,8 @@ pub(super) fn write(version: &Shared<'_>) -> ObjectRow {
     stamps.deletions = vector_bytes(&version.deletions);
     stamps.lifted = vector_bytes(&version.lifted);
     stamps.annotated = vector_bytes(&version.annotated);
+    stamps.replaced = vector_bytes(&version.replaced);
+    stamps.shared = vector_bytes(&version.shared);
     row.attributes = Some(attributes).filter(|one| *one != Attributes::default());
     row.stamps = Some(stamps).filter(|one| *one != Stamps::default());
     row

@@ -13,7 +13,8 @@ use cairn_wire::metadata::{
 
 use super::encoding::timed;
 use super::{
-    Source, bucket_snapshots, buckets, conflicts, names, sums, tombstones, uniting, version_row,
+    Source, bucket_snapshots, buckets, conflicts, local_buckets, names, null_versions, sums,
+    tombstones, uniting, version_row,
 };
 use crate::apply::stamps::Part;
 use crate::apply::usage::Delta;
@@ -22,7 +23,7 @@ use crate::apply::{
     Context, Stop, Transaction, changes, malformed, manifests, objects, recodings, refuse, stamps,
     usage, versions,
 };
-use crate::keyspace::object::ObjectRow;
+use crate::keyspace::object::{InlineKey, ObjectRow};
 use crate::keyspace::site::{SharedBucketKey, TombstoneKey, TombstoneRow};
 use crate::keyspace::user::AccountKey;
 
@@ -88,7 +89,7 @@ pub(crate) fn to_message(
         domain,
         knew: row.knew,
         version: row.version,
-        versioned: row.versioned,
+        versioned: row.versioned && !row.is_loser,
         delete_marker: row.delete_marker,
         length: row.length,
         modified_ms: row.modified_ms,
@@ -189,14 +190,23 @@ pub(crate) fn examine(
         merged.merge(&version_row::read(own)?);
     }
     let options = names::find(txn, &key.bucket)?.and_then(|bucket| bucket.site_options);
+    let stored = own.as_ref().and_then(|(domain, row)| domain.and(Some(row)));
+    let deleted = stored.filter(|row| merged.is_tombstone() && !row.versioned);
     Ok(ExaminedVersion {
         needs_content: !merged.is_tombstone()
-            && own.as_ref().is_none_or(|(domain, _)| domain.is_none()),
+            && stored.is_none()
+            && !is_replaced(txn, &key, &received)?,
+        deleted_length: deleted.map_or(0, |row| row.length),
         domain: txn
             .get(&AccountKey(key.bucket.owner))?
             .map_or(0, |account| account.domain),
         is_ordered: options.is_some_and(|options| options.ordered),
     })
+}
+
+/// Whether a version of another site comes after what has replaced it.
+fn is_replaced(txn: &Transaction<'_>, key: &TombstoneKey, row: &ObjectRow) -> Result<bool, Stop> {
+    Ok(!row.versioned && null_versions::replacement_of(txn, key, row)?.is_some())
 }
 
 /// Notes what other sites need to know about a client's change of a lock. The row has the change and its stamp already.
@@ -229,6 +239,9 @@ pub(in crate::apply) fn note_deletion(
     version.delete(timed(position));
     let tombstone = version_row::write(&version);
     forget(txn, context, (bucket.id, key), row, &tombstone)?;
+    if bucket.is_local {
+        return Ok(());
+    }
     let key = TombstoneKey {
         bucket: SharedBucketKey::of(bucket),
         key: key.to_vec(),
@@ -304,26 +317,13 @@ pub(super) fn merge(
     let Some(merged) = merged else {
         return Ok(key.bucket);
     };
-    let (row, is_tombstone) = (version_row::write(&merged), merged.is_tombstone());
+    let row = version_row::write(&merged);
     let merging = Merging {
         context,
         source,
         key: &key,
     };
-    match (found, is_tombstone) {
-        (None, false) => {
-            if deleted.is_some() {
-                txn.delete(&key);
-            }
-            if context.merges_safely() {
-                let knew = row.knew.as_ref();
-                uniting::admit_version(txn, context, source, &key.bucket, creation.as_ref(), knew)?;
-            }
-            merging.insert(txn, row)?;
-        }
-        (Some((bucket, found)), false) => merging.change(txn, &bucket, found, row)?,
-        (found, true) => merging.delete(txn, found, row)?,
-    }
+    merging.store(txn, found, row, creation.as_ref())?;
     Ok(key.bucket)
 }
 
@@ -362,6 +362,96 @@ impl Merging<'_> {
         self.source.log(txn, self.context, record)
     }
 
+    /// Writes the merged row. `found` is the version as this site has it, and `creation` that of its bucket at the sender.
+    fn store(
+        &self,
+        txn: &mut Transaction<'_>,
+        found: Option<(Bucket, Found)>,
+        row: ObjectRow,
+        creation: Option<&Bytes>,
+    ) -> Result<(), Stop> {
+        let merged = version_row::read(&row)?;
+        if merged.is_tombstone() {
+            self.delete(txn, found, row.clone())?;
+        } else if let Some((bucket, found)) = found {
+            self.change(txn, &bucket, found, row.clone())?;
+        } else {
+            return self.add(txn, row, creation);
+        }
+        if let Some(bucket) = self.remove_replaced(txn, &merged)? {
+            buckets::remove_if_emptied(txn, self.context, self.source, &bucket)?;
+        }
+        Ok(())
+    }
+
+    /// Adds a version that this site lacks, unless it has what has replaced it.
+    fn add(
+        &self,
+        txn: &mut Transaction<'_>,
+        row: ObjectRow,
+        creation: Option<&Bytes>,
+    ) -> Result<(), Stop> {
+        if is_replaced(txn, self.key, &row)? {
+            return Ok(());
+        }
+        if txn.get(self.key)?.is_some() {
+            txn.delete(self.key);
+        }
+        if self.context.merges_safely() {
+            let knew = row.knew.as_ref();
+            uniting::admit_version(
+                txn,
+                self.context,
+                self.source,
+                &self.key.bucket,
+                creation,
+                knew,
+            )?;
+        }
+        self.insert(txn, row)
+    }
+
+    /// Removes the null versions that a merged row has replaced. Returns their bucket if there were any.
+    fn remove_replaced(
+        &self,
+        txn: &mut Transaction<'_>,
+        merged: &version_row::Shared<'_>,
+    ) -> Result<Option<Bucket>, Stop> {
+        if merged.replaced.is_empty() {
+            return Ok(None);
+        }
+        let Some(bucket) = names::find(txn, &self.key.bucket)? else {
+            return Ok(None);
+        };
+        let key = self.key.key.as_slice();
+        let mut has_removed = false;
+        // The losers come first, so that none of them becomes the null version in between.
+        for found in null_versions::all(txn, bucket.id, key)?.into_iter().rev() {
+            if !merged.replaces(&version_row::read(&found.row)?) {
+                continue;
+            }
+            has_removed = true;
+            // As at the site of its client, an overwrite has one record.
+            if merged.is_tombstone() {
+                self.log(
+                    txn,
+                    changes::of_object(ChangeEvent::ObjectDeleted, &bucket, key, &found.row),
+                )?;
+            }
+            null_versions::forget(txn, self.context, bucket.id, key, &found.row)?;
+            self.remove(txn, &bucket, found)?;
+        }
+        Ok(has_removed.then_some(bucket))
+    }
+
+    fn remove(&self, txn: &mut Transaction<'_>, bucket: &Bucket, found: Found) -> Result<(), Stop> {
+        let key = self.key.key.as_slice();
+        bucket_snapshots::mark_holders(txn, self.context, bucket, key, &found.row)?;
+        let mut deletion = Deletion::default();
+        versions::remove(txn, bucket, key, found, &mut deletion)?;
+        deletion.complete(txn, self.context, bucket, key)
+    }
+
     /// Writes a version that is new here, or that a lock brings back.
     fn insert(&self, txn: &mut Transaction<'_>, mut row: ObjectRow) -> Result<(), Stop> {
         let bucket = buckets::require_local(txn, self.context, self.source, &self.key.bucket)?;
@@ -382,17 +472,19 @@ impl Merging<'_> {
         if length != row.length {
             return malformed("the content has another length than its version");
         }
+        // The new version has its references by now, so the chunks that both have stay.
+        self.remove_replaced(txn, &version_row::read(&row)?)?;
+        // After a restore from before its sharing, a local bucket has the same versions, and the rows of their bytes.
+        let is_taken =
+            local_buckets::exist(self.context) && txn.get(&InlineKey(self.key.version))?.is_some();
+        row.content = if is_taken {
+            content
+        } else {
+            objects::store_inline(txn, self.key.version, content)
+        };
         let key = self.key.key.as_slice();
-        if !row.versioned && versions::find_null(txn, bucket.id, key)?.is_some() {
-            return malformed("the key has another null version");
-        }
-        row.content = objects::store_inline(txn, self.key.version, content);
-        let (place, mut usage) = ((bucket.id, key), Delta::unlimited());
-        let highest = highest(txn, bucket.id, key)?;
-        if let Some(highest) = &highest {
-            conflicts::note(txn, place, highest, &row)?;
-        }
-        versions::insert(txn, place, highest.as_ref(), &row, &mut usage)?;
+        let place = (bucket.id, key);
+        let usage = self.put_in_order(txn, bucket.id, &mut row)?;
         sums::replace(txn, self.context, place, None, &row)?;
         // Gateways write received chunks with the coding of STANDARD.
         let class = row.attributes.as_ref().map_or("", |one| &one.storage_class);
@@ -412,6 +504,38 @@ impl Merging<'_> {
         self.log(txn, record)?;
         // A snapshot that has arrived covers a new version only if a lock has undone its deletion.
         bucket_snapshots::mark_holders(txn, self.context, &bucket, key, &row)
+    }
+
+    /// Writes the row of a new version among those of its key, and lists its conflicts.
+    fn put_in_order(
+        &self,
+        txn: &mut Transaction<'_>,
+        bucket: u64,
+        row: &mut ObjectRow,
+    ) -> Result<Delta, Stop> {
+        let key = self.key.key.as_slice();
+        let rival = if row.versioned {
+            None
+        } else {
+            versions::find_null(txn, bucket, key)?
+        };
+        if rival.is_some() && !local_buckets::exist(self.context) {
+            return malformed("the key has another null version");
+        }
+        // A key has one null version at any time, so the second one begins as a loser.
+        row.is_loser = rival.is_some();
+        row.versioned |= row.is_loser;
+        let highest = highest(txn, bucket, key)?;
+        if let Some(highest) = &highest {
+            conflicts::note(txn, (bucket, key), highest, row)?;
+        }
+        let mut usage = Delta::unlimited();
+        versions::insert(txn, (bucket, key), highest.as_ref(), row, &mut usage)?;
+        if let Some(rival) = rival {
+            null_versions::rank(txn, bucket, key, &row.version)?;
+            row.versioned = row.version < rival.row.version;
+        }
+        Ok(usage)
     }
 
     /// Replaces the row of a version, and logs each attribute that has changed.
@@ -487,10 +611,7 @@ impl Merging<'_> {
         let Some((bucket, found)) = found else {
             return Ok(());
         };
-        bucket_snapshots::mark_holders(txn, self.context, &bucket, key, &found.row)?;
-        let mut deletion = Deletion::default();
-        versions::remove(txn, &bucket, key, found, &mut deletion)?;
-        deletion.complete(txn, self.context, &bucket, key)?;
+        self.remove(txn, &bucket, found)?;
         buckets::remove_if_emptied(txn, self.context, self.source, &bucket)
     }
 }

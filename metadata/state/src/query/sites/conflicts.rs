@@ -5,7 +5,7 @@ use std::ops::Bound;
 use cairn_store::{View, prefix_end};
 use cairn_wire::metadata::{
     Bucket, Conflict, ConflictPolicy, ConflictsAnswer, DueVersion, ListConflicts, ListedVersion,
-    VersionState,
+    VersionState, Versioning,
 };
 
 use super::read;
@@ -79,12 +79,12 @@ pub(in crate::query) fn spare_open(
 }
 
 /// Whether a version has lost an open conflict. If somebody decides it, the current version is needed too, because its
-/// expiry would count as the decision.
+/// expiry would count as the decision. Without versioning, it would delete the loser.
 fn is_needed(txn: &Transaction<'_>, bucket: &Bucket, due: &DueVersion) -> Result<bool, Stop> {
     let of_key = rows_of_key(ConflictKey::PREFIX, bucket.id, &due.key);
     for (place, row) in txn.scan::<ConflictKey>(&of_key, PAGE)? {
         let is_part = if due.state() == VersionState::Current {
-            has_decisions(txn, bucket)?
+            bucket.versioning() != Versioning::Enabled || has_decisions(txn, bucket)?
         } else {
             *due.version == place.0.version.to_bytes()
         };
@@ -120,10 +120,12 @@ fn describe(
     else {
         return Ok(None);
     };
+    let etag = |row: &ObjectRow| row.attributes.as_ref().map(|one| one.etag.clone());
+    let hides_nothing = older.is_loser && etag(&older) == etag(&current);
     Ok(Some(Conflict {
         bucket: bucket.name,
         key: place.0.key.into(),
-        is_open: !written(&current)?.supersedes(stamp_of(&older.version)),
+        is_open: !hides_nothing && !written(&current)?.supersedes(stamp_of(&older.version)),
         older: Some(listed(older)),
         newer: row.newer,
         current: Some(listed(current)),

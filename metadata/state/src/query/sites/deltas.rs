@@ -4,14 +4,18 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use bytes::Bytes;
-use cairn_model::format_version::{LEVEL_OF_BUCKET_SNAPSHOTS, LEVEL_OF_SITES};
+use cairn_model::format_version::{
+    LEVEL_OF_BUCKET_SHARING, LEVEL_OF_BUCKET_SNAPSHOTS, LEVEL_OF_SITES,
+};
 use cairn_model::limits;
+use cairn_model::planted::{Bug, planted};
 use cairn_sites::{Member, Plan, Request, Row as _, Stamp, Vector};
 use cairn_store::{View, prefix_end};
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::site_delta::Extent;
 use cairn_wire::metadata::{
-    ComparedPage, DeltaAnswer, Encryption, EncryptionMode, GetDelta, SharedRow, SiteDelta, SiteHead,
+    ComparedPage, DeltaAnswer, Encryption, EncryptionMode, GetDelta, SharedRow, SiteDelta,
+    SiteHead, Stamps,
 };
 use prost::Message as _;
 
@@ -19,7 +23,10 @@ use super::annotations;
 use super::names::{self, Name};
 use crate::apply::sites::account_row::SharedAccountRow;
 use crate::apply::sites::bucket_snapshots::{self, BucketSnapshotName};
-use crate::apply::sites::{self, buckets, encoding, kms_keys, uniting, version_row, versions};
+use crate::apply::sites::versioning::VERSIONING;
+use crate::apply::sites::{
+    self, buckets, encoding, kms_keys, local_buckets, null_versions, uniting, version_row, versions,
+};
 use crate::apply::{Stop, Transaction, malformed};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::ChangeKey;
@@ -88,19 +95,33 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
         Plan::Log(after) => delta.add_changes(after, limit)?,
         Plan::Compare => delta.add_page(&query.cursor, limit)?,
     };
-    if delta
+    head.level = delta
         .rows
         .iter()
-        .any(|one| matches!(one.row, Some(Row::BucketSnapshot(_))))
-    {
-        head.level = LEVEL_OF_BUCKET_SNAPSHOTS;
-    }
+        .map(needed_level)
+        .fold(head.level, u32::max);
     Ok(SiteDelta {
         head: Some(head),
         rows: delta.rows,
         extent: Some(extent),
         last_annotation: String::new(),
     })
+}
+
+/// The feature level that a receiver needs for a row.
+fn needed_level(row: &SharedRow) -> u32 {
+    let is_new = |stamps: &Stamps| !stamps.replaced.is_empty() || !stamps.shared.is_empty();
+    match &row.row {
+        Some(Row::BucketSnapshot(_)) => LEVEL_OF_BUCKET_SNAPSHOTS,
+        Some(Row::LocalBucket(_)) => LEVEL_OF_BUCKET_SHARING,
+        Some(Row::Bucket(bucket)) if bucket.settings.iter().any(|one| one.kind == VERSIONING) => {
+            LEVEL_OF_BUCKET_SHARING
+        }
+        Some(Row::Version(version)) if version.stamps.as_ref().is_some_and(is_new) => {
+            LEVEL_OF_BUCKET_SHARING
+        }
+        _ => LEVEL_OF_SITES,
+    }
 }
 
 /// The rows of a delta.
@@ -189,6 +210,7 @@ impl Rows<'_> {
             // Its stamps do not tell whether a site has lost versions with a deletion that was undone.
             Name::KmsKey(id) => return self.add_kms_key(id, true),
             Name::Member(member) => return self.add_member(*member),
+            Name::LocalBucket { name, member } => return self.add_local_bucket(name, *member),
             Name::Account(id) => HistoryKey::Account(id.clone()),
             Name::Record(key) => HistoryKey::Record(key.clone()),
             Name::AccessKey(access_key) => HistoryKey::AccessKey(access_key.clone()),
@@ -211,6 +233,35 @@ impl Rows<'_> {
             self.push(Name::Member(member), Row::Member(row));
         }
         Ok(())
+    }
+
+    fn add_local_bucket(&mut self, name: &str, member: u32) -> Result<(), Stop> {
+        if let Some(row) = local_buckets::read(self.txn, name, member)?
+            && !self.vector.covers(encoding::stamp(&row.stamp)?)
+        {
+            let name = name.to_owned();
+            self.push(Name::LocalBucket { name, member }, Row::LocalBucket(row));
+        }
+        Ok(())
+    }
+
+    /// Adds what has replaced a null version, because the vector of the receiver will cover that one. In an ordered bucket
+    /// the replacement waits for its own place in the log.
+    fn add_replacement(&mut self, key: &TombstoneKey) -> Result<(), Stop> {
+        let options =
+            sites::names::find(self.txn, &key.bucket)?.and_then(|bucket| bucket.site_options);
+        if options.is_some_and(|options| options.ordered)
+            && !planted(Bug::ExchangeOverwriteOutOfOrder)
+        {
+            return Ok(());
+        }
+        match null_versions::replacement_of_missing(self.txn, key)? {
+            Some(version) => self.add(Name::Version(TombstoneKey {
+                version,
+                ..key.clone()
+            })),
+            None => Ok(()),
+        }
     }
 
     fn add_kms_key(&mut self, id: &str, is_named: bool) -> Result<(), Stop> {
@@ -257,7 +308,8 @@ impl Rows<'_> {
             Some((domain, row)) if !version_row::read(&row)?.is_known_to(self.vector) => {
                 (domain, row)
             }
-            _ => return Ok(()),
+            Some(_) => return Ok(()),
+            None => return self.add_replacement(key),
         };
         if domain.is_some() {
             self.add_bucket(&key.bucket, true)?;

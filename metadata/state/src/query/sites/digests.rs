@@ -10,7 +10,9 @@ use cairn_wire::metadata::{
 
 use super::names::Name;
 use super::read;
-use crate::apply::sites::{accounts, buckets, encoding, names, progress, sums, version_row};
+use crate::apply::sites::{
+    accounts, buckets, encoding, local_buckets, names, progress, sums, version_row,
+};
 use crate::apply::{Stop, Transaction};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::site::SharedBucketKey;
@@ -57,7 +59,7 @@ pub(in crate::query) fn get(view: &dyn View, query: GetDigest) -> Result<DigestA
         let usage = txn.get(&BucketUsageKey(bucket.id))?.unwrap_or_default();
         Ok(DigestAnswer {
             exists: true,
-            versions: if is_summing {
+            versions: if is_summing || local_buckets::is_sharing(txn, bucket.id)? {
                 Bytes::new()
             } else {
                 sums::sum_bytes(sums::sum_of(&usage))

@@ -45,6 +45,7 @@ pub(super) enum Name {
     Bucket(SharedBucketKey),
     Version(TombstoneKey),
     BucketSnapshot(BucketSnapshotName),
+    LocalBucket { name: String, member: u32 },
 }
 
 impl Name {
@@ -52,6 +53,10 @@ impl Name {
     pub(super) fn in_change(change: ChangeRecord) -> Option<Self> {
         Some(match change.event() {
             ChangeEvent::SitesChanged => Self::Member(change.member),
+            ChangeEvent::LocalBucketChanged => Self::LocalBucket {
+                name: change.name,
+                member: change.member,
+            },
             ChangeEvent::AccountChanged | ChangeEvent::AccountClosed => {
                 Self::Account(change.account)
             }
@@ -117,6 +122,9 @@ pub(super) fn after(txn: &Transaction<'_>, cursor: &[u8], most: usize) -> Result
             RegisterKey::PREFIX => scan.of(|key, _| match key {
                 RegisterKey::AccessKey(access_key) => Some(Name::AccessKey(access_key)),
                 RegisterKey::Record(record) => Some(Name::Record(record)),
+                RegisterKey::LocalBucket { name, member } => {
+                    Some(Name::LocalBucket { name, member })
+                }
                 // Its version announces it.
                 RegisterKey::Annotation(..) => None,
             })?,
@@ -166,24 +174,34 @@ impl Scan<'_> {
         self.of::<K>(|_, row| Some(Name::BucketSnapshot(BucketSnapshotName::of(row))))
     }
 
+    /// Passes over local buckets. The receiver gets the cursor, so that must not be one of their keys either.
     fn versions(&self) -> Result<Found, Stop> {
-        let name = |(place, _): (VersionKey, _)| {
-            let bucket = self.txn.get(&BucketKey(place.bucket))?;
-            let bucket = SharedBucketKey::of(
-                &bucket.ok_or(ApplyError::Inconsistent("a version without its bucket"))?,
-            );
-            Ok((
-                place.encode(),
-                Some(Name::Version(TombstoneKey {
-                    bucket,
+        let mut found = Found::new();
+        let mut from = Some(self.from.to_vec());
+        while let Some(after) = from.take() {
+            for (place, _) in sums::versions_after(self.txn, &after, None, self.most - found.len())?
+            {
+                let bucket = self.txn.get(&BucketKey(place.bucket))?;
+                let bucket =
+                    bucket.ok_or(ApplyError::Inconsistent("a version without its bucket"))?;
+                if bucket.is_local {
+                    let next = VersionKey {
+                        bucket: bucket.id + 1,
+                        key: Vec::new(),
+                        ..place
+                    };
+                    from = Some(next.encode());
+                    break;
+                }
+                let cursor = place.encode();
+                let name = TombstoneKey {
+                    bucket: SharedBucketKey::of(&bucket),
                     key: place.key,
                     version: place.version,
-                })),
-            ))
-        };
-        sums::versions_after(self.txn, self.from, None, self.most)?
-            .into_iter()
-            .map(name)
-            .collect()
+                };
+                found.push((cursor, Some(Name::Version(name))));
+            }
+        }
+        Ok(found)
     }
 }

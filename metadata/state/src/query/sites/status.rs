@@ -9,7 +9,7 @@ use cairn_store::{View, prefix_end};
 use cairn_wire::metadata::{SharedBucket, SiteBacklog, SitePeer, SiteProgress, SitesAnswer};
 
 use super::read;
-use crate::apply::sites::{encoding, members, progress};
+use crate::apply::sites::{encoding, local_buckets, members, progress};
 use crate::apply::{ApplyError, Stop, Transaction};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::ChangeKey;
@@ -38,7 +38,8 @@ pub(in crate::query) fn get(view: &dyn View) -> Result<SitesAnswer, QueryError> 
         };
         let exchange = progress::load(txn)?;
         let (row, mut backlogs) = (exchange.to_row(), Vec::new());
-        for peer in &row.peers {
+        // The log does not tell how much of a bucket is still to be shared.
+        for peer in row.peers.iter().filter(|_| row.sharings.is_empty()) {
             backlogs.extend(backlog(txn, &exchange.progress, peer)?);
         }
         let shadowed = txn
@@ -59,6 +60,7 @@ pub(in crate::query) fn get(view: &dyn View) -> Result<SitesAnswer, QueryError> 
             conflicts: txn.counters().conflicts,
             shadowed: shadowed.collect(),
             content: String::new(),
+            local_buckets: local_buckets::first(txn)?,
             restrictions: txn.get(&RestrictionsKey)?.unwrap_or_default().restrictions,
         })
     })

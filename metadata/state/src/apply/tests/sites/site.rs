@@ -61,7 +61,7 @@ pub(super) fn begin_site(own: u32, sponsor: u32) -> Command {
         member: Some(member(own)),
         sponsor: (sponsor != 0).then(|| member(sponsor)),
         sum_key: vec![7; 16].into(),
-        sealed_key: Bytes::new(),
+        ..BeginSite::default()
     })))
 }
 

@@ -1,0 +1,358 @@
+//! Buckets that stay at their site, and their sharing.
+//!
+//! A local bucket has none of the rows that sites merge, and its changes name no owner, so no delta finds it. The other sites
+//! get only a register with its name.
+
+use cairn_model::format_version::LEVEL_OF_BUCKET_SHARING;
+use cairn_model::planted::{Bug, planted};
+use cairn_model::{RowVersion, limits};
+use cairn_wire::metadata::shared_row::Row;
+use cairn_wire::metadata::{
+    Bucket, BucketDefaults, BucketSharing, ChangeEvent, ChangeRecord, LocalBucketName, Origin,
+    Refusal, Reply, SharedRow, SiteProgress,
+};
+
+use super::{Source, accounts, buckets, encoding, names, sums, tombstones, versions};
+use crate::apply::{
+    self, Context, Stop, Transaction, bucket_snapshots, changes, malformed, refuse, stamps,
+};
+use crate::keyspace::KeyKind as _;
+use crate::keyspace::bucket::{BucketKey, BucketNameKey};
+use crate::keyspace::site::{
+    MemberKey, ProgressKey, RegisterKey, RegisterRow, SharedBucketKey, TombstoneKey,
+};
+use crate::keyspace::version::VersionKey;
+
+/// The versions that one entry stamps.
+const STAMPED_PER_ENTRY: usize = 128;
+
+/// Whether the cluster has reached the level of local buckets, and of shared ones without versioning.
+pub(in crate::apply) fn exist(context: &Context) -> bool {
+    let cluster = context.cluster.as_ref();
+    cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_BUCKET_SHARING))
+}
+
+fn stored_progress(txn: &Transaction<'_>) -> Result<SiteProgress, Stop> {
+    txn.get(&ProgressKey)?
+        .map_or_else(|| malformed("the cluster is no site"), Ok)
+}
+
+fn name_of_site(txn: &Transaction<'_>, member: u32) -> Result<String, Stop> {
+    Ok(txn.get(&MemberKey(member))?.unwrap_or_default().name)
+}
+
+/// A peer that would stop merging at the rows of this level.
+fn older_peer(progress: &SiteProgress) -> Option<u32> {
+    let mut peers = progress.peers.iter();
+    let older =
+        peers.find(|peer| !peer.heard.is_empty() && peer.level < LEVEL_OF_BUCKET_SHARING)?;
+    Some(older.member)
+}
+
+fn require_upgraded_peers(txn: &Transaction<'_>, progress: &SiteProgress) -> Result<(), Stop> {
+    match older_peer(progress) {
+        Some(member) => Err(Stop::Refused(
+            Refusal::OlderSite,
+            name_of_site(txn, member)?,
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Replaces what the new buckets of this site are like.
+pub(super) fn put_defaults(
+    txn: &mut Transaction<'_>,
+    defaults: BucketDefaults,
+) -> Result<Reply, Stop> {
+    let mut progress = stored_progress(txn)?;
+    if defaults != BucketDefaults::default() {
+        require_upgraded_peers(txn, &progress)?;
+    }
+    progress.defaults = Some(defaults);
+    txn.put(&ProgressKey, &progress);
+    Ok(Reply::default())
+}
+
+/// Returns what a new bucket is like. The command is refused if a local bucket of another site has its name.
+pub(in crate::apply) fn admit_new(
+    txn: &Transaction<'_>,
+    context: &Context,
+    name: &str,
+    is_local: bool,
+) -> Result<BucketDefaults, Stop> {
+    if !context.is_site() && is_local && exist(context) {
+        return refuse(Refusal::BucketState);
+    }
+    if !context.is_site() || !exist(context) {
+        return Ok(BucketDefaults {
+            without_versioning: !context.is_site(),
+            local: false,
+        });
+    }
+    let progress = stored_progress(txn)?;
+    for peer in &progress.peers {
+        if read(txn, name, peer.member)?.is_some_and(|row| !row.released) {
+            return Err(Stop::Refused(
+                Refusal::LocalElsewhere,
+                name_of_site(txn, peer.member)?,
+            ));
+        }
+    }
+    let mut kind = progress.defaults.unwrap_or_default();
+    kind.local |= is_local;
+    kind.without_versioning &= older_peer(&progress).is_none();
+    if kind.local {
+        require_upgraded_peers(txn, &progress)?;
+    }
+    Ok(kind)
+}
+
+/// Makes buckets local while their cluster becomes the first site.
+pub(super) fn keep(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    names: Vec<String>,
+) -> Result<(), Stop> {
+    if names.len() > limits::SITE_LOCAL_BUCKETS_NAMED {
+        return malformed("too many local buckets for one entry");
+    }
+    for name in names {
+        let Some(named) = txn.get(&BucketNameKey(name.clone()))? else {
+            return Err(Stop::Refused(Refusal::NoSuchBucket, name));
+        };
+        let mut bucket = apply::buckets::require(txn, named.id)?;
+        bucket.is_local = true;
+        bucket.settings = stamps::stored(Some(txn.next_version()));
+        txn.put(&BucketKey(bucket.id), &bucket);
+        take_name(txn, context, &name)?;
+    }
+    Ok(())
+}
+
+/// The register of a name at one site.
+pub(crate) fn read(
+    txn: &Transaction<'_>,
+    name: &str,
+    member: u32,
+) -> Result<Option<LocalBucketName>, Stop> {
+    let name = name.to_owned();
+    Ok(
+        match tombstones::register(txn, &RegisterKey::LocalBucket { name, member })? {
+            Some(Row::LocalBucket(row)) => Some(row),
+            _ => None,
+        },
+    )
+}
+
+/// The first local buckets of all sites.
+pub(crate) fn first(txn: &Transaction<'_>) -> Result<Vec<LocalBucketName>, Stop> {
+    let rows = txn.scan::<RegisterKey>(
+        &RegisterKey::LOCAL_BUCKETS,
+        limits::SITE_LOCAL_BUCKETS_NAMED,
+    )?;
+    let taken = rows
+        .into_iter()
+        .filter_map(|(_, stored)| match stored.row?.row? {
+            Row::LocalBucket(row) if !row.released => Some(row),
+            _ => None,
+        });
+    Ok(taken.collect())
+}
+
+/// Tells the other sites that this one has a local bucket.
+pub(in crate::apply) fn take_name(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    name: &str,
+) -> Result<(), Stop> {
+    announce(txn, context, name, false)
+}
+
+/// Tells the other sites that a local bucket was deleted or shared.
+pub(in crate::apply) fn release_name(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    name: &str,
+) -> Result<(), Stop> {
+    announce(txn, context, name, true)
+}
+
+fn announce(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    name: &str,
+    released: bool,
+) -> Result<(), Stop> {
+    let position = txn.next_version();
+    let row = LocalBucketName {
+        name: name.to_owned(),
+        member: stored_progress(txn)?.member,
+        stamp: stamps::stored(Some(position)),
+        released,
+    };
+    changes::log_at(txn, context, position, record(&row), None)?;
+    put(txn, row, position);
+    Ok(())
+}
+
+fn record(row: &LocalBucketName) -> ChangeRecord {
+    ChangeRecord {
+        event: ChangeEvent::LocalBucketChanged.into(),
+        name: row.name.clone(),
+        member: row.member,
+        ..ChangeRecord::default()
+    }
+}
+
+fn put(txn: &mut Transaction<'_>, row: LocalBucketName, position: RowVersion) {
+    let key = RegisterKey::LocalBucket {
+        name: row.name.clone(),
+        member: row.member,
+    };
+    if row.released {
+        tombstones::queue(txn, &key, position);
+    }
+    let stored = RegisterRow {
+        row: Some(SharedRow {
+            row: Some(Row::LocalBucket(row)),
+        }),
+        position: stamps::stored(Some(position)),
+    };
+    txn.put(&key, &stored);
+}
+
+/// Merges the register of a name. Only one site writes it, so the newest stamp wins.
+pub(super) fn merge(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    source: Source,
+    row: LocalBucketName,
+) -> Result<(), Stop> {
+    let (shortest, longest) = limits::BUCKET_NAME_LEN;
+    if !exist(context) {
+        return malformed("a row of an unknown kind");
+    }
+    if !(shortest..=longest).contains(&row.name.len()) {
+        return malformed("the name of a local bucket");
+    }
+    let own = read(txn, &row.name, row.member)?;
+    if accounts::is_newer(source, &row.stamp, own.map(|own| own.stamp))? {
+        let position = source.log(txn, context, record(&row))?;
+        put(txn, row, position);
+    }
+    Ok(())
+}
+
+/// Shares a local bucket. For the other sites it is a new one, whose versions follow step by step.
+pub(super) fn share(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    id: u64,
+    origin: Option<&Origin>,
+) -> Result<Reply, Stop> {
+    let mut bucket = apply::buckets::require(txn, id)?;
+    if !bucket.is_local {
+        return Ok(Reply::default());
+    }
+    let mut progress = stored_progress(txn)?;
+    require_upgraded_peers(txn, &progress)?;
+    // Other sites could not tell when they have all versions of a snapshot.
+    bucket_snapshots::require_none(txn, &bucket)?;
+    if names::find(txn, &SharedBucketKey::of(&bucket))?.is_some() {
+        return refuse(Refusal::BucketExists);
+    }
+    if progress.sharings.len() >= limits::SITE_SHARINGS_MAX {
+        return refuse(Refusal::TooMany);
+    }
+    let position = txn.next_version();
+    buckets::note_sharing(txn, context, &mut bucket, position)?;
+    txn.put(&BucketKey(id), &bucket);
+    let record = changes::of_bucket(ChangeEvent::BucketChanged, &bucket);
+    changes::log_at(txn, context, position, record, origin)?;
+    release_name(txn, context, &bucket.name)?;
+    progress.sharings.push(BucketSharing {
+        bucket: id,
+        name: bucket.name,
+        begun: stamps::stored(Some(position)),
+        after: VersionKey::keys_with(id, b"").into(),
+    });
+    txn.put(&ProgressKey, &progress);
+    stamp_next(txn, context)
+}
+
+/// Whether a bucket has versions that other sites cannot get yet.
+pub(crate) fn is_sharing(txn: &Transaction<'_>, bucket: u64) -> Result<bool, Stop> {
+    Ok(stored_progress(txn)?
+        .sharings
+        .iter()
+        .any(|one| one.bucket == bucket))
+}
+
+/// Stamps and logs the next versions of a bucket that was local.
+pub(super) fn stamp_next(txn: &mut Transaction<'_>, context: &Context) -> Result<Reply, Stop> {
+    let Some(mut progress) = txn
+        .get(&ProgressKey)?
+        .filter(|row| !row.sharings.is_empty())
+    else {
+        return Ok(Reply::default());
+    };
+    super::require_caught_up(context)?;
+    // The buckets take turns, so that a small one does not wait for a large one.
+    let mut sharing = progress.sharings.remove(0);
+    if let Some(bucket) = txn.get(&BucketKey(sharing.bucket))? {
+        let next = sums::versions_after(txn, &sharing.after, Some(bucket.id), STAMPED_PER_ENTRY)?;
+        let goes_on = next.len() == STAMPED_PER_ENTRY;
+        for (place, row) in next {
+            sharing.after = place.encode().into();
+            if row.version < sharing.begun && !planted(Bug::ExchangeSharingUnstamped) {
+                stamp(txn, context, &bucket, place)?;
+            }
+        }
+        if goes_on {
+            progress.sharings.push(sharing);
+        }
+    }
+    txn.put(&ProgressKey, &progress);
+    Ok(Reply {
+        number: u64::from(!progress.sharings.is_empty()),
+        ..Reply::default()
+    })
+}
+
+fn stamp(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    bucket: &Bucket,
+    place: VersionKey,
+) -> Result<(), Stop> {
+    let name = TombstoneKey {
+        bucket: SharedBucketKey::of(bucket),
+        key: place.key,
+        version: place.version,
+    };
+    let Some((_, mut found)) = versions::find(txn, &name)? else {
+        return Ok(());
+    };
+    let before = found.row.clone();
+    let position = txn.next_version();
+    let stamps = found.row.stamps.get_or_insert_default();
+    let mut shared = encoding::vector(&stamps.shared)?;
+    shared.include(encoding::timed(position));
+    stamps.shared = encoding::vector_bytes(&shared);
+    sums::replace(
+        txn,
+        context,
+        (bucket.id, &name.key),
+        Some(&before),
+        &found.row,
+    )?;
+    found.save(txn, bucket.id, &name.key)?;
+    // Without the id of the bucket, the bytes count for the lag, but not as written by a client.
+    let record = ChangeRecord {
+        bucket: 0,
+        bucket_owner: name.bucket.owner,
+        written: found.row.length,
+        ..changes::of_object(ChangeEvent::RowMerged, bucket, &name.key, &found.row)
+    };
+    changes::log_at(txn, context, position, record, None)
+}
