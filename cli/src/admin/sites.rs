@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::Client;
 use super::replication::printable;
 use super::usage::{self, encoded, read};
-use crate::args::{AdminArgs, ConflictPolicy, SiteCommand, SiteOptionsArgs};
+use crate::args::{AdminArgs, ConflictPolicy, FirstBuckets, SiteCommand, SiteOptionsArgs};
 use crate::{Fatal, console};
 
 /// A token is much shorter than this.
@@ -31,19 +31,15 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
     let client = Client::new(&args.store)?;
     let of_site = |site: &str| format!("/v1/sites/{}", encoded(site));
     match args.command {
-        SiteCommand::Token { name, addresses } => {
-            let answer: Value = client.submit(
-                "POST",
-                "/v1/site/token",
-                &json!({ "name": name, "addresses": addresses }),
-            )?;
-            console::line(
-                answer
-                    .get("token")
-                    .and_then(Value::as_str)
-                    .unwrap_or_default(),
-            );
+        SiteCommand::Token {
+            name,
+            addresses,
+            buckets,
+        } => return print_token(&client, name, addresses, buckets),
+        SiteCommand::Share { bucket } => {
+            show(&client.submit("POST", "/v1/site/share", &json!({ "bucket": bucket }))?)
         }
+        SiteCommand::Defaults { versioning, local } => return defaults(&client, versioning, local),
         SiteCommand::Join {
             token,
             name,
@@ -90,6 +86,57 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
             console::line(printable(limit.as_deref().map_or("none", str::trim)));
         }
     }
+    Ok(())
+}
+
+fn print_token(
+    client: &Client,
+    name: Option<String>,
+    addresses: Vec<String>,
+    buckets: FirstBuckets,
+) -> Result<(), Fatal> {
+    let mut site = serde_json::Map::new();
+    site.insert("name".to_owned(), name.into());
+    site.insert("addresses".to_owned(), addresses.into());
+    // Older servers refuse fields that they do not know.
+    if !buckets.local.is_empty() {
+        site.insert("local".to_owned(), buckets.local.into());
+    }
+    if let Some(versioning) = buckets.versioning {
+        site.insert("versioning".to_owned(), versioning.into());
+    }
+    let answer: Value = client.submit("POST", "/v1/site/token", &Value::Object(site))?;
+    console::line(
+        answer
+            .get("token")
+            .and_then(Value::as_str)
+            .unwrap_or_default(),
+    );
+    Ok(())
+}
+
+fn defaults(client: &Client, versioning: Option<bool>, local: Option<bool>) -> Result<(), Fatal> {
+    let report: Report = if versioning.or(local).is_some() {
+        client.submit(
+            "PUT",
+            "/v1/site/defaults",
+            &json!({ "versioning": versioning, "local": local }),
+        )?
+    } else {
+        client.fetch("/v1/sites")?
+    };
+    let new = report.new_buckets.ok_or_else(|| {
+        Fatal::new(
+            "defaults",
+            "this cluster is no site, or runs an older release",
+        )
+    })?;
+    console::columns(&["versioning", "local"]);
+    console::line(
+        [new.versioning, new.local]
+            .map(|is_on| if is_on { "on" } else { "off" })
+            .join("\t"),
+    );
     Ok(())
 }
 
@@ -149,6 +196,27 @@ fn show(report: &Report) {
     for restriction in &report.restrictions {
         let message = printable(&restriction.message);
         console::notice(format_args!("{}: {message}", restriction.time));
+    }
+    show_buckets(report);
+}
+
+/// Names the buckets that not all sites have.
+fn show_buckets(report: &Report) {
+    for buckets in report
+        .local_buckets
+        .chunk_by(|one, next| one.site == next.site)
+    {
+        let names: Vec<&str> = buckets.iter().map(|bucket| bucket.name.as_str()).collect();
+        let site = buckets.first().map_or("", |bucket| &bucket.site);
+        console::notice(format_args!(
+            "Local buckets of {site}: {}",
+            printable(&names.join(", "))
+        ));
+    }
+    for name in &report.sharing_buckets {
+        console::notice(format_args!(
+            "The bucket {name} is being shared. The lag is unknown until all of its versions are counted."
+        ));
     }
     for bucket in &report.shadowed_buckets {
         let (name, owner) = (&bucket.name, printable(&bucket.owner));
@@ -279,6 +347,10 @@ fn repair(client: &Client, sites: &[String], buckets: &[String]) -> Result<(), F
 fn compare_one(client: &Client, bucket: &str, site: &str) -> Result<(bool, bool), Fatal> {
     let path = of_bucket(bucket, &format!("differences/{}", encoded(site)));
     let mut page: Comparison = client.fetch(&path)?;
+    if page.local {
+        console::line(format_args!("{bucket}\t{site}\tlocal"));
+        return Ok((true, true));
+    }
     let of_whole = match (&page.here, &page.there) {
         (Some(here), Some(there)) => (here.settings != there.settings).then_some("other settings"),
         _ => Some("no such bucket there"),
@@ -329,7 +401,13 @@ fn conflicts(client: &Client, bucket: &str) -> Result<(), Fatal> {
         for one in page.conflicts {
             let [older, current] = [one.older, one.current]
                 .map(|one| format!("{}\t{}", one.version_id, one.site.as_deref().unwrap_or("-")));
-            let state = if one.open { "open" } else { "written since" };
+            let state = if one.open {
+                "open"
+            } else if one.same_content {
+                "same content"
+            } else {
+                "written since"
+            };
             console::line(format_args!(
                 "{}\t{older}\t{current}\t{state}",
                 printable(&one.key)

@@ -8,7 +8,7 @@ use super::setting::{self, Setting};
 #[derive(Debug, Subcommand)]
 pub(crate) enum SiteCommand {
     /// Print a token with which one empty cluster can join this one within an hour. The first token makes this cluster a
-    /// site for good: all of its buckets need versioning from then on
+    /// site for good, which shares all buckets except the local ones
     Token {
         /// Name of this site. Only the first token needs it
         #[arg(long, requires = "addresses", value_parser = setting::word())]
@@ -16,6 +16,8 @@ pub(crate) enum SiteCommand {
         /// Where other sites reach a gateway with --site-listen. Can be given more than once
         #[arg(long = "address", value_name = "HOST:PORT", value_delimiter = ',')]
         addresses: Vec<String>,
+        #[command(flatten)]
+        buckets: FirstBuckets,
     },
     /// Make this empty cluster a site. It takes over the buckets, accounts and keys of the others
     Join {
@@ -69,6 +71,21 @@ pub(crate) enum SiteCommand {
         #[arg(value_parser = setting::word())]
         bucket: String,
     },
+    /// Share a local bucket with all other sites, for good
+    Share {
+        /// The bucket
+        #[arg(value_parser = setting::word())]
+        bucket: String,
+    },
+    /// Show or change what the buckets are like that clients create at this site
+    Defaults {
+        /// Whether they get versioning: on or off
+        #[arg(long, value_name = "SWITCH", value_parser = Setting(typed::switch))]
+        versioning: Option<bool>,
+        /// Whether they stay at this site until `cairn site share`: on or off
+        #[arg(long, value_name = "SWITCH", value_parser = Setting(typed::switch))]
+        local: Option<bool>,
+    },
     /// Show or change how sites treat the changes of a bucket
     Options(SiteOptionsArgs),
     /// Show or replace the limits for what this site receives from all others
@@ -79,6 +96,16 @@ pub(crate) enum SiteCommand {
         #[arg(long = "during", value_name = "PERIOD", requires = "limit")]
         schedule: Vec<String>,
     },
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct FirstBuckets {
+    /// A bucket that stays at this site. Only the first token can choose that. Can be given more than once
+    #[arg(long, value_name = "BUCKET", value_delimiter = ',')]
+    pub(crate) local: Vec<String>,
+    /// Whether new buckets get versioning: on or off. By default they do not
+    #[arg(long, value_name = "SWITCH", value_parser = Setting(typed::switch))]
+    pub(crate) versioning: Option<bool>,
 }
 
 #[derive(Debug, Parser)]

@@ -53,6 +53,7 @@ const PEERS = [
 ]
 
 const SHADOWED = [['Bucket', (bucket) => bucket.name, 'name'], ['Owner', (bucket) => bucket.owner, 'wrap']]
+const LOCAL = [['Bucket', (bucket) => bucket.name, 'name'], ['Site', (bucket) => bucket.site, 'wrap']]
 const RESTRICTED = [['Time', (one) => moment(one.time), 'number'], ['What has happened', (one) => one.message, 'wrap']]
 
 const part = (title, ...content) => h('section', { class: 'stack tight' }, h('h2', {}, title), content)
@@ -66,8 +67,10 @@ const ofSite = (report) => [
   part('Other sites', report.peers.length
     ? table('Other sites', PEERS, report.peers)
     : h('p', { class: 'note' }, 'There is no other site. A cluster joins with a token from ', h('code', {}, 'cairn site token'), '.')),
+  report.sharing_buckets?.length > 0 && h('p', { class: 'note' }, `The lag is unknown while these buckets are being shared: ${report.sharing_buckets.join(', ')}.`),
+  report.local_buckets?.length > 0 && part('Local buckets', table('Local buckets', LOCAL, report.local_buckets)),
   report.shadowed_buckets.length > 0 && part('Shadowed buckets',
-    h('p', { class: 'note warn' }, 'Clients cannot reach these buckets of other sites here, because a bucket of another owner has their name. Delete one bucket of each name.'),
+    h('p', { class: 'note warn' }, 'Clients cannot reach these buckets of other sites here, because a local bucket or one of another owner has their name. Delete one bucket of each name.'),
     table('Shadowed buckets', SHADOWED, report.shadowed_buckets)),
   report.restrictions?.length > 0 && part('Restricted by merges', table('Restricted by merges', RESTRICTED, report.restrictions)),
   part('Bandwidth', h('p', { class: 'quiet' }, 'The bytes per second that this site receives at most from all others.'), limits(report.bandwidth)),

@@ -103,7 +103,11 @@ impl Kind for Inventories {
                 cursor.began_ms = page.time_ms;
             }
             // All sites have the same objects, so one of them writes the reports.
-            for bucket in page.buckets.iter().filter(|_| !page.follows_other_site) {
+            for bucket in page
+                .buckets
+                .iter()
+                .filter(|bucket| bucket.is_local || !page.follows_other_site)
+            {
                 if find_due(work.service, &mut cursor, bucket, day, page.time_ms).await? {
                     return Step::onward(&cursor, tally);
                 }

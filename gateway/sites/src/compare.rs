@@ -37,6 +37,9 @@ pub struct Digest {
 /// A part of the comparison of a bucket.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Comparison {
+    /// Whether the bucket is local, so that nothing was compared.
+    #[serde(default)]
+    pub local: bool,
     /// The digest at this site.
     pub here: Option<Digest>,
     /// The digest at the other site, if it has the bucket.
@@ -135,6 +138,11 @@ impl Exchange {
     /// See [`SiteError`].
     pub async fn digest(&self, bucket: &Bucket) -> Result<Digest, SiteError> {
         self.require_members().await?;
+        if bucket.is_local {
+            return Err(SiteError::Conflict(
+                "a local bucket has no digest".to_owned(),
+            ));
+        }
         let answer = self
             .service
             .path
@@ -157,6 +165,12 @@ impl Exchange {
         let members = self.require_members().await?;
         let mut after = cursor(after)?;
         let peer = members.peer_named(site)?;
+        if bucket.is_local {
+            return Ok(Comparison {
+                local: true,
+                ..Comparison::default()
+            });
+        }
         self.require_network()?;
         let to = members::address_of(&peer.public_key, &peer.addresses);
         let clock = &self.service.clock;

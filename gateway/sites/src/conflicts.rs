@@ -75,6 +75,9 @@ pub struct ListedConflict {
     pub current: SiteVersion,
     /// Whether no site has written the key since it knew both.
     pub open: bool,
+    /// Whether both are null versions with the same ETag. Such a conflict is not open.
+    #[serde(default)]
+    pub same_content: bool,
 }
 
 /// A version with the site that has written it.
@@ -182,6 +185,11 @@ impl Exchange {
             })
             .await?;
         let listed = |conflict: Conflict| ListedConflict {
+            same_content: conflict
+                .older
+                .as_ref()
+                .zip(conflict.current.as_ref())
+                .is_some_and(|(older, current)| !current.versioned && older.etag == current.etag),
             key: String::from_utf8_lossy(&conflict.key).into_owned(),
             older: described(&members, &conflict.older.unwrap_or_default()),
             newer_version_id: VersionId::of_row(true, &conflict.newer).to_string(),

@@ -71,7 +71,13 @@ fn pieces(row: Row) -> Vec<Row> {
         return vec![row];
     }
     let (guarded, others): (Vec<_>, Vec<_>) = bucket.settings.iter().cloned().partition(|one| {
-        GUARDED.contains(&one.kind) || [CREATION, BucketPart::ObjectLock as u32].contains(&one.kind)
+        GUARDED.contains(&one.kind)
+            || [
+                CREATION,
+                BucketPart::ObjectLock as u32,
+                BucketPart::Versioning as u32,
+            ]
+            .contains(&one.kind)
     });
     let piece = |settings| {
         Row::Bucket(SharedBucket {

@@ -117,6 +117,8 @@ impl TwoSites {
         let west = TestSite::start(2, &network);
         pass(1).await;
         let site = NewSite {
+            local: Vec::new(),
+            versioning: Some(true),
             name: Some("east".to_owned()),
             addresses: vec!["east.example:1".to_owned()],
         };

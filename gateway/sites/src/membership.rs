@@ -17,7 +17,9 @@ use cairn_model::{limits, typed};
 use cairn_rpc::quic::PublicKey;
 use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::{BeginSite, ChangeSites, GetSites, Refusal, SharedMember};
+use cairn_wire::metadata::{
+    BeginSite, BucketDefaults, ChangeSites, GetSites, Refusal, SharedMember,
+};
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{Join, Probe, Token, Welcome};
@@ -35,6 +37,10 @@ pub struct NewSite {
     pub name: Option<String>,
     /// Where the other sites reach its gateways, as `HOST:PORT`.
     pub addresses: Vec<String>,
+    /// The buckets that the first site does not share.
+    pub local: Vec<String>,
+    /// Whether the new buckets of the first site get versioning. By default they do not.
+    pub versioning: Option<bool>,
 }
 
 /// A request to join the site that has made a token.
@@ -130,7 +136,8 @@ fn explained(error: CommitError) -> SiteError {
         return error::of_commit(error).into();
     };
     SiteError::Conflict(match refusal {
-        Refusal::BucketState => format!("all buckets of a site need versioning, and the bucket {detail} does not have it enabled"),
+        Refusal::BucketState => format!("until all nodes are upgraded, all buckets of a site need versioning, and the bucket {detail} does not have it enabled"),
+        Refusal::TooSoon if detail.is_empty() => return error::still_counting().into(),
         Refusal::BucketNotEmpty => return not_empty(detail),
         Refusal::RowChanged => "this cluster, or the one whose directory it is a copy of, is or was a site already; join with a new, empty directory".to_owned(),
         Refusal::NoSuchToken => "the token has been used".to_owned(),
@@ -181,6 +188,7 @@ impl Exchange {
     /// See [`SiteError`].
     pub async fn token(&self, site: NewSite) -> Result<String, SiteError> {
         self.require_support().await?;
+        let local_buckets = self.local_buckets_of(&site).await?;
         if self.read_members().await?.is_none() {
             let missing = || {
                 SiteError::Invalid(
@@ -195,8 +203,11 @@ impl Exchange {
                     &site.addresses,
                 )?),
                 sponsor: None,
-                local_buckets: Vec::new(),
-                defaults: None,
+                local_buckets,
+                defaults: Some(BucketDefaults {
+                    without_versioning: site.versioning != Some(true),
+                    local: false,
+                }),
                 sum_key: Bytes::copy_from_slice(&self.random::<16>()),
                 sealed_key: secrets::seal_shared_key(&self.service, &self.random::<32>()).await?,
             };
@@ -277,7 +288,7 @@ impl Exchange {
             sponsor,
             sum_key: welcome.sum_key,
             local_buckets: Vec::new(),
-            defaults: None,
+            defaults: welcome.defaults,
             sealed_key,
         };
         self.change_sites(Change::Begin(Box::new(begin))).await
@@ -326,7 +337,7 @@ impl Exchange {
         let keys = SiteKeys::open(&self.service, &members.answer.sealed_key).await?;
         Ok(Welcome {
             sponsor: Some(members.own.clone()),
-            defaults: None,
+            defaults: Some(members.defaults()),
             sum_key: members.answer.sum_key.clone(),
             key: Bytes::copy_from_slice(keys.shared.as_bytes()),
         })
@@ -348,6 +359,11 @@ impl Exchange {
     pub async fn relocate(&self, name: &str, site: NewSite) -> Result<(), SiteError> {
         if site.name.is_some() {
             return Err(SiteError::Invalid("a site keeps its name".to_owned()));
+        }
+        if !site.local.is_empty() || site.versioning.is_some() {
+            return Err(SiteError::Invalid(
+                "only a token takes `local` and `versioning`".to_owned(),
+            ));
         }
         let member = self.require_members().await?.named(name)?.member;
         let addresses = checked_addresses(&site.addresses)?;

@@ -16,12 +16,13 @@ use tokio::task::JoinSet;
 
 use crate::backlog::DeltaBacklog;
 use crate::contents::has_chunks;
+use crate::copies::PossibleCopies;
 use crate::error::ExchangeFault;
 use crate::exchange::UNEXPECTED;
 use crate::line::PeerLine;
 use crate::position::{self, PullPosition, vector};
-use crate::transfer::{self, LateTombstone, ReceivedVersion, VersionTransfer};
-use crate::{entries, tuning};
+use crate::transfer::{self, EarlyEnd, LateTombstone, ReceivedVersion, VersionTransfer};
+use crate::{entries, repair, tuning};
 
 /// Pulls for as long as the future is polled.
 pub(crate) async fn pull(line: Arc<PeerLine>) {
@@ -95,7 +96,8 @@ struct Puller {
     /// For ordered buckets, whether the last waiting change is merged.
     queues: BTreeMap<OwnedBucket, watch::Receiver<bool>>,
     /// The transfers that need chunks. A version has several if it was changed on its way.
-    travelling: BTreeMap<VersionName, Vec<oneshot::Sender<LateTombstone>>>,
+    travelling: BTreeMap<VersionName, Vec<oneshot::Sender<EarlyEnd>>>,
+    copies: PossibleCopies,
 }
 
 impl Puller {
@@ -156,6 +158,7 @@ impl Puller {
             transfers.retain(|one| !one.is_closed());
             !transfers.is_empty()
         });
+        self.copies.forget_arrived();
         self.backlog.compact();
         while let Some((head, extent)) = self.backlog.due() {
             entries::merge(
@@ -204,6 +207,7 @@ impl Puller {
                 need.is_ordered &= !planted(Bug::ExchangeOrderIgnored);
                 let received = ReceivedVersion { version, need };
                 self.end_transfers(&head, &received);
+                self.end_replaced(&received);
                 if self.must_wait(&received, &waiting) {
                     waiting.push(received);
                 } else {
@@ -236,7 +240,37 @@ impl Puller {
                 received: received.clone(),
             };
             // A transfer that has just ended does not need it.
-            drop(transfer.send(tombstone));
+            drop(transfer.send(EarlyEnd::Deleted(Box::new(tombstone))));
+        }
+    }
+
+    /// Ends the transfers of what a null version of an ordered bucket has replaced, whose chunks the peer may not have any more.
+    /// In other buckets they end by themselves, because the new version does not wait for them.
+    fn end_replaced(&mut self, received: &ReceivedVersion) {
+        let Some(stamps) = received
+            .version
+            .stamps
+            .as_ref()
+            .filter(|_| received.need.is_ordered)
+        else {
+            return;
+        };
+        let replaced = vector(&stamps.replaced);
+        let last = VersionName::of(&received.version);
+        let first = VersionName {
+            version: Bytes::new(),
+            ..last.clone()
+        };
+        let mut names: Vec<_> = self
+            .travelling
+            .range(first..last)
+            .map(|(name, _)| name.clone())
+            .collect();
+        names.retain(|name| replaced.covers(repair::stamp(&name.version)));
+        for name in names {
+            for transfer in self.travelling.remove(&name).unwrap_or_default() {
+                drop(transfer.send(EarlyEnd::Replaced));
+            }
         }
     }
 
@@ -244,6 +278,7 @@ impl Puller {
         has_chunks(version.content.as_ref())
             || version.has_annotations
             || self.travelling.contains_key(&VersionName::of(version))
+            || version.domain == 0 && !self.travelling.is_empty()
             || self.queues.contains_key(&bucket_of(version))
     }
 
@@ -252,6 +287,12 @@ impl Puller {
         let ReceivedVersion { version, need } = received;
         let needs_chunks = need.needs_content && has_chunks(version.content.as_ref());
         if needs_chunks || version.has_annotations {
+            return true;
+        }
+        let length = need.deleted_length;
+        let may_be_moved = self.copies.has_length(length)
+            || waiting.iter().any(|one| one.version.length == length);
+        if length > 0 && may_be_moved && !planted(Bug::ExchangeDeletionPassesCopy) {
             return true;
         }
         if !need.is_ordered {
@@ -275,12 +316,17 @@ impl Puller {
             before = self.queues.insert(bucket_of(&received.version), is_merged);
         }
         let (deletion, deleted) = oneshot::channel();
+        let copies_arrive = self.copies.arrival(received.need.deleted_length);
+        let mut copy = None;
         if received.need.needs_content && has_chunks(received.version.content.as_ref()) {
             let name = VersionName::of(&received.version);
             self.travelling.entry(name).or_default().push(deletion);
+            copy = (received.version.length > 0).then(|| self.copies.add(received.version.length));
         }
-        let transfer = VersionTransfer::new(Arc::clone(line), head.clone(), received, before);
+        let mut transfer = VersionTransfer::new(Arc::clone(line), head.clone(), received, before);
+        transfer.copy = copy;
         self.transfers.spawn(async move {
+            copies_arrive.await;
             transfer.run(deleted).await?;
             merged.send_replace(true);
             Ok(number)
@@ -302,7 +348,7 @@ pub(crate) fn bucket_of(version: &SharedVersion) -> OwnedBucket {
     }
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct VersionName {
     bucket: OwnedBucket,
     key: Bytes,

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::line::LineState;
 use crate::members::{self, SiteMembers};
 use crate::{
-    Bandwidth, Exchange, MergeRestriction, SiteError, documents, orders, restrictions, tuning,
+    Bandwidth, Exchange, LocalBucket, MergeRestriction, NewBuckets, SiteError, documents, orders,
+    restrictions, tuning,
 };
 
 /// The sites as one of them sees them.
@@ -24,13 +25,22 @@ pub struct Report {
     pub tombstones: u64,
     /// The open conflicts in buckets whose owners decide them.
     pub undecided_conflicts: u64,
-    /// Buckets of other sites that clients cannot reach here, because a bucket of another owner has their name.
+    /// Buckets of other sites that clients cannot reach here, because a local bucket or one of another owner has their name.
     pub shadowed_buckets: Vec<ShadowedBucket>,
     /// What merges at this site have made stricter in the last week, oldest first.
     #[serde(default)]
     pub restrictions: Vec<MergeRestriction>,
     /// The limits for what this site receives.
     pub bandwidth: Bandwidth,
+    /// What the new buckets of this site are like.
+    #[serde(default)]
+    pub new_buckets: Option<NewBuckets>,
+    /// The first local buckets of all sites.
+    #[serde(default)]
+    pub local_buckets: Vec<LocalBucket>,
+    /// The buckets of this site whose sharing is unfinished. What the other sites lack is unknown meanwhile.
+    #[serde(default)]
+    pub sharing_buckets: Vec<String>,
 }
 
 /// The state of a cluster among the sites.
@@ -204,6 +214,14 @@ impl Exchange {
             tombstones: members.answer.tombstones,
             undecided_conflicts: documents::read(service, documents::UNDECIDED).await?,
             shadowed_buckets,
+            new_buckets: Some(members.new_buckets()),
+            local_buckets: members.local_buckets(),
+            sharing_buckets: members
+                .progress
+                .sharings
+                .iter()
+                .map(|one| one.name.clone())
+                .collect(),
             restrictions: restrictions::recent(&members.answer.restrictions, service.clock.wall()),
             bandwidth,
         })

@@ -13,6 +13,7 @@ use cairn_world::lock;
 use tokio::sync::{oneshot, watch};
 
 use crate::contents::{PeerContents, has_chunks};
+use crate::copies::CopyGuard;
 use crate::error::ExchangeFault;
 use crate::exchange::{UNEXPECTED, printable};
 use crate::line::PeerLine;
@@ -32,6 +33,13 @@ pub(crate) struct LateTombstone {
     pub(crate) received: ReceivedVersion,
 }
 
+/// Why the transfer of a version ends before it has arrived.
+pub(crate) enum EarlyEnd {
+    Deleted(Box<LateTombstone>),
+    /// A later null version of an ordered bucket has replaced it.
+    Replaced,
+}
+
 /// A version that is on its way.
 pub(crate) struct VersionTransfer {
     line: Arc<PeerLine>,
@@ -44,6 +52,8 @@ pub(crate) struct VersionTransfer {
     needs_all_annotations: bool,
     /// What this transfer has reported as its problem.
     stuck: Option<String>,
+    /// Holds back the deletion of what this version may be a copy of.
+    pub(crate) copy: Option<CopyGuard>,
 }
 
 /// Returns what this site needs in order to merge versions.
@@ -86,6 +96,7 @@ impl VersionTransfer {
             need,
             before,
             stuck: None,
+            copy: None,
         }
     }
 
@@ -93,12 +104,24 @@ impl VersionTransfer {
     /// meanwhile, its chunks may be gone. The tombstone then takes its place, as if the delta had been read later.
     pub(crate) async fn run(
         mut self,
-        deleted: oneshot::Receiver<LateTombstone>,
+        early_end: oneshot::Receiver<EarlyEnd>,
     ) -> Result<(), ExchangeFault> {
-        let tombstone = tokio::select! {
+        let early_end = tokio::select! {
             biased;
-            Ok(tombstone) = deleted => tombstone,
+            Ok(early_end) = early_end => early_end,
             ended = self.repeat() => return ended,
+        };
+        let EarlyEnd::Deleted(tombstone) = early_end else {
+            // A version with an ID or a lock is never replaced.
+            let is_locked = self
+                .version
+                .stamps
+                .as_ref()
+                .is_some_and(|stamps| !stamps.protections.is_empty());
+            if self.version.versioned || is_locked {
+                return self.repeat().await;
+            }
+            return self.await_turn().await;
         };
         let line = Arc::clone(&self.line);
         let mut deletion = Self::new(line, tombstone.head, tombstone.received, self.before.take());
@@ -123,6 +146,8 @@ impl VersionTransfer {
             failures += 1;
             if failures >= 3 && !matches!(fault, ExchangeFault::Unreachable(_)) {
                 self.report(&fault);
+                // A full site needs the deletions.
+                self.copy = None;
             }
             self.line
                 .service()
@@ -178,14 +203,7 @@ impl VersionTransfer {
         if is_merged && !self.version.has_annotations {
             return Ok(());
         }
-        if let Some(mut before) = self.before.clone() {
-            let merged = before.wait_for(|is_merged| *is_merged).await.map(drop);
-            merged.map_err(|_| {
-                ExchangeFault::Outdated(
-                    "an earlier change of an ordered bucket was not merged".to_owned(),
-                )
-            })?;
-        }
+        self.await_turn().await?;
         let _permit = self.line.small.acquire().await;
         if !is_merged {
             let session = self.line.service().enter().await?;
@@ -210,6 +228,19 @@ impl VersionTransfer {
             ..contents
         })
         .await
+    }
+
+    /// In an ordered bucket, waits until the change before this one is merged.
+    async fn await_turn(&self) -> Result<(), ExchangeFault> {
+        if let Some(mut before) = self.before.clone() {
+            let merged = before.wait_for(|is_merged| *is_merged).await.map(drop);
+            merged.map_err(|_| {
+                ExchangeFault::Outdated(
+                    "an earlier change of an ordered bucket was not merged".to_owned(),
+                )
+            })?;
+        }
+        Ok(())
     }
 
     /// Fetches the chunks, and returns whether the version is merged too. One with a single chunk needs no lease then.

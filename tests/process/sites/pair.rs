@@ -44,7 +44,15 @@ impl Place {
 
 /// Returns a token of the first site.
 pub(super) fn token(server: &Server<'_>, place: &Place) -> String {
-    must_run(&mut server.site(&["token", "--name", "east", "--address", &place.address()]))
+    must_run(&mut server.site(&[
+        "token",
+        "--name",
+        "east",
+        "--versioning",
+        "on",
+        "--address",
+        &place.address(),
+    ]))
 }
 
 pub(super) fn join(server: &Server<'_>, token: &str, name: &str, address: &str) -> Command {

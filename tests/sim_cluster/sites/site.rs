@@ -152,7 +152,7 @@ impl World {
                 door.admin::<Value>(
                     "POST",
                     "v1/site/token",
-                    Some(json!({ "name": door.name, "addresses": addresses })),
+                    Some(json!({ "name": door.name, "addresses": addresses, "versioning": true })),
                 )
                 .await?;
                 door.admin::<Value>(

@@ -61,12 +61,15 @@ const keep = async (bucket, { key, older, current }, kept, after) => {
   }
   // A decision about an old list would replace what somebody has written since.
   const isUnchanged = (now) =>
-    now.open && now.key === key && now.older.version_id === older.version_id && now.current.version_id === current.version_id
+    now.open && now.key === key && now.older.version_id === older.version_id && now.current.version_id === current.version_id &&
+    now.current.time === current.time
   if (!(await page(bucket, after)).conflicts.some(isUnchanged)) throw new Error('The conflict has changed meanwhile, so nothing was written.')
   // A delete marker cannot be copied.
   if (kept.delete_marker) await s3('DELETE', bucket, key)
   else await restoreVersion(bucket, key, { version: kept.version_id, size: kept.size })
 }
+
+const state = ({ open, same_content: isSame }) => (open ? 'open' : isSame ? 'same content' : 'written since')
 
 const described = (version) => [
   `${version.site ?? 'a removed site'} · ${version.delete_marker ? 'delete marker' : bytes(version.size)}`,
@@ -106,7 +109,7 @@ const open = async (place, bucket, { signal }) => {
       ['Object', (conflict) => conflict.key, 'name'],
       ['Older version', version('older'), 'wrap'],
       ['Current version', version('current'), 'wrap'],
-      ['State', (conflict) => h('span', { class: conflict.open ? 'badge warn' : 'badge' }, conflict.open ? 'open' : 'written since')],
+      ['State', (conflict) => h('span', { class: conflict.open ? 'badge warn' : 'badge' }, state(conflict))],
     ]
     show(place, conflicts.length ? table('Conflicts', columns, conflicts) : h('div', { class: 'card' }, empty(`There are no ${after ? 'more ' : ''}conflicts.`)),
       h('div', { class: 'actions' },
@@ -118,7 +121,7 @@ const open = async (place, bucket, { signal }) => {
 export const conflicts = {
   name: 'conflicts',
   title: 'Conflicts',
-  about: 'Keys that two sites have written without knowing of each other. Keeping a version writes it once more, and deletes no version.',
+  about: 'Keys that two sites have written without knowing of each other. Keeping a version writes it once more, and deletes the other one only in a bucket without versioning.',
   read: 's3:ListBucketVersions',
   needsSite: true,
   open,

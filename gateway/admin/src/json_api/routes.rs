@@ -88,6 +88,8 @@ routes! {
     post "/v1/site/token" sites::token;
     post "/v1/site/join" sites::join;
     put "/v1/site/bandwidth" sites::limit;
+    put "/v1/site/defaults" sites::change_defaults;
+    post "/v1/site/share" sites::share;
     get "/v1/buckets/{bucket}/digest" sites::digest;
     get "/v1/buckets/{bucket}/differences/{site}" sites::differences;
     get "/v1/buckets/{bucket}/conflicts" sites::conflicts;

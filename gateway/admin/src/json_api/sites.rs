@@ -127,6 +127,20 @@ pub(crate) async fn limit(State(gateway): Gateway, request: Request<Body>) -> An
     done(gateway.exchange.limit(&bandwidth).await.map(|()| bandwidth))
 }
 
+/// `PUT /v1/site/defaults`
+pub(crate) async fn change_defaults(State(gateway): Gateway, request: Request<Body>) -> Answer {
+    let change = read(&gateway, request, "the defaults for new buckets").await?;
+    gateway.exchange.change_defaults(change).await?;
+    done(gateway.exchange.report().await)
+}
+
+/// `POST /v1/site/share`
+pub(crate) async fn share(State(gateway): Gateway, request: Request<Body>) -> Answer {
+    let asked = read(&gateway, request, "a local bucket").await?;
+    gateway.exchange.share(&asked).await?;
+    done(gateway.exchange.report().await)
+}
+
 /// `GET /v1/buckets/{bucket}/digest`
 pub(crate) async fn digest(
     State(gateway): Gateway,

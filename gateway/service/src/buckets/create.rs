@@ -3,6 +3,7 @@
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_identity::Origin;
+use cairn_model::format_version::LEVEL_OF_BUCKET_SHARING;
 use cairn_objects::settings::{OwnershipControls, PublicAccessBlock, Setting, Tagging};
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_policy::{Acl, CannedAcl, RequestedAcl, Resource};
@@ -10,7 +11,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 
-use super::location::US_EAST_1;
+use super::location::{LOCAL, US_EAST_1};
 use crate::Service;
 use crate::acls::{self, Holder};
 use crate::settings::to_row;
@@ -82,7 +83,15 @@ impl Service {
         }
         let acl = self.first_acl(origin, &bucket).await?;
         let settings = self.first_settings(origin, &bucket, &acl).await?;
-        let location = bucket.location.unwrap_or_default();
+        let mut location = bucket.location.unwrap_or_default();
+        let is_local = location.eq_ignore_ascii_case(LOCAL);
+        if is_local {
+            let views = &self.path.views;
+            views
+                .require_level(LEVEL_OF_BUCKET_SHARING, "Local buckets", "CreateBucket")
+                .await?;
+            location.clear();
+        }
         self.check_location(&location, bucket.signed_region).await?;
         let session = self.enter().await?;
         let command = Command::CreateBucket(wire::CreateBucket {
@@ -91,6 +100,7 @@ impl Service {
             location,
             settings,
             object_lock: bucket.object_lock,
+            is_local,
             ..Default::default()
         });
         match session.propose(command).await {
@@ -99,8 +109,15 @@ impl Service {
                 refusal: Refusal::BucketExists,
                 ..
             }) => {
-                self.existing_bucket(&acl, bucket.name, bucket.object_lock, has_tags)
+                self.existing_bucket(&acl, bucket.name, bucket.object_lock, has_tags, is_local)
                     .await
+            }
+            Err(CommitError::Refused {
+                refusal: Refusal::BucketState,
+                ..
+            }) => {
+                let message = "This cluster is no site. Create an ordinary bucket, and name it in `cairn site token --local`.";
+                Err(S3Error::because(Code::InvalidLocationConstraint, message))
             }
             Err(error) => Err(error::of_commit(error)),
         }
@@ -116,6 +133,7 @@ impl Service {
         name: &BucketName,
         object_lock: bool,
         has_tags: bool,
+        is_local: bool,
     ) -> Result<(), S3Error> {
         let error = match self.bucket(name).await? {
             Some(bucket) if bucket.owner != acl.owner => S3Error::new(Code::BucketAlreadyExists),
@@ -123,6 +141,10 @@ impl Service {
                 let message = "The bucket already exists and belongs to you, but has no object lock. Use \
                                PutObjectLockConfiguration to enable it.";
                 S3Error::because(Code::BucketAlreadyOwnedByYou, message)
+            }
+            Some(bucket) if is_local && !bucket.is_local => {
+                let message = "The bucket already exists and belongs to you, but is not local.";
+                S3Error::because(Code::BucketAlreadyExists, message)
             }
             Some(bucket) if self.region == US_EAST_1 && !has_tags => {
                 let settings = self.settings(&bucket).await?;

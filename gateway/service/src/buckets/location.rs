@@ -13,6 +13,9 @@ use crate::{BucketAccess, Service};
 /// The default region of AWS. Its buckets have no location constraint.
 pub(super) const US_EAST_1: &str = "us-east-1";
 
+/// The location constraint that creates a bucket which its site does not share. It is no region.
+pub(super) const LOCAL: &str = "cairn-local";
+
 /// The location constraints in the API of AWS. `EU` is an older name of eu-west-1.
 const LOCATIONS_OF_AWS: [&str; 38] = [
     "EU",

@@ -71,7 +71,7 @@ fn explain(refused: CommitError, bucket: &wire::Bucket) -> S3Error {
         return S3Error::because(Code::InvalidBucketState, message);
     }
     if is_refused(&refused, Refusal::BucketState) && !bucket.object_lock {
-        let message = "This cluster is a site, and all buckets of a site need versioning, so it cannot be suspended.";
+        let message = "This cluster is a site, and the versioning of a bucket that sites share cannot be suspended.";
         return S3Error::because(Code::InvalidBucketState, message);
     }
     if is_refused(&refused, Refusal::BucketState) {

@@ -155,7 +155,11 @@ impl Service {
         let next = answer.truncated.then(|| -> Result<_, S3Error> {
             Ok(VersionMarker {
                 key: to_text(answer.next_key)?,
-                version_id: end_of_page(access.bucket(), &answer.next_version),
+                version_id: end_of_page(
+                    access.bucket(),
+                    answer.versions.last(),
+                    &answer.next_version,
+                ),
             })
         });
         let prefixes = answer.common_prefixes.into_iter().map(to_text);
@@ -182,8 +186,14 @@ fn marker(text: &str) -> Result<VersionId, S3Error> {
 ///
 /// Clients delete the versions of a page before they ask for the next one. `null` would not tell its
 /// place once the null version is deleted, so the marker is the version of its row.
-fn end_of_page(bucket: &wire::Bucket, row_version: &[u8]) -> Option<VersionId> {
-    let has_versions = bucket.versioning() != Versioning::None;
+fn end_of_page(
+    bucket: &wire::Bucket,
+    last: Option<&wire::ListedVersion>,
+    row_version: &[u8],
+) -> Option<VersionId> {
+    // The loser of a conflict between sites has an ID in any bucket.
+    let has_versions =
+        bucket.versioning() != Versioning::None || last.is_some_and(|last| last.versioned);
     (!row_version.is_empty()).then(|| VersionId::of_row(has_versions, row_version))
 }
 

@@ -80,7 +80,9 @@ async fn call(site: &Site, route: &ApiRoute, operation: &Value, document: &Value
 }
 
 /// The operations that a site answers without another one.
-const OF_SITES: [&str; 5] = [
+const OF_SITES: [&str; 7] = [
+    "changeSiteDefaults",
+    "shareBucket",
     "relocateSite",
     "bucketDigest",
     "bucketConflicts",

@@ -1,0 +1,194 @@
+//! Which buckets a site shares, and what its new buckets are like.
+
+use cairn_data::error;
+use cairn_data::metadata::CommitError;
+use cairn_model::format_version::LEVEL_OF_BUCKET_SHARING;
+use cairn_model::{limits, typed};
+use cairn_wire::metadata::change_sites::Change;
+use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::{Bucket, BucketDefaults, ChangeSites, GetBucket, Refusal};
+use serde::{Deserialize, Serialize};
+
+use crate::members::SiteMembers;
+use crate::{Exchange, NewSite, SiteError};
+
+/// What the buckets are like that clients create at this site.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewBuckets {
+    /// Whether they have versioning.
+    pub versioning: bool,
+    /// Whether they stay at this site.
+    pub local: bool,
+}
+
+/// A change of [`NewBuckets`]. What it leaves out stays as it is.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct DefaultsChange {
+    /// As in [`NewBuckets`].
+    pub versioning: Option<bool>,
+    /// As in [`NewBuckets`].
+    pub local: Option<bool>,
+}
+
+/// Asks to share a local bucket.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ShareRequest {
+    /// Its name.
+    pub bucket: String,
+}
+
+/// A bucket that stays at its site.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LocalBucket {
+    /// Its name.
+    pub name: String,
+    /// The name of the site.
+    pub site: String,
+}
+
+impl SiteMembers {
+    pub(crate) fn defaults(&self) -> BucketDefaults {
+        self.progress.defaults.unwrap_or_default()
+    }
+
+    pub(crate) fn new_buckets(&self) -> NewBuckets {
+        NewBuckets {
+            versioning: !self.defaults().without_versioning,
+            local: self.defaults().local,
+        }
+    }
+
+    pub(crate) fn local_buckets(&self) -> Vec<LocalBucket> {
+        let all = self.answer.local_buckets.iter().filter_map(|row| {
+            let site = self.numbered(row.member).filter(|site| !site.removed)?;
+            Some(LocalBucket {
+                name: row.name.clone(),
+                site: site.name.clone(),
+            })
+        });
+        all.collect()
+    }
+}
+
+impl Exchange {
+    async fn require_sharing(&self) -> Result<(), SiteError> {
+        let views = &self.service.path.views;
+        let feature = "Local buckets and shared buckets without versioning";
+        views
+            .require_level(LEVEL_OF_BUCKET_SHARING, feature, "this request")
+            .await?;
+        Ok(())
+    }
+
+    async fn named_bucket(&self, name: &str) -> Result<Bucket, SiteError> {
+        let name = format!("{:.80}", typed::unquoted(name));
+        let missing = SiteError::Invalid(format!("this cluster has no bucket {name:?}"));
+        let query = GetBucket {
+            name,
+            known_settings: None,
+        };
+        self.service
+            .path
+            .metadata
+            .bucket(query)
+            .await?
+            .buckets
+            .pop()
+            .ok_or(missing)
+    }
+
+    /// Returns the buckets that a request for a token keeps local. A later token can only repeat what holds already.
+    pub(crate) async fn local_buckets_of(&self, site: &NewSite) -> Result<Vec<String>, SiteError> {
+        if site.local.len() > limits::SITE_LOCAL_BUCKETS_NAMED {
+            return Err(SiteError::Invalid(format!(
+                "a token can name {} local buckets",
+                limits::SITE_LOCAL_BUCKETS_NAMED
+            )));
+        }
+        if !site.local.is_empty() || site.versioning == Some(false) {
+            self.require_sharing().await?;
+        }
+        let members = self.read_members().await?;
+        if let Some(members) = &members
+            && site
+                .versioning
+                .is_some_and(|asked| asked != members.new_buckets().versioning)
+        {
+            let why = "this cluster is a site already; `cairn site defaults` changes the versioning of its new buckets";
+            return Err(SiteError::Conflict(why.to_owned()));
+        }
+        let mut names = Vec::new();
+        for name in &site.local {
+            let bucket = self.named_bucket(name).await?;
+            if members.is_some() && !bucket.is_local {
+                let why = format!(
+                    "this cluster is a site already, and has shared the bucket {} for good",
+                    bucket.name
+                );
+                return Err(SiteError::Conflict(why));
+            }
+            names.push(bucket.name);
+        }
+        Ok(names)
+    }
+
+    /// Changes what the new buckets of this site are like.
+    ///
+    /// # Errors
+    /// See [`SiteError`].
+    pub async fn change_defaults(&self, change: DefaultsChange) -> Result<(), SiteError> {
+        let before = self.require_members().await?.new_buckets();
+        self.change_sharing(Change::Defaults(BucketDefaults {
+            without_versioning: !change.versioning.unwrap_or(before.versioning),
+            local: change.local.unwrap_or(before.local),
+        }))
+        .await
+    }
+
+    /// Shares a local bucket for good. Its versions follow in the background.
+    ///
+    /// # Errors
+    /// See [`SiteError`].
+    pub async fn share(&self, request: &ShareRequest) -> Result<(), SiteError> {
+        self.require_members().await?;
+        let bucket = self.named_bucket(&request.bucket).await?;
+        self.change_sharing(Change::Share(bucket.id)).await
+    }
+
+    async fn change_sharing(&self, change: Change) -> Result<(), SiteError> {
+        self.require_sharing().await?;
+        let command = Command::ChangeSites(ChangeSites {
+            change: Some(change),
+            origin: None,
+        });
+        self.service
+            .enter()
+            .await?
+            .propose(command)
+            .await
+            .map_err(explained)?;
+        Ok(())
+    }
+}
+
+fn explained(error: CommitError) -> SiteError {
+    let CommitError::Refused { refusal, detail } = &error else {
+        return error::of_commit(error).into();
+    };
+    SiteError::Conflict(match refusal {
+        Refusal::BucketExists => {
+            "the sites share another bucket of this account with the same name; delete one of them"
+                .to_owned()
+        }
+        Refusal::HasSnapshots => {
+            format!("a bucket with snapshots cannot be shared; delete {detail} first")
+        }
+        Refusal::TooMany => format!(
+            "{} buckets are being shared; wait until one is complete",
+            limits::SITE_SHARINGS_MAX
+        ),
+        _ => return error::of_commit(error).into(),
+    })
+}
