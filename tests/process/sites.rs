@@ -9,4 +9,5 @@ mod joining;
 mod lifecycle;
 mod outages;
 pub(crate) mod pair;
+mod sharing;
 mod transfers;

@@ -4,7 +4,7 @@
 //!   join ─> disputes ─> [ storm with cut lines ─> heal ─> one rare event ] x rounds ─> settle ─> checks ─> removal of a site
 //!
 //!   rare events: a cut of hours, a restore from a backup, a jump of the clock, a restart of each process in turn,
-//!                a return to copied disks, the deletion of a version on its way
+//!                a return to copied disks, the deletion of a version on its way, a local bucket that is shared
 //! ```
 //!
 //! Clients work at all sites all the time.
@@ -15,6 +15,7 @@ mod clients;
 mod directed;
 mod events;
 mod ledger;
+mod plain_buckets;
 pub(crate) mod site;
 pub(crate) mod wan;
 
@@ -39,12 +40,18 @@ use site::Site;
 use wan::Wan;
 
 /// The planted bugs that these runs find, each with the event that shows it. `cairn_sites` finds the other ones.
-pub(crate) const BUGS: [(Bug, Event); 18] = [
+pub(crate) const BUGS: [(Bug, Event); 24] = [
     (Bug::SiteRecordMergedWhole, Event::Disputes),
     (Bug::SiteLaterSettingWins, Event::Disputes),
     (Bug::SiteRecreationUnnoticed, Event::Disputes),
     (Bug::ExchangePutBackUnnoticed, Event::PutBack),
     (Bug::ExchangeWaitsForDeleted, Event::DeletionOnTheWay),
+    (Bug::SiteLoserReplaced, Event::PlainBuckets),
+    (Bug::SiteReplacementForgotten, Event::PlainBuckets),
+    (Bug::ExchangeDeletionPassesCopy, Event::PlainBuckets),
+    (Bug::ExchangeOverwriteOutOfOrder, Event::PlainBuckets),
+    (Bug::ExchangeLocalBucketSent, Event::PlainBuckets),
+    (Bug::ExchangeSharingUnstamped, Event::PlainBuckets),
     (Bug::ExchangePositionFirst, Event::Restarts),
     (Bug::ExchangeOrderIgnored, Event::Restarts),
     (Bug::ExchangeLifecycleEverywhere, Event::LongCut),

@@ -98,8 +98,8 @@ fn a_refusal_to_join_names_its_cause() {
     refuses(plain.site(&first), "--site-listen");
     refuses(pair.east.site(&["token"]), "needs a name");
     must(pair.here(), &Call::new("PUT", BUCKET));
-    refuses(pair.east.site(&first), "the bucket photos does not have it");
-    bucket::enable_versioning(pair.here());
+    let misspelt = [first.as_slice(), &["--local", "fotos"]].concat();
+    refuses(pair.east.site(&misspelt), "no bucket \"fotos\"");
     let (token, address) = (token(&pair.east, &places[0]), places[1].address());
 
     refuses(

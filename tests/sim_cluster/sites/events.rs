@@ -37,10 +37,13 @@ pub(crate) enum Event {
     PutBack,
     /// A version of an ordered bucket is deleted while its chunks travel.
     DeletionOnTheWay,
+    /// A local bucket without versioning is shared, and then overwritten at several sites.
+    PlainBuckets,
 }
 
 impl Event {
-    pub(super) const ALL: [Self; 8] = [
+    pub(super) const ALL: [Self; 9] = [
+        Self::PlainBuckets,
         Self::LongCut,
         Self::Restore,
         Self::ClockAhead,
@@ -51,7 +54,12 @@ impl Event {
         Self::DeletionOnTheWay,
     ];
     /// The events that check their own outcome, and need no storm.
-    const DIRECTED: [Self; 3] = [Self::Disputes, Self::DeletionOnTheWay, Self::PutBack];
+    const DIRECTED: [Self; 4] = [
+        Self::Disputes,
+        Self::PlainBuckets,
+        Self::DeletionOnTheWay,
+        Self::PutBack,
+    ];
 
     /// Returns the events before the first storm.
     pub(super) fn at_start(focus: Option<Self>, rounds: u64) -> Vec<Self> {
@@ -71,6 +79,7 @@ impl Event {
             Self::ClockBehind => "site behind",
             Self::Restarts => "site restarted",
             Self::Disputes => "sites in dispute",
+            Self::PlainBuckets => "bucket shared",
             Self::PutBack => "site put back",
             Self::DeletionOnTheWay => "version deleted on its way",
         }
@@ -98,6 +107,7 @@ impl World {
             Event::ClockBehind => self.jump(place, -45_000).await,
             Event::Restarts => self.restart(place).await,
             Event::Disputes => self.dispute(place).await,
+            Event::PlainBuckets => self.use_plain_bucket(place).await,
             Event::PutBack => self.put_back(place).await,
             Event::DeletionOnTheWay => self.delete_on_the_way(place).await,
         }

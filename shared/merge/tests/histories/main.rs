@@ -11,6 +11,8 @@ mod checks;
 mod clients;
 mod exchange;
 mod history;
+#[cfg(test)]
+mod null_versions;
 mod random;
 mod rows;
 mod site;
@@ -42,6 +44,7 @@ fn run_all_models(seed: u64, is_shown: bool) -> Result<(), String> {
     history::run(seed, is_shown)?;
     // These histories have fewer kinds of events, and reading their documents takes longer.
     if seed.is_multiple_of(5) {
+        null_versions::run(seed)?;
         users::run(seed)?;
         united_buckets::run(seed, is_shown)?;
     }

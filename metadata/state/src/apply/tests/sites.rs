@@ -4,6 +4,8 @@ mod accounts;
 mod bookkeeping;
 mod bucket_snapshots;
 mod histories;
+mod local_buckets;
+mod null_versions;
 mod site;
 mod uniting;
 
@@ -11,8 +13,9 @@ use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_SITES};
 use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
-    BucketSetting, ChangeEvent, CreateBucket, DeleteBucket, PutBucketSetting, PutLockConfiguration,
-    PutObjectTags, PutQuota, Quota, Retention, RetentionMode, SharedVersion, Tag, Versioning,
+    BucketDefaults, BucketSetting, ChangeEvent, CreateBucket, DeleteBucket, PutBucketSetting,
+    PutLockConfiguration, PutObjectTags, PutQuota, Quota, Retention, RetentionMode, SharedVersion,
+    Tag, Versioning,
 };
 
 use self::site::{
@@ -53,6 +56,13 @@ fn create(site: &mut Site, name: &str, object_lock: bool) -> Reply {
     }))
 }
 
+fn set_defaults(site: &mut Site, without_versioning: bool, local: bool) -> Reply {
+    site.run(sites(Change::Defaults(BucketDefaults {
+        without_versioning,
+        local,
+    })))
+}
+
 fn delete_bucket(site: &mut Site, name: &str) -> Reply {
     site.run(Command::DeleteBucket(DeleteBucket {
         name: name.to_owned(),
@@ -89,8 +99,8 @@ fn a_cluster_below_the_level_of_sites_cannot_become_one() {
 }
 
 #[test]
-fn the_first_site_needs_versioning_and_a_joining_one_no_buckets() {
-    let mut site = Site::of(State::with_bucket(), 1);
+fn the_first_site_of_an_older_level_needs_versioning_and_a_joining_one_no_buckets() {
+    let mut site = Site::at_level(State::with_bucket(), 1, LEVEL_OF_SITES);
     for (sponsor, refusal) in [(0, Refusal::BucketState), (2, Refusal::BucketNotEmpty)] {
         let reply = site.run(begin_site(1, sponsor));
         assert!(

@@ -8,6 +8,7 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::bucket_snapshots::{FirstSights, delete_oldest, freeze};
+use super::null_versions::set_versioning;
 use super::site::assert_expected;
 use super::*;
 
@@ -123,6 +124,10 @@ impl History {
             event,
             Event::Put | Event::Mark | Event::Delete | Event::Hold | Event::Retain
         );
+        if is_call {
+            self.deleted
+                .extend(before.keys().filter(|id| !after.contains_key(*id)).cloned());
+        }
         if is_call && at == 2 {
             let all = before.keys().chain(after.keys());
             let changed = all
@@ -266,6 +271,30 @@ proptest! {
         let mut history = History::new(are_old);
         for (event, at, pick) in events {
             history.happen(event, at, pick);
+        }
+        history.check();
+    }
+
+    #[test]
+    fn without_versioning_exactly_the_versions_stay_that_no_client_has_replaced(events in vec(event(), 1..100)) {
+        let mut history = History::new([false; 3]);
+        for site in &mut history.all {
+            set_defaults(site, true, false);
+        }
+        create(&mut history.all[0], "videos", false);
+        converge(&mut history.all);
+        history.backup = history.all[2].clone();
+        for (event, at, pick) in events {
+            let site = &mut history.all[at];
+            // Odd numbers choose the bucket without versioning.
+            match event {
+                Event::Upgrade if pick < 100 => drop(set_versioning(site, "videos", Versioning::Enabled)),
+                Event::Upgrade if pick < 300 => drop(set_versioning(site, "videos", Versioning::Suspended)),
+                Event::Create => drop(create(site, "videos", false)),
+                Event::Put | Event::Record | Event::Set | Event::Retain => history.happen(Event::Put, at, pick | 1),
+                Event::Mark | Event::Hold => history.happen(Event::Mark, at, pick | 1),
+                _ => history.happen(event, at, pick),
+            }
         }
         history.check();
     }

@@ -153,7 +153,7 @@ impl Site {
         Self::at_level(state, site, FEATURE_LEVEL)
     }
 
-    fn at_level(state: State, number: u32, level: u32) -> Self {
+    pub(super) fn at_level(state: State, number: u32, level: u32) -> Self {
         let mut site = Self { state, session: 0 };
         site.raise(level, number);
         site.state.done(secrets::use_key(1));
@@ -373,7 +373,9 @@ impl Site {
 
     /// Checks that the sum of each bucket is that of its versions.
     pub(super) fn check_sums(&self) {
-        for (_, Bucket { name, owner, .. }) in self.state.rows_of::<BucketKey>() {
+        let mut buckets = self.state.rows_of::<BucketKey>();
+        buckets.retain(|(_, bucket)| !bucket.is_local);
+        for (_, Bucket { name, owner, .. }) in buckets {
             let scan = ScanVersions {
                 bucket: name.clone(),
                 owner: owner.clone(),
@@ -452,6 +454,7 @@ impl Site {
         ) {
             (Some(inline), _) => self.state.row(&inline).unwrap().bytes,
             (None, Some(Place::Extents(list))) => chunks(&list).into(),
+            (None, Some(Place::Inline(bytes))) => bytes,
             _ => Bytes::new(),
         };
         row.content.get_or_insert_default().place = Some(Place::Inline(bytes));
