@@ -50,7 +50,7 @@ pub use users::User;
 use crate::cache::Cache;
 use crate::iam::KnownAccounts;
 use crate::rates::KnownLimits;
-use crate::sts::{KnownOwners, KnownSession, SignOuts};
+use crate::sts::{KnownOwners, KnownSession, KnownSiteKeys, SignOuts};
 use crate::users::{KeyUses, KnownKey};
 
 /// The identities of the cluster, with what this gateway remembers of them.
@@ -79,6 +79,8 @@ pub struct Identities {
     owners: KnownOwners,
     /// The master key, which decrypts secret keys and session tokens.
     master_key: KnownKey,
+    /// The keys of the session tokens that all sites accept.
+    site_keys: KnownSiteKeys,
     /// The rate limits of accounts and access keys.
     limits: KnownLimits,
 }
@@ -108,6 +110,7 @@ impl Identities {
             records: KnownAccounts::default(),
             owners: KnownOwners::default(),
             master_key: KnownKey::default(),
+            site_keys: KnownSiteKeys::default(),
             limits: KnownLimits::default(),
         }
     }

@@ -9,7 +9,7 @@
 //!   request with the three ─ session_user ───────────────┘─> the user or the role as it is now
 //! ```
 //!
-//! The session token contains everything about the session, and only the cluster can read it. The
+//! The session token contains everything about the session, and only the cluster and its sites can read it. The
 //! policies of the user or role are read again for every request, with the caches of other users. A
 //! session therefore ends with its user, access key or role.
 
@@ -22,10 +22,11 @@ mod parameters;
 mod roles;
 mod session;
 mod sign_outs;
+mod site_keys;
 mod user_sessions;
 mod web_identity;
 
-use cairn_keys::seal_session;
+use cairn_keys::{MasterKey, seal_session};
 use cairn_objects::{Code, S3Error, Timestamp};
 use prost::Message as _;
 use zeroize::Zeroizing;
@@ -38,6 +39,7 @@ pub use parameters::{SessionParameters, Tag, is_same_key};
 pub use roles::{AssumeRole, AssumedRole};
 pub(crate) use session::KnownSession;
 pub(crate) use sign_outs::SignOuts;
+pub(crate) use site_keys::KnownSiteKeys;
 pub use user_sessions::FederatedSession;
 pub use web_identity::{AssumeRoleWithWebIdentity, ConfirmedToken, ProviderKeys, WebSession};
 
@@ -72,8 +74,12 @@ impl std::fmt::Debug for Credentials {
 
 impl Identities {
     /// Creates credentials for a session, which lasts `seconds`.
-    async fn issue(&self, mut token: SessionToken, seconds: u64) -> Result<Credentials, S3Error> {
-        let master = self.master_key().await?;
+    fn issue(
+        &self,
+        key: &MasterKey,
+        mut token: SessionToken,
+        seconds: u64,
+    ) -> Result<Credentials, S3Error> {
         let now = Timestamp::from_millis(self.clock.wall()).whole_second();
         let end = Timestamp::from_millis(now.millis().saturating_add(seconds * 1_000));
         // 40 characters, like the secret keys of AWS.
@@ -83,7 +89,7 @@ impl Identities {
         token.end_ms = end.millis();
         let access_key = format!("{PREFIX}{}", self.draw::<16>());
         let content = Zeroizing::new(token.encode_to_vec());
-        let session_token = seal_session(&master, &access_key, &content, self.entropy.as_ref());
+        let session_token = seal_session(key, &access_key, &content, self.entropy.as_ref());
         Ok(Credentials {
             access_key,
             secret_key,

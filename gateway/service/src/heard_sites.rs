@@ -17,7 +17,13 @@ pub fn peer_document(member: u32) -> String {
     format!("sites/line/{member:08x}")
 }
 
-/// The times in that document. Idle sites log no changes, so their vectors do not tell that nothing is missing.
+/// Returns the name of the document that tells how far a site is with the replication rules that sites share.
+#[must_use]
+pub fn replication_document(member: u32) -> String {
+    format!("sites/replication/{member:08x}")
+}
+
+/// The times in the document of a peer. Idle sites log no changes, so their vectors do not tell that nothing is missing.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct PeerTimes {

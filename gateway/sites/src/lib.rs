@@ -23,6 +23,7 @@ mod documents;
 mod entries;
 mod error;
 mod exchange;
+mod failover;
 #[cfg(test)]
 mod fixture;
 mod holder;

@@ -18,6 +18,7 @@ use tokio::sync::{OwnedMutexGuard, Semaphore};
 use crate::audit::DigestPair;
 use crate::error::ExchangeFault;
 use crate::exchange::{PeerAnswer, UNEXPECTED, printable};
+use crate::failover::StoredNotes;
 use crate::pacer::BandwidthPacer;
 use crate::puller::OwnedBucket;
 use crate::secrets::SiteKeys;
@@ -97,6 +98,7 @@ pub(crate) struct PeerLine {
     pub(crate) state: Mutex<LineState>,
     /// The last order of the peer.
     pub(crate) asked: Mutex<RepairOrder>,
+    notes: tokio::sync::Mutex<StoredNotes>,
     /// The places of small and of large versions.
     pub(crate) small: Semaphore,
     pub(crate) large: Semaphore,
@@ -117,6 +119,7 @@ impl PeerLine {
                 ..stored
             }),
             asked: Mutex::default(),
+            notes: tokio::sync::Mutex::default(),
             small: Semaphore::new(tuning::SMALL_AT_ONCE),
             large: Semaphore::new(tuning::LARGE_AT_ONCE),
         }
@@ -174,6 +177,9 @@ impl PeerLine {
         let now_ms = self.service().clock.wall();
         self.all.pacer.after_batch(length);
         let mut batch = batch::open(sealed, self.peer.member, self.address.key, receiver)?;
+        if let Some(notes) = &batch.notes {
+            self.store_notes(notes).await;
+        }
         let mut state = lock(&self.state);
         state.received_bytes += length;
         state.contact_ms = now_ms;
@@ -188,6 +194,15 @@ impl PeerLine {
             self.all.keys.import(delta, entropy)?;
         }
         Ok(batch.deltas)
+    }
+
+    /// A failure must not hold up the rows, which can be revocations. The next batch has the notes again.
+    async fn store_notes(&self, notes: &SiteNotes) {
+        let mut stored = self.notes.lock().await;
+        let updated = stored.update(self.service(), &self.all.keys, self.peer.member, notes);
+        if let Err(error) = Box::pin(updated).await {
+            tracing::debug!(site = self.peer.name, %error, "the notes of a site cannot be stored now");
+        }
     }
 
     fn hear(&self, notes: &SiteNotes) {

@@ -19,7 +19,7 @@ use crate::error::ExchangeFault;
 use crate::line::LineState;
 use crate::members::SiteMembers;
 use crate::secrets::SiteKeys;
-use crate::{Exchange, batch, documents, orders, position, tuning};
+use crate::{Exchange, batch, documents, failover, orders, position, tuning};
 
 /// The refusal by which a site learns of its removal. All releases must use these words.
 pub(crate) const REMOVED: &str = "the caller was removed from the sites";
@@ -183,7 +183,7 @@ impl PeerServer {
             options: self.exchange.local_options.clone(),
             repair: Some(orders::read(service, receiver).await?),
             repaired: line.repaired_asked,
-            ..SiteNotes::default()
+            ..failover::notes(service, members, &keys).await?
         };
         batch::seal(
             &Batch {

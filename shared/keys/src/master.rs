@@ -1,5 +1,7 @@
 //! The master key, its text and its check value.
 
+use std::collections::BTreeSet;
+
 use base64::Engine as _;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
@@ -134,6 +136,17 @@ impl MasterKey {
             self.as_bytes(),
             &[b"cairn site key 1", cluster].concat(),
         ))
+    }
+
+    /// The key that takes the place of this one for the session tokens that other sites accept. The site `member` has
+    /// another one for each set of `removed` members.
+    #[must_use]
+    pub fn of_shared_sessions(&self, member: u32, removed: &BTreeSet<u32>) -> Self {
+        let mut purpose = b"cairn shared session tokens 1".to_vec();
+        for number in std::iter::once(&member).chain(removed) {
+            purpose.extend(number.to_be_bytes());
+        }
+        Self(Zeroizing::new(hmac_sha256(self.as_bytes(), &purpose)))
     }
 
     /// The seed of the Ed25519 key that signs the checkpoints of a log of receipts.

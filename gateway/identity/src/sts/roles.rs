@@ -194,7 +194,7 @@ impl Identities {
             ..SessionToken::default()
         };
         Ok(AssumedRole {
-            credentials: self.issue(token, session.seconds).await?,
+            credentials: self.issue(&self.issuing_key().await?, token, session.seconds)?,
             arn,
             id,
             source_identity,

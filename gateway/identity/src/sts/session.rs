@@ -5,7 +5,6 @@
 use std::sync::Arc;
 
 use cairn_digest::Sha256;
-use cairn_keys::open_session;
 use cairn_objects::{Code, S3Error, SecretKey, Timestamp};
 use cairn_policy::Account;
 use prost::Message as _;
@@ -144,7 +143,7 @@ impl Identities {
     /// request.
     ///
     /// # Errors
-    /// - `InvalidToken` if the cluster did not issue the token for this access key, and if the user,
+    /// - `InvalidToken` if no site has issued the token for this access key, and if the user,
     ///   its access key or the role no longer exists.
     /// - `ExpiredToken`.
     /// - `ServiceUnavailable` if users cannot be read.
@@ -155,10 +154,9 @@ impl Identities {
         if let Some(known) = known.filter(|known| *known.token == *token && now < known.end) {
             return Ok(known.user);
         }
-        let master = self.master_key().await?;
-        let invalid = || S3Error::new(Code::InvalidToken);
-        let content = open_session(&master, access_key, token).ok_or_else(invalid)?;
-        let content = SessionToken::decode(content.as_slice()).map_err(|_| invalid())?;
+        let opened = self.open_token(access_key, token).await?;
+        let content = SessionToken::decode(opened.content.as_slice());
+        let mut content = content.map_err(|_| S3Error::new(Code::InvalidToken))?;
         let end = Timestamp::from_millis(content.end_ms);
         if end <= now {
             return Err(S3Error::new(Code::ExpiredToken));
@@ -167,6 +165,18 @@ impl Identities {
             let message = "The user, the access key or the role of these temporary credentials no longer exists.";
             S3Error::because(Code::InvalidToken, message)
         };
+        if opened.is_of_peer
+            && let Some(Subject::Role(role)) = &mut content.subject
+        {
+            // Each site numbers its domains. The one in the token can belong to another account here.
+            let owners = self.owners().await?;
+            let owner = owners
+                .values()
+                .find(|owner| owner.id == role.account)
+                .ok_or_else(ended)?;
+            role.domain = owner.domain.0;
+            role.number = owner.number;
+        }
         let user = Arc::new(self.revive(content).await?.ok_or_else(ended)?);
         let known = KnownSession {
             token: token.into(),

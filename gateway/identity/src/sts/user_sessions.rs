@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use cairn_keys::MasterKey;
+use cairn_objects::S3Error;
 use cairn_policy::Resource;
 
 use super::Credentials;
@@ -31,6 +33,15 @@ pub struct FederatedSession {
 }
 
 impl Identities {
+    /// Returns the key for a session of the caller. Each site has an operator of its own, whose sessions stay there.
+    async fn key_for(&self, origin: &Origin) -> Result<MasterKey, S3Error> {
+        if origin.user.is_operator() {
+            self.master_key().await
+        } else {
+            self.issuing_key().await
+        }
+    }
+
     /// Issues temporary credentials with which the caller can do the same as with its access key,
     /// except for administration.
     ///
@@ -47,7 +58,7 @@ impl Identities {
             ..SessionToken::default()
         };
         let seconds = user_duration(origin, seconds)?;
-        Ok(self.issue(token, seconds).await?)
+        Ok(self.issue(&self.key_for(origin).await?, token, seconds)?)
     }
 
     /// Issues temporary credentials for a person or program without a user. They allow what both the policies of
@@ -85,7 +96,7 @@ impl Identities {
         };
         let seconds = user_duration(origin, seconds)?;
         Ok(FederatedSession {
-            credentials: self.issue(token, seconds).await?,
+            credentials: self.issue(&self.key_for(origin).await?, token, seconds)?,
             arn,
             id: format!("{account}:{name}"),
             packed,

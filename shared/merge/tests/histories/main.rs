@@ -9,6 +9,8 @@
 
 mod checks;
 mod clients;
+#[cfg(test)]
+mod credential_keys;
 mod exchange;
 mod history;
 #[cfg(test)]
@@ -45,6 +47,7 @@ fn run_all_models(seed: u64, is_shown: bool) -> Result<(), String> {
     // These histories have fewer kinds of events, and reading their documents takes longer.
     if seed.is_multiple_of(5) {
         null_versions::run(seed)?;
+        credential_keys::run(seed)?;
         users::run(seed)?;
         united_buckets::run(seed, is_shown)?;
     }

@@ -1,0 +1,212 @@
+//! The keys with which sites read each other's session tokens. [`KnownRemovals`] has the rule.
+//!
+//! ```text
+//!   master key, removed members ──> own key ──> every batch for a peer ──> its document sites/credential-key/ID
+//! ```
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_data::error;
+use cairn_keys::{DataKey, MasterKey, open_encryption_key, open_session, seal_encryption_key};
+use cairn_model::format_version::LEVEL_OF_FAILOVER;
+use cairn_objects::{Code, S3Error};
+use cairn_sites::KnownRemovals;
+use cairn_wire::metadata::{GetSites, SharedMember};
+use cairn_wire::sites::CredentialKey;
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use crate::{Identities, tuning};
+
+/// A key is encrypted like a version of a KMS key with this ID, which none can have. Its site is the number of the version.
+const SEALED_AS: &str = "temporary credentials";
+
+/// The key of a peer, encrypted with the master key.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct StoredKey {
+    sealed: Vec<u8>,
+    removed: BTreeSet<u32>,
+}
+
+/// The keys that this site accepts. A cluster that is no site has none.
+#[derive(Debug, Default)]
+struct AcceptedKeys {
+    own: Option<MasterKey>,
+    of_peers: Vec<MasterKey>,
+    read_at: Duration,
+}
+
+/// The keys as they were last read. One request at a time reads them, for all that wait.
+#[derive(Debug, Default)]
+pub(crate) struct KnownSiteKeys(tokio::sync::Mutex<Option<Arc<AcceptedKeys>>>);
+
+/// A decrypted session token.
+pub(super) struct OpenedToken {
+    pub(super) content: Zeroizing<Vec<u8>>,
+    pub(super) is_of_peer: bool,
+}
+
+fn document_of(member: u32) -> String {
+    format!("sites/credential-key/{member:08x}")
+}
+
+fn removals(members: &[SharedMember]) -> KnownRemovals {
+    let removed = members.iter().filter(|row| row.removed);
+    KnownRemovals {
+        members: removed.map(|row| row.member).collect(),
+    }
+}
+
+fn open_key(outer: &MasterKey, member: u32, sealed: &[u8]) -> Option<MasterKey> {
+    let key = open_encryption_key(outer, SEALED_AS, member, sealed).ok()?;
+    MasterKey::from_bytes(key.as_bytes())
+}
+
+impl Identities {
+    fn seal_site_key(
+        &self,
+        outer: &MasterKey,
+        member: u32,
+        key: &MasterKey,
+    ) -> Result<Vec<u8>, S3Error> {
+        let failed = || S3Error::new(Code::InternalError);
+        let key = DataKey::from_bytes(key.as_bytes()).ok_or_else(failed)?;
+        seal_encryption_key(outer, SEALED_AS, member, &key, self.entropy.as_ref())
+            .map_err(|_| failed())
+    }
+
+    /// Returns the key of the site `own`, encrypted with the key that all sites have. It must not reach a site that is removed
+    /// in `members`.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn export_credential_key(
+        &self,
+        own: u32,
+        members: &[SharedMember],
+        shared: &MasterKey,
+    ) -> Result<CredentialKey, S3Error> {
+        let removed = removals(members).members;
+        let key = self.master_key().await?.of_shared_sessions(own, &removed);
+        Ok(CredentialKey {
+            sealed: self.seal_site_key(shared, own, &key)?.into(),
+            removed: removed.into_iter().collect(),
+        })
+    }
+
+    /// Stores the key that a peer has sent, unless it is known.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`, and `InternalError` if it cannot be decrypted.
+    pub async fn import_credential_key(
+        &self,
+        peer: u32,
+        sent: &CredentialKey,
+        shared: &MasterKey,
+    ) -> Result<(), S3Error> {
+        let key = open_key(shared, peer, &sent.sealed)
+            .ok_or_else(|| S3Error::new(Code::InternalError))?;
+        let master = self.master_key().await?;
+        let name = document_of(peer);
+        let known: StoredKey = self.documents.read_or_default(&name).await?.document;
+        if open_key(&master, peer, &known.sealed).as_ref() == Some(&key) {
+            return Ok(());
+        }
+        let stored = StoredKey {
+            sealed: self.seal_site_key(&master, peer, &key)?,
+            removed: sent.removed.iter().copied().collect(),
+        };
+        self.documents.overwrite(&name, &stored).await
+    }
+
+    /// Returns the key for a new token that all sites should accept. A cached one may have been replaced.
+    pub(super) async fn issuing_key(&self) -> Result<MasterKey, S3Error> {
+        match &self.keys_read_after(self.clock.monotonic()).await?.own {
+            Some(own) => Ok(own.clone()),
+            None => self.master_key().await,
+        }
+    }
+
+    /// Decrypts a session token of this cluster or of another site.
+    pub(super) async fn open_token(
+        &self,
+        access_key: &str,
+        token: &str,
+    ) -> Result<OpenedToken, S3Error> {
+        let open = |key: &MasterKey, is_of_peer| {
+            let content = open_session(key, access_key, token)?;
+            Some(OpenedToken {
+                content,
+                is_of_peer,
+            })
+        };
+        if let Some(opened) = open(&self.master_key().await?, false) {
+            return Ok(opened);
+        }
+        let now = self.clock.monotonic();
+        let mut is_site = false;
+        // The token can be newer than the cached keys.
+        for since in [now.saturating_sub(tuning::CACHED_FOR), now] {
+            let keys = self.keys_read_after(since).await?;
+            let own = keys.own.as_ref().and_then(|key| open(key, false));
+            if let Some(opened) =
+                own.or_else(|| keys.of_peers.iter().find_map(|key| open(key, true)))
+            {
+                return Ok(opened);
+            }
+            is_site = keys.own.is_some();
+        }
+        if !is_site {
+            return Err(S3Error::new(Code::InvalidToken));
+        }
+        let message = "The session token is not valid at this site. Temporary credentials end when a site is removed, and \
+                       those of root or of an older release work only at the site that has issued them.";
+        Err(S3Error::because(Code::InvalidToken, message))
+    }
+
+    async fn keys_read_after(&self, since: Duration) -> Result<Arc<AcceptedKeys>, S3Error> {
+        let mut known = self.site_keys.0.lock().await;
+        if let Some(keys) = known.as_ref().filter(|keys| keys.read_at > since) {
+            return Ok(Arc::clone(keys));
+        }
+        let keys = Arc::new(Box::pin(self.read_site_keys()).await?);
+        *known = Some(Arc::clone(&keys));
+        Ok(keys)
+    }
+
+    async fn read_site_keys(&self) -> Result<AcceptedKeys, S3Error> {
+        let mut keys = AcceptedKeys {
+            read_at: self.clock.monotonic(),
+            ..AcceptedKeys::default()
+        };
+        if !self.views.has_level(LEVEL_OF_FAILOVER).await? {
+            return Ok(keys);
+        }
+        let sites = self
+            .metadata
+            .sites(GetSites {})
+            .await
+            .map_err(error::of_query)?;
+        let Some(progress) = &sites.progress else {
+            return Ok(keys);
+        };
+        let master = self.master_key().await?;
+        let removals = removals(&sites.members);
+        keys.own = Some(master.of_shared_sessions(progress.member, &removals.members));
+        for peer in &progress.peers {
+            let name = document_of(peer.member);
+            let stored: StoredKey = self.documents.read_or_default(&name).await?.document;
+            let of_key = KnownRemovals {
+                members: stored.removed,
+            };
+            if removals.trust(peer.member, &of_key) {
+                keys.of_peers
+                    .extend(open_key(&master, peer.member, &stored.sealed));
+            }
+        }
+        Ok(keys)
+    }
+}
