@@ -129,6 +129,8 @@ pub struct Service {
     encrypts: bool,
     /// The cached buckets by name, for [`Service::authorize_write`].
     buckets: Cache<wire::Bucket>,
+    /// What the IDs of uploads tell about this site.
+    upload_mark: Cache<u64>,
     /// The settings of buckets, by their revision.
     settings: KnownSettings,
     /// The buckets and accounts without a quota.
@@ -230,6 +232,7 @@ impl Service {
             vault: parts.vault,
             encrypts: parts.encrypts,
             buckets: Cache::default(),
+            upload_mark: Cache::default(),
             settings: KnownSettings::default(),
             unlimited: Cache::default(),
             tail: Tail::default(),

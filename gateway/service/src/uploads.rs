@@ -17,6 +17,7 @@ mod list_parts;
 mod other_checksum;
 mod part;
 mod selection;
+mod site;
 
 pub use complete::{CompleteUpload, CompletedUpload};
 pub use create::{CreateUpload, CreatedUpload};

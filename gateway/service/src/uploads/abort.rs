@@ -26,7 +26,10 @@ impl Service {
             upload: id::from_text(upload_id)?,
         });
         let session = self.enter().await?;
-        session.propose(command).await.map_err(error::of_commit)?;
-        Ok(())
+        let outcome = session.propose(command).await;
+        if outcome.is_err() {
+            self.refuse_foreign_upload(upload_id).await?;
+        }
+        outcome.map(drop).map_err(error::of_commit)
     }
 }

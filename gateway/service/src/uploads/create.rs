@@ -63,7 +63,9 @@ impl Service {
         let encryption = encryption.await?;
         let session = self.enter().await?;
         let view = self.path.views.get().await.map_err(error::of_query)?;
-        let upload = session.stamp(view.group).to_bytes();
+        let mut stamp = session.stamp(view.group);
+        stamp.counter |= self.upload_mark().await?;
+        let upload = stamp.to_bytes();
         let checksum = create.checksum;
         let algorithm = checksum
             .is_explicit()

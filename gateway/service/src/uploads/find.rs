@@ -87,7 +87,7 @@ impl Service {
     /// Finds an upload. Returns `None` if it does not exist or no longer exists.
     ///
     /// # Errors
-    /// `NoSuchUpload` if the text is not an upload id, `ServiceUnavailable`.
+    /// `NoSuchUpload` if the text is not an upload id of this site, `ServiceUnavailable`.
     pub(crate) async fn upload(
         &self,
         access: &BucketAccess,
@@ -101,6 +101,9 @@ impl Service {
         };
         let answer = self.path.metadata.upload(query).await;
         let row = answer.map_err(error::of_query)?.uploads.into_iter().next();
+        if row.is_none() {
+            Box::pin(self.refuse_foreign_upload(upload_id)).await?;
+        }
         Ok(row.map(|row| Upload { row }))
     }
 

@@ -231,6 +231,9 @@ impl Service {
         let looked = ObjectState::of(object.as_ref());
         let actions = [action(access.bucket())];
         self.check(access, &actions, Some(read.key), looked).await?;
+        if object.is_none() {
+            self.refuse_foreign_upload(read.upload_id).await?;
+        }
         let missing = || id::no_such_upload(read.upload_id);
         let object = object.ok_or_else(missing)?;
         let Some(Place::PartPages(list)) = &object.place else {
