@@ -2,6 +2,7 @@
 
 use cairn_objects::Timestamp;
 use cairn_objects::settings::Kind;
+use cairn_sites::settings::SHARED_REPLICATION;
 use cairn_wire::metadata::{RestrictionKind, SiteRestriction};
 use serde::{Deserialize, Serialize};
 
@@ -55,8 +56,11 @@ fn message(row: &SiteRestriction) -> String {
     }
 }
 
-/// Object Lock is the only reported setting that is no [`Kind`].
+/// Shared replication rules and Object Lock are the only reported settings that are no [`Kind`].
 fn setting_name(number: u32) -> &'static str {
+    if number == SHARED_REPLICATION {
+        return Kind::Replication.parameter();
+    }
     let kind = Kind::ALL.iter().find(|kind| kind.number() == number);
     kind.map_or("object-lock", |kind| kind.parameter())
 }
@@ -73,7 +77,7 @@ mod tests {
             settings: GUARDED.into(),
             ..SiteRestriction::default()
         }];
-        let names = "ownershipControls, publicAccessBlock, policy, acl, encryption, lifecycle.";
+        let names = "ownershipControls, publicAccessBlock, policy, acl, encryption, lifecycle, replication.";
         assert!(recent(&rows, REPORTED_MS - 1)[0].message.ends_with(names));
         assert!(recent(&rows, REPORTED_MS).is_empty());
     }

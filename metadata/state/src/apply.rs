@@ -68,7 +68,7 @@ mod pins;
 mod pools;
 mod recodings;
 mod repairs;
-mod replication;
+pub(crate) mod replication;
 mod secrets;
 mod sessions;
 mod settings;

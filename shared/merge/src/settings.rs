@@ -3,6 +3,7 @@
 //! The kinds and documents are those of `cairn_objects::settings`. The state machine applies these rules, so a change of
 //! them needs a new feature level.
 
+use cairn_model::planted::{Bug, planted};
 use serde_json::{Value, json};
 
 use crate::parts::{bytes, json};
@@ -18,14 +19,17 @@ const ACL: u32 = 6;
 const ENCRYPTION: u32 = 9;
 /// The kind of the lifecycle rules.
 pub const LIFECYCLE: u32 = 10;
-/// The kinds that give access to objects, protect them or delete them. For the others, the later change wins.
-pub const GUARDED: [u32; 6] = [
+/// The kind of the replication rules that all sites carry out.
+pub const SHARED_REPLICATION: u32 = 18;
+/// The kinds that give access to objects, copy them, protect them or delete them. For the others, the later change wins.
+pub const GUARDED: [u32; 7] = [
     OWNERSHIP,
     PUBLIC_ACCESS_BLOCK,
     POLICY,
     ACL,
     ENCRYPTION,
     LIFECYCLE,
+    SHARED_REPLICATION,
 ];
 
 /// Returns the document that replaces two conflicting ones. An empty document means that the bucket lacks the setting.
@@ -39,8 +43,9 @@ pub fn stricter(kind: u32, earlier: &[u8], later: &[u8]) -> Vec<u8> {
         PUBLIC_ACCESS_BLOCK => all_blocks(&one, &other),
         POLICY => common_policy(&one, &other),
         ACL => common_grants(&one, &other),
-        LIFECYCLE if other.is_null() => common_rules(&other, &one),
-        LIFECYCLE => common_rules(&one, &other),
+        SHARED_REPLICATION if planted(Bug::SiteReplicationSpreads) => return later.to_vec(),
+        LIFECYCLE | SHARED_REPLICATION if other.is_null() => common_rules(&other, &one),
+        LIFECYCLE | SHARED_REPLICATION => common_rules(&one, &other),
         _ => return later.to_vec(),
     };
     if combined == other {
@@ -50,6 +55,37 @@ pub fn stricter(kind: u32, earlier: &[u8], later: &[u8]) -> Vec<u8> {
     } else {
         bytes(&combined)
     }
+}
+
+/// What the state machine has to know about a replication rule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RuleOutline {
+    /// The ID.
+    pub id: String,
+    /// The ARN of the destination.
+    pub arn: String,
+    /// The target in the ARN. It is empty for a bucket of the same cluster.
+    pub target: String,
+}
+
+/// Reads stored replication rules.
+#[must_use]
+pub fn replication_rules(document: &[u8]) -> Vec<RuleOutline> {
+    let outline = |rule: &Value| {
+        let arn = text(rule, "/Destination/Bucket")?;
+        let name = arn.strip_prefix("arn:aws:s3:::")?;
+        let (target, _) = name.split_once('/').unwrap_or_default();
+        Some(RuleOutline {
+            id: text(rule, "/ID").unwrap_or_default().to_owned(),
+            arn: arn.to_owned(),
+            target: target.to_owned(),
+        })
+    };
+    let document = json(document);
+    items(document.get("Rule"))
+        .iter()
+        .filter_map(outline)
+        .collect()
 }
 
 fn text<'a>(document: &'a Value, path: &str) -> Option<&'a str> {

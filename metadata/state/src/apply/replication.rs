@@ -3,15 +3,17 @@
 //! One entry stores the replicas that have arrived and the position behind them, so the position never moves without
 //! the data. Another one stores the rules and their destinations, so no version is written between the two.
 
+pub(crate) mod shared;
+
 use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{
-    AskReplication, Bucket, ChangeEvent, ChangeRecord, DeleteBucketSetting, Destination,
-    ForgetDestination, PutBucketSetting, PutReplication, Reading, Refusal, Replica, ReplicaChange,
-    Reply, RuleCounts, StepReplication, Versioning,
+    AskReplication, Bucket, BucketSetting, ChangeEvent, ChangeRecord, DeleteBucketSetting,
+    Destination, ForgetDestination, Origin, PutBucketSetting, PutReplication, Reading, Refusal,
+    Replica, ReplicaChange, Reply, RuleCounts, StepReplication, Versioning,
 };
 use prost::Message as _;
 
@@ -25,7 +27,8 @@ use crate::keyspace::{KeyKind as _, Present};
 /// The destinations of a bucket, including removed ones.
 fn all(txn: &Transaction<'_>, bucket: u64) -> Result<Vec<(DestinationKey, Destination)>, Stop> {
     let prefix = DestinationKey::keys_of(bucket);
-    Ok(txn.scan(&prefix, limits::DESTINATION_ROWS_MAX)?)
+    // A merge cannot be refused, so it can exceed the limit until the removed rows are deleted.
+    Ok(txn.scan(&prefix, usize::MAX)?)
 }
 
 /// The destinations that the rules of a bucket name.
@@ -47,7 +50,7 @@ pub(super) fn remove_all(txn: &mut Transaction<'_>, bucket: u64) -> Result<(), S
 }
 
 fn remove(txn: &mut Transaction<'_>, key: DestinationKey, row: Destination) -> Result<(), Stop> {
-    targets::count(txn, &row.target, -1)?;
+    targets::count(txn, &row, -1)?;
     let removed = Destination {
         removed: true,
         session: 0,
@@ -73,6 +76,9 @@ pub(super) fn put(
     if !added.is_empty() && bucket.versioning() != Versioning::Enabled {
         return refuse(Refusal::BucketState);
     }
+    if shared::are_involved(txn, context, bucket.id, setting.kind)? {
+        return shared::put(txn, context, &bucket, setting, command.origin);
+    }
     let rows = all(txn, bucket.id)?.len();
     for (key, mut row) in named(txn, bucket.id)? {
         if added.iter().any(|one| one.arn == row.arn) {
@@ -87,26 +93,36 @@ pub(super) fn put(
     if rows + added.len() > limits::DESTINATION_ROWS_MAX {
         return refuse(Refusal::TooMany);
     }
-    let origin = command.origin;
+    let reply = store_setting(txn, context, bucket.id, setting, command.origin)?;
+    for destination in added {
+        add(txn, &bucket, destination, &reply.version)?;
+    }
+    Ok(reply)
+}
+
+/// Stores rules, or deletes them if the setting has no document.
+fn store_setting(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    bucket: u64,
+    setting: BucketSetting,
+    origin: Option<Origin>,
+) -> Result<Reply, Stop> {
     if setting.document.is_empty() {
         let deletion = DeleteBucketSetting {
-            bucket: bucket.id,
+            bucket,
             kind: setting.kind,
             origin,
         };
         return settings::delete(txn, context, &deletion);
     }
     let change = PutBucketSetting {
-        bucket: bucket.id,
+        bucket,
         setting: Some(setting),
         origin,
         settings: None,
     };
-    let reply = settings::put(txn, context, change)?;
-    for destination in added {
-        add(txn, &bucket, destination, &reply.version)?;
-    }
-    Ok(reply)
+    settings::put(txn, context, change)
 }
 
 /// Adds a destination that begins after the change at `position`.
@@ -119,7 +135,7 @@ fn add(
     if !(1..=limits::TARGET_ARN_LEN_MAX).contains(&destination.arn.len()) {
         return malformed("the ARN of a destination has a wrong length");
     }
-    targets::count(txn, &destination.target, 1)?;
+    targets::count(txn, &destination, 1)?;
     let totals = txn.get(&BucketUsageKey(bucket.id))?.unwrap_or_default();
     let id = txn.next_version();
     let row = Destination {
@@ -129,6 +145,7 @@ fn add(
         bucket_name: bucket.name.clone(),
         arn: destination.arn,
         target: destination.target,
+        shared_since: destination.shared_since,
         reading: Some(Reading {
             position: position.clone(),
             attempted: position.clone(),

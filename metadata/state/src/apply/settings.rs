@@ -113,7 +113,7 @@ fn store(
     Ok(())
 }
 
-fn key(bucket: u64, kind: u32) -> Result<BucketSettingKey, Stop> {
+pub(super) fn key(bucket: u64, kind: u32) -> Result<BucketSettingKey, Stop> {
     match u8::try_from(kind) {
         Ok(kind @ 1..) if usize::from(kind) <= limits::BUCKET_SETTINGS_MAX => {
             Ok(BucketSettingKey { bucket, kind })

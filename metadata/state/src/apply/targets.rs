@@ -4,12 +4,13 @@
 use cairn_model::format_version::LEVEL_OF_REPLICATION;
 use cairn_model::limits;
 use cairn_wire::metadata::{
-    ChangeEvent, ChangeRecord, MarkReplicating, Origin, PutTarget, Refusal, Reply, Target, User,
+    ChangeEvent, ChangeRecord, Destination, MarkReplicating, Origin, PutTarget, Refusal, Reply,
+    Target, User,
 };
 
 use super::{Context, Stop, Transaction, changes, malformed, refuse, stamps, users};
 use crate::keyspace::KeyKind as _;
-use crate::keyspace::replication::TargetKey;
+use crate::keyspace::replication::{DestinationKey, TargetKey};
 use crate::keyspace::user::UserKey;
 
 /// Whether the cluster has reached the level of replication.
@@ -53,7 +54,7 @@ pub(super) fn put(
         if destinations.is_none() && all.len() >= limits::TARGETS_MAX {
             return refuse(Refusal::TooMany);
         }
-        let destinations = destinations.unwrap_or_default();
+        let destinations = destinations.map_or_else(|| waiting_for(txn, &key.0), Ok)?;
         let row = Target {
             destinations,
             ..target
@@ -69,13 +70,29 @@ pub(super) fn put(
     Ok(Reply::default())
 }
 
+/// The number of destinations in a new target. The rules of other sites can name it before it is added here.
+fn waiting_for(txn: &Transaction<'_>, name: &str) -> Result<u64, Stop> {
+    let all = txn.scan::<DestinationKey>(&[DestinationKey::PREFIX], usize::MAX)?;
+    Ok(all
+        .iter()
+        .map(|(_, row)| u64::from(!row.removed && row.target == name))
+        .sum())
+}
+
 /// Counts a destination that is added to a target, or removed from it. One in the same cluster has no target.
-pub(super) fn count(txn: &mut Transaction<'_>, name: &str, change: i64) -> Result<(), Stop> {
-    if name.is_empty() {
+pub(super) fn count(
+    txn: &mut Transaction<'_>,
+    destination: &Destination,
+    change: i64,
+) -> Result<(), Stop> {
+    if destination.target.is_empty() {
         return Ok(());
     }
-    let key = TargetKey(name.to_owned());
+    let key = TargetKey(destination.target.clone());
     let Some(mut target) = txn.get(&key)? else {
+        if change < 0 || !destination.shared_since.is_empty() {
+            return Ok(());
+        }
         return Err(Stop::Refused(Refusal::NoSuchKey, key.0));
     };
     target.destinations = target.destinations.saturating_add_signed(change);

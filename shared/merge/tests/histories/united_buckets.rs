@@ -1,10 +1,10 @@
-//! Three sites create, delete, publish and write to buckets with one name, and give them lifecycle rules.
+//! Three sites create, delete, publish and write to buckets with one name, and give them lifecycle and replication rules.
 //!
 //! A policy or a rule may apply to a version only if a client has set it for a bucket that had or could get this version.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_sites::settings::{self, CREATION, LIFECYCLE, POLICY};
+use cairn_sites::settings::{self, CREATION, LIFECYCLE, POLICY, SHARED_REPLICATION};
 use cairn_sites::{Bucket, BucketSide, Member, MergedBucket, Progress, Row as _, Stamp, Vector};
 use serde_json::json;
 
@@ -55,10 +55,16 @@ impl Site {
                 let policy = json!({"Statement": {"Effect": "Allow", "Principal": stamp.time_ms}});
                 set(POLICY, json!({ "Policy": policy.to_string() }));
             }
-            1 => set(
-                LIFECYCLE,
-                json!({"Rule": [{"Status": "Enabled", "Expiration": stamp.time_ms}]}),
-            ),
+            1 => {
+                set(
+                    LIFECYCLE,
+                    json!({"Rule": [{"Status": "Enabled", "Expiration": stamp.time_ms}]}),
+                );
+                set(
+                    SHARED_REPLICATION,
+                    json!({"Rule": [{"Status": "Enabled", "Destination": stamp.time_ms}]}),
+                );
+            }
             2 => {
                 self.deleted
                     .extend(std::mem::take(&mut self.versions).into_keys());

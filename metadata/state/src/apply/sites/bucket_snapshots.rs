@@ -6,7 +6,7 @@ use cairn_model::RowVersion;
 use cairn_model::format_version::LEVEL_OF_BUCKET_SNAPSHOTS;
 use cairn_reads::bucket_snapshots::has_arrived;
 use cairn_sites::Stamp;
-use cairn_wire::metadata::{Bucket, BucketSnapshot, ChangeEvent, ChangeRecord, Refusal};
+use cairn_wire::metadata::{Bucket, BucketSnapshot, ChangeEvent, ChangeRecord};
 
 use super::{Source, buckets, encoding, names, progress, tombstones};
 use crate::apply::{
@@ -14,7 +14,7 @@ use crate::apply::{
 };
 use crate::keyspace::bucket_snapshot::{BucketSnapshotKey, BucketSnapshotTombstoneKey};
 use crate::keyspace::object::ObjectRow;
-use crate::keyspace::site::{MemberKey, ProgressKey, SharedBucketKey};
+use crate::keyspace::site::{ProgressKey, SharedBucketKey};
 
 /// A snapshot, as all sites name it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,15 +46,8 @@ pub(super) fn exist(context: &Context) -> bool {
 /// The vector for a new snapshot. The command is refused with the name of a peer of an older release, which would stop
 /// merging at the row.
 pub(in crate::apply) fn vector_of_new(txn: &Transaction<'_>) -> Result<Bytes, Stop> {
-    let progress = progress::load(txn)?.to_row();
-    let mut peers = progress.peers.iter();
-    if let Some(older) =
-        peers.find(|peer| !peer.heard.is_empty() && peer.level < LEVEL_OF_BUCKET_SNAPSHOTS)
-    {
-        let member = txn.get(&MemberKey(older.member))?.unwrap_or_default();
-        return Err(Stop::Refused(Refusal::TooSoon, member.name));
-    }
-    Ok(progress.vector)
+    progress::require_level_of_peers(txn, LEVEL_OF_BUCKET_SNAPSHOTS)?;
+    Ok(progress::load(txn)?.to_row().vector)
 }
 
 /// The row of a snapshot or of its tombstone.

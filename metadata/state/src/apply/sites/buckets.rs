@@ -20,7 +20,7 @@ use super::names::{self, find as local};
 use super::versioning::{self, VERSIONING};
 use super::{Source, local_buckets, progress, tombstones, uniting};
 use crate::apply::{
-    Context, Stop, Transaction, buckets, changes, malformed, refuse, settings, stamps,
+    Context, Stop, Transaction, buckets, changes, malformed, refuse, replication, settings, stamps,
 };
 use crate::keyspace::bucket::{BucketKey, BucketSettingKey, BucketSettingRow};
 use crate::keyspace::site::{SharedBucketKey, SharedBucketRow};
@@ -491,5 +491,5 @@ fn write_local(
     };
     versioning::apply(shared, &mut bucket);
     txn.put(&BucketKey(bucket.id), &bucket);
-    Ok(())
+    replication::shared::follow(txn, &bucket, &bucket.settings)
 }

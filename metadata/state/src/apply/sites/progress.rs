@@ -11,7 +11,7 @@ use super::encoding::{stamp, stamp_bytes, timed, vector, vector_bytes};
 use crate::apply::{Stop, Transaction, malformed, refuse};
 use crate::keyspace::change::{ChangeKey, TrimmedKey};
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
-use crate::keyspace::site::ProgressKey;
+use crate::keyspace::site::{MemberKey, ProgressKey};
 
 /// The progress, with the comparisons that are not finished.
 pub(crate) struct Exchange {
@@ -125,6 +125,19 @@ pub(crate) fn load(txn: &Transaction<'_>) -> Result<Exchange, Stop> {
     exchange.progress.trimmed(trimmed);
     exchange.progress.logged(last);
     Ok(exchange)
+}
+
+/// Refuses a command with the name of a peer that is known to be below a feature level of 16 or more.
+pub(in crate::apply) fn require_level_of_peers(
+    txn: &Transaction<'_>,
+    level: u32,
+) -> Result<(), Stop> {
+    let mut peers = load(txn)?.to_row().peers.into_iter();
+    let Some(older) = peers.find(|peer| !peer.heard.is_empty() && peer.level < level) else {
+        return Ok(());
+    };
+    let member = txn.get(&MemberKey(older.member))?.unwrap_or_default();
+    Err(Stop::Refused(Refusal::TooSoon, member.name))
 }
 
 /// The positions of the last change that was trimmed, and of the last one that was logged.

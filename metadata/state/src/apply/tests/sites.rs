@@ -6,6 +6,7 @@ mod bucket_snapshots;
 mod histories;
 mod local_buckets;
 mod null_versions;
+mod replication;
 mod site;
 mod uniting;
 

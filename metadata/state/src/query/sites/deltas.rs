@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_model::format_version::{
-    LEVEL_OF_BUCKET_SHARING, LEVEL_OF_BUCKET_SNAPSHOTS, LEVEL_OF_SITES,
+    LEVEL_OF_BUCKET_SHARING, LEVEL_OF_BUCKET_SNAPSHOTS, LEVEL_OF_FAILOVER, LEVEL_OF_SITES,
 };
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
@@ -27,7 +27,7 @@ use crate::apply::sites::versioning::VERSIONING;
 use crate::apply::sites::{
     self, buckets, encoding, kms_keys, local_buckets, null_versions, uniting, version_row, versions,
 };
-use crate::apply::{Stop, Transaction, malformed};
+use crate::apply::{Stop, Transaction, malformed, replication};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::ChangeKey;
 use crate::keyspace::encryption_key::EncryptionKeyKey;
@@ -120,6 +120,7 @@ fn needed_level(row: &SharedRow) -> u32 {
         Some(Row::Version(version)) if version.stamps.as_ref().is_some_and(is_new) => {
             LEVEL_OF_BUCKET_SHARING
         }
+        Some(Row::Bucket(bucket)) if replication::shared::are_in(bucket) => LEVEL_OF_FAILOVER,
         _ => LEVEL_OF_SITES,
     }
 }
