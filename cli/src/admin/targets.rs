@@ -20,6 +20,8 @@ struct Target {
     bandwidth: Option<u64>,
     accounts: Vec<String>,
     destinations: u64,
+    #[serde(default)]
+    shared: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -60,8 +62,9 @@ pub(super) fn run(client: &Client, command: &TargetCommand) -> Result<(), Fatal>
         let bandwidth = target
             .bandwidth
             .map_or_else(|| "-".to_owned(), |limit| limit.to_string());
+        let shared = if target.shared { "\tshared" } else { "" };
         console::line(format_args!(
-            "{}\t{}\t{}\t{bandwidth}\t{}\t{}",
+            "{}\t{}\t{}\t{bandwidth}\t{}\t{}{shared}",
             target.name,
             target.url,
             target.access_key,
@@ -83,10 +86,10 @@ fn add(client: &Client, args: &NewTargetArgs) -> Result<Target, Fatal> {
         "accounts": args.accounts,
     });
     // Older servers refuse a field that they do not know.
-    if args.omit_tags
-        && let Some(fields) = document.as_object_mut()
-    {
-        fields.insert("omit_tags".to_owned(), true.into());
+    for (name, is_set) in [("omit_tags", args.omit_tags), ("shared", args.shared)] {
+        if is_set && let Some(fields) = document.as_object_mut() {
+            fields.insert(name.to_owned(), true.into());
+        }
     }
     let path = format!("{TARGETS}/{}", encoded(&args.name));
     read(&client.call("PUT", &path, document.to_string().into_bytes())?)

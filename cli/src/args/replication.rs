@@ -36,6 +36,9 @@ pub(crate) struct NewTargetArgs {
     /// Send no tags, for a store that refuses them
     #[arg(long)]
     pub(crate) omit_tags: bool,
+    /// All sites have this store under this name. Rules that are stored for it from now on go on if a site is lost
+    #[arg(long)]
+    pub(crate) shared: bool,
     /// Id of an account whose users may name the target in rules. Can be given more than once. By default the account of
     /// the operator
     #[arg(long = "account", value_name = "ACCOUNT")]

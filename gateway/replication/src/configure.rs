@@ -234,6 +234,7 @@ impl Replicator {
                 tested.entry(kind).or_insert((rule, line));
             }
         }
+        let scope = self.shared_targets().await?.scope_of(&rules)?;
         let source = self.source_defaults(access).await?;
         let tests: Vec<_> = tested
             .into_values()
@@ -245,7 +246,7 @@ impl Replicator {
             .await?;
         drop(lines);
         self.service
-            .put_setting(access, &Setting::Replication(rules))
+            .put_replication(access, Some(&rules), scope)
             .await?;
         self.news.send_replace(());
         Ok(())

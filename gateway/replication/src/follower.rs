@@ -60,6 +60,10 @@ impl Follower<'_> {
             rows::forget(service, row).await?;
             return Ok(false);
         }
+        if runner.replicator.lacks_target(&snapshot.row).await? {
+            runner.rest(tuning::RENEW).await;
+            return Ok(true);
+        }
         let now = service.clock.monotonic();
         let is_held_by_another = snapshot.row.session != 0 && snapshot.row.session != self.session;
         if !self

@@ -15,6 +15,7 @@ mod history;
 mod markers;
 mod matching;
 mod repair;
+mod shared;
 mod source;
 mod upload;
 
@@ -31,11 +32,12 @@ use cairn_wire::metadata::{ChangeEvent, EncryptionMode};
 
 use self::history::KeyHistory;
 use self::repair::KeyRepair;
+use self::shared::ExpectedTop;
 use self::source::SourceVersion;
 use crate::fault::{CopyFault, FaultKind};
 use crate::link::{DestinationLink, TaskReport};
 use crate::progress::ExistingVersions;
-use crate::tuning;
+use crate::{rows, tuning};
 
 pub(crate) use self::adopt::is_copy;
 pub(crate) use self::upload::rule_headers;
@@ -70,6 +72,8 @@ struct KeyTask<'a> {
     history: KeyHistory,
     /// Is set while the key is repaired.
     repair: Option<KeyRepair>,
+    /// What this attempt knows about the newest version in a shared destination.
+    top: ExpectedTop,
     /// The versions that are not dealt with yet, once they are known.
     open: Option<BTreeSet<Bytes>>,
     /// The number of attempts that have failed.
@@ -91,6 +95,7 @@ pub(crate) async fn update(link: Arc<DestinationLink>, order: KeyOrder) {
             history: KeyHistory::new(name.clone()),
             repair: order.repair_until.clone().map(KeyRepair::new),
             order,
+            top: ExpectedTop::Unknown,
             open: None,
             interruptions: 0,
             strikes: 0,
@@ -156,12 +161,17 @@ impl KeyTask<'_> {
                 None => self.close(&version),
             }
         }
-        self.adopt(&rules, &missing).await?;
+        self.top = ExpectedTop::Unknown;
+        if rows::is_shared(&self.link.row) {
+            self.adopt_from_sites(&rules, &missing).await?;
+        } else {
+            self.adopt(&rules, &missing).await?;
+        }
         for mut source in missing {
             let sent = match self.history.replica(source.version()) {
                 Some(_) => self.follow(&source).await,
                 None if self.repair.is_some() => self.send_if_harmless(&mut source).await,
-                None => self.send(&mut source).await,
+                None => self.send_once(&mut source).await,
             };
             self.settle(&source, sent).await?;
         }
@@ -202,7 +212,13 @@ impl KeyTask<'_> {
             return Ok(None);
         };
         let rule = replication::rule_for(rules, &self.link.row.arn, row);
-        let Some(rule) = rule.filter(|rule| self.is_wanted(version, rule)) else {
+        // The merge that has brought the version can have disabled the rule since the turn has read it.
+        let present = access.settings().replication.as_ref();
+        let is_withdrawn = rows::is_shared(&self.link.row)
+            && present
+                .and_then(|rules| replication::rule_for(rules, &self.link.row.arn, row))
+                .is_none();
+        let Some(rule) = rule.filter(|rule| !is_withdrawn && self.is_wanted(version, rule)) else {
             if let Some(rule) = rule_without_kms_key(rules, &self.link.row.arn, row) {
                 self.note_skipped(version, rule);
             }
@@ -239,9 +255,10 @@ impl KeyTask<'_> {
     fn is_wanted(&self, version: &Bytes, rule: &ReplicationRule) -> bool {
         let order = &self.order;
         self.history.row(version).is_some()
-            || order.named.contains_key(version) && *version > self.link.row.id
+            || order.named.contains_key(version) && version > rows::beginning(&self.link.row)
             || order.after.as_ref().is_some_and(|after| version > after)
-            || self.repair.is_some() && (*version > self.link.row.id || rule.copies_existing())
+            || self.repair.is_some()
+                && (version > rows::beginning(&self.link.row) || rule.copies_existing())
             || order.existing == ExistingVersions::All
             || order.existing == ExistingVersions::ByRule && rule.copies_existing()
     }
@@ -376,7 +393,7 @@ impl KeyTask<'_> {
             self.open.get_or_insert_default().insert(version.clone());
             match self.look_at(rules, &version, true).await? {
                 Some(mut source) => {
-                    let sent = self.send(&mut source).await;
+                    let sent = self.send_once(&mut source).await;
                     self.settle(&source, sent).await?;
                 }
                 None => self.close(&version),

@@ -24,6 +24,7 @@ mod remote;
 mod replicator;
 mod report;
 mod rows;
+mod sites;
 mod targets;
 #[cfg(test)]
 mod tests;

@@ -208,7 +208,11 @@ impl GatewayRunner {
                     tracing::debug!(%error, "the destinations of replication cannot be read now")
                 }
             }
-            let pause = if followed.is_empty() {
+            let shares_rules = self.replicator.write_note().await.unwrap_or_else(|error| {
+                tracing::debug!(%error, "the note for other sites cannot be written now");
+                false
+            });
+            let pause = if followed.is_empty() && !shares_rules {
                 tuning::LOOK_RARELY
             } else {
                 tuning::LOOK_EVERY

@@ -224,7 +224,11 @@ impl Replicator {
         let mut reports = Vec::new();
         for snapshot in self.named(bucket).await? {
             if let Some((_, rules)) = rows::rules(&self.service, &snapshot.row).await? {
-                reports.extend(self.report_destination(&snapshot, &rules).await?);
+                let problem = self.site_problem(&snapshot.row).await?;
+                for mut report in self.report_destination(&snapshot, &rules).await? {
+                    report.problem = problem.clone().or(report.problem);
+                    reports.push(report);
+                }
             }
         }
         Ok(reports)

@@ -113,3 +113,17 @@ pub(crate) fn time_ms(position: &[u8]) -> u64 {
     let timed = RowVersion::from_bytes(position).and_then(RowVersion::timed);
     timed.map_or(0, |timed| timed.time_ms)
 }
+
+/// Returns whether other sites send versions to a destination too.
+pub(crate) fn is_shared(row: &wire::Destination) -> bool {
+    !row.shared_since.is_empty()
+}
+
+/// Returns the version up to which objects count as existing ones. Shared rules arrive later than they were stored.
+pub(crate) fn beginning(row: &wire::Destination) -> &Bytes {
+    if is_shared(row) {
+        &row.shared_since
+    } else {
+        &row.id
+    }
+}

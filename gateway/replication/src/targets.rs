@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
+use cairn_model::format_version::LEVEL_OF_FAILOVER;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error, SecretKey};
 use cairn_remote::s3::{Address, Call, Store, thumbprint};
@@ -47,6 +48,8 @@ pub struct TargetInfo {
     pub bandwidth: Option<u64>,
     /// Whether replicas get no tags, because the store refuses them.
     pub omit_tags: bool,
+    /// Whether all sites have this store under this name, and carry out the rules that are stored for it.
+    pub shared: bool,
     /// The accounts whose users may name the target in rules.
     pub accounts: Vec<String>,
     /// The number of destinations there.
@@ -241,6 +244,12 @@ impl Replicator {
     /// `Invalid` with what is wrong, and as [`Replicator::targets`].
     pub async fn put_target(&self, mut new: NewTarget) -> Result<TargetInfo, TargetError> {
         self.service.require_replication("adding targets").await?;
+        if new.info.shared {
+            let views = &self.service.path.views;
+            views
+                .require_level(LEVEL_OF_FAILOVER, "Shared targets", "adding one")
+                .await?;
+        }
         new.check()?;
         let line = self.connect(&new.info, SecretKey::new(new.secret_key.as_str()));
         let line = line.map_err(|_| {
@@ -273,6 +282,7 @@ impl Replicator {
             destinations: 0,
         };
         self.change_target(target).await?;
+        self.news.send_replace(());
         let (_, stored) = self.line_to(&new.info.name).await?;
         Ok(stored)
     }

@@ -5,4 +5,5 @@ mod destination;
 mod fixture;
 mod markers;
 mod rules;
+mod shared;
 mod verify;

@@ -35,6 +35,11 @@ pub(crate) const YIELD: Duration = Duration::from_secs(3);
 /// The maximum time for the last entry of a gateway that stops.
 pub(crate) const STOP: Duration = Duration::from_secs(2);
 
+/// The time between two looks at the notes of other sites.
+pub(crate) const LOOK_AT_SITES: Duration = Duration::from_millis(500);
+/// How long a change waits for a site that answers but does not receive it, for example because it is full.
+pub(crate) const SITE_PATIENCE_MS: u64 = 5 * 60 * 1_000;
+
 /// The changes that are read and not dealt with yet, after which no further page is read.
 pub(crate) const WINDOW: usize = 4_096;
 /// The keys of existing objects or of failures that wait, after which no further page is read.

@@ -20,7 +20,7 @@ use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::session::Entered;
 use cairn_model::limits;
-use cairn_objects::S3Error;
+use cairn_objects::{Code, S3Error};
 use cairn_service::changes::{ChangePage, ChangeReader};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
@@ -38,6 +38,7 @@ use crate::link::{DestinationLink, TaskReport};
 use crate::progress::{CopyRate, ExistingVersions, StoredProgress};
 use crate::replicator::GatewayRunner;
 use crate::rows::{self, DestinationSnapshot};
+use crate::sites::SitePrecedence;
 use crate::tuning;
 
 pub(crate) use self::window::{LogMark, is_sent};
@@ -75,6 +76,9 @@ pub(crate) struct DestinationTurn<'a> {
     walk: Option<PassCursor>,
     retry: Option<FailureRetry>,
     pages: mpsc::Receiver<ChangePage>,
+    /// The rest of the last page, which waits for other sites.
+    held_back: VecDeque<Arc<wire::ChangeRecord>>,
+    precedence: SitePrecedence,
     /// A key keeps its place in the window until its reports are taken, so the window limits this queue.
     reports: mpsc::UnboundedReceiver<TaskReport>,
     /// The reports that are not stored yet.
@@ -136,6 +140,8 @@ impl<'a> DestinationTurn<'a> {
             snapshot,
             snapshot_read_at: now,
             pages,
+            held_back: VecDeque::new(),
+            precedence: SitePrecedence::default(),
             reports,
             unsaved: VecDeque::new(),
             tasks,
@@ -195,8 +201,15 @@ impl<'a> DestinationTurn<'a> {
             if self.since(self.snapshot_read_at) >= tuning::RENEW {
                 self.refresh().await?;
             }
+            self.precedence
+                .update(&self.link.service, &self.link.row)
+                .await?;
             if self.feed_changes().await? {
                 return self.begin_comparison().await;
+            }
+            // The tasks of a turn rely on whether other sites send too.
+            if self.snapshot.row.shared_since != self.link.row.shared_since {
+                return Ok(TurnEnd::Idle);
             }
             self.feed_pass().await?;
             self.feed_failures().await?;
@@ -244,6 +257,12 @@ impl<'a> DestinationTurn<'a> {
     async fn refresh(&mut self) -> Result<(), S3Error> {
         let service = &self.link.service;
         let row = &self.link.row;
+        if self.runner.replicator.lacks_target(row).await? {
+            return Err(S3Error::because(
+                Code::InvalidRequest,
+                "The target is no longer shared.",
+            ));
+        }
         if let Some((bucket, rules)) = rows::rules(service, row).await? {
             self.link
                 .update(rules, self.runner.line(&bucket, &row.target).await?);

@@ -62,6 +62,16 @@ impl HeardSites {
 }
 
 impl Service {
+    /// Returns whether a peer has sent nothing for some time.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn is_site_away(&self, member: u32) -> Result<bool, S3Error> {
+        let name = peer_document(member);
+        let times: PeerTimes = self.documents.read_or_default(&name).await?.document;
+        Ok(times.contact_ms.saturating_add(SILENT_MS) < self.clock.wall())
+    }
+
     /// Returns what this site has heard of the peers in an answer.
     ///
     /// # Errors

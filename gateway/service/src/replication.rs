@@ -14,10 +14,12 @@ use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_digest::Sha256;
 use cairn_model::format_version::LEVEL_OF_REPLICATION;
+use cairn_model::limits::SHARED_RULES_LEN_MAX;
 use cairn_objects::settings::{
     Candidate, DestinationBucket, Kind, Replication, ReplicationRule, Setting,
 };
 use cairn_objects::{Code, S3Error};
+use cairn_sites::settings::SHARED_REPLICATION;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::find_version::Which;
@@ -26,6 +28,15 @@ use prost::Message as _;
 
 use crate::settings::to_row;
 use crate::{BucketAccess, Service, attributes};
+
+/// Where replication rules apply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RuleScope {
+    /// Only in the cluster that stores them.
+    ThisSite,
+    /// At all sites.
+    AllSites,
+}
 
 /// The replication status of a version. With several destinations, the highest one counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -146,6 +157,18 @@ fn refusal(refused: CommitError) -> S3Error {
             let message = format!("The target {detail} was removed.");
             S3Error::because(Code::InvalidRequest, message)
         }
+        Refusal::TooSoon => {
+            let message = format!(
+                "The site {detail} needs an upgrade before rules can name a shared target."
+            );
+            S3Error::because(Code::InvalidRequest, message)
+        }
+        Refusal::TooLarge => {
+            let message = format!(
+                "Rules that name a shared target take at most {SHARED_RULES_LEN_MAX} bytes."
+            );
+            S3Error::because(Code::InvalidRequest, message)
+        }
         Refusal::TooMany => {
             let message = "The rows of earlier destinations are still being deleted. Please try again in a moment.";
             S3Error::because(Code::ServiceUnavailable, message)
@@ -176,10 +199,11 @@ impl Service {
     ///
     /// # Errors
     /// `InvalidRequest` without versioning, `NoSuchBucket`, `ServiceUnavailable`.
-    pub(crate) async fn put_replication(
+    pub async fn put_replication(
         &self,
         access: &BucketAccess,
         rules: Option<&Replication>,
+        scope: RuleScope,
     ) -> Result<(), S3Error> {
         let mut command = wire::PutReplication {
             bucket: access.bucket().id,
@@ -198,7 +222,12 @@ impl Service {
                     .to_owned(),
                 ..Default::default()
             };
-            command.setting = Some(to_row(&Setting::Replication(rules.clone()))?);
+            let setting = command
+                .setting
+                .insert(to_row(&Setting::Replication(rules.clone()))?);
+            if scope == RuleScope::AllSites {
+                setting.kind = SHARED_REPLICATION;
+            }
             command.destinations = rules.destinations().into_iter().map(destination).collect();
             command.rules = rules
                 .rules()

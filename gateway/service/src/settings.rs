@@ -24,11 +24,13 @@ use cairn_objects::settings::{
 };
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_policy::{Place, Policy, PublicAccessBlock};
+use cairn_sites::settings::SHARED_REPLICATION;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use cairn_world::lock;
 
 use crate::buckets::ownership;
+use crate::replication::RuleScope;
 use crate::{BucketAccess, Service, tuning};
 
 /// The settings of a bucket, prepared for requests.
@@ -261,7 +263,11 @@ impl Service {
         match setting {
             Setting::OwnershipControls(controls) => ownership::check_controls(access, controls)?,
             Setting::BucketPolicy(policy) => check_policy(access, &policy.text)?,
-            Setting::Replication(rules) => return self.put_replication(access, Some(rules)).await,
+            Setting::Replication(rules) => {
+                return self
+                    .put_replication(access, Some(rules), RuleScope::ThisSite)
+                    .await;
+            }
             Setting::Notification(_) => self.require_notifications().await?,
             Setting::Lifecycle(lifecycle) => self.check_lifecycle(lifecycle).await?,
             Setting::DefaultStorageClass(default) => self.check_default_class(default).await?,
@@ -318,7 +324,9 @@ impl Service {
             return Ok(());
         }
         if kind == Kind::Replication {
-            return self.put_replication(access, None).await;
+            return self
+                .put_replication(access, None, RuleScope::ThisSite)
+                .await;
         }
         let command = Command::DeleteBucketSetting(wire::DeleteBucketSetting {
             bucket: access.bucket().id,
@@ -446,10 +454,16 @@ fn parse(name: &str, rows: &[wire::BucketSetting]) -> Result<BucketSettings, S3E
     };
     let (mut settings, mut is_unreadable) = (Settings::default(), false);
     for row in rows {
-        if let Err(error) = settings.add(row.kind, &row.document) {
+        let number = match row.kind {
+            // The rules of this site come first, and apply instead of those that all sites have.
+            SHARED_REPLICATION if settings.replication.is_some() => continue,
+            SHARED_REPLICATION => Kind::Replication.number(),
+            number => number,
+        };
+        if let Err(error) = settings.add(number, &row.document) {
             note(&error);
             let decides = |kind: &Kind| !DECIDE_NOTHING.contains(kind);
-            let known = Kind::ALL.iter().find(|kind| kind.number() == row.kind);
+            let known = Kind::ALL.iter().find(|kind| kind.number() == number);
             is_unreadable |= known.is_none_or(decides);
         }
     }

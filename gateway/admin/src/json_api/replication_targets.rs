@@ -34,6 +34,8 @@ struct TargetDocument {
     #[serde(default)]
     omit_tags: bool,
     #[serde(default)]
+    shared: bool,
+    #[serde(default)]
     accounts: Vec<String>,
 }
 
@@ -102,6 +104,7 @@ pub(crate) async fn put(
             thumbprints: document.thumbprints,
             bandwidth: document.bandwidth,
             omit_tags: document.omit_tags,
+            shared: document.shared,
             accounts,
             destinations: 0,
         },

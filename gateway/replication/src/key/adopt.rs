@@ -31,7 +31,7 @@ struct FoundReplica<'s, 'r> {
     details: ReplicaDetails,
 }
 
-fn outline<'a>(source: &'a SourceVersion<'_>) -> VersionOutline<'a> {
+pub(super) fn outline<'a>(source: &'a SourceVersion<'_>) -> VersionOutline<'a> {
     VersionOutline {
         is_delete_marker: source.row.delete_marker,
         length: source.row.length,
@@ -40,7 +40,7 @@ fn outline<'a>(source: &'a SourceVersion<'_>) -> VersionOutline<'a> {
     }
 }
 
-fn listed(version: &StoredVersion) -> VersionOutline<'_> {
+pub(super) fn listed(version: &StoredVersion) -> VersionOutline<'_> {
     VersionOutline {
         is_delete_marker: version.is_delete_marker,
         length: version.length,
@@ -51,7 +51,7 @@ fn listed(version: &StoredVersion) -> VersionOutline<'_> {
 
 /// Returns whether an object has the bytes and the metadata of a source, or `None` if neither an ETag nor a checksum tells
 /// about the bytes.
-fn is_same(source: &Object, there: &Answer) -> Option<bool> {
+pub(super) fn is_same(source: &Object, there: &Answer) -> Option<bool> {
     let row = source.attributes.as_ref()?;
     let stored = attributes::to_headers(row);
     let is_kept = |name: &str| {
@@ -144,7 +144,7 @@ impl KeyTask<'_> {
     }
 
     /// Returns the fault of a search, unless it has occurred so often that the versions are sent without one.
-    async fn settle_first(
+    pub(super) async fn settle_first(
         &mut self,
         sources: &[&SourceVersion<'_>],
         fault: CopyFault,
@@ -161,7 +161,7 @@ impl KeyTask<'_> {
         }
     }
 
-    async fn source<'r>(
+    pub(super) async fn source<'r>(
         &self,
         rules: &'r Replication,
         version: &Bytes,
@@ -248,7 +248,10 @@ impl KeyTask<'_> {
 
     /// Returns whether the version `null` can stand for a source. One from before the versioning of the destination can,
     /// because nothing replaces it any more.
-    async fn may_adopt_null(&self, source: &SourceVersion<'_>) -> Result<bool, CopyFault> {
+    pub(super) async fn may_adopt_null(
+        &self,
+        source: &SourceVersion<'_>,
+    ) -> Result<bool, CopyFault> {
         self.link.require_versioning(self.order.given_at).await?;
         let row = self.history.row(source.version());
         let failure = row.and_then(|row| row.failure.as_ref());

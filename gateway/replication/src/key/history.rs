@@ -96,6 +96,14 @@ impl KeyHistory {
         self.rows.values().any(|row| row.target_version == id)
     }
 
+    /// Returns the IDs of all known replicas.
+    pub(super) fn claimed(&self) -> BTreeSet<&str> {
+        self.rows
+            .values()
+            .map(|row| row.target_version.as_str())
+            .collect()
+    }
+
     pub(super) fn versions_after(&self, position: &Bytes) -> Vec<Bytes> {
         let newer = self
             .rows
@@ -221,6 +229,12 @@ impl KeyHistory {
     pub(super) fn is_lost(&self, version: &Bytes) -> bool {
         let failure = self.row(version).and_then(|row| row.failure.as_ref());
         failure.is_some_and(|failure| failure.code == REPLICA_MISSING)
+    }
+
+    /// Notes which version is the newest one in the destination. If it is no known replica, nothing counts as hidden.
+    pub(super) fn found_on_top(&mut self, id: &str) {
+        let row = self.rows.values().find(|row| row.target_version == id);
+        self.written = row.map(|row| row.version.clone());
     }
 
     /// Accepts the order that the versions have in the destination.

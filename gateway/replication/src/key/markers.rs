@@ -13,7 +13,7 @@ use super::KeyTask;
 use super::adopt::is_copy;
 use super::source::SourceVersion;
 use crate::fault::CopyFault;
-use crate::remote;
+use crate::{remote, rows};
 
 /// The versions below a marker among which a replica is looked for. Both sides can have them in another order.
 const VERSIONS_BELOW_MAX: u32 = 16;
@@ -73,6 +73,9 @@ impl KeyTask<'_> {
             id = remote
                 .mark_deleted(key, current.as_ref().map(remote::etag))
                 .await?;
+        }
+        if id.is_none() {
+            self.require_unchanged().await?;
         }
         if id.is_none() && current.is_some() {
             let destination = self.link.row.arn.as_str();
@@ -145,8 +148,11 @@ impl KeyTask<'_> {
             |origin: &str| origin.is_empty() || self.link.is_origin(origin) || is_replica_there;
         for listed in &below {
             let (_, found) = self.link.find(&self.key, &listed.version).await?;
-            let is_shared =
-                |row| replica_of(row).is_some_and(is_known_there) && is_copy(row, current);
+            // Another site can have sent a version before this one had the rule.
+            let is_shared = |row| {
+                (rows::is_shared(&self.link.row) || replica_of(row).is_some_and(is_known_there))
+                    && is_copy(row, current)
+            };
             if found.row().is_some_and(is_shared) {
                 let remote = self.link.remote(None);
                 let most = VERSIONS_BELOW_MAX as usize + 1;

@@ -5,7 +5,7 @@
 //! replicas since. Sending them again would hide that version, so the search goes on below it.
 
 /// The clock of a destination may be behind by this much, and some stores list whole seconds.
-const CLOCK_ERROR_MS: u64 = 2_000;
+pub(super) const CLOCK_ERROR_MS: u64 = 2_000;
 
 /// What a listing tells about a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_objects::settings::{Replication, ReplicationRule};
+use cairn_s3::client::StoredVersion;
 use cairn_service::replication;
 use cairn_wire::metadata::ReplicaFailure;
 
@@ -146,7 +147,15 @@ impl KeyTask<'_> {
             }
             return Ok(());
         }
-        // Somebody can write the key while the version is on its way.
+        self.send_on_top_of(newest, source).await
+    }
+
+    /// Sends a version on the condition that nobody writes the key while it is on its way.
+    pub(super) async fn send_on_top_of(
+        &mut self,
+        newest: Option<StoredVersion>,
+        source: &mut SourceVersion<'_>,
+    ) -> Result<(), CopyFault> {
         match newest.filter(|newest| !newest.is_delete_marker) {
             Some(object) => remote::set(
                 &mut source.conditions,

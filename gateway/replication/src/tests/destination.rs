@@ -33,6 +33,8 @@ pub(super) struct FakeBucket {
     pub(super) gives_no_ids: bool,
     /// Answers requests in place of the bucket.
     pub(super) intercept: Option<fn(&Call) -> Option<Answer>>,
+    /// The text that another site writes just before the next request for an object arrives.
+    pub(super) rival: Option<&'static str>,
     pub(super) requests: usize,
     writes: usize,
 }
@@ -129,6 +131,9 @@ impl FakeBucket {
                 None => answer(200, "<Status>Enabled</Status>"),
             };
         };
+        if let Some(rival) = self.rival.take() {
+            self.write(key, rival);
+        }
         let Payload::Whole(body) = &call.payload else {
             panic!("the tests have no long objects");
         };
@@ -136,7 +141,7 @@ impl FakeBucket {
         let is_named = |one: &FakeVersion| one.key == *key && id.is_none_or(|id| one.id == id);
         match call.method.as_str() {
             "POST" => answer(200, "<UploadId>1</UploadId>"),
-            "PUT" if id.is_none() => self.write(key, std::str::from_utf8(body).unwrap()),
+            "PUT" if id.is_none() => self.put(call, key, std::str::from_utf8(body).unwrap()),
             "DELETE" if call.query.is_empty() => self.write(key, MARKER),
             "DELETE" => {
                 self.versions.retain(|one| id.is_none() || !is_named(one));
@@ -148,6 +153,22 @@ impl FakeBucket {
                 _ => answer(404, "<Code>NoSuchVersion</Code>"),
             },
         }
+    }
+
+    fn put(&mut self, call: &Call, key: &str, text: &str) -> Answer {
+        let newest = self.versions.iter().rfind(|one| one.key == key);
+        let etag = newest
+            .filter(|one| one.text != MARKER)
+            .map(FakeVersion::etag);
+        let expected = call
+            .headers
+            .get("if-match")
+            .map(|one| one.to_str().unwrap().trim_matches('"'));
+        let has_condition = expected.is_some() || call.headers.contains_key("if-none-match");
+        if has_condition && expected != etag.as_deref() {
+            return answer(412, "<Code>PreconditionFailed</Code>");
+        }
+        self.write(key, text)
     }
 
     fn list(&self, call: &Call) -> Answer {

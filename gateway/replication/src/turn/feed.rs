@@ -54,7 +54,8 @@ pub(super) async fn read_log(
 impl DestinationTurn<'_> {
     /// Adds the changes that were read. Returns whether the log has a gap.
     pub(super) async fn feed_changes(&mut self) -> Result<bool, S3Error> {
-        while self.window.open_changes() < tuning::WINDOW
+        while self.feed_held_back()
+            && self.window.open_changes() < tuning::WINDOW
             && let Ok(page) = self.pages.try_recv()
         {
             if page.is_gap {
@@ -67,15 +68,26 @@ impl DestinationTurn<'_> {
             {
                 self.refresh().await?;
             }
-            let rules = self.link.rules();
-            for change in page.changes {
-                let is_selected = rules
-                    .rule_for_key(&self.link.row.arn, &change.key)
-                    .is_some();
-                self.window.add(change, is_selected);
-            }
+            self.held_back.extend(page.changes);
         }
         Ok(false)
+    }
+
+    /// Adds the changes that need not wait for another site. Returns whether none is left.
+    fn feed_held_back(&mut self) -> bool {
+        let rules = self.link.rules();
+        let now_ms = self.link.service.clock.wall();
+        let is_allowed = |change: &&Arc<wire::ChangeRecord>| {
+            self.precedence.allows_change(&change.position, now_ms)
+        };
+        let allowed = self.held_back.iter().take_while(is_allowed).count();
+        for change in self.held_back.drain(..allowed) {
+            let is_selected = rules
+                .rule_for_key(&self.link.row.arn, &change.key)
+                .is_some();
+            self.window.add(change, is_selected);
+        }
+        self.held_back.is_empty()
     }
 
     /// Adds the next keys of the pass, and ends it after the last one.
@@ -84,6 +96,12 @@ impl DestinationTurn<'_> {
             return Ok(());
         };
         let service = &self.link.service;
+        if !self
+            .precedence
+            .allows_pass(&pass.until.bytes, service.clock.wall())
+        {
+            return Ok(());
+        }
         if let Some(query) = walk.next_page() {
             let page = service.path.metadata.versions(query).await;
             let rules = self.link.rules();

@@ -15,6 +15,7 @@ use crate::fault::{CopyFault, FaultKind};
 use crate::key::rule_without_kms_key;
 use crate::presence::{self, KnownVersions};
 use crate::remote::RemoteBucket;
+use crate::rows;
 
 /// What the comparison of a version shows.
 #[derive(Debug)]
@@ -122,12 +123,12 @@ impl PageComparison<'_> {
         source: &wire::Object,
         is_ahead: bool,
     ) -> Result<Finding, CopyFault> {
-        let wire::Destination {
-            arn, target, id, ..
-        } = self.destination;
+        let wire::Destination { arn, target, .. } = self.destination;
+        let beginning = rows::beginning(self.destination);
         let without_key = rule_without_kms_key(self.rules, arn, source);
         let rule = rule_for(self.rules, arn, source).or(without_key);
-        let is_selected = rule.is_some_and(|rule| version.version > id || rule.copies_existing());
+        let is_selected =
+            rule.is_some_and(|rule| version.version > beginning || rule.copies_existing());
         let is_from_there = replica_of(source)
             .is_some_and(|origin| !origin.is_empty() && (origin == arn || origin == target));
         // A marker is not sent if there is nothing to hide, so only the current one matters.
