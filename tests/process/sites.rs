@@ -3,8 +3,10 @@
 //! The comments in the tests name public reports of other stores, which the tests are about.
 
 mod accounts;
+mod archive;
 mod conflicts;
 mod contents;
+mod failover;
 mod joining;
 mod lifecycle;
 mod outages;

@@ -48,7 +48,7 @@ pub(crate) fn enable_versioning(client: &Client) {
 }
 
 /// Creates the request for a rule that copies all keys and their delete markers to the target `far`.
-pub(super) fn rule(further_elements: &str) -> Call {
+pub(crate) fn rule(further_elements: &str) -> Call {
     let document = format!(
         "<ReplicationConfiguration><Role></Role><Rule><ID>all</ID><Status>Enabled</Status><Priority>1</Priority>\
          <Filter><Prefix></Prefix></Filter>{further_elements}\
@@ -66,7 +66,7 @@ pub(crate) fn deny_writes(keys: &str) -> Call {
     setting("policy", &policy.to_string())
 }
 
-pub(super) fn remove_setting(client: &Client, name: &str) {
+pub(crate) fn remove_setting(client: &Client, name: &str) {
     must(client, &Call::new("DELETE", BUCKET).query(name, ""));
 }
 
@@ -105,7 +105,7 @@ pub(crate) fn status(client: &Client, key: &str) -> String {
 }
 
 /// Describes all versions and delete markers in the order of a listing, without their IDs and times.
-pub(super) fn versions(client: &Client) -> Vec<String> {
+pub(crate) fn versions(client: &Client) -> Vec<String> {
     let (mut all, first) = (Vec::new(), Call::new("GET", BUCKET).query("versions", ""));
     let mut call = first.clone();
     loop {
@@ -130,7 +130,7 @@ pub(super) fn versions(client: &Client) -> Vec<String> {
 
 /// Checks that two stores have the same versions in the same order, and returns their number.
 #[track_caller]
-pub(super) fn assert_equal(source: &Client, target: &Client) -> usize {
+pub(crate) fn assert_equal(source: &Client, target: &Client) -> usize {
     let (here, there) = (versions(source), versions(target));
     let same = here.iter().zip(&there).take_while(|(a, b)| a == b).count();
     let rest = |all: &[String]| all.iter().skip(same).take(8).cloned().collect::<Vec<_>>();

@@ -17,14 +17,14 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(180);
 
 /// The numbers of a rule in the JSON API.
 #[derive(Debug, Deserialize)]
-pub(super) struct Numbers {
+pub(crate) struct Numbers {
     pub(super) pending_changes: Option<u64>,
     pub(super) pending_bytes: Option<u64>,
     pub(super) lag_seconds: u64,
     pub(super) failures: u64,
     pub(super) copied_versions: u64,
     pub(super) copied_bytes: u64,
-    pub(super) problem: Option<String>,
+    pub(crate) problem: Option<String>,
     pub(super) pass: Option<Pass>,
 }
 
@@ -61,7 +61,7 @@ pub(super) fn numbers(source: &Client) -> Numbers {
 }
 
 /// Waits until the numbers of the rule fulfil a condition.
-pub(super) fn wait_for(source: &Client, what: &str, holds: impl Fn(&Numbers) -> bool) -> Numbers {
+pub(crate) fn wait_for(source: &Client, what: &str, holds: impl Fn(&Numbers) -> bool) -> Numbers {
     eventually(what, PATIENCE, || match numbers(source) {
         numbers if holds(&numbers) => Ok(numbers),
         numbers => Err(format!("{numbers:?}")),
@@ -69,7 +69,7 @@ pub(super) fn wait_for(source: &Client, what: &str, holds: impl Fn(&Numbers) -> 
 }
 
 /// Waits until every change so far has been dealt with.
-pub(super) fn caught_up(source: &Client) -> Numbers {
+pub(crate) fn caught_up(source: &Client) -> Numbers {
     wait_for(source, "nothing is pending", |numbers| {
         numbers.pending_changes == Some(0)
     })
@@ -91,7 +91,7 @@ pub(super) fn site() -> Site {
 }
 
 /// Creates the command that adds the target `far` with the keys of a client.
-pub(super) fn add_target(source: &Server<'_>, url: &str, keys: &Client) -> Command {
+pub(crate) fn add_target(source: &Server<'_>, url: &str, keys: &Client) -> Command {
     let mut command = source.admin(&["target", "add", "far", url]);
     command.env("CAIRN_TARGET_ACCESS_KEY", &keys.credentials().access_key);
     command.env("CAIRN_TARGET_SECRET_KEY", &keys.credentials().secret_key);

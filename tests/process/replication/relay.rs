@@ -26,13 +26,13 @@ struct State {
 
 /// Passes connections on to the target. Its threads end with the process of the test.
 #[derive(Clone)]
-pub(super) struct Relay {
-    pub(super) address: SocketAddr,
+pub(crate) struct Relay {
+    pub(crate) address: SocketAddr,
     state: Arc<Mutex<State>>,
 }
 
 impl Relay {
-    pub(super) fn start() -> Self {
+    pub(crate) fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let relay = Self {
             address: listener.local_addr().expect("the listener has an address"),
@@ -53,7 +53,7 @@ impl Relay {
     }
 
     /// Chooses where new connections lead. Without a target they are closed.
-    pub(super) fn lead_to(&self, target: Option<&str>) {
+    pub(crate) fn lead_to(&self, target: Option<&str>) {
         self.state().target = target.map(str::to_owned);
     }
 
