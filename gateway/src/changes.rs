@@ -42,6 +42,7 @@ use self::asked::Asked;
 use self::feed::Feed;
 pub(crate) use self::listening::listen;
 use self::permission::Permission;
+use crate::serve::WebSocketUpgrade;
 use crate::state::AppState;
 use crate::tuning;
 
@@ -78,9 +79,9 @@ pub(crate) async fn stream(
     State(gateway): State<Arc<AppState>>,
     mut request: Request<Body>,
 ) -> Result<Response<Body>, JsonError> {
-    let upgrade = socket::Upgrade::of(&mut request)?;
+    let upgrade = WebSocketUpgrade::of(&mut request)?;
     let (permission, reader, _) = admit(&gateway, request).await?;
-    Ok(upgrade.accept(Feed::new(permission, reader)?))
+    Ok(socket::accept(upgrade, Feed::new(permission, reader)?))
 }
 
 /// Admits a reader: the operator of the cluster, or a caller that may read the changes of the bucket.

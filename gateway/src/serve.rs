@@ -22,6 +22,7 @@ mod request;
 mod spelling;
 mod takeover;
 mod unread;
+mod websocket;
 
 use std::future::Future;
 use std::io;
@@ -36,7 +37,7 @@ use tokio::sync::{Semaphore, watch};
 
 use self::buffers::BufferSizes;
 use self::spelling::Spelling;
-pub(crate) use self::takeover::Takeover;
+pub(crate) use self::websocket::WebSocketUpgrade;
 use crate::gateway::Gateway;
 use crate::tls::Tls;
 use crate::tuning;
