@@ -1,8 +1,8 @@
 //! Everything that calls other servers: S3 stores, the targets of notifications, Vault, identity providers, collectors
-//! of traces and witnesses.
+//! of traces, witnesses and the S3 ports of other sites.
 //!
 //! ```text
-//!   s3, notifications, vault, identity_providers, trace_collector, witnesses
+//!   s3, notifications, vault, identity_providers, trace_collector, witnesses, site_tunnels
 //!        │
 //!        ├── outbound   which addresses may be reached, the proxy, and the HTTP client
 //!        └── trust      which certificates are accepted
@@ -17,6 +17,7 @@ pub mod notifications;
 mod outbound;
 pub mod s3;
 mod secret;
+pub mod site_tunnels;
 mod trace_collector;
 mod trust;
 pub mod tuning;

@@ -47,6 +47,8 @@ pub(crate) enum TrustedCertificates {
     Thumbprints(Vec<String>),
     /// See [`config_with_authorities`].
     Authorities(Vec<u8>),
+    /// All. This is only for a protocol that has its own TLS inside.
+    Any,
 }
 
 impl TrustedCertificates {
@@ -55,6 +57,13 @@ impl TrustedCertificates {
             Self::Public => config_with_authorities(&[]),
             Self::Thumbprints(all) => client_config(all).map_err(|error| error.to_string()),
             Self::Authorities(pem) => config_with_authorities(pem),
+            Self::Any => {
+                let verifier = Verifier {
+                    accepts_any: true,
+                    ..Verifier::of(Arc::new(RootCertStore::empty()))
+                };
+                verifier.into_config().map_err(|error| error.to_string())
+            }
         }
     }
 }
@@ -100,6 +109,7 @@ struct Verifier {
     /// The certificates of the authorities, if an operator has named them.
     named: Vec<CertificateDer<'static>>,
     thumbprints: Vec<String>,
+    accepts_any: bool,
     crypto: Arc<CryptoProvider>,
 }
 
@@ -109,6 +119,7 @@ impl Verifier {
             roots,
             named: Vec::new(),
             thumbprints: Vec::new(),
+            accepts_any: false,
             crypto: provider(),
         }
     }
@@ -155,6 +166,9 @@ impl ServerCertVerifier for Verifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        if self.accepts_any {
+            return Ok(ServerCertVerified::assertion());
+        }
         let chain = (end_entity, intermediates);
         let by_roots = self.verify(Arc::clone(&self.roots), chain, server_name, now);
         if by_roots.is_ok() {

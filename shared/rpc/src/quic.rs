@@ -53,6 +53,6 @@ pub use metadata::{MetadataClient, MetadataHandler, OlderGateways};
 pub use peer::RemotePeer;
 pub use pool::{Connections, Pool};
 pub use shards::{ShardClient, ShardHandler};
-pub use sites::SitePort;
+pub use sites::{SitePort, serve_tunnel};
 pub use tcp::TcpPort;
 pub use tls::Identity;

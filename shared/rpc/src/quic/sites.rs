@@ -1,14 +1,17 @@
 //! The QUIC port on which a gateway calls other sites and answers them. Each call has a stream of its own.
 
+mod connection;
 mod messages;
 #[cfg(test)]
 mod tests;
 mod tls;
+mod tunnel;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -17,25 +20,29 @@ use bytes::Bytes;
 use cairn_model::limits;
 use cairn_wire::frame::FrameType;
 use cairn_world::{Clock, lock};
-use quinn::rustls::pki_types::CertificateDer;
 use quinn::{
     AsyncUdpSocket as _, ClientConfig, Connection, ConnectionError, Endpoint, EndpointConfig,
-    Incoming, RecvStream, SendStream, ServerConfig, TokioRuntime, TransportConfig, VarInt,
+    ServerConfig, TokioRuntime, TransportConfig, VarInt,
 };
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 
+use self::connection::{DialledConnection, QuicConnection};
+pub use self::tunnel::serve_tunnel;
 use super::deadline::Deadline;
 use super::identity::{NodeKey, PublicKey};
 use super::reset::ResetSecret;
 use super::socket::Socket;
-use crate::sites::{SiteAddress, SiteNetwork, SiteResponse, SiteServer, Unreachable};
+use crate::sites::{
+    SiteAddress, SiteConnection, SiteNetwork, SiteServer, TunnelOpener, Unreachable, is_url,
+};
 use crate::sockets;
 
 /// Time limit for a handshake, and for a request to arrive.
 const HANDSHAKE: Duration = Duration::from_secs(10);
 /// A connection that is silent for this long is closed. A full queue of a slow line can delay packets by seconds.
 const IDLE_MS: u32 = 15_000;
+/// It also keeps the mappings of routers and the connections of proxies from expiring.
 const KEEP_ALIVE: Duration = Duration::from_secs(2);
 /// Time limit for a call on a connection that works. Many calls can share a slow line.
 const CALL: Duration = Duration::from_secs(30 * 60);
@@ -53,6 +60,11 @@ pub struct SitePort {
     /// It needs the key of the site, which the gateway gets from the metadata.
     endpoint: OnceCell<Endpoint>,
     links: Mutex<BTreeMap<PublicKey, Arc<tokio::sync::Mutex<Link>>>>,
+    /// Whether other sites can connect to the socket.
+    listens: bool,
+    tunnels: Option<Arc<dyn TunnelOpener>>,
+    /// The calls of [`SiteNetwork::dial`] so far.
+    dials: AtomicUsize,
     clock: Arc<dyn Clock>,
 }
 
@@ -60,7 +72,7 @@ pub struct SitePort {
 #[derive(Debug, Default)]
 struct Link {
     addresses: Vec<String>,
-    connection: Option<Connection>,
+    connection: Option<QuicConnection>,
     /// The attempts so far. Each begins with another address.
     attempts: usize,
     failure: Option<(Duration, Unreachable)>,
@@ -70,7 +82,7 @@ fn failed(why: impl Display) -> Unreachable {
     Unreachable(why.to_string())
 }
 
-fn transport(calls: u32, receive_window: u32) -> Arc<TransportConfig> {
+fn transport(calls: u32, receive_window: u32) -> TransportConfig {
     let mut config = TransportConfig::default();
     config
         .max_concurrent_bidi_streams(calls.into())
@@ -80,7 +92,13 @@ fn transport(calls: u32, receive_window: u32) -> Arc<TransportConfig> {
         .datagram_receive_buffer_size(None)
         .max_idle_timeout(Some(VarInt::from_u32(IDLE_MS).into()))
         .keep_alive_interval(Some(KEEP_ALIVE));
-    Arc::new(config)
+    config
+}
+
+fn server_config(own: &NodeKey, transport: TransportConfig) -> Result<ServerConfig, Unreachable> {
+    let mut config = ServerConfig::with_crypto(Arc::new(tls::server(own).map_err(failed)?));
+    config.transport_config(Arc::new(transport));
+    Ok(config)
 }
 
 async fn handshake(
@@ -107,8 +125,29 @@ impl SitePort {
             socket,
             endpoint: OnceCell::new(),
             links: Mutex::default(),
+            listens: true,
+            tunnels: None,
+            dials: AtomicUsize::new(0),
             clock,
         })
+    }
+
+    /// Like [`SitePort::bind`], for a socket that calls other sites and accepts no connections.
+    ///
+    /// # Errors
+    /// The error of the operating system.
+    pub fn outgoing(clock: Arc<dyn Clock>) -> io::Result<Self> {
+        Ok(Self {
+            listens: false,
+            ..Self::bind(sockets::ANY_ADDRESS, clock)?
+        })
+    }
+
+    /// Lets the port call addresses that are URLs.
+    #[must_use]
+    pub fn with_tunnels(mut self, tunnels: Arc<dyn TunnelOpener>) -> Self {
+        self.tunnels = Some(tunnels);
+        self
     }
 
     /// The local address.
@@ -126,11 +165,10 @@ impl SitePort {
 
     async fn endpoint(&self, own: &NodeKey) -> Result<&Endpoint, Unreachable> {
         let open = async || {
-            let mut server = ServerConfig::with_crypto(Arc::new(tls::server(own).map_err(failed)?));
-            server.transport_config(transport(limits::SITE_CALLS_MAX, REQUESTS_WINDOW));
+            let server = server_config(own, transport(limits::SITE_CALLS_MAX, REQUESTS_WINDOW))?;
             Endpoint::new_with_abstract_socket(
                 self.config(own).map_err(failed)?,
-                Some(server),
+                self.listens.then_some(server),
                 self.socket.clone(),
                 Arc::new(TokioRuntime),
             )
@@ -139,7 +177,11 @@ impl SitePort {
         self.endpoint.get_or_try_init(open).await
     }
 
-    async fn connection(&self, own: &NodeKey, to: &SiteAddress) -> Result<Connection, Unreachable> {
+    async fn connection(
+        &self,
+        own: &NodeKey,
+        to: &SiteAddress,
+    ) -> Result<QuicConnection, Unreachable> {
         let link = Arc::clone(lock(&self.links).entry(to.key).or_default());
         let mut link = link.lock().await;
         if link.addresses != to.addresses {
@@ -148,11 +190,7 @@ impl SitePort {
                 ..Link::default()
             };
         }
-        if let Some(open) = link
-            .connection
-            .as_ref()
-            .filter(|one| one.close_reason().is_none())
-        {
+        if let Some(open) = link.connection.as_ref().filter(|one| one.is_open()) {
             return Ok(open.clone());
         }
         if let Some((_, why)) = link
@@ -170,9 +208,9 @@ impl SitePort {
                 .cloned()
                 .unwrap_or_default();
             link.attempts += 1;
-            match self.connect(own, &address, to.key).await {
+            match self.connect(own, &address, Some(to.key), 0).await {
                 Ok(connection) => return Ok(link.connection.insert(connection).clone()),
-                Err(why) => failures.push(format!("{address}: {why}")),
+                Err(why) => failures.push(why.0),
             }
         }
         let why = failed(failures.join("; "));
@@ -180,42 +218,59 @@ impl SitePort {
         Err(why)
     }
 
-    async fn call_on(
-        &self,
-        connection: &Connection,
-        request: Bytes,
-    ) -> Result<(FrameType, Bytes), Unreachable> {
-        let calling = async {
-            let (mut sent, mut received) = connection.open_bi().await.map_err(failed)?;
-            messages::write(&mut sent, FrameType::SyncRequest, request).await?;
-            messages::read(&mut received, limits::SITE_RESPONSE_LEN_MAX).await
-        };
-        let outcome = Deadline::after(&self.clock, CALL).bound(calling).await;
-        let outcome = outcome.unwrap_or_else(|| Err(failed("the call has timed out")));
-        let address = sockets::canonical(connection.remote_address());
-        outcome.map_err(|why| failed(format_args!("{address}: {why}")))
-    }
-
+    /// Opens a connection on which the other end can make no calls. If the host has several addresses, `turn` selects the
+    /// one that is tried first.
     async fn connect(
         &self,
         own: &NodeKey,
         address: &str,
-        key: PublicKey,
+        key: Option<PublicKey>,
+        turn: usize,
+    ) -> Result<QuicConnection, Unreachable> {
+        let config = ClientConfig::new(Arc::new(tls::client(own, key).map_err(failed)?));
+        let deadline = Deadline::after(&self.clock, HANDSHAKE);
+        let outcome = if is_url(address) {
+            let outcome = deadline.bound(self.over_tunnel(config, address)).await;
+            outcome.unwrap_or_else(|| Err(failed("there is no answer")))
+        } else {
+            let outcome = deadline
+                .bound(self.over_udp(own, config, address, turn))
+                .await;
+            outcome.unwrap_or_else(|| Err(failed("there is no answer on this UDP port")))
+        };
+        Ok(QuicConnection {
+            quic: outcome.map_err(|why| failed(format_args!("{address}: {why}")))?,
+            name: address.into(),
+            clock: Arc::clone(&self.clock),
+        })
+    }
+
+    async fn over_tunnel(
+        &self,
+        config: ClientConfig,
+        url: &str,
+    ) -> Result<Connection, Unreachable> {
+        let tunnels = self.tunnels.as_ref();
+        let tunnels = tunnels.ok_or_else(|| failed("this port calls only UDP ports"))?;
+        tunnel::connect(tunnels.open(url).await?, config).await
+    }
+
+    async fn over_udp(
+        &self,
+        own: &NodeKey,
+        mut config: ClientConfig,
+        address: &str,
+        turn: usize,
     ) -> Result<Connection, Unreachable> {
         let endpoint = self.endpoint(own).await?;
-        let connecting = async {
-            let local = self.local_addr().map_err(failed)?;
-            let found = sockets::callable(local, address).await.map_err(failed)?;
-            let mut config = ClientConfig::new(Arc::new(tls::client(own, key).map_err(failed)?));
-            config.transport_config(transport(0, RESPONSES_WINDOW));
-            let connect = |to| handshake(endpoint, config.clone(), to);
-            let connected = sockets::connect_any(found, self.clock.as_ref(), connect).await;
-            connected.map_err(failed)
-        };
-        let outcome = Deadline::after(&self.clock, HANDSHAKE)
-            .bound(connecting)
-            .await;
-        outcome.ok_or_else(|| failed("there is no answer on this UDP port"))?
+        let local = self.local_addr().map_err(failed)?;
+        let mut found = sockets::callable(local, address).await.map_err(failed)?;
+        let first = turn.checked_rem(found.len()).unwrap_or_default();
+        found.rotate_left(first);
+        config.transport_config(Arc::new(transport(0, RESPONSES_WINDOW)));
+        let connect = |to| handshake(endpoint, config.clone(), to);
+        let connected = sockets::connect_any(found, self.clock.as_ref(), connect).await;
+        connected.map_err(failed)
     }
 }
 
@@ -228,17 +283,24 @@ impl SiteNetwork for SitePort {
         request: Bytes,
     ) -> Result<(FrameType, Bytes), Unreachable> {
         let connection = self.connection(own, to).await?;
-        let outcome = self.call_on(&connection, request.clone()).await;
-        // The other site can have closed the connection just before. Any call may be repeated.
-        match connection.close_reason() {
-            Some(ConnectionError::ApplicationClosed(_) | ConnectionError::Reset)
-                if outcome.is_err() =>
-            {
-                self.call_on(&self.connection(own, to).await?, request)
-                    .await
-            }
-            _ => outcome,
+        let outcome = connection.call(request.clone()).await;
+        // The other site can have closed the connection or its tunnel just before. Any call may be repeated.
+        if outcome.is_err() && connection.was_closed() {
+            return self.connection(own, to).await?.call(request).await;
         }
+        outcome
+    }
+
+    async fn dial(
+        &self,
+        own: &NodeKey,
+        address: &str,
+        key: Option<PublicKey>,
+        server: Arc<dyn SiteServer>,
+    ) -> Result<Box<dyn SiteConnection>, Unreachable> {
+        let turn = self.dials.fetch_add(1, Ordering::Relaxed);
+        let connection = self.connect(own, address, key, turn).await?;
+        Ok(Box::new(DialledConnection::new(connection, server)))
     }
 
     async fn serve(&self, own: &NodeKey, server: Arc<dyn SiteServer>) -> Unreachable {
@@ -253,7 +315,7 @@ impl SiteNetwork for SitePort {
                 // The source address of a datagram can be forged. Only its true owner can answer a retry packet.
                 incoming.retry().ok();
             } else if connections.len() < limits::SITE_CONNECTIONS_MAX {
-                connections.spawn(serve(
+                connections.spawn(connection::accept(
                     incoming,
                     Arc::clone(&server),
                     Arc::clone(&self.clock),
@@ -262,71 +324,4 @@ impl SiteNetwork for SitePort {
         }
         failed("the port for other sites is closed")
     }
-}
-
-/// Answers the calls on a connection. One without a call is closed soon, so that it does not keep the place of a member.
-async fn serve(
-    incoming: Incoming,
-    server: Arc<dyn SiteServer>,
-    clock: Arc<dyn Clock>,
-) -> Option<()> {
-    let deadline = Deadline::after(&clock, HANDSHAKE);
-    let connection = deadline.bound(incoming.into_future()).await?.ok()?;
-    let presented = connection
-        .peer_identity()?
-        .downcast::<Vec<CertificateDer<'static>>>()
-        .ok()?;
-    let caller = tls::key_in(presented.first()?)?;
-    let (mut calls, mut next) = (
-        JoinSet::new(),
-        deadline.bound(connection.accept_bi()).await?,
-    );
-    while let Ok(stream) = next {
-        while calls.try_join_next().is_some() {}
-        let (connection_of_call, server, clock) =
-            (connection.clone(), Arc::clone(&server), Arc::clone(&clock));
-        calls.spawn(async move {
-            if answer(stream, caller, server.as_ref(), &clock)
-                .await
-                .is_none()
-            {
-                connection_of_call.close(VarInt::from_u32(0), b"");
-            }
-        });
-        next = connection.accept_bi().await;
-    }
-    None
-}
-
-/// Answers a call. Returns `None` if the connection is to be closed.
-async fn answer(
-    (mut sent, mut received): (SendStream, RecvStream),
-    caller: PublicKey,
-    server: &dyn SiteServer,
-    clock: &Arc<dyn Clock>,
-) -> Option<()> {
-    let reading = messages::read(&mut received, limits::SITE_REQUEST_LEN_MAX);
-    let (FrameType::SyncRequest, request) = Deadline::after(clock, 3 * HANDSHAKE)
-        .bound(reading)
-        .await?
-        .ok()?
-    else {
-        return None;
-    };
-    let SiteResponse {
-        kind,
-        payload,
-        priority,
-        closes,
-    } = server.answer(caller, request).await;
-    sent.set_priority(priority as i32).ok();
-    let writing = messages::write(&mut sent, kind, payload);
-    if !closes {
-        // A caller that has given up on the call needs no response.
-        return writing.await.ok().or(Some(()));
-    }
-    let deadline = Deadline::after(clock, HANDSHAKE);
-    deadline.bound(writing).await?.ok()?;
-    deadline.bound(sent.stopped()).await;
-    None
 }

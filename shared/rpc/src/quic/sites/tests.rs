@@ -1,15 +1,17 @@
 use cairn_world::real::RealClock;
+use futures_util::{StreamExt as _, sink, stream};
+use tokio::sync::mpsc;
 
 use super::*;
-use crate::sites::Priority;
+use crate::sites::{Priority, SiteCaller, SiteResponse, SiteTunnel};
 
 /// Answers with the key of the caller, repeated as often as the request says in its first byte, times 1,024.
 struct Mirror;
 
 #[async_trait]
 impl SiteServer for Mirror {
-    async fn answer(&self, caller: PublicKey, request: Bytes) -> SiteResponse {
-        let payload = caller.0.repeat(usize::from(request[0]) << 10).into();
+    async fn answer(&self, caller: SiteCaller, request: Bytes) -> SiteResponse {
+        let payload = caller.key.0.repeat(usize::from(request[0]) << 10).into();
         SiteResponse {
             kind: FrameType::Delta,
             payload,
@@ -94,7 +96,7 @@ async fn a_response_arrives_before_its_connection_is_closed_and_the_next_call_op
     for _ in 0..20 {
         assert!(port.call(&key(2), &to, vec![1, 0].into()).await.is_ok());
     }
-    connection.closed().await;
+    connection.quic.closed().await;
 }
 
 #[tokio::test]
@@ -106,4 +108,77 @@ async fn a_request_that_is_too_long_is_refused() {
             .await
             .is_err()
     );
+}
+
+/// Passes each request back to its caller, and answers with what that says.
+struct CallsBack;
+
+#[async_trait]
+impl SiteServer for CallsBack {
+    async fn answer(&self, caller: SiteCaller, request: Bytes) -> SiteResponse {
+        let (kind, payload) = caller.connection.call(request).await.unwrap();
+        SiteResponse {
+            kind,
+            payload,
+            priority: Priority::Urgent,
+            closes: false,
+        }
+    }
+}
+
+/// Leads to a site with the key 1 that calls back, and keeps all bytes that pass.
+#[derive(Debug, Default)]
+struct RecordingProxy(Arc<Mutex<Vec<u8>>>);
+
+impl RecordingProxy {
+    fn end(&self, sender: mpsc::Sender<Bytes>, mut receiver: mpsc::Receiver<Bytes>) -> SiteTunnel {
+        let seen = Arc::clone(&self.0);
+        let outgoing = sink::unfold(sender, |sender, packet| async move {
+            sender.send(packet).await.map_err(failed)?;
+            Ok(sender)
+        });
+        let incoming = stream::poll_fn(move |context| receiver.poll_recv(context));
+        SiteTunnel {
+            outgoing: Box::pin(outgoing),
+            incoming: incoming
+                .inspect(move |packet| lock(&seen).extend_from_slice(packet))
+                .boxed(),
+        }
+    }
+}
+
+#[async_trait]
+impl TunnelOpener for RecordingProxy {
+    async fn open(&self, _: &str) -> Result<SiteTunnel, Unreachable> {
+        let (to_far, from_near) = mpsc::channel(1);
+        let (to_near, from_far) = mpsc::channel(1);
+        let far = self.end(to_near, from_near);
+        let clock = Arc::new(RealClock::new());
+        tokio::spawn(async move { serve_tunnel(far, &key(1), Arc::new(CallsBack), clock).await });
+        Ok(self.end(to_far, from_far))
+    }
+}
+
+#[tokio::test]
+async fn calls_flow_both_ways_over_udp_and_through_a_tunnel_that_cannot_read_them() {
+    let server = port();
+    let udp = server.local_addr().unwrap().to_string();
+    tokio::spawn(async move { server.serve(&key(1), Arc::new(CallsBack)).await });
+    let proxy = Arc::new(RecordingProxy::default());
+    let port = port().with_tunnels(proxy.clone());
+    let own = key(2);
+    let expected = key(1).public();
+    for address in [udp.as_str(), "https://east.example"] {
+        let dialled = port
+            .dial(&own, address, Some(expected), Arc::new(Mirror))
+            .await;
+        let response = dialled.unwrap().call(vec![40].into()).await;
+        assert!(response == Ok((FrameType::Delta, expected.0.repeat(40 << 10).into())));
+        let other = port
+            .dial(&own, address, Some(key(3).public()), Arc::new(Mirror))
+            .await;
+        assert!(other.unwrap_err().0.contains("not the expected site"));
+    }
+    let seen = lock(&proxy.0);
+    assert!(seen.len() > 2 << 20 && !seen.windows(32).any(|bytes| bytes == expected.0));
 }

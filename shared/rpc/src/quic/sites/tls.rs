@@ -52,11 +52,14 @@ pub(super) fn server(own: &NodeKey) -> Result<QuicServerConfig, Error> {
         .map_err(|_| Error::General("QUIC lacks its cipher".to_owned()))
 }
 
-pub(super) fn client(own: &NodeKey, expected: PublicKey) -> Result<QuicClientConfig, Error> {
+pub(super) fn client(
+    own: &NodeKey,
+    expected: Option<PublicKey>,
+) -> Result<QuicClientConfig, Error> {
     let mut config = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])?
         .dangerous()
-        .with_custom_certificate_verifier(Verifier::of(Some(expected)))
+        .with_custom_certificate_verifier(Verifier::of(expected))
         .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(presented(
             own,
         )?)));
