@@ -306,7 +306,10 @@ pub(crate) struct ServeArgs {
     pub(crate) witness_private_addresses: bool,
     #[command(flatten)]
     pub(crate) proxy: proxy::ProxyArgs,
-    /// UDP address at which other sites reach this gateway, for example :9200. A site needs it at one gateway or more
+    /// Exchange changes with other sites without an open UDP port: call them, and answer them on the S3 port
+    #[arg(long, env = "CAIRN_SITES", action = ArgAction::SetTrue, value_parser = Setting(typed::switch))]
+    pub(crate) sites: bool,
+    /// UDP address at which other sites reach this gateway, for example :9200. A site needs this or --sites at one gateway or more
     #[arg(long, value_name = "ADDRESS", env = "CAIRN_SITE_LISTEN", value_parser = Setting(typed::listen_address))]
     pub(crate) site_listen: Option<SocketAddr>,
 }
@@ -338,6 +341,7 @@ impl ServeArgs {
                 import_private_addresses: self.import_private_addresses,
                 replication_private_addresses: self.replication_private_addresses,
                 witness_private_addresses: self.witness_private_addresses,
+                answers_sites: self.sites,
                 hash_threads: hash_threads(),
                 ..Settings::default()
             },

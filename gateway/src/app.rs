@@ -41,7 +41,9 @@ use crate::audit::Audit;
 use crate::cors::{self, CrossOrigin};
 use crate::request_log::{self, Asked};
 use crate::state::AppState;
-use crate::{admin, cas, changes, control, health, pipeline, query_api, traces, website};
+use crate::{
+    admin, cas, changes, control, health, pipeline, query_api, site_tunnel, traces, website,
+};
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amz-request-id");
 const HOST_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
@@ -82,6 +84,7 @@ pub(crate) fn router(inner: Arc<AppState>) -> Router {
         .merge(json_api::router(Arc::clone(&inner.admin)))
         .route("/v1/changes", get(changes::read))
         .route("/v1/stream", get(changes::stream))
+        .route(cairn_remote::site_tunnels::PATH, get(site_tunnel::open))
         .route("/cas/{*rest}", any(cas::answer))
         .fallback(s3)
         .with_state(inner)

@@ -12,6 +12,7 @@ use cairn_data::hashing::Hashing;
 use cairn_data::key_service::KeyService;
 use cairn_exchange::Exchange;
 use cairn_jobs::{Compare, Import, ImportSettings, Jobs, Kind, Notifications};
+use cairn_model::limits;
 use cairn_receipts::Receipts;
 use cairn_remote::Vault;
 use cairn_remote::identity_providers::Issuers;
@@ -33,6 +34,7 @@ use cairn_wire::metadata as wire;
 use cairn_world::{Clock, Entropy};
 use http::{Request, Response};
 use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::access_log::AccessLogs;
@@ -184,6 +186,7 @@ impl Gateway {
             notifications: Arc::clone(&admin.notifications),
             replicator: Arc::clone(&admin.replicator),
             exchange: Arc::clone(&admin.exchange),
+            site_tunnels: Arc::new(Semaphore::new(limits::SITE_CONNECTIONS_MAX)),
             receipts: Arc::clone(&admin.receipts),
             begun: admin.begun,
             is_stopping: Arc::clone(&admin.is_stopping),

@@ -47,6 +47,8 @@ pub struct Settings {
     pub replication_private_addresses: bool,
     /// Whether witnesses may have private addresses, or addresses of this machine.
     pub witness_private_addresses: bool,
+    /// Whether other sites can connect through the S3 port.
+    pub answers_sites: bool,
     /// The token with which `/metrics` shows the names of buckets and accounts to clients on other machines.
     pub metrics_token: Option<MetricsToken>,
     /// The threads that compute the MD5 and the SHA-256 of long bodies. With 0, each upload hashes its body itself, as
@@ -101,6 +103,7 @@ impl Default for Settings {
             import_private_addresses: false,
             replication_private_addresses: false,
             witness_private_addresses: false,
+            answers_sites: false,
             metrics_token: None,
             hash_threads: 0,
             memory: RequestMemory::default(),

@@ -53,6 +53,8 @@ pub(crate) struct AppState {
     pub(crate) replicator: Arc<Replicator>,
     /// The exchange with other sites.
     pub(crate) exchange: Arc<Exchange>,
+    /// The places for tunnels of other sites.
+    pub(crate) site_tunnels: Arc<tokio::sync::Semaphore>,
     /// The logs of receipts, and the witness of other logs.
     pub(crate) receipts: Arc<Receipts>,
     /// The access logs of buckets.

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use cairn_gateway::Gateway;
+use cairn_gateway::{Gateway, WebSocketOpener};
 use cairn_rpc::quic::SitePort;
 use cairn_rpc::sockets;
 use cairn_world::real::RealClock;
@@ -28,6 +28,23 @@ pub(crate) struct S3Port {
     pub(crate) console: ConsolePort,
 }
 
+/// Opens the UDP socket of a gateway that takes part in the exchange between sites.
+fn site_port(settings: &ServeSettings) -> Result<Option<SitePort>, Fatal> {
+    let clock = Arc::new(RealClock::new());
+    let port = match settings.site_listen {
+        Some(address) => SitePort::bind(address, clock).map_err(|error| {
+            Fatal::new(
+                format!("cannot listen for other sites on {address} (UDP)"),
+                error,
+            )
+        })?,
+        None if settings.gateway.answers_sites => SitePort::outgoing(clock)
+            .map_err(|error| Fatal::new("cannot open a socket to call other sites", error))?,
+        None => return Ok(None),
+    };
+    Ok(Some(port.with_tunnels(Arc::new(WebSocketOpener))))
+}
+
 impl S3Port {
     /// Binds the port with those of the web console and for other sites, and opens the audit log. A start does this first,
     /// because a port that is already in use is the most common mistake.
@@ -39,17 +56,8 @@ impl S3Port {
         let address = address.map_err(|error| Fatal::new("listen", error))?;
         let console = ConsolePort::bind(settings, address.port())?;
         let audit_log = settings.audit_log.as_deref().map(AuditFile::open);
-        let sites = settings.site_listen.map(|address| {
-            let port = SitePort::bind(address, Arc::new(RealClock::new()));
-            port.map_err(|error| {
-                Fatal::new(
-                    format!("cannot listen for other sites on {address} (UDP)"),
-                    error,
-                )
-            })
-        });
         Ok(Self {
-            sites: sites.transpose()?,
+            sites: site_port(settings)?,
             listener,
             address,
             console,

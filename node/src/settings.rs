@@ -20,7 +20,7 @@ pub use cairn_wire::metadata::BuildName;
 pub struct ServeSettings {
     /// The address of the S3 port.
     pub listen: SocketAddr,
-    /// The UDP address for other sites. Without it, the gateway takes no part in their exchange.
+    /// The UDP address for other sites. Without it or `gateway.answers_sites`, the gateway takes no part in their exchange.
     pub site_listen: Option<SocketAddr>,
     /// The certificate of the S3 port.
     pub certificate: CertificateSource,

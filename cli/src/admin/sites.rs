@@ -34,8 +34,9 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
         SiteCommand::Token {
             name,
             addresses,
+            call,
             buckets,
-        } => return print_token(&client, name, addresses, buckets),
+        } => return print_token(&client, name, addresses, &call, buckets),
         SiteCommand::Share { bucket } => {
             show(&client.submit("POST", "/v1/site/share", &json!({ "bucket": bucket }))?)
         }
@@ -93,12 +94,16 @@ fn print_token(
     client: &Client,
     name: Option<String>,
     addresses: Vec<String>,
+    call: &[String],
     buckets: FirstBuckets,
 ) -> Result<(), Fatal> {
     let mut site = serde_json::Map::new();
     site.insert("name".to_owned(), name.into());
     site.insert("addresses".to_owned(), addresses.into());
     // Older servers refuse fields that they do not know.
+    if !call.is_empty() {
+        site.insert("call".to_owned(), call.into());
+    }
     if !buckets.local.is_empty() {
         site.insert("local".to_owned(), buckets.local.into());
     }
@@ -181,7 +186,7 @@ fn show(report: &Report) {
         "{}\t{}\t{}\t-\t-\t-\t-\t-\tthis site, {state}",
         own.name,
         own.id,
-        own.addresses.join(",")
+        addresses_of(&own.addresses)
     ));
     report
         .peers
@@ -226,6 +231,13 @@ fn show_buckets(report: &Report) {
     }
 }
 
+fn addresses_of(addresses: &[String]) -> String {
+    if addresses.is_empty() {
+        return "none".to_owned();
+    }
+    addresses.join(",")
+}
+
 fn line_of(peer: &PeerReport) -> String {
     let known = |text: Option<String>| text.unwrap_or_else(|| "unknown".to_owned());
     let number = |number: Option<u64>| known(number.map(|number| number.to_string()));
@@ -239,6 +251,9 @@ fn line_of(peer: &PeerReport) -> String {
         ),
         (None, Some(_)) => "connected".to_owned(),
     };
+    if let Some(relay) = &peer.relay {
+        state = format!("{state}; through {relay}");
+    }
     if peer.different_buckets > 0 {
         state = format!("{state}; buckets that differ: {}", peer.different_buckets);
     }
@@ -255,7 +270,7 @@ fn line_of(peer: &PeerReport) -> String {
     let fields = [
         peer.site.name.clone(),
         peer.site.id.clone(),
-        peer.site.addresses.join(","),
+        addresses_of(&peer.site.addresses),
         number(peer.pending_changes),
         number(peer.pending_bytes),
         known(peer.lag_seconds.map(|seconds| format!("{seconds}s"))),

@@ -11,11 +11,20 @@ pub(crate) enum SiteCommand {
     /// site for good, which shares all buckets except the local ones
     Token {
         /// Name of this site. Only the first token needs it
-        #[arg(long, requires = "addresses", value_parser = setting::word())]
+        #[arg(long, value_parser = setting::word())]
         name: Option<String>,
-        /// Where other sites reach a gateway with --site-listen. Can be given more than once
-        #[arg(long = "address", value_name = "HOST:PORT", value_delimiter = ',')]
+        /// Where other sites reach this one: HOST:PORT of --site-listen, or the URL of an S3 port with --sites.
+        /// Can be given more than once
+        #[arg(long = "address", value_name = "ADDRESS", value_delimiter = ',')]
         addresses: Vec<String>,
+        /// For a site without an address: where it calls the joining cluster. Can be given more than once
+        #[arg(
+            long,
+            value_name = "ADDRESS",
+            value_delimiter = ',',
+            conflicts_with = "addresses"
+        )]
+        call: Vec<String>,
         #[command(flatten)]
         buckets: FirstBuckets,
     },
@@ -26,13 +35,10 @@ pub(crate) enum SiteCommand {
         /// Name of this site
         #[arg(long, value_parser = setting::word())]
         name: String,
-        /// Where other sites reach a gateway with --site-listen. Can be given more than once
-        #[arg(
-            long = "address",
-            value_name = "HOST:PORT",
-            value_delimiter = ',',
-            required = true
-        )]
+        /// Where other sites reach this one: HOST:PORT of --site-listen, or the URL of an S3 port with --sites.
+        /// Can be given more than once.
+        /// A site without an address calls the others, and needs no open port
+        #[arg(long = "address", value_name = "ADDRESS", value_delimiter = ',')]
         addresses: Vec<String>,
     },
     /// Show the sites, what each lacks of this one, and why changes do not arrive
@@ -48,7 +54,7 @@ pub(crate) enum SiteCommand {
         /// Its name or ID
         #[arg(value_parser = setting::word())]
         site: String,
-        /// Where other sites reach its gateways
+        /// Where other sites reach its gateways, as HOST:PORT or URL. With `none`, it calls them instead
         #[arg(value_name = "HOST:PORT", value_delimiter = ',', required = true)]
         addresses: Vec<String>,
     },

@@ -21,7 +21,7 @@ const below = (...content) => h('div', { class: 'quiet small' }, content)
 
 const tiles = ({ state, site, undecided_conflicts: undecided }) =>
   h('dl', { class: 'tiles wrap' },
-    tile('This site', site.name, site.addresses.join(', ')),
+    tile('This site', site.name, site.addresses.join(', ') || 'no address'),
     tile('State', ...STATES[state] ?? [state]),
     tile('Undecided conflicts', undecided ? number(undecided) : 'none',
       undecided ? 'are listed in the settings of their buckets' : 'in buckets whose owners decide them', undecided ? 'warn' : undefined))
@@ -44,7 +44,7 @@ const receiving = ({ waiting_versions: versions, waiting_bytes: length, received
   [versions ? `${plural(versions, 'version')}, ${bytes(length)}` : 'nothing', below(`${bytes(received)} have arrived`)]
 
 const PEERS = [
-  ['Site', (peer) => [peer.name, below(peer.addresses.join(', '))], 'name'],
+  ['Site', (peer) => [peer.name, below(peer.addresses.join(', ') || 'no address')], 'name'],
   ['Lag behind this site', lag, 'number'],
   ['Clock offset', offset, 'number'],
   ['Last contact', (peer) => (peer.last_contact ? moment(peer.last_contact) : 'never'), 'number'],

@@ -176,7 +176,7 @@ impl Exchange {
         let clock = &self.service.clock;
         let (here, there) = tokio::join!(
             self.service.path.metadata.digest(digest_query(bucket)),
-            self.call(&to, Call::Digest(digest_query(bucket)))
+            self.call_patiently(&to, Call::Digest(digest_query(bucket)))
         );
         let here = here?;
         let PeerAnswer::Other(Outcome::Digest(there)) = there? else {
@@ -212,7 +212,7 @@ impl Exchange {
         found: &mut Vec<Difference>,
     ) -> Result<Bytes, SiteError> {
         let metadata = &self.service.path.metadata;
-        let ask = async |query| match self.call(to, Call::Scan(query)).await? {
+        let ask = async |query| match self.call_patiently(to, Call::Scan(query)).await? {
             PeerAnswer::Other(Outcome::Scanned(scanned)) => Ok(scanned),
             _ => Err(UNEXPECTED),
         };

@@ -11,6 +11,13 @@ pub(crate) const HOLDER: &str = "sites/holder";
 pub(crate) const BANDWIDTH: &str = "sites/bandwidth";
 /// The number of conflicts that wait for a decision.
 pub(crate) const UNDECIDED: &str = "sites/undecided";
+/// The cluster that this site [calls](crate::invitation), so that it can join.
+pub(crate) const INVITATION: &str = "sites/invitation";
+
+/// The name of the last wish for a [connection](crate::routes) of a peer.
+pub(crate) fn of_wish(member: u32) -> String {
+    format!("sites/wish/{}", crate::members::id(member))
+}
 
 /// The name of the [state](crate::line::LineState) of the line to a peer.
 pub(crate) fn of_line(member: u32) -> String {

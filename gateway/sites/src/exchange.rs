@@ -8,8 +8,8 @@ use bytes::Bytes;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_SITES;
 use cairn_objects::{Code, S3Error};
-use cairn_rpc::quic::NodeKey;
-use cairn_rpc::sites::{SiteAddress, SiteNetwork};
+use cairn_rpc::quic::{self, NodeKey, PublicKey};
+use cairn_rpc::sites::{SiteConnection, SiteNetwork, SiteTunnel, Unreachable};
 use cairn_service::Service;
 use cairn_telemetry::Registry;
 use cairn_wire::frame::FrameType;
@@ -24,8 +24,9 @@ use tokio::task::JoinSet;
 
 use crate::error::ExchangeFault;
 use crate::members::SiteMembers;
+use crate::routes::PeerRoutes;
 use crate::sender::PeerServer;
-use crate::{SiteError, holder, metrics, tuning};
+use crate::{SiteError, holder, metrics, offers, tuning};
 
 /// The part of a gateway that knows other sites.
 #[derive(Debug)]
@@ -42,6 +43,9 @@ pub struct Exchange {
     members: Mutex<Option<CachedMembers>>,
     /// Notified when this gateway has changed the members or the bandwidth.
     pub(crate) news: Notify,
+    /// Notified when this gateway has changed the members or invited a cluster.
+    pub(crate) offer_news: Notify,
+    pub(crate) routes: PeerRoutes,
     /// Becomes true when the gateway stops.
     pub(crate) stop: watch::Sender<bool>,
     /// Held while the gateway may pull.
@@ -68,6 +72,8 @@ impl Exchange {
             key: OnceCell::new(),
             members: Mutex::default(),
             news: Notify::new(),
+            offer_news: Notify::new(),
+            routes: PeerRoutes::default(),
             stop: watch::Sender::new(false),
             running: tokio::sync::Mutex::default(),
         }
@@ -103,6 +109,7 @@ impl Exchange {
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(self).serve(Arc::clone(network)));
         tasks.spawn(holder::run(Arc::clone(self)));
+        tasks.spawn(offers::run(Arc::clone(self)));
         tokio::join!(self.watch_state(), metrics::run(self, registry));
     }
 
@@ -113,10 +120,7 @@ impl Exchange {
                 Err(_) => self.service.clock.sleep(tuning::MEMBERS_VALID).await,
             }
         };
-        let server = PeerServer {
-            exchange: Arc::clone(&self),
-        };
-        let error = network.serve(key, Arc::new(server)).await;
+        let error = network.serve(key, self.server()).await;
         tracing::error!(%error, "this gateway does not answer other sites");
     }
 
@@ -181,36 +185,52 @@ impl Exchange {
             .ok_or_else(|| SiteError::Conflict(why.to_owned()))
     }
 
-    /// Refuses a request that needs the port for other sites if the gateway has none.
+    /// Refuses a request that needs other sites if the gateway takes no part in the exchange.
     pub(crate) fn require_network(&self) -> Result<(), SiteError> {
-        let why = "this gateway has no port for other sites; start it with --site-listen";
-        self.network
-            .get()
-            .map(drop)
-            .ok_or_else(|| SiteError::Conflict(why.to_owned()))
+        let network = self.network().map(|_| ());
+        network.map_err(|fault| SiteError::Conflict(fault.to_string()))
     }
 
-    /// Calls another site, and returns its response unless that is a refusal.
-    pub(crate) async fn call(
-        &self,
-        to: &SiteAddress,
-        call: Call,
-    ) -> Result<PeerAnswer, ExchangeFault> {
-        let network = self.network.get().ok_or(ExchangeFault::Here(
-            "this gateway has no port for other sites".to_owned(),
-        ))?;
-        let request = Request { call: Some(call) }.encode_to_vec().into();
-        let (kind, payload) = network.call(self.key().await?, to, request).await?;
-        if kind == FrameType::Delta {
-            return Ok(PeerAnswer::Batch(payload));
-        }
-        let response = Response::decode(payload).map_err(|_| UNEXPECTED)?;
-        match response.outcome {
-            Some(Outcome::Refusal(why)) => Err(ExchangeFault::Refused(printable(&why))),
-            Some(outcome) => Ok(PeerAnswer::Other(outcome)),
-            None => Err(UNEXPECTED),
+    pub(crate) fn network(&self) -> Result<&Arc<dyn SiteNetwork>, ExchangeFault> {
+        let why =
+            "this gateway does not talk to other sites; start it with --sites or --site-listen";
+        self.network
+            .get()
+            .ok_or_else(|| ExchangeFault::Here(why.to_owned()))
+    }
+
+    fn server(self: &Arc<Self>) -> Arc<PeerServer> {
+        let exchange = Arc::clone(self);
+        Arc::new(PeerServer { exchange })
+    }
+
+    /// Opens a connection on which this gateway answers calls too.
+    pub(crate) async fn dial(
+        self: &Arc<Self>,
+        address: &str,
+        key: Option<PublicKey>,
+    ) -> Result<Box<dyn SiteConnection>, ExchangeFault> {
+        let own = self.key().await?;
+        Ok(self
+            .network()?
+            .dial(own, address, key, self.server())
+            .await?)
+    }
+
+    /// Answers the site at the other end of a tunnel, until the tunnel ends.
+    pub async fn serve_tunnel(self: &Arc<Self>, tunnel: SiteTunnel) {
+        // The caller tries again, and may then reach a gateway that has its metadata.
+        let Ok(own) = self.key().await else { return };
+        let clock = Arc::clone(&self.service.clock);
+        if let Err(error) = quic::serve_tunnel(tunnel, own, self.server(), clock).await {
+            tracing::error!(%error, "this gateway does not answer other sites on its S3 port");
         }
     }
+}
+
+/// Returns the request for a call.
+pub(crate) fn encoded(call: Call) -> Bytes {
+    Request { call: Some(call) }.encode_to_vec().into()
 }
 
 /// The response of another site.
@@ -218,6 +238,22 @@ pub(crate) enum PeerAnswer {
     /// An encoded and signed batch.
     Batch(Bytes),
     Other(Outcome),
+}
+
+impl PeerAnswer {
+    /// Reads a response. A refusal is an error.
+    pub(crate) fn read((kind, payload): (FrameType, Bytes)) -> Result<Self, ExchangeFault> {
+        if kind == FrameType::Delta {
+            return Ok(Self::Batch(payload));
+        }
+        let response = Response::decode(payload).map_err(|_| UNEXPECTED)?;
+        match response.outcome {
+            Some(Outcome::Refusal(why)) => Err(ExchangeFault::Refused(printable(&why))),
+            Some(Outcome::NotRelayed(why)) => Err(Unreachable(printable(&why)).into()),
+            Some(outcome) => Ok(Self::Other(outcome)),
+            None => Err(UNEXPECTED),
+        }
+    }
 }
 
 /// The response does not belong to the request.

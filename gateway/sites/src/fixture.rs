@@ -9,8 +9,10 @@ use bytes::Bytes;
 use cairn_fakes::FakeMetadata;
 use cairn_fakes::keyspace::cluster::ClusterKey;
 use cairn_objects::VersionId;
-use cairn_rpc::quic::NodeKey;
-use cairn_rpc::sites::{SiteAddress, SiteNetwork, SiteServer, Unreachable};
+use cairn_rpc::quic::{NodeKey, PublicKey};
+use cairn_rpc::sites::{
+    SiteAddress, SiteCaller, SiteConnection, SiteNetwork, SiteServer, Unreachable,
+};
 use cairn_service::BucketAccess;
 use cairn_service::testing::{TestGateway, new_metadata};
 use cairn_telemetry::Registry;
@@ -63,6 +65,21 @@ impl std::fmt::Debug for FakeNetwork {
     }
 }
 
+/// These sites have addresses, and are not called back.
+#[derive(Debug)]
+struct OneWay;
+
+#[async_trait]
+impl SiteConnection for OneWay {
+    async fn call(&self, _: Bytes) -> Result<(FrameType, Bytes), Unreachable> {
+        Err(Unreachable("the connection is closed".to_owned()))
+    }
+
+    fn is_open(&self) -> bool {
+        false
+    }
+}
+
 #[async_trait]
 impl SiteNetwork for FakeNetwork {
     async fn call(
@@ -75,7 +92,11 @@ impl SiteNetwork for FakeNetwork {
         let call = cairn_wire::sites::Request::decode(request.clone())
             .unwrap()
             .call;
-        let response = server.answer(own.public(), request).await;
+        let caller = SiteCaller {
+            key: own.public(),
+            connection: Arc::new(OneWay),
+        };
+        let response = server.answer(caller, request).await;
         let state = *lock(&self.state);
         match state {
             NetworkState::Cut => Err(Unreachable("the line is cut".to_owned())),
@@ -86,6 +107,16 @@ impl SiteNetwork for FakeNetwork {
             }
             NetworkState::Up | NetworkState::WithoutChunks => Ok((response.kind, response.payload)),
         }
+    }
+
+    async fn dial(
+        &self,
+        _: &NodeKey,
+        _: &str,
+        _: Option<PublicKey>,
+        _: Arc<dyn SiteServer>,
+    ) -> Result<Box<dyn SiteConnection>, Unreachable> {
+        Ok(Box::new(OneWay))
     }
 
     async fn serve(&self, own: &NodeKey, server: Arc<dyn SiteServer>) -> Unreachable {
@@ -121,6 +152,7 @@ impl TwoSites {
             versioning: Some(true),
             name: Some("east".to_owned()),
             addresses: vec!["east.example:1".to_owned()],
+            ..NewSite::default()
         };
         east.exchange.token(site).await.unwrap();
         east.gateway.create_bucket(BUCKET).await;

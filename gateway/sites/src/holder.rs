@@ -1,18 +1,20 @@
 //! One gateway of a site pulls from all peers, so that a chunk is fetched once and one process keeps the bandwidth limit.
 //!
 //! Another gateway takes over if the row of the holder has not changed for a while. Two holders do no harm, because
-//! merging a row twice changes nothing.
+//! merging a row twice changes nothing. A gateway also takes over if a site without an address reaches it, but not the holder.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_model::planted::{Bug, planted};
 use cairn_service::document_lease::DocumentLease;
 use tokio::task::{AbortHandle, JoinSet};
 
 use crate::error::ExchangeFault;
 use crate::line::{LineState, PeerLine, SharedLines};
-use crate::members::SiteMembers;
+use crate::members::{SiteMembers, address_of};
 use crate::secrets::SiteKeys;
 use crate::{Bandwidth, Exchange, audit, conflicts, documents, namesakes, puller, tuning};
 
@@ -35,9 +37,10 @@ pub(crate) async fn run(exchange: Arc<Exchange>) {
     let mut lease = DocumentLease::held_as(documents::HOLDER.to_owned(), exchange.name.clone());
     let service = &exchange.service;
     let mut holder = None;
+    let mut needed_since = None;
     let working = async {
         loop {
-            if let Err(error) = step(&exchange, &mut lease, &mut holder).await {
+            if let Err(error) = step(&exchange, &mut lease, &mut holder, &mut needed_since).await {
                 tracing::debug!(%error, "the lines to other sites cannot be looked after now");
             }
             tokio::select! {
@@ -66,13 +69,20 @@ async fn step(
     exchange: &Arc<Exchange>,
     lease: &mut DocumentLease,
     holder: &mut Option<Holder>,
+    needed_since: &mut Option<Duration>,
 ) -> Result<(), ExchangeFault> {
     let service = &exchange.service;
     let Some(members) = exchange.read_members().await? else {
         *holder = None;
         return Ok(());
     };
-    if lease.position(service).await?.is_none() || !lease.renew(service, &Bytes::new()).await? {
+    let now = service.clock.monotonic();
+    let is_needed = holder.is_none() && has_missing_connection(exchange, &members).await?;
+    *needed_since = is_needed.then(|| needed_since.unwrap_or(now));
+    let takes_over = needed_since.is_some_and(|since| now >= since + tuning::HOLDER_PATIENCE)
+        && !planted(Bug::ExchangeLeaseStays);
+    let may_hold = lease.position(service).await?.is_some() || takes_over;
+    if !may_hold || !lease.renew(service, &Bytes::new()).await? {
         *holder = None;
         return Ok(());
     }
@@ -86,6 +96,25 @@ async fn step(
     let bandwidth: Bandwidth = documents::read(service, documents::BANDWIDTH).await?;
     holder.all.pacer.limit(bandwidth.at(service.clock.wall()));
     holder.follow(&members).await
+}
+
+/// Returns whether this gateway has the connection of a peer that the holder lacks. That lasts if a load balancer sends all
+/// connections of the peer here.
+async fn has_missing_connection(
+    exchange: &Exchange,
+    members: &SiteMembers,
+) -> Result<bool, ExchangeFault> {
+    for peer in members.peers() {
+        let key = address_of(&peer.public_key, &peer.addresses).key;
+        if exchange.routes.offered_by(key).is_some() {
+            let line: LineState =
+                documents::read(&exchange.service, &documents::of_line(peer.member)).await?;
+            if line.lacks_connection {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
 }
 
 async fn run_line(line: Arc<PeerLine>) {

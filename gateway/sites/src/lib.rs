@@ -6,11 +6,13 @@
 //!     │    └─ transfer   one for each version with chunks ──> contents ──> line ──────────┘
 //!     ├─ audit      one for each peer: sums ──> orders ──> repair
 //!     └─ conflicts  brings back the versions of a preferred site
+//!   offers   every gateway of a site without an address calls the peers, whose `routes` call back on these connections
 //! ```
 //!
 //! There is no queue. The vector in the metadata says what a site has, and it moves only when all rows before it are
 //! merged. `docs/design/sites.md` explains the rules.
 
+mod addresses;
 mod audit;
 mod backlog;
 mod bandwidth;
@@ -27,12 +29,14 @@ mod failover;
 #[cfg(test)]
 mod fixture;
 mod holder;
+mod invitation;
 mod line;
 mod local_options;
 mod members;
 mod membership;
 mod metrics;
 mod namesakes;
+mod offers;
 mod orders;
 mod pacer;
 mod position;
@@ -41,6 +45,7 @@ mod readiness;
 mod repair;
 mod report;
 mod restrictions;
+mod routes;
 mod secrets;
 mod sender;
 mod sharing;

@@ -81,6 +81,12 @@ pub(crate) struct LineState {
     pub(crate) stuck: Option<String>,
     /// Whether the peer has said that this site was removed.
     pub(crate) is_removed: bool,
+    /// The feature level of the peer in its last batch, or 0 if its release does not tell it.
+    pub(crate) level: u32,
+    /// Whether nothing arrives, and the peer has offered no connection to the gateway that pulls.
+    pub(crate) lacks_connection: bool,
+    /// The site that has relayed the last call.
+    pub(crate) relay: Option<String>,
     pub(crate) different_options: Vec<String>,
     pub(crate) different_buckets: u64,
     pub(crate) accounts_differ: bool,
@@ -133,6 +139,15 @@ impl PeerLine {
     pub(crate) fn state_now(&self, oldest_ms: u64) -> LineState {
         let mut state = lock(&self.state);
         state.stored_ms = self.service().clock.wall();
+        let routes = &self.all.exchange.routes;
+        let key = self.address.key;
+        state.lacks_connection = state.problem.is_some() && routes.offered_by(key).is_none();
+        let may_be_relayed = self.peer.addresses.is_empty() && routes.offered_by(key).is_none();
+        state.relay = if may_be_relayed {
+            routes.relay_to(key)
+        } else {
+            None
+        };
         if state.oldest_ms != oldest_ms || state.oldest_seen_ms > state.stored_ms {
             state.oldest_ms = oldest_ms;
             state.oldest_seen_ms = state.stored_ms;
@@ -185,6 +200,9 @@ impl PeerLine {
         state.contact_ms = now_ms;
         state.clock_offset_ms = batch.time_ms.wrapping_sub(now_ms).cast_signed();
         state.is_removed = false;
+        if let Some(head) = batch.deltas.last().and_then(|delta| delta.head.as_ref()) {
+            state.level = head.sender_level;
+        }
         drop(state);
         if let Some(notes) = &batch.notes {
             self.hear(notes);

@@ -7,12 +7,10 @@
 //!   begins       <──── Welcome, with the keys ──── adds the member
 //! ```
 
-use std::net::SocketAddr;
-
 use bytes::Bytes;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
-use cairn_model::format_version::LEVEL_OF_SITES;
+use cairn_model::format_version::{LEVEL_OF_SITE_ROUTES, LEVEL_OF_SITES};
 use cairn_model::{limits, typed};
 use cairn_rpc::quic::PublicKey;
 use cairn_wire::metadata::change_sites::Change;
@@ -25,9 +23,10 @@ use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{Join, Probe, Token, Welcome};
 use serde::Deserialize;
 
+use crate::addresses::{checked_addresses, need_routes};
 use crate::exchange::{PeerAnswer, UNEXPECTED};
 use crate::secrets::{self, SiteKeys};
-use crate::{Bandwidth, Exchange, SiteError, documents, members, token, tuning};
+use crate::{Bandwidth, Exchange, SiteError, documents, invitation, members, token, tuning};
 
 /// The name and the addresses of a site.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -35,8 +34,10 @@ use crate::{Bandwidth, Exchange, SiteError, documents, members, token, tuning};
 pub struct NewSite {
     /// The name.
     pub name: Option<String>,
-    /// Where the other sites reach its gateways, as `HOST:PORT`.
+    /// Where the other sites reach its gateways, as `HOST:PORT` or as a URL. A site without any calls the others.
     pub addresses: Vec<String>,
+    /// For the token of a site without an address: where it calls the joining cluster.
+    pub call: Vec<String>,
     /// The buckets that the first site does not share.
     pub local: Vec<String>,
     /// Whether the new buckets of the first site get versioning. By default they do not.
@@ -52,6 +53,7 @@ pub struct Joining {
     /// The name of the joining site.
     pub name: String,
     /// As in [`NewSite`].
+    #[serde(default)]
     pub addresses: Vec<String>,
 }
 
@@ -73,44 +75,6 @@ fn checked_name(name: &str) -> Result<String, SiteError> {
     } else {
         Err(SiteError::Invalid(format!(
             "the name of a site has 1 to {most} letters, digits and hyphens, and no hyphen at its start"
-        )))
-    }
-}
-
-fn checked_addresses(addresses: &[String]) -> Result<Vec<String>, SiteError> {
-    let all = addresses
-        .iter()
-        .map(|address| typed::unquoted(address).to_ascii_lowercase());
-    let all: Vec<String> = all.filter(|address| !address.is_empty()).collect();
-    let is_name = |host: &str| {
-        !host.is_empty()
-            && host
-                .chars()
-                .all(|one| one.is_ascii_alphanumeric() || "-._".contains(one))
-    };
-    let is_valid = |address: &str| {
-        if let Ok(address) = address.parse::<SocketAddr>() {
-            return !address.ip().is_unspecified() && address.port() != 0;
-        }
-        let Some((host, port)) = address.rsplit_once(':') else {
-            return false;
-        };
-        address.len() <= limits::ADDRESS_LEN_MAX
-            && is_name(host)
-            && matches!(port.parse::<u16>(), Ok(1..))
-    };
-    if let Some(wrong) = all.iter().find(|address| !is_valid(address)) {
-        return Err(SiteError::Invalid(format!(
-            "{:?} is no HOST:PORT at which other sites can reach a gateway",
-            format!("{wrong:.80}")
-        )));
-    }
-    if (1..=limits::SITE_ADDRESSES_MAX).contains(&all.len()) {
-        Ok(all)
-    } else {
-        Err(SiteError::Invalid(format!(
-            "a site has 1 to {} addresses",
-            limits::SITE_ADDRESSES_MAX
         )))
     }
 }
@@ -162,6 +126,7 @@ impl Exchange {
             .await
             .map_err(explained)?;
         self.news.notify_one();
+        self.offer_news.notify_one();
         self.read_members().await?;
         self.state().await?;
         Ok(())
@@ -189,6 +154,7 @@ impl Exchange {
     pub async fn token(&self, site: NewSite) -> Result<String, SiteError> {
         self.require_support().await?;
         let local_buckets = self.local_buckets_of(&site).await?;
+        let call = checked_addresses(&site.call)?;
         if self.read_members().await?.is_none() {
             let missing = || {
                 SiteError::Invalid(
@@ -196,12 +162,12 @@ impl Exchange {
                         .to_owned(),
                 )
             };
+            let name = site.name.as_deref().ok_or_else(missing)?;
+            let own = member(self.key().await?.public(), name, &site.addresses)?;
+            invitation::check(&own.addresses, &call)?;
+            self.require_routes(&own.addresses).await?;
             let begin = BeginSite {
-                member: Some(member(
-                    self.key().await?.public(),
-                    site.name.as_deref().ok_or_else(missing)?,
-                    &site.addresses,
-                )?),
+                member: Some(own),
                 sponsor: None,
                 local_buckets,
                 defaults: Some(BucketDefaults {
@@ -226,14 +192,16 @@ impl Exchange {
             let name = own.name;
             let addresses = own.addresses.join(", ");
             return Err(SiteError::Conflict(format!(
-                "this cluster is the site {name} at {addresses}; `cairn site address` changes its addresses"
+                "this cluster is the site {name} with the addresses [{addresses}]; `cairn site address` changes its addresses"
             )));
         }
-        let secret = token::secret(
-            &self.seed().await?,
-            self.service.clock.wall() + tuning::TOKEN_MS,
-            &self.random(),
-        );
+        invitation::check(&own.addresses, &call)?;
+        let id = self.random();
+        let end_ms = self.service.clock.wall() + tuning::TOKEN_MS;
+        if !call.is_empty() {
+            self.invite(call, id, end_ms).await?;
+        }
+        let secret = token::secret(&self.seed().await?, end_ms, &id);
         Ok(token::to_text(&Token {
             public_key: own.public_key,
             addresses: own.addresses,
@@ -267,18 +235,23 @@ impl Exchange {
         if !state.content.is_empty() {
             return Err(not_empty(&state.content));
         }
+        self.require_routes(&own.addresses).await?;
+        self.require_routes(&token.addresses).await?;
         let call = Call::Join(Join {
             secret: token.secret,
             member: Some(own.clone()),
-            knows_routes: false,
+            knows_routes: self
+                .service
+                .path
+                .views
+                .has_level(LEVEL_OF_SITE_ROUTES)
+                .await?,
         });
-        let PeerAnswer::Other(Outcome::Welcome(welcome)) = self
-            .call(
-                &members::address_of(&token.public_key, &token.addresses),
-                call,
-            )
-            .await?
-        else {
+        let sponsor = members::address_of(&token.public_key, &token.addresses);
+        if sponsor.addresses.is_empty() {
+            self.await_sponsor(sponsor.key, &own.addresses).await?;
+        }
+        let PeerAnswer::Other(Outcome::Welcome(welcome)) = self.call(&sponsor, call).await? else {
             return Err(UNEXPECTED.into());
         };
         let sealed_key = secrets::seal_shared_key(&self.service, &welcome.key).await?;
@@ -316,12 +289,16 @@ impl Exchange {
             token: Bytes::copy_from_slice(&id),
             ..member(caller, &asked.name, &asked.addresses)?
         };
-        if let Err(fault) = self
-            .call(
-                &members::address_of(&row.public_key, &row.addresses),
-                Call::Probe(Probe {}),
-            )
-            .await
+        let mut all = members.answer.members.iter();
+        if !join.knows_routes && all.any(|one| need_routes(&one.addresses)) {
+            return Err(SiteError::Conflict(format!(
+                "a site has no address, or a URL as its address, so the joining cluster needs feature level {LEVEL_OF_SITE_ROUTES}"
+            )));
+        }
+        self.require_routes(&row.addresses).await?;
+        let joining = members::address_of(&row.public_key, &row.addresses);
+        if !joining.addresses.is_empty()
+            && let Err(fault) = self.call(&joining, Call::Probe(Probe {})).await
         {
             return Err(SiteError::OtherSite(format!(
                 "the joining site must answer at its addresses, but {fault}"
@@ -365,8 +342,24 @@ impl Exchange {
                 "only a token takes `local` and `versioning`".to_owned(),
             ));
         }
-        let member = self.require_members().await?.named(name)?.member;
+        if !site.call.is_empty() {
+            return Err(SiteError::Invalid("only a token takes `call`".to_owned()));
+        }
+        let members = self.require_members().await?;
+        let member = members.named(name)?.member;
         let addresses = checked_addresses(&site.addresses)?;
+        let mut others = members
+            .peers()
+            .chain([&members.own])
+            .filter(|one| one.member != member);
+        if addresses.is_empty()
+            && members.peers().count() > 0
+            && others.all(|one| one.addresses.is_empty())
+        {
+            let why = "no other site has an address, so this one must keep one";
+            return Err(SiteError::Conflict(why.to_owned()));
+        }
+        self.require_routes(&addresses).await?;
         self.change_sites(Change::Relocate(SharedMember {
             member,
             addresses,
@@ -410,6 +403,11 @@ mod tests {
             addresses(&[" S3.Example:9200\n", "", "[::1]:1"]).unwrap(),
             ["s3.example:9200", "[::1]:1"]
         );
+        assert_eq!(
+            addresses(&["HTTPS://S3.Example/", "http://[::1]:9000", "https://[::1]"]).unwrap(),
+            ["https://s3.example", "http://[::1]:9000", "https://[::1]"]
+        );
+        assert_eq!(addresses(&["None"]), Ok(Vec::new()));
     }
 
     #[test]
@@ -422,7 +420,12 @@ mod tests {
             ":9200",
             "0.0.0.0:9200",
             "[::]:9200",
-            "https://host:9200",
+            "ftp://host:9200",
+            "https://",
+            "https://host/path",
+            "https://user@host",
+            "https://host:0",
+            "https://0.0.0.0",
             "a b:1",
         ] {
             assert!(addresses(&[wrong]).is_err(), "{wrong}");

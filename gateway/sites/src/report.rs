@@ -96,6 +96,9 @@ pub struct PeerReport {
     pub waiting_bytes: u64,
     /// Why its changes, or one of them, do not arrive.
     pub problem: Option<String>,
+    /// The site through which it is reached, if neither it nor this one has an address.
+    #[serde(default)]
+    pub relay: Option<String>,
     /// The options in which its gateways differ from those of this site.
     #[serde(default)]
     pub different_options: Vec<String>,
@@ -151,7 +154,7 @@ fn peer_report(
     let repairing = orders::is_pending(order, &line);
     let has_contact = line.contact_ms != 0;
     let problem = if line.stored_ms != 0 && line.stored_ms + tuning::STATE_VALID_MS < now_ms {
-        Some("no gateway with --site-listen pulls from it".to_owned())
+        Some("no gateway with --sites or --site-listen pulls from it".to_owned())
     } else {
         line.problem.or(line.stuck)
     };
@@ -166,6 +169,7 @@ fn peer_report(
         waiting_versions: line.waiting_versions,
         waiting_bytes: line.waiting_bytes,
         problem,
+        relay: line.relay,
         different_options: line.different_options,
         different_buckets: line.different_buckets,
         accounts_differ: line.accounts_differ,

@@ -5,24 +5,25 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
-use cairn_rpc::quic::PublicKey;
-use cairn_rpc::sites::{Priority, SiteResponse, SiteServer};
+use cairn_rpc::sites::{Priority, SiteCaller, SiteResponse, SiteServer};
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::site_delta::Extent;
-use cairn_wire::metadata::{GetDelta, GetPages, SiteDelta};
+use cairn_wire::metadata::{GetDelta, GetPages, SharedMember, SiteDelta};
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
-use cairn_wire::sites::{Batch, Probe, ReadPiece, Request, Response, SiteNotes};
+use cairn_wire::sites::{Batch, Probe, ReadPiece, Relay, Request, Response, SiteNotes};
 use prost::Message as _;
 
 use crate::error::ExchangeFault;
+use crate::exchange::encoded;
 use crate::line::LineState;
-use crate::members::SiteMembers;
+use crate::members::{SiteMembers, address_of};
 use crate::secrets::SiteKeys;
 use crate::{Exchange, batch, documents, failover, orders, position, tuning};
 
 /// The refusal by which a site learns of its removal. All releases must use these words.
 pub(crate) const REMOVED: &str = "the caller was removed from the sites";
+const UNKNOWN: &str = "the request is unknown; the site may need an upgrade";
 
 pub(crate) struct PeerServer {
     pub(crate) exchange: Arc<Exchange>,
@@ -58,27 +59,46 @@ fn refusal(why: &str) -> Outcome {
     Outcome::Refusal(why.to_owned())
 }
 
+fn call_in(request: Bytes) -> Option<Call> {
+    Request::decode(request).ok()?.call
+}
+
+fn priority_of(piece: &ReadPiece) -> Priority {
+    if piece.is_bulk {
+        Priority::Bulk
+    } else {
+        Priority::Small
+    }
+}
+
+/// Returns the number of a caller with this row, or why it gets no answers.
+fn admitted(row: Option<&SharedMember>) -> Result<u32, &'static str> {
+    match row {
+        None => Err("the news that the caller has joined has not arrived yet"),
+        Some(row) if row.removed => Err(REMOVED),
+        Some(row) => Ok(row.member),
+    }
+}
+
 #[async_trait]
 impl SiteServer for PeerServer {
-    async fn answer(&self, caller: PublicKey, request: Bytes) -> SiteResponse {
-        let call = match Request::decode(request)
-            .ok()
-            .and_then(|request| request.call)
-        {
+    async fn answer(&self, caller: SiteCaller, request: Bytes) -> SiteResponse {
+        let exchange = &self.exchange;
+        let now = exchange.service.clock.monotonic();
+        let call = match call_in(request) {
+            Some(Call::Offer(offer)) if exchange.routes.is_sponsor(caller.key, now) => {
+                return urgent(Outcome::Offer(exchange.accept_offer(caller, &offer).await));
+            }
             Some(Call::Probe(_)) => return last(Outcome::Probe(Probe {})),
             Some(Call::Join(join)) => {
-                let admitted = self.exchange.admit(caller, join).await;
+                let admitted = self.exchange.admit(caller.key, join).await;
                 return admitted.map_or_else(
                     |why| last(Outcome::Refusal(why)),
                     |welcome| urgent(Outcome::Welcome(welcome)),
                 );
             }
             Some(call) => call,
-            None => {
-                return last(refusal(
-                    "the request is unknown; the site may need an upgrade",
-                ));
-            }
+            None => return last(refusal(UNKNOWN)),
         };
         let members = match self.exchange.members().await {
             Ok(Some(members)) => members,
@@ -86,25 +106,63 @@ impl SiteServer for PeerServer {
             // Another gateway may reach it.
             Err(_) => return last(refusal("the gateway cannot reach its metadata")),
         };
-        match members
+        let row = members
             .answer
             .members
             .iter()
-            .find(|row| *row.public_key == caller.0)
-        {
-            None => last(refusal(
-                "the news that the caller has joined has not arrived yet",
-            )),
-            Some(row) if row.removed => last(refusal(REMOVED)),
-            Some(row) => {
-                let answered = self.answer_member(&members, row.member, call).await;
-                answered.unwrap_or_else(|fault| urgent(refusal(&fault.to_string())))
-            }
-        }
+            .find(|row| *row.public_key == caller.key.0);
+        let member = match admitted(row) {
+            Ok(member) => member,
+            Err(why) => return last(refusal(why)),
+        };
+        let answered = match call {
+            Call::Offer(offer) => Ok(urgent(Outcome::Offer(
+                exchange.accept_offer(caller, &offer).await,
+            ))),
+            Call::Relay(relay) => Ok(self.relay(&members, member, relay).await),
+            Call::Relayed(relayed) => self.answer_relayed(&members, relayed).await,
+            call => self.answer_member(&members, member, call).await,
+        };
+        answered.unwrap_or_else(|fault| urgent(refusal(&fault.to_string())))
     }
 }
 
 impl PeerServer {
+    /// Passes a request of `member` on to another peer, and returns its response unchanged.
+    async fn relay(&self, members: &SiteMembers, member: u32, relay: Relay) -> SiteResponse {
+        let Some(peer) = members.peers().find(|peer| peer.member == relay.member) else {
+            return urgent(Outcome::NotRelayed("it is no member there".to_owned()));
+        };
+        let priority = match call_in(relay.request.clone()) {
+            Some(Call::Piece(piece)) => priority_of(&piece),
+            _ => Priority::Urgent,
+        };
+        let to = address_of(&peer.public_key, &peer.addresses);
+        let request = encoded(Call::Relayed(Relay { member, ..relay }));
+        match self.exchange.call_directly(&to, request).await {
+            Ok((kind, payload)) => SiteResponse {
+                kind,
+                payload,
+                priority,
+                closes: false,
+            },
+            Err(ExchangeFault::Unreachable(why)) => urgent(Outcome::NotRelayed(why.0)),
+            Err(fault) => urgent(Outcome::NotRelayed(fault.to_string())),
+        }
+    }
+
+    /// A refusal leaves the connection open, because that belongs to the relay.
+    async fn answer_relayed(
+        &self,
+        members: &SiteMembers,
+        relayed: Relay,
+    ) -> Result<SiteResponse, ExchangeFault> {
+        let refused = |why: &str| ExchangeFault::Here(why.to_owned());
+        let member = admitted(members.numbered(relayed.member)).map_err(refused)?;
+        let call = call_in(relayed.request).ok_or_else(|| refused(UNKNOWN))?;
+        self.answer_member(members, member, call).await
+    }
+
     async fn answer_member(
         &self,
         members: &SiteMembers,
@@ -123,11 +181,7 @@ impl PeerServer {
                 }
             }
             Call::Piece(piece) => {
-                let priority = if piece.is_bulk {
-                    Priority::Bulk
-                } else {
-                    Priority::Small
-                };
+                let priority = priority_of(&piece);
                 response(Outcome::Piece(self.piece(piece).await?), priority)
             }
             Call::Page(query) => {
@@ -140,8 +194,7 @@ impl PeerServer {
             }
             Call::Digest(query) => urgent(Outcome::Digest(metadata.digest(query).await?)),
             Call::Scan(query) => urgent(Outcome::Scanned(metadata.scan(query).await?)),
-            Call::Join(_) | Call::Probe(_) => urgent(Outcome::Probe(Probe {})),
-            Call::Offer(_) | Call::Relay(_) | Call::Relayed(_) => {
+            Call::Join(_) | Call::Probe(_) | Call::Offer(_) | Call::Relay(_) | Call::Relayed(_) => {
                 urgent(refusal("this request cannot be relayed"))
             }
         })

@@ -50,8 +50,8 @@ pub(crate) fn parse(text: &str) -> Option<Token> {
             .as_slice(),
     )
     .ok()?;
-    let has_addresses = (1..=limits::SITE_ADDRESSES_MAX).contains(&token.addresses.len());
-    (has_addresses && token.public_key.len() == 32 && token.secret.len() == 56).then_some(token)
+    let is_bounded = token.addresses.len() <= limits::SITE_ADDRESSES_MAX;
+    (is_bounded && token.public_key.len() == 32 && token.secret.len() == 56).then_some(token)
 }
 
 #[cfg(test)]

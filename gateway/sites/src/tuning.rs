@@ -37,6 +37,16 @@ pub(crate) const CHUNKS_AT_ONCE: usize = 2;
 pub(crate) const PIECES_AT_ONCE: usize = 8;
 /// The rows of one entry are at most this long. The rest is for the head and the fields of the entry.
 pub(crate) const ENTRY_ROWS_LEN: usize = 192 << 10;
+/// How often the offer of a connection is repeated.
+pub(crate) const OFFER_EVERY: Duration = Duration::from_secs(1);
+/// The connections that are opened to find a gateway that has asked for one. It asks again after [`RENEW`].
+pub(crate) const OFFER_ATTEMPTS: usize = 8;
+/// How long a removed site is still called, so that it learns of its removal.
+pub(crate) const OFFER_AFTER_REMOVAL_MS: u64 = 3_600_000;
+/// How long a request of an operator waits for the call of a site without an address. The command line waits for longer.
+pub(crate) const OFFER_PATIENCE: Duration = Duration::from_secs(20);
+/// How long the gateway that pulls may lack the connection of a site before one that has it takes over.
+pub(crate) const HOLDER_PATIENCE: Duration = Duration::from_secs(15);
 /// How long a token is valid.
 pub(crate) const TOKEN_MS: u64 = 3_600_000;
 /// One request compares for this long, or until it has found this many differences.

@@ -125,6 +125,8 @@ routes! {
     // The gateway adds the handlers of the change feed, which also serves S3 and takes over sockets.
     get "/v1/changes";
     get "/v1/stream";
+    // It also adds that of the tunnels of other sites.
+    get "/v1/site/tunnel";
     get "/v1/cluster" cluster::show;
     get "/v1/load" load::show;
     get "/v1/backup" backup::read;

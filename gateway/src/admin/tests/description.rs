@@ -7,8 +7,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_admin::json_api::{ApiRoute, OPENAPI, ROUTES};
-use cairn_rpc::quic::NodeKey;
-use cairn_rpc::sites::{SiteAddress, SiteNetwork, SiteServer, Unreachable};
+use cairn_rpc::quic::{NodeKey, PublicKey};
+use cairn_rpc::sites::{SiteAddress, SiteConnection, SiteNetwork, SiteServer, Unreachable};
 use cairn_wire::frame::FrameType;
 use http::Method;
 use serde_json::Value;
@@ -93,7 +93,7 @@ const OF_SITES: [&str; 7] = [
 /// Returns the status with which a route answers the example. Some need more than one gateway with fakes has.
 fn expected(operation: &Value) -> u16 {
     match operation["operationId"].as_str().unwrap() {
-        "stream" => 426,
+        "stream" | "siteTunnel" => 426,
         // Without an example, no other store is asked.
         "otherBuckets" | "putReplicationTarget" => 400,
         // Therefore there is no target, and the bucket has no rules.
@@ -230,6 +230,16 @@ impl SiteNetwork for Silent {
         _: &SiteAddress,
         _: Bytes,
     ) -> Result<(FrameType, Bytes), Unreachable> {
+        Err(Unreachable("there is no line".to_owned()))
+    }
+
+    async fn dial(
+        &self,
+        _: &NodeKey,
+        _: &str,
+        _: Option<PublicKey>,
+        _: Arc<dyn SiteServer>,
+    ) -> Result<Box<dyn SiteConnection>, Unreachable> {
         Err(Unreachable("there is no line".to_owned()))
     }
 

@@ -1,5 +1,6 @@
 //! Makes a cluster a site, and adds, changes and removes the other ones.
 
+use cairn_model::format_version::LEVEL_OF_SITE_ROUTES;
 use cairn_model::{RowVersion, limits};
 use cairn_sites::{Member, Progress};
 use cairn_wire::metadata::change_sites::Change;
@@ -218,9 +219,12 @@ pub(crate) fn content(txn: &Transaction<'_>) -> Result<Option<String>, Stop> {
 
 fn put(txn: &mut Transaction<'_>, exchange: &mut Exchange, row: &SharedMember) -> Result<(), Stop> {
     let is_address = |address: &String| (1..=limits::ADDRESS_LEN_MAX).contains(&address.len());
+    let cluster = txn.cluster()?;
+    let may_lack_address = cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_SITE_ROUTES));
     let is_valid = row.member != 0
         && (1..=limits::SITE_NAME_LEN_MAX).contains(&row.name.len())
-        && (1..=limits::SITE_ADDRESSES_MAX).contains(&row.addresses.len())
+        && (may_lack_address || !row.addresses.is_empty())
+        && row.addresses.len() <= limits::SITE_ADDRESSES_MAX
         && row.addresses.iter().all(is_address)
         && row.public_key.len() == 32
         && row.token.len() <= 32;

@@ -5,7 +5,8 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_model::format_version::{
-    LEVEL_OF_BUCKET_SHARING, LEVEL_OF_BUCKET_SNAPSHOTS, LEVEL_OF_FAILOVER, LEVEL_OF_SITES,
+    LEVEL_OF_BUCKET_SHARING, LEVEL_OF_BUCKET_SNAPSHOTS, LEVEL_OF_FAILOVER, LEVEL_OF_SITE_ROUTES,
+    LEVEL_OF_SITES,
 };
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
@@ -112,6 +113,7 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
 fn needed_level(row: &SharedRow) -> u32 {
     let is_new = |stamps: &Stamps| !stamps.replaced.is_empty() || !stamps.shared.is_empty();
     match &row.row {
+        Some(Row::Member(member)) if member.addresses.is_empty() => LEVEL_OF_SITE_ROUTES,
         Some(Row::BucketSnapshot(_)) => LEVEL_OF_BUCKET_SNAPSHOTS,
         Some(Row::LocalBucket(_)) => LEVEL_OF_BUCKET_SHARING,
         Some(Row::Bucket(bucket)) if bucket.settings.iter().any(|one| one.kind == VERSIONING) => {

@@ -1,0 +1,204 @@
+//! Chooses the way of a call to another site. The first of these that exists is taken:
+//!
+//! 1. a connection that the site has [offered](crate::offers) to this gateway;
+//! 2. its addresses;
+//! 3. a third site that relays the call, if this one has no address either.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_rpc::quic::PublicKey;
+use cairn_rpc::sites::{SiteAddress, SiteCaller, SiteConnection, Unreachable};
+use cairn_wire::frame::FrameType;
+use cairn_wire::metadata::SharedMember;
+use cairn_wire::sites::request::Call;
+use cairn_wire::sites::{Offer, OfferAnswer, Relay};
+use cairn_world::lock;
+use serde::{Deserialize, Serialize};
+
+use crate::error::ExchangeFault;
+use crate::exchange::{PeerAnswer, encoded};
+use crate::members::{self, SiteMembers};
+use crate::{Exchange, documents, tuning};
+
+/// What a gateway knows of the ways to other sites. Strangers get no entry.
+#[derive(Debug, Default)]
+pub(crate) struct PeerRoutes(Mutex<BTreeMap<PublicKey, Route>>);
+
+#[derive(Debug, Default)]
+struct Route {
+    /// The connection of the last offer, which is the one most likely to work.
+    offered: Option<Arc<dyn SiteConnection>>,
+    /// Until this time, offers are accepted although this cluster is no site.
+    sponsor_until: Duration,
+    /// When this gateway may ask for a connection again.
+    next_wish: Duration,
+    /// The name of the site that has relayed the last call.
+    relay: Option<String>,
+}
+
+/// A gateway that lacks a connection of a peer. The gateways that have one tell the peer.
+#[derive(Default, Serialize, Deserialize)]
+struct Wish {
+    gateway: String,
+    time_ms: u64,
+}
+
+impl PeerRoutes {
+    fn change<T>(&self, key: PublicKey, change: impl FnOnce(&mut Route) -> T) -> T {
+        change(lock(&self.0).entry(key).or_default())
+    }
+
+    /// Returns the open connection on which a site can be called back.
+    pub(crate) fn offered_by(&self, key: PublicKey) -> Option<Arc<dyn SiteConnection>> {
+        let offered = lock(&self.0).get(&key)?.offered.clone();
+        offered.filter(|connection| connection.is_open())
+    }
+
+    /// Returns the name of the site that has relayed the last call to another one.
+    pub(crate) fn relay_to(&self, key: PublicKey) -> Option<String> {
+        lock(&self.0).get(&key)?.relay.clone()
+    }
+
+    pub(crate) fn expect_sponsor(&self, key: PublicKey, until: Duration) {
+        self.change(key, |route| route.sponsor_until = until);
+    }
+
+    pub(crate) fn is_sponsor(&self, key: PublicKey, now: Duration) -> bool {
+        lock(&self.0)
+            .get(&key)
+            .is_some_and(|route| now < route.sponsor_until)
+    }
+}
+
+impl Exchange {
+    /// Calls another site, and returns its response unless that is a refusal.
+    pub(crate) async fn call(
+        &self,
+        to: &SiteAddress,
+        call: Call,
+    ) -> Result<PeerAnswer, ExchangeFault> {
+        let request = encoded(call);
+        if to.addresses.is_empty()
+            && self.routes.offered_by(to.key).is_none()
+            && let Some(members) = self.members().await?
+            && members.own.addresses.is_empty()
+        {
+            return self.call_through_relay(&members, to.key, request).await;
+        }
+        PeerAnswer::read(self.call_directly(to, request).await?)
+    }
+
+    /// Like [`Exchange::call`], but gives a site without an address the time to connect to this gateway.
+    pub(crate) async fn call_patiently(
+        &self,
+        to: &SiteAddress,
+        call: Call,
+    ) -> Result<PeerAnswer, ExchangeFault> {
+        let clock = &self.service.clock;
+        let until = clock.monotonic() + tuning::OFFER_PATIENCE;
+        loop {
+            let outcome = self.call(to, call.clone()).await;
+            let may_connect = to.addresses.is_empty() && clock.monotonic() < until;
+            if !may_connect || !matches!(outcome, Err(ExchangeFault::Unreachable(_))) {
+                return outcome;
+            }
+            clock.sleep(tuning::PULL_LOOK).await;
+        }
+    }
+
+    /// Calls another site without a relay.
+    pub(crate) async fn call_directly(
+        &self,
+        to: &SiteAddress,
+        request: Bytes,
+    ) -> Result<(FrameType, Bytes), ExchangeFault> {
+        if let Some(connection) = self.routes.offered_by(to.key) {
+            return Ok(connection.call(request).await?);
+        }
+        if !to.addresses.is_empty() {
+            return Ok(self.network()?.call(self.key().await?, to, request).await?);
+        }
+        self.wish_for(to.key).await;
+        let why = format!(
+            "it has no address, and is not connected to the gateway {}",
+            self.name
+        );
+        Err(Unreachable(why).into())
+    }
+
+    async fn call_through_relay(
+        &self,
+        members: &SiteMembers,
+        key: PublicKey,
+        request: Bytes,
+    ) -> Result<PeerAnswer, ExchangeFault> {
+        let member = members::number_of(key);
+        let request = encoded(Call::Relay(Relay { member, request }));
+        let last = self.routes.relay_to(key);
+        let mut relays: Vec<&SharedMember> = members
+            .peers()
+            .filter(|peer| !peer.addresses.is_empty())
+            .collect();
+        relays.sort_by_key(|relay| Some(&relay.name) != last.as_ref());
+        let mut failures = Vec::new();
+        for relay in relays {
+            let to = members::address_of(&relay.public_key, &relay.addresses);
+            let response = self.call_directly(&to, request.clone()).await;
+            match response.and_then(PeerAnswer::read) {
+                Err(ExchangeFault::Unreachable(why)) => {
+                    failures.push(format!("through {}: {why}", relay.name))
+                }
+                outcome => {
+                    self.routes
+                        .change(key, |route| route.relay = Some(relay.name.clone()));
+                    return outcome;
+                }
+            }
+        }
+        self.routes.change(key, |route| route.relay = None);
+        if failures.is_empty() {
+            failures.push("no site has an address; `cairn site address` gives one".to_owned());
+        }
+        Err(Unreachable(failures.join("; ")).into())
+    }
+
+    /// Asks a site for a connection to this gateway, in case it has one to another.
+    async fn wish_for(&self, key: PublicKey) {
+        let now = self.service.clock.monotonic();
+        let is_due = self.routes.change(key, |route| {
+            let is_due = now >= route.next_wish;
+            if is_due {
+                route.next_wish = now + tuning::RENEW;
+            }
+            is_due
+        });
+        let wish = Wish {
+            gateway: self.name.clone(),
+            time_ms: self.service.clock.wall(),
+        };
+        let name = documents::of_wish(members::number_of(key));
+        if is_due && let Err(error) = documents::write(&self.service, &name, &wish).await {
+            tracing::debug!(%error, "a site cannot be asked for a connection now");
+        }
+    }
+
+    /// Notes that a member or the sponsor can be called back on its connection.
+    pub(crate) async fn accept_offer(&self, caller: SiteCaller, offer: &Offer) -> OfferAnswer {
+        if !offer.connected.contains(&self.name) {
+            self.routes
+                .change(caller.key, |route| route.offered = Some(caller.connection));
+        }
+        let name = documents::of_wish(members::number_of(caller.key));
+        let wish: Wish = documents::read(&self.service, &name)
+            .await
+            .unwrap_or_default();
+        OfferAnswer {
+            gateway: self.name.clone(),
+            wanted_by: wish.gateway,
+            wanted_ms: wish.time_ms,
+        }
+    }
+}
