@@ -248,7 +248,7 @@ groups:
           summary: Replication could not copy {{ $value }} versions.
           description: "`cairn admin replication` names the buckets, and `cairn admin replication failures BUCKET` the versions and the reasons."
 
-      # Only gateways with --site-listen have the metrics of sites. The label `site` names the other site.
+      # Only gateways with --sites or --site-listen have the metrics of sites. The label `site` names the other site.
       - alert: CairnSiteLate
         expr: max by (job, site) (cairn_site_lag_seconds) > 900
         for: 5m

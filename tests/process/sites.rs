@@ -11,5 +11,6 @@ mod joining;
 mod lifecycle;
 mod outages;
 pub(crate) mod pair;
+mod routes;
 mod sharing;
 mod transfers;

@@ -20,6 +20,7 @@ pub(crate) mod site;
 pub(crate) mod wan;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,7 +41,8 @@ use site::Site;
 use wan::Wan;
 
 /// The planted bugs that these runs find, each with the event that shows it. `cairn_sites` finds the other ones.
-pub(crate) const BUGS: [(Bug, Event); 24] = [
+pub(crate) const BUGS: [(Bug, Event); 25] = [
+    (Bug::ExchangeLeaseStays, Event::Pinned),
     (Bug::SiteRecordMergedWhole, Event::Disputes),
     (Bug::SiteLaterSettingWins, Event::Disputes),
     (Bug::SiteRecreationUnnoticed, Event::Disputes),
@@ -80,6 +82,8 @@ pub(crate) struct Outcome {
 struct World {
     sites: Vec<Site>,
     wan: Wan,
+    /// The places of the sites that have no address.
+    behind_nat: Range<usize>,
     ledger: Arc<Ledger>,
     time: TrueTime,
     trace: Trace,
@@ -101,7 +105,13 @@ pub(crate) async fn run(options: &Options, count: usize, time: TrueTime, trace: 
         .find(|(bug, _)| options.plant == Some(*bug))
         .map(|(_, event)| *event);
     let has_short_logs = focus.map_or(random.chance(1, 2), |event| event == Event::LongCut);
+    let behind_nat = match (focus, options.seed % 3) {
+        (Some(Event::Pinned), _) | (None, 1) => 0..1,
+        (None, 2) => 1..count,
+        _ => 0..0,
+    };
     let mut world = World {
+        behind_nat,
         sites: Vec::new(),
         wan: Wan::new(random.next_u64(), time),
         ledger: Arc::new(Ledger::new(time, !has_short_logs)),

@@ -78,6 +78,19 @@ impl World {
         self.settle().await
     }
 
+    pub(super) async fn pin_connections(&mut self) -> Result<(), String> {
+        let door = self.door(self.behind_nat.start);
+        self.settle().await?;
+        for gateway in [0, 1] {
+            self.wan.pin(Some(gateway));
+            let written = self.write(&door, "locked/pinned", 100_000).await?;
+            let failure = "nobody pulls from a site that reaches only one gateway";
+            self.until_everywhere(&written, 200, failure).await?;
+        }
+        self.wan.pin(None);
+        self.settle().await
+    }
+
     /// Checks that the site that has written an object shows no lag of 0 for a site that lacks it.
     pub(super) async fn check_lag(&self, place: usize, path: &str) -> Result<(), String> {
         let mut peers = self.door(place).report().await?.peers;

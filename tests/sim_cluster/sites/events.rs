@@ -39,10 +39,13 @@ pub(crate) enum Event {
     DeletionOnTheWay,
     /// A local bucket without versioning is shared, and then overwritten at several sites.
     PlainBuckets,
+    /// Load balancers send all connections of sites without an address to one gateway, and then to the other one.
+    Pinned,
 }
 
 impl Event {
-    pub(super) const ALL: [Self; 9] = [
+    pub(super) const ALL: [Self; 10] = [
+        Self::Pinned,
         Self::PlainBuckets,
         Self::LongCut,
         Self::Restore,
@@ -54,7 +57,8 @@ impl Event {
         Self::DeletionOnTheWay,
     ];
     /// The events that check their own outcome, and need no storm.
-    const DIRECTED: [Self; 4] = [
+    const DIRECTED: [Self; 5] = [
+        Self::Pinned,
         Self::Disputes,
         Self::PlainBuckets,
         Self::DeletionOnTheWay,
@@ -82,6 +86,7 @@ impl Event {
             Self::PlainBuckets => "bucket shared",
             Self::PutBack => "site put back",
             Self::DeletionOnTheWay => "version deleted on its way",
+            Self::Pinned => "connections pinned",
         }
     }
 }
@@ -110,6 +115,7 @@ impl World {
             Event::PlainBuckets => self.use_plain_bucket(place).await,
             Event::PutBack => self.put_back(place).await,
             Event::DeletionOnTheWay => self.delete_on_the_way(place).await,
+            Event::Pinned => self.pin_connections().await,
         }
     }
 
@@ -256,6 +262,10 @@ impl World {
     /// Destroys a site, removes it at another one, and lets an empty cluster join in its place.
     async fn rebuild(&mut self, place: usize) -> Result<(), String> {
         *self.faults.entry("site rebuilt").or_default() += 1;
+        // Sites without an address could not hear of the successor of their only relay.
+        if self.behind_nat.len() > 1 && !self.behind_nat.contains(&place) {
+            self.open_port().await?;
+        }
         let mut old = self.sites.remove(place);
         old.cluster.crash_all(End::PowerCut);
         let path = format!("v1/sites/{}", old.door.name);

@@ -130,13 +130,44 @@ impl World {
             .clone()
     }
 
+    fn addresses(&self, place: usize) -> Vec<String> {
+        if self.behind_nat.contains(&place) {
+            return Vec::new();
+        }
+        let on_lines = Place(self.wan.clone(), place);
+        (FIRST_GATEWAY..FIRST_GATEWAY + GATEWAYS)
+            .map(|id| on_lines.address(id))
+            .collect()
+    }
+
+    /// Returns the addresses that a sponsor has to call, so that a cluster can join.
+    fn to_call(&self, sponsor: usize, joining: usize) -> Vec<String> {
+        if self.behind_nat.contains(&sponsor) {
+            self.addresses(joining)
+        } else {
+            Vec::new()
+        }
+    }
+
+    /// Gives one of the sites behind NAT addresses, and tells all of them.
+    pub(super) async fn open_port(&mut self) -> Result<(), String> {
+        let places = self.behind_nat.clone();
+        self.behind_nat.start += 1;
+        let path = format!("v1/sites/{}", self.door(places.start).name);
+        let document = json!({ "addresses": self.addresses(places.start) });
+        for place in places {
+            self.door(place)
+                .admin::<Report>("PUT", &path, Some(document.clone()))
+                .await?;
+        }
+        Ok(())
+    }
+
     /// Creates a cluster. It becomes the first site, or joins another one.
     pub(super) async fn create_site(&mut self, place: usize) -> Result<Site, String> {
         let mut cluster = Cluster::new(self.random.next_u64(), self.time, self.trace.clone());
-        let on_lines = cluster.place.insert(Place(self.wan.clone(), place));
-        let addresses: Vec<_> = (FIRST_GATEWAY..FIRST_GATEWAY + GATEWAYS)
-            .map(|id| on_lines.address(id))
-            .collect();
+        cluster.place = Some(Place(self.wan.clone(), place));
+        let addresses = self.addresses(place);
         cluster.create().await?;
         cluster.until_level().await?;
         let name = format!("site-{place}-{}", self.time.elapsed().as_secs());
@@ -146,13 +177,15 @@ impl World {
         if self.has_short_logs {
             cluster.keep_changes(SHORT_LOG).await?;
         }
-        match self.sites.iter().rfind(|site| site.door.place != place) {
+        let others = self.sites.iter().filter(|site| site.door.place != place);
+        match others.max_by_key(|site| !self.behind_nat.contains(&site.door.place)) {
             None => {
+                let call = self.to_call(place, place + 1);
                 clients::prepare(&door).await?;
                 door.admin::<Value>(
                     "POST",
                     "v1/site/token",
-                    Some(json!({ "name": door.name, "addresses": addresses, "versioning": true })),
+                    Some(json!({ "name": door.name, "call": call, "addresses": addresses, "versioning": true })),
                 )
                 .await?;
                 door.admin::<Value>(
@@ -163,9 +196,10 @@ impl World {
                 .await?;
             }
             Some(sponsor) => {
+                let call = self.to_call(sponsor.door.place, place);
                 let token: Value = sponsor
                     .door
-                    .admin("POST", "v1/site/token", Some(json!({})))
+                    .admin("POST", "v1/site/token", Some(json!({ "call": call })))
                     .await?;
                 let joining = json!({ "token": token.get("token"), "name": door.name, "addresses": addresses });
                 door.admin::<Report>("POST", "v1/site/join", Some(joining))
