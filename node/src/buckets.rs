@@ -6,9 +6,9 @@ use cairn_model::typed;
 use cairn_objects::BucketName;
 use cairn_rpc::MetadataService;
 use cairn_service::buckets::plain_bucket;
-use cairn_wire::metadata::GetBucket;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
+use cairn_wire::metadata::{GetBucket, Refusal};
 
 use crate::bootstrap::BLOCK_PUBLIC_ACCESS;
 use crate::data_dirs::{INDEX, METADATA, SHARDS};
@@ -89,8 +89,16 @@ pub(crate) async fn ensure(
         .iter()
         .any(|one| one.name == BLOCK_PUBLIC_ACCESS && one.value == "true");
     let create = plain_bucket(name, owner, is_blocked).map_err(|error| fail(&error))?;
-    let created = startup_calls::command(metadata, create).await;
-    created.map_err(|error| fail(&error))?;
+    let created = startup_calls::command_or(metadata, create, Refusal::LocalElsewhere).await;
+    let reply = created.map_err(|error| fail(&error))?;
+    if reply.refusal() == Refusal::LocalElsewhere {
+        tracing::warn!(
+            bucket,
+            site = reply.detail,
+            "the bucket is not created, because it is local at another site"
+        );
+        return Ok(());
+    }
     tracing::info!(bucket, owner, "created a bucket");
     Ok(())
 }

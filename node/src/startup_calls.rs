@@ -61,9 +61,18 @@ pub(crate) async fn command(
     metadata: &dyn MetadataService,
     command: Command,
 ) -> Result<Reply, Fatal> {
+    command_or(metadata, command, Refusal::None).await
+}
+
+/// Like [`command`], but the refusal `harmless` is no error.
+pub(crate) async fn command_or(
+    metadata: &dyn MetadataService,
+    command: Command,
+    harmless: Refusal,
+) -> Result<Reply, Fatal> {
     for attempt in 1.. {
         match metadata.propose(0, 0, command.clone()).await {
-            Ok(reply) if reply.refusal() == Refusal::None => return Ok(reply),
+            Ok(reply) if [Refusal::None, harmless].contains(&reply.refusal()) => return Ok(reply),
             Ok(reply) => {
                 let why = format!("{} {}", reply.refusal().as_str_name(), reply.detail);
                 return Err(Fatal::new("metadata refused", why));

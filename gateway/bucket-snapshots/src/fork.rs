@@ -56,7 +56,10 @@ impl BucketSnapshots<'_> {
             .get()
             .await
             .map_err(error::of_query)?;
-        let command = plain_bucket(to, owner, view.blocks_public_access)?;
+        let mut command = plain_bucket(to, owner, view.blocks_public_access)?;
+        if let Command::CreateBucket(create) = &mut command {
+            create.is_local = self.access.bucket().is_local;
+        }
         match self
             .service
             .enter()

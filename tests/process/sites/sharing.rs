@@ -4,7 +4,7 @@ use cairn_compat_suite::{Call, Client};
 use cairn_tests::tools::{must_fail, must_run};
 
 use super::pair::{Pair, Place, join, noise, report};
-use crate::replication::bucket::{BUCKET, current, must, object, send};
+use crate::replication::bucket::{BUCKET, current, enable_versioning, must, object, send};
 
 /// Joins the servers, with further arguments for the first token.
 fn join_with(pair: &Pair<'_>, arguments: &[&str]) {
@@ -130,4 +130,27 @@ fn a_local_bucket_stays_at_its_site_until_it_is_shared() {
     // Nobody may believe that a shared bucket has become local.
     assert_eq!(send(pair.here(), &create_local(BUCKET)).status, 409);
     assert!(must_fail(&mut pair.east.site(&["token", "--local", BUCKET])).contains("for good"));
+}
+
+#[test]
+fn the_fork_of_a_local_bucket_is_local_and_its_name_stops_no_other_site_from_starting() {
+    let places = Place::two();
+    let pair = Pair::start(&places);
+    must(pair.here(), &Call::new("PUT", BUCKET));
+    enable_versioning(pair.here());
+    join_with(&pair, &["--local", BUCKET]);
+    must(pair.here(), &Call::new("PUT", "photos--monday-s3alias"));
+    must(
+        pair.here(),
+        &Call::new("POST", "v1/buckets/photos/snapshots/monday/fork").body(r#"{"to": "fork"}"#),
+    );
+    pair.settle();
+    assert_eq!(report(pair.there()).local_buckets.len(), 2);
+    drop(pair);
+    let [_, mut west] = places;
+    west.site.arguments.push("--bucket=fork".to_owned());
+    assert_eq!(
+        send(&west.site.start().client, &Call::new("HEAD", "fork")).status,
+        404
+    );
 }
