@@ -38,6 +38,7 @@ mod metrics;
 mod namesakes;
 mod offers;
 mod orders;
+mod overwrites;
 mod pacer;
 mod position;
 mod puller;

@@ -20,6 +20,7 @@ use crate::copies::PossibleCopies;
 use crate::error::ExchangeFault;
 use crate::exchange::UNEXPECTED;
 use crate::line::PeerLine;
+use crate::overwrites::TravellingKeys;
 use crate::position::{self, PullPosition, vector};
 use crate::transfer::{self, EarlyEnd, LateTombstone, ReceivedVersion, VersionTransfer};
 use crate::{entries, repair, tuning};
@@ -98,6 +99,7 @@ struct Puller {
     /// The transfers that need chunks. A version has several if it was changed on its way.
     travelling: BTreeMap<VersionName, Vec<oneshot::Sender<EarlyEnd>>>,
     copies: PossibleCopies,
+    keys: TravellingKeys,
 }
 
 impl Puller {
@@ -159,6 +161,7 @@ impl Puller {
             !transfers.is_empty()
         });
         self.copies.forget_arrived();
+        self.keys.forget_arrived();
         self.backlog.compact();
         while let Some((head, extent)) = self.backlog.due() {
             entries::merge(
@@ -318,13 +321,18 @@ impl Puller {
         let (deletion, deleted) = oneshot::channel();
         let copies_arrive = self.copies.arrival(received.need.deleted_length);
         let mut copy = None;
+        let mut key_turn = None;
         if received.need.needs_content && has_chunks(received.version.content.as_ref()) {
             let name = VersionName::of(&received.version);
             self.travelling.entry(name).or_default().push(deletion);
+            if !received.version.versioned && !received.need.is_ordered {
+                key_turn = Some(self.keys.add(&received.version));
+            }
             copy = (received.version.length > 0).then(|| self.copies.add(received.version.length));
         }
         let mut transfer = VersionTransfer::new(Arc::clone(line), head.clone(), received, before);
         transfer.copy = copy;
+        transfer.key_turn = key_turn;
         self.transfers.spawn(async move {
             copies_arrive.await;
             transfer.run(deleted).await?;

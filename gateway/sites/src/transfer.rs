@@ -17,6 +17,7 @@ use crate::copies::CopyGuard;
 use crate::error::ExchangeFault;
 use crate::exchange::{UNEXPECTED, printable};
 use crate::line::PeerLine;
+use crate::overwrites::KeyTurn;
 use crate::position::{self, PullPosition};
 use crate::{entries, tuning};
 
@@ -54,6 +55,8 @@ pub(crate) struct VersionTransfer {
     stuck: Option<String>,
     /// Holds back the deletion of what this version may be a copy of.
     pub(crate) copy: Option<CopyGuard>,
+    /// Only a null version with chunks has one, unless its bucket is ordered.
+    pub(crate) key_turn: Option<KeyTurn>,
 }
 
 /// Returns what this site needs in order to merge versions.
@@ -97,6 +100,7 @@ impl VersionTransfer {
             before,
             stuck: None,
             copy: None,
+            key_turn: None,
         }
     }
 
@@ -125,6 +129,8 @@ impl VersionTransfer {
         };
         let line = Arc::clone(&self.line);
         let mut deletion = Self::new(line, tombstone.head, tombstone.received, self.before.take());
+        // Older versions of the key wait for the tombstone, which may have replaced them.
+        let _key_turn = self.key_turn.take();
         drop(self);
         deletion.repeat().await
     }
@@ -138,12 +144,21 @@ impl VersionTransfer {
     async fn repeat(&mut self) -> Result<(), ExchangeFault> {
         let mut failures = 0;
         loop {
-            let fault = match Box::pin(self.attempt(failures > 0)).await {
+            let mut is_stale = failures > 0;
+            if let Some(turn) = &self.key_turn {
+                // The version before it may never arrive at a full site, which needs the deletions.
+                self.copy.take_if(|_| !turn.try_take());
+                is_stale |= turn.take().await;
+            }
+            let fault = match Box::pin(self.attempt(is_stale)).await {
                 Ok(()) => return Ok(()),
                 Err(fault @ ExchangeFault::Outdated(_)) => return Err(fault),
                 Err(fault) => fault,
             };
             failures += 1;
+            if let Some(turn) = &self.key_turn {
+                turn.release();
+            }
             if failures >= 3 && !matches!(fault, ExchangeFault::Unreachable(_)) {
                 self.report(&fault);
                 // A full site needs the deletions.
@@ -171,8 +186,8 @@ impl VersionTransfer {
         lock(&self.line.state).stuck = Some(problem);
     }
 
-    async fn attempt(&mut self, is_repeated: bool) -> Result<(), ExchangeFault> {
-        if is_repeated {
+    async fn attempt(&mut self, is_stale: bool) -> Result<(), ExchangeFault> {
+        if is_stale {
             self.need = examine(&self.line, std::slice::from_ref(&self.version))
                 .await?
                 .pop()

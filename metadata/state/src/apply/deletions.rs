@@ -140,10 +140,19 @@ fn delete_shared(
     key: &[u8],
     cause: &Cause<'_>,
 ) -> Result<DeleteOutcome, Stop> {
-    let Some(row) = objects::current(txn, bucket.id, key)? else {
+    let Some(mut row) = objects::current(txn, bucket.id, key)? else {
         return Ok(DeleteOutcome::default());
     };
+    // A refusal must come before the losers are gone.
+    if !row.losers.is_empty()
+        && let Err(stop) =
+            bucket_snapshots::check_removal(txn, bucket, key, &Found::newest(row.clone()))
+    {
+        return refused(stop);
+    }
     let mut deletion = Deletion::default();
+    // Clients expect that no older object takes the place of a deleted one.
+    sites::null_versions::delete_losers(txn, context, bucket, key, &mut row, &mut deletion)?;
     let outcome = remove_version(
         txn,
         context,
@@ -230,7 +239,7 @@ pub(super) fn remove_version(
     context: &Context,
     bucket: &Bucket,
     key: &[u8],
-    mut found: Found,
+    found: Found,
     cause: &Cause<'_>,
     deletion: &mut Deletion,
 ) -> Result<DeleteOutcome, Stop> {
@@ -238,13 +247,6 @@ pub(super) fn remove_version(
         return refused(stop);
     }
     if let Err(stop) = bucket_snapshots::check_removal(txn, bucket, key, &found) {
-        return refused(stop);
-    }
-    // Without versioning, clients expect that no older object takes the place of a deleted one.
-    if bucket.versioning() == Versioning::None
-        && let Err(stop) =
-            sites::null_versions::delete_losers(txn, context, bucket, key, &mut found.row, deletion)
-    {
         return refused(stop);
     }
     let row = &found.row;

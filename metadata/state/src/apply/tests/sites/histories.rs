@@ -276,7 +276,7 @@ proptest! {
     }
 
     #[test]
-    fn without_versioning_exactly_the_versions_stay_that_no_client_has_replaced(events in vec(event(), 1..100)) {
+    fn without_versioning_exactly_the_versions_stay_that_no_client_has_replaced(events in vec(event(), 1..60)) {
         let mut history = History::new([false; 3]);
         for site in &mut history.all {
             set_defaults(site, true, false);

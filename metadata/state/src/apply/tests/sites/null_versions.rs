@@ -87,6 +87,20 @@ fn losers_are_listed_at_all_sites_and_go_with_the_deletion_of_their_key() {
 }
 
 #[test]
+fn deleting_the_null_version_by_its_id_keeps_the_loser() {
+    let mut all = with_object::<2>();
+    for site in &mut all {
+        site.put(PLAIN, "a", &[2]);
+    }
+    converge(&mut all);
+    let both = versions(&all[0]);
+    all[0].delete(&both[1]);
+    converge(&mut all);
+    assert_equal(&all);
+    assert_eq!(versions(&all[1]), both[..1]);
+}
+
+#[test]
 fn a_write_survives_a_later_deletion_that_did_not_know_it() {
     let mut all = with_object::<2>();
     let written = all[0].put(PLAIN, "a", &[2]).version;
