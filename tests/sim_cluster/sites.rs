@@ -41,7 +41,7 @@ use site::Site;
 use wan::Wan;
 
 /// The planted bugs that these runs find, each with the event that shows it. `cairn_sites` finds the other ones.
-pub(crate) const BUGS: [(Bug, Event); 25] = [
+pub(crate) const BUGS: [(Bug, Event); 24] = [
     (Bug::ExchangeLeaseStays, Event::Pinned),
     (Bug::SiteRecordMergedWhole, Event::Disputes),
     (Bug::SiteLaterSettingWins, Event::Disputes),
@@ -51,7 +51,6 @@ pub(crate) const BUGS: [(Bug, Event); 25] = [
     (Bug::SiteLoserReplaced, Event::PlainBuckets),
     (Bug::SiteReplacementForgotten, Event::PlainBuckets),
     (Bug::ExchangeDeletionPassesCopy, Event::PlainBuckets),
-    (Bug::ExchangeOverwriteOutOfOrder, Event::PlainBuckets),
     (Bug::ExchangeLocalBucketSent, Event::PlainBuckets),
     (Bug::ExchangeSharingUnstamped, Event::PlainBuckets),
     (Bug::ExchangePositionFirst, Event::Restarts),

@@ -226,7 +226,7 @@ fn show_buckets(report: &Report) {
     for bucket in &report.shadowed_buckets {
         let (name, owner) = (&bucket.name, printable(&bucket.owner));
         console::notice(format_args!(
-            "The bucket {name} of {owner} cannot be reached at this site until the other bucket with its name is deleted."
+            "The shared bucket {name} of {owner} cannot be reached at this site until the other bucket with its name is deleted."
         ));
     }
 }

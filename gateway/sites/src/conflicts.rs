@@ -11,6 +11,7 @@ use cairn_objects::{Timestamp, VersionId};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
     Bucket, Conflict, ConflictPolicy, ListConflicts, ListedVersion, PutSiteOptions, SiteOptions,
+    Versioning,
 };
 use serde::{Deserialize, Serialize};
 
@@ -151,6 +152,12 @@ impl Exchange {
                         .to_owned(),
                 )),
             };
+        if change.ordered == Some(true)
+            && (bucket.is_local || bucket.versioning() != Versioning::Enabled)
+        {
+            let why = "only a shared bucket with versioning can be ordered, because the order needs the overwritten and deleted objects";
+            return Err(SiteError::Conflict(why.to_owned()));
+        }
         options.ordered = change.ordered.unwrap_or(options.ordered);
         options.conflicts = policy.into();
         options.preferred = preferred;

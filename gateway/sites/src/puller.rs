@@ -22,8 +22,8 @@ use crate::exchange::UNEXPECTED;
 use crate::line::PeerLine;
 use crate::overwrites::TravellingKeys;
 use crate::position::{self, PullPosition, vector};
-use crate::transfer::{self, EarlyEnd, LateTombstone, ReceivedVersion, VersionTransfer};
-use crate::{entries, repair, tuning};
+use crate::transfer::{self, LateTombstone, ReceivedVersion, VersionTransfer};
+use crate::{entries, tuning};
 
 /// Pulls for as long as the future is polled.
 pub(crate) async fn pull(line: Arc<PeerLine>) {
@@ -97,7 +97,7 @@ struct Puller {
     /// For ordered buckets, whether the last waiting change is merged.
     queues: BTreeMap<OwnedBucket, watch::Receiver<bool>>,
     /// The transfers that need chunks. A version has several if it was changed on its way.
-    travelling: BTreeMap<VersionName, Vec<oneshot::Sender<EarlyEnd>>>,
+    travelling: BTreeMap<VersionName, Vec<oneshot::Sender<LateTombstone>>>,
     copies: PossibleCopies,
     keys: TravellingKeys,
 }
@@ -210,7 +210,6 @@ impl Puller {
                 need.is_ordered &= !planted(Bug::ExchangeOrderIgnored);
                 let received = ReceivedVersion { version, need };
                 self.end_transfers(&head, &received);
-                self.end_replaced(&received);
                 if self.must_wait(&received, &waiting) {
                     waiting.push(received);
                 } else {
@@ -243,37 +242,7 @@ impl Puller {
                 received: received.clone(),
             };
             // A transfer that has just ended does not need it.
-            drop(transfer.send(EarlyEnd::Deleted(Box::new(tombstone))));
-        }
-    }
-
-    /// Ends the transfers of what a null version of an ordered bucket has replaced, whose chunks the peer may not have any more.
-    /// In other buckets they end by themselves, because the new version does not wait for them.
-    fn end_replaced(&mut self, received: &ReceivedVersion) {
-        let Some(stamps) = received
-            .version
-            .stamps
-            .as_ref()
-            .filter(|_| received.need.is_ordered)
-        else {
-            return;
-        };
-        let replaced = vector(&stamps.replaced);
-        let last = VersionName::of(&received.version);
-        let first = VersionName {
-            version: Bytes::new(),
-            ..last.clone()
-        };
-        let mut names: Vec<_> = self
-            .travelling
-            .range(first..last)
-            .map(|(name, _)| name.clone())
-            .collect();
-        names.retain(|name| replaced.covers(repair::stamp(&name.version)));
-        for name in names {
-            for transfer in self.travelling.remove(&name).unwrap_or_default() {
-                drop(transfer.send(EarlyEnd::Replaced));
-            }
+            drop(transfer.send(tombstone));
         }
     }
 
@@ -356,7 +325,7 @@ pub(crate) fn bucket_of(version: &SharedVersion) -> OwnedBucket {
     }
 }
 
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct VersionName {
     bucket: OwnedBucket,
     key: Bytes,

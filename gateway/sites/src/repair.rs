@@ -64,7 +64,7 @@ pub(crate) async fn read_again(line: &Arc<PeerLine>, orders: &[&RepairOrder]) {
     tracing::info!(site = line.peer.name, "all rows of a site were read again");
 }
 
-pub(crate) fn stamp(bytes: &[u8]) -> Stamp {
+fn stamp(bytes: &[u8]) -> Stamp {
     RowVersion::from_bytes(bytes)
         .and_then(|version| version.timed())
         .unwrap_or_default()

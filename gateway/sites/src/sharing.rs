@@ -152,8 +152,19 @@ impl Exchange {
     /// # Errors
     /// See [`SiteError`].
     pub async fn share(&self, request: &ShareRequest) -> Result<(), SiteError> {
-        self.require_members().await?;
-        let bucket = self.named_bucket(&request.bucket).await?;
+        let mut all = self.require_members().await?.local_buckets().into_iter();
+        let bucket = match (
+            self.named_bucket(&request.bucket).await,
+            all.find(|one| one.name == request.bucket),
+        ) {
+            (Err(SiteError::Invalid(why)), Some(local)) => {
+                return Err(SiteError::Invalid(format!(
+                    "{why}; share it at the site {}",
+                    local.site
+                )));
+            }
+            (found, _) => found?,
+        };
         self.change_sharing(Change::Share(bucket.id)).await
     }
 

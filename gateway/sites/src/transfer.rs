@@ -34,13 +34,6 @@ pub(crate) struct LateTombstone {
     pub(crate) received: ReceivedVersion,
 }
 
-/// Why the transfer of a version ends before it has arrived.
-pub(crate) enum EarlyEnd {
-    Deleted(Box<LateTombstone>),
-    /// A later null version of an ordered bucket has replaced it.
-    Replaced,
-}
-
 /// A version that is on its way.
 pub(crate) struct VersionTransfer {
     line: Arc<PeerLine>,
@@ -108,24 +101,12 @@ impl VersionTransfer {
     /// meanwhile, its chunks may be gone. The tombstone then takes its place, as if the delta had been read later.
     pub(crate) async fn run(
         mut self,
-        early_end: oneshot::Receiver<EarlyEnd>,
+        deleted: oneshot::Receiver<LateTombstone>,
     ) -> Result<(), ExchangeFault> {
-        let early_end = tokio::select! {
+        let tombstone = tokio::select! {
             biased;
-            Ok(early_end) = early_end => early_end,
+            Ok(tombstone) = deleted => tombstone,
             ended = self.repeat() => return ended,
-        };
-        let EarlyEnd::Deleted(tombstone) = early_end else {
-            // A version with an ID or a lock is never replaced.
-            let is_locked = self
-                .version
-                .stamps
-                .as_ref()
-                .is_some_and(|stamps| !stamps.protections.is_empty());
-            if self.version.versioned || is_locked {
-                return self.repeat().await;
-            }
-            return self.await_turn().await;
         };
         let line = Arc::clone(&self.line);
         let mut deletion = Self::new(line, tombstone.head, tombstone.received, self.before.take());
@@ -218,7 +199,7 @@ impl VersionTransfer {
         if is_merged && !self.version.has_annotations {
             return Ok(());
         }
-        self.await_turn().await?;
+        self.await_order().await?;
         let _permit = self.line.small.acquire().await;
         if !is_merged {
             let session = self.line.service().enter().await?;
@@ -246,7 +227,7 @@ impl VersionTransfer {
     }
 
     /// In an ordered bucket, waits until the change before this one is merged.
-    async fn await_turn(&self) -> Result<(), ExchangeFault> {
+    async fn await_order(&self) -> Result<(), ExchangeFault> {
         if let Some(mut before) = self.before.clone() {
             let merged = before.wait_for(|is_merged| *is_merged).await.map(drop);
             merged.map_err(|_| {

@@ -264,8 +264,6 @@ bugs! {
     SiteOverwriteBreaksLock = "site-overwrite-breaks-lock",
     /// The deletion of a moved object passes its copy.
     ExchangeDeletionPassesCopy = "exchange-deletion-passes-copy",
-    /// An ordered bucket gets a null version at the place of the one that it has replaced.
-    ExchangeOverwriteOutOfOrder = "exchange-overwrite-out-of-order",
     /// The changes of a local bucket are sent to other sites.
     ExchangeLocalBucketSent = "exchange-local-bucket-sent",
     /// The versions of a bucket that is shared later keep the stamps that other sites cover already.

@@ -38,6 +38,10 @@ fn a_bucket_without_versioning_keeps_only_the_losers_of_conflicts() {
     must(pair.here(), &Call::new("PUT", BUCKET));
     write(pair.here(), "older", "before");
     join_with(&pair, &[]);
+    assert!(
+        must_fail(&mut pair.east.site(&["options", BUCKET, "--ordered", "on"]))
+            .contains("versioning")
+    );
     pair.set_cut(true);
     for key in keys {
         write(pair.here(), key, "east");

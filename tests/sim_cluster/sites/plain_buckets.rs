@@ -61,7 +61,7 @@ impl World {
         self.keep_and_share(&home, &other).await?;
         self.overwrite_at_both(&home, &other).await?;
         self.overwrite_without_chunks(&home, &other).await?;
-        for key in ["first", "index", "moved", "data"] {
+        for key in ["first", "index", "moved"] {
             other.door.must(other.call("DELETE", key)).await?;
         }
         other.door.must(Call::new("DELETE", &name)).await?;
@@ -137,7 +137,7 @@ impl World {
         Ok(())
     }
 
-    /// No change may take an object away or show it too early while chunks do not arrive.
+    /// No change may take an object away while chunks do not arrive.
     async fn overwrite_without_chunks(
         &self,
         home: &PlainBucket,
@@ -153,32 +153,6 @@ impl World {
             .await?;
         other
             .expect("source", "old", "a moved object has neither name")
-            .await?;
-        self.wan.mend();
-
-        let options = format!("v1/buckets/{}/site-options", home.name);
-        home.admin("PUT", &options, json!({"ordered": true}))
-            .await?;
-        self.settle().await?;
-        self.wan.isolate(home.door.place);
-        tokio::time::sleep(MOMENT).await;
-        home.put("index", "early", 0).await?;
-        home.put("data", "data", LONG).await?;
-        home.put("index", "late", 0).await?;
-        self.wan.mend();
-        self.wan.lose_chunks();
-        tokio::time::sleep(4 * MOMENT).await;
-        other
-            .expect("index", "long", "an index has passed its data")
-            .await?;
-        home.put("data", "short", 0).await?;
-        tokio::time::sleep(MOMENT).await;
-        other
-            .expect(
-                "data",
-                "short",
-                "an ordered bucket waits for a replaced version",
-            )
             .await?;
         self.wan.mend();
         self.settle().await

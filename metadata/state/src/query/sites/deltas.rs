@@ -9,7 +9,6 @@ use cairn_model::format_version::{
     LEVEL_OF_SITES,
 };
 use cairn_model::limits;
-use cairn_model::planted::{Bug, planted};
 use cairn_sites::{Member, Plan, Request, Row as _, Stamp, Vector};
 use cairn_store::{View, prefix_end};
 use cairn_wire::metadata::shared_row::Row;
@@ -248,16 +247,8 @@ impl Rows<'_> {
         Ok(())
     }
 
-    /// Adds what has replaced a null version, because the vector of the receiver will cover that one. In an ordered bucket
-    /// the replacement waits for its own place in the log.
+    /// Adds what has replaced a null version, because the vector of the receiver will cover that one.
     fn add_replacement(&mut self, key: &TombstoneKey) -> Result<(), Stop> {
-        let options =
-            sites::names::find(self.txn, &key.bucket)?.and_then(|bucket| bucket.site_options);
-        if options.is_some_and(|options| options.ordered)
-            && !planted(Bug::ExchangeOverwriteOutOfOrder)
-        {
-            return Ok(());
-        }
         match null_versions::replacement_of_missing(self.txn, key)? {
             Some(version) => self.add(Name::Version(TombstoneKey {
                 version,
