@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_BUCKET_SNAPSHOTS;
 use cairn_model::planted::{Bug, planted};
 use cairn_sites::Vector;
 use cairn_wire::metadata::shared_row::Row;
@@ -132,10 +133,11 @@ impl Puller {
         if !self.has_own_changes && !planted(Bug::ExchangePutBackUnnoticed) {
             position::doubt_own_changes(&mut request, &progress, peer);
         }
+        let level = service.path.views.get().await?.feature_level;
         let mut has_caught_up = true;
         for delta in line.pull(request).await? {
             has_caught_up = delta.extent == Some(Extent::Whole(true));
-            if !has_caught_up || !self.backlog.is_empty() || !is_known(&delta, &progress) {
+            if !has_caught_up || !self.backlog.is_empty() || !is_known(&delta, &progress, level) {
                 self.receive(line, delta).await?;
             }
         }
@@ -355,7 +357,8 @@ fn split(rows: Vec<Row>) -> (Vec<SharedVersion>, Vec<Row>) {
 }
 
 /// Returns whether a delta that reaches the end of the log would change nothing. Idle sites write no entries for it.
-fn is_known(delta: &SiteDelta, progress: &SiteProgress) -> bool {
+/// `level` is the feature level of this site.
+fn is_known(delta: &SiteDelta, progress: &SiteProgress, level: u32) -> bool {
     if !delta.rows.is_empty() || progress.is_joining {
         return false;
     }
@@ -367,6 +370,34 @@ fn is_known(delta: &SiteDelta, progress: &SiteProgress) -> bool {
         .iter()
         .find(|peer| peer.member == head.member);
     peer.is_some_and(|peer| {
-        !peer.is_awaited && peer.confirmed == head.vector && peer.heard == head.vector
+        let has_level = level < LEVEL_OF_BUCKET_SNAPSHOTS || peer.level == head.sender_level;
+        has_level && !peer.is_awaited && peer.confirmed == head.vector && peer.heard == head.vector
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_wire::metadata::SitePeer;
+
+    use super::*;
+
+    #[test]
+    fn an_idle_site_stores_the_new_level_of_its_peer_as_soon_as_it_can() {
+        let head = SiteHead {
+            sender_level: 18,
+            ..SiteHead::default()
+        };
+        let delta = SiteDelta {
+            head: Some(head),
+            ..SiteDelta::default()
+        };
+        let mut progress = SiteProgress {
+            peers: vec![SitePeer::default()],
+            ..SiteProgress::default()
+        };
+        assert!(is_known(&delta, &progress, 15));
+        assert!(!is_known(&delta, &progress, 18));
+        progress.peers[0].level = 18;
+        assert!(is_known(&delta, &progress, 18));
+    }
 }
