@@ -22,7 +22,7 @@ use crate::versions::{as_released, pack, send, versioning};
 const PATIENCE: Duration = Duration::from_secs(120);
 const SOURCE: &str = "originals";
 const DESTINATION: &str = "replicas";
-const RULES: &str = "<ReplicationConfiguration><Role>none</Role><Rule>\
+pub(crate) const RULES: &str = "<ReplicationConfiguration><Role>none</Role><Rule>\
     <ID>all</ID><Status>Enabled</Status><Priority>1</Priority><Filter><Prefix></Prefix></Filter>\
     <DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>\
     <ExistingObjectReplication><Status>Enabled</Status></ExistingObjectReplication>\

@@ -5,6 +5,8 @@
 //! folder, was emptied afterwards. The addresses of both sites are [`NOWHERE`], because their ports may belong to other
 //! processes now.
 
+mod sharing;
+
 use std::path::Path;
 use std::time::Duration;
 
@@ -205,6 +207,10 @@ fn new_stores_become_sites() {
     write(&clients, addresses.each_ref().map(String::as_str));
     must_be_there(&clients);
     servers.into_iter().for_each(Server::stop);
+    archive(&sites);
+}
+
+fn archive(sites: &[Site; 2]) {
     if let Some(folder) = std::env::var_os("CAIRN_ARCHIVE") {
         for (site, name) in sites.iter().zip(NAMES) {
             pack(
@@ -215,13 +221,17 @@ fn new_stores_become_sites() {
     }
 }
 
+fn unpack(level: u32) -> [Site; 2] {
+    NAMES.map(|name| {
+        let site = one_directory();
+        release::unpack(&format!("../level-{level}/{name}.tar.gz"), site.home());
+        site
+    })
+}
+
 #[test]
 fn stored_sites_go_on_exchanging() {
-    let mut sites = NAMES.map(|name| {
-        let site = one_directory();
-        release::unpack(&format!("../level-10/{name}.tar.gz"), site.home());
-        site
-    });
+    let mut sites = unpack(10);
     let addresses = sites.each_mut().map(listen);
     let servers = sites.each_ref().map(Site::start);
     let clients = servers.each_ref().map(as_released);
@@ -229,6 +239,16 @@ fn stored_sites_go_on_exchanging() {
     send(&clients[1], &Call::new("GET", "shared/waits"), 404);
     connect(&clients, addresses.each_ref().map(String::as_str));
     settle(&clients);
+    make_bucket(&clients[0], "new");
+    assert!(
+        send(
+            &clients[0],
+            &Call::new("GET", "new").query("versioning", ""),
+            200
+        )
+        .text()
+        .contains("Enabled")
+    );
     assert_eq!(get(&clients[1], "shared/waits"), "w".repeat(9_000));
     send(&clients[0], &Call::new("GET", "shared/deleted-later"), 404);
     assert_eq!(
