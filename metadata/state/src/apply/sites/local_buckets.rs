@@ -238,7 +238,27 @@ pub(super) fn merge(
     let own = read(txn, &row.name, row.member)?;
     if accounts::is_newer(source, &row.stamp, own.map(|own| own.stamp))? {
         let position = source.log(txn, context, record(&row))?;
-        put(txn, row, position);
+        put(txn, row.clone(), position);
+        correct_own(txn, context, &row)?;
+    }
+    Ok(())
+}
+
+/// A restored site gets its later registers back, but not the changes of its local buckets. It tells what it really has.
+fn correct_own(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    row: &LocalBucketName,
+) -> Result<(), Stop> {
+    if row.member != stored_progress(txn)?.member {
+        return Ok(());
+    }
+    let released = match txn.get(&BucketNameKey(row.name.clone()))? {
+        Some(named) => !apply::buckets::require(txn, named.id)?.is_local,
+        None => true,
+    };
+    if released != row.released {
+        announce(txn, context, &row.name, released)?;
     }
     Ok(())
 }

@@ -104,3 +104,21 @@ fn a_site_that_is_restored_from_before_the_sharing_keeps_both_buckets_intact() {
     converge(&mut all);
     assert_eq!(assert_equal(&all).versions.len(), 2);
 }
+
+#[test]
+fn a_restored_site_reserves_the_names_of_exactly_the_local_buckets_that_it_has() {
+    let [mut east, mut west] = with_local_bucket(0);
+    let mut restored = east.clone();
+    delete_bucket(&mut east, HOME);
+    set_defaults(&mut east, true, true);
+    create(&mut east, "later", false);
+    west.pull(&east);
+    restored.restore(3);
+    let mut all = [restored, west];
+    converge(&mut all);
+    assert_eq!(
+        create(&mut all[1], HOME, false).refusal(),
+        Refusal::LocalElsewhere
+    );
+    assert_eq!(create(&mut all[1], "later", false).refusal(), Refusal::None);
+}
