@@ -124,6 +124,23 @@ fn shown(members: &SiteMembers, options: &SiteOptions) -> BucketOptions {
     }
 }
 
+/// Refuses the options that need versioning. Only a shared bucket is sure to keep it.
+fn check_versioning(bucket: &Bucket, change: &OptionsChange) -> Result<(), SiteError> {
+    let why = if change.ordered == Some(true) {
+        "be ordered, because the order needs the overwritten and deleted objects"
+    } else if change.preferred_site.is_some() {
+        "prefer a site, which would otherwise destroy what the other one has written"
+    } else {
+        return Ok(());
+    };
+    if bucket.is_local || bucket.versioning() != Versioning::Enabled {
+        return Err(SiteError::Conflict(format!(
+            "only a shared bucket with versioning can {why}"
+        )));
+    }
+    Ok(())
+}
+
 impl Exchange {
     /// Returns the options of a bucket, after a change if there is one.
     ///
@@ -152,12 +169,7 @@ impl Exchange {
                         .to_owned(),
                 )),
             };
-        if change.ordered == Some(true)
-            && (bucket.is_local || bucket.versioning() != Versioning::Enabled)
-        {
-            let why = "only a shared bucket with versioning can be ordered, because the order needs the overwritten and deleted objects";
-            return Err(SiteError::Conflict(why.to_owned()));
-        }
+        check_versioning(bucket, &change)?;
         options.ordered = change.ordered.unwrap_or(options.ordered);
         options.conflicts = policy.into();
         options.preferred = preferred;

@@ -42,6 +42,10 @@ fn a_bucket_without_versioning_keeps_only_the_losers_of_conflicts() {
         must_fail(&mut pair.east.site(&["options", BUCKET, "--ordered", "on"]))
             .contains("versioning")
     );
+    assert!(
+        must_fail(&mut pair.east.site(&["options", BUCKET, "--prefer", "east"]))
+            .contains("versioning")
+    );
     pair.set_cut(true);
     for key in keys {
         write(pair.here(), key, "east");
