@@ -18,7 +18,7 @@ use cairn_remote::s3::{Call, Payload};
 use cairn_s3::client::writes::{element, object_headers};
 use cairn_service::BucketAccess;
 use cairn_service::access::{ObjectState, Request};
-use cairn_service::replication::needs_versioning;
+use cairn_service::replication::{RuleScope, needs_versioning};
 use cairn_wire::metadata::Versioning;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use http::{HeaderMap, Method};
@@ -234,7 +234,11 @@ impl Replicator {
                 tested.entry(kind).or_insert((rule, line));
             }
         }
-        let scope = self.shared_targets().await?.scope_of(&rules)?;
+        let scope = if access.bucket().is_local {
+            RuleScope::ThisSite
+        } else {
+            self.shared_targets().await?.scope_of(&rules)?
+        };
         let source = self.source_defaults(access).await?;
         let tests: Vec<_> = tested
             .into_values()

@@ -60,7 +60,12 @@ impl Follower<'_> {
             rows::forget(service, row).await?;
             return Ok(false);
         }
-        if runner.replicator.lacks_target(&snapshot.row).await? {
+        if runner
+            .replicator
+            .reason_to_rest(&snapshot.row)
+            .await?
+            .is_some()
+        {
             runner.rest(tuning::RENEW).await;
             return Ok(true);
         }

@@ -25,6 +25,8 @@ pub struct Replicator {
     pub(crate) service: Arc<Service>,
     /// Whether targets may have private addresses, or addresses of this machine.
     pub(crate) allows_private: bool,
+    /// The wall time at which the gateway has started.
+    pub(crate) started_ms: u64,
     /// The lines to targets by name.
     pub(crate) lines: Mutex<BTreeMap<String, CachedLine>>,
     /// Changes when this gateway has stored rules or a request.
@@ -70,6 +72,7 @@ impl Replicator {
     #[must_use]
     pub fn new(service: Arc<Service>, allows_private: bool) -> Self {
         Self {
+            started_ms: service.clock.wall(),
             service,
             allows_private,
             lines: Mutex::default(),

@@ -15,11 +15,21 @@ use std::collections::BTreeSet;
 use cairn_model::format_version::LEVEL_OF_FAILOVER;
 use cairn_objects::settings::{DestinationBucket, Replication};
 use cairn_objects::{Code, S3Error};
+use cairn_service::heard_sites::peer_document;
 use cairn_service::replication::RuleScope;
 use cairn_wire::metadata as wire;
 
 pub(crate) use self::precedence::SitePrecedence;
-use crate::{Replicator, rows};
+use crate::{Replicator, rows, tuning};
+
+/// The last answer of a peer, as its document has it.
+#[derive(Default, serde::Deserialize)]
+#[serde(default)]
+struct PeerContact {
+    contact_ms: u64,
+    /// Whether it has said that this site was removed.
+    is_removed: bool,
+}
 
 /// The targets that the operator of this site has marked as shared. Another one with the same name can be another store.
 #[derive(Debug, Default)]
@@ -65,9 +75,46 @@ impl Replicator {
         })
     }
 
-    /// Returns whether a destination belongs to shared rules whose target this site does not have.
-    pub(crate) async fn lacks_target(&self, row: &wire::Destination) -> Result<bool, S3Error> {
-        Ok(rows::is_shared(row) && !self.shared_targets().await?.reach(row))
+    /// Returns why this site must send nothing to a shared destination. A removed one would undo what the others have sent.
+    pub(crate) async fn reason_to_rest(
+        &self,
+        row: &wire::Destination,
+    ) -> Result<Option<String>, S3Error> {
+        if !rows::is_shared(row) {
+            return Ok(None);
+        }
+        if !self.shared_targets().await?.reach(row) {
+            return Ok(Some(format!(
+                "This site has no shared target {0}, so it cannot take over. Use `cairn admin target add {0} URL --shared`.",
+                row.target
+            )));
+        }
+        let progress = self
+            .service
+            .path
+            .metadata
+            .site_progress(wire::GetSiteProgress {})
+            .await;
+        let is_starting =
+            self.service.clock.wall().abs_diff(self.started_ms) < tuning::FIRST_CONTACT_MS;
+        let mut reason = None;
+        for peer in progress.map_err(cairn_data::error::of_query)?.peers {
+            let name = peer_document(peer.member);
+            let contact: PeerContact = self
+                .service
+                .documents
+                .read_or_default(&name)
+                .await?
+                .document;
+            if contact.is_removed {
+                reason = Some("This site was removed, so the other sites carry out the rules.");
+            } else if is_starting && contact.contact_ms < self.started_ms {
+                reason.get_or_insert(
+                    "This gateway has just started, and waits for news of the other sites.",
+                );
+            }
+        }
+        Ok(reason.map(str::to_owned))
     }
 
     /// Returns why the changes of a shared destination wait at this site, if that is not its own work.
@@ -78,11 +125,8 @@ impl Replicator {
         if !rows::is_shared(row) {
             return Ok(None);
         }
-        if self.lacks_target(row).await? {
-            return Ok(Some(format!(
-                "This site has no shared target {0}, so it cannot take over. Use `cairn admin target add {0} URL --shared`.",
-                row.target
-            )));
+        if let Some(reason) = self.reason_to_rest(row).await? {
+            return Ok(Some(reason));
         }
         let mut precedence = SitePrecedence::default();
         precedence.update(&self.service, row).await?;

@@ -37,6 +37,8 @@ pub(crate) const STOP: Duration = Duration::from_secs(2);
 
 /// The time between two looks at the notes of other sites.
 pub(crate) const LOOK_AT_SITES: Duration = Duration::from_millis(500);
+/// How long a gateway waits after its start to hear whether its site was removed meanwhile.
+pub(crate) const FIRST_CONTACT_MS: u64 = 30_000;
 /// How long a change waits for a site that answers but does not receive it, for example because it is full.
 pub(crate) const SITE_PATIENCE_MS: u64 = 5 * 60 * 1_000;
 

@@ -257,11 +257,8 @@ impl<'a> DestinationTurn<'a> {
     async fn refresh(&mut self) -> Result<(), S3Error> {
         let service = &self.link.service;
         let row = &self.link.row;
-        if self.runner.replicator.lacks_target(row).await? {
-            return Err(S3Error::because(
-                Code::InvalidRequest,
-                "The target is no longer shared.",
-            ));
+        if let Some(reason) = self.runner.replicator.reason_to_rest(row).await? {
+            return Err(S3Error::because(Code::InvalidRequest, reason));
         }
         if let Some((bucket, rules)) = rows::rules(service, row).await? {
             self.link

@@ -97,6 +97,48 @@ fn lose_the_sender(is_removed: bool) {
 }
 
 #[test]
+fn a_removed_site_sends_nothing_to_the_archive_when_it_starts_again() {
+    let places = places();
+    let mut pair = Pair::joined(&places);
+    let site = Site::new(1);
+    let mut archive = Archive::start(&site);
+    archive.share_rule(&pair);
+    archive.relay.lead_to(None);
+    archive.server.kill_nine_now();
+    pair.set_cut(true);
+    put(pair.there(), "key", "stale");
+    pair.west.kill_nine_now();
+    must_run(&mut pair.east.site(&["remove", "west"]));
+    pair.set_cut(false);
+    archive.server = site.start();
+    archive.relay.lead_to(Some(archive.client().authority()));
+    pair.west = places[1].site.start();
+    wait_for(pair.there(), "the rules rest", |numbers| {
+        numbers
+            .problem
+            .as_ref()
+            .is_some_and(|why| why.contains("was removed"))
+    });
+    assert_eq!(current(archive.client(), "key"), None);
+}
+
+#[test]
+fn the_rules_of_a_local_bucket_stay_at_its_site_when_it_is_shared() {
+    let places = places();
+    let pair = Pair::start(&places);
+    pair.join();
+    must_run(&mut pair.east.site(&["defaults", "--local", "on"]));
+    must(pair.here(), &Call::new("PUT", BUCKET));
+    let site = Site::new(1);
+    Archive::start(&site).share_rule(&pair);
+    must_run(&mut pair.east.site(&["share", BUCKET]));
+    pair.assert_equal();
+    let rules = Call::new("GET", BUCKET).query("replication", "");
+    must(pair.here(), &rules);
+    assert_eq!(send(pair.there(), &rules).status, 404);
+}
+
+#[test]
 fn a_shared_rule_goes_on_without_a_removed_site() {
     lose_the_sender(true);
 }
