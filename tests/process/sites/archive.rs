@@ -96,6 +96,22 @@ fn lose_the_sender(is_removed: bool) {
     assert_eq!(status(&left.client, "west"), "COMPLETED");
 }
 
+/// Lifecycle rules delete what is not pending.
+#[test]
+fn a_version_that_arrives_together_with_its_rule_is_pending() {
+    let places = places();
+    let pair = Pair::joined(&places);
+    let site = Site::new(1);
+    let archive = Archive::start(&site);
+    archive.add_to(&pair.east, &["--shared"]);
+    pair.set_cut(true);
+    must(pair.here(), &bucket::rule(""));
+    put(pair.here(), "key", "text");
+    pair.set_cut(false);
+    pair.settle();
+    assert_eq!(status(pair.there(), "key"), "PENDING");
+}
+
 #[test]
 fn a_removed_site_sends_nothing_to_the_archive_when_it_starts_again() {
     let places = places();

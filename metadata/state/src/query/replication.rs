@@ -150,11 +150,31 @@ pub(super) fn replicas(
 pub(super) fn find(rows: &Rows<'_>, query: &FindReplicas) -> Result<FoundReplicas, QueryError> {
     let version = version(&query.version)?;
     let mut answer = FoundReplicas::default();
+    // A version of another site is logged later than its ID says, so any change that was not read can be its arrival.
+    let is_received = super::cluster_row(rows.0)?.is_some_and(|cluster| {
+        cluster.is_site
+            && version
+                .timed()
+                .is_some_and(|stamp| stamp.site != cluster.site)
+    });
+    let totals = if is_received {
+        rows.get(&BucketUsageKey(query.bucket))?
+    } else {
+        None
+    };
     for row in rows.scan::<DestinationKey>(&DestinationKey::keys_of(query.bucket)) {
         let (key, row) = row?;
         let Some(reading) = row.reading.filter(|_| !row.removed) else {
             continue;
         };
+        let beginning = if row.shared_since.is_empty() {
+            row.id
+        } else {
+            row.shared_since
+        };
+        let may_be_unread = totals.as_ref().is_some_and(|totals| {
+            reading.changes < totals.changes || !reading.compared_after.is_empty()
+        });
         let dealt_with = if reading.compared_after.is_empty() {
             reading.position
         } else {
@@ -167,7 +187,7 @@ pub(super) fn find(rows: &Rows<'_>, query: &FindReplicas) -> Result<FoundReplica
         };
         answer.destinations.push(FoundReplica {
             arn: row.arn,
-            is_ahead: query.version > dealt_with,
+            is_ahead: query.version > dealt_with || may_be_unread && query.version > beginning,
             replica: rows.get(&replica)?,
         });
     }
