@@ -19,7 +19,7 @@ pub use diff::diff;
 
 use crate::{ApplyError, QueryError, Rows, versions};
 
-fn stamp_of(version: &[u8]) -> Stamp {
+pub(crate) fn stamp_of(version: &[u8]) -> Stamp {
     RowVersion::from_bytes(version)
         .and_then(RowVersion::timed)
         .unwrap_or_default()

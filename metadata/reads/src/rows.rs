@@ -82,3 +82,8 @@ pub fn bucket(rows: &Rows<'_>, name: String) -> Result<Option<Bucket>, ApplyErro
         None => Ok(None),
     }
 }
+
+/// A scanned row without its key.
+pub fn second<K: KeyKind>(row: Result<(K, K::Row), ApplyError>) -> Result<K::Row, ApplyError> {
+    row.map(|(_, row)| row)
+}

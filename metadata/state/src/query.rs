@@ -6,8 +6,9 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cairn_model::limits;
 use cairn_reads::{
-    Rows, annotations, bucket, bucket_snapshots as snapshots, catalog, commit_tokens, jobs,
-    listing, objects, page_size, past, recodings, uploads, usage, version_list, versions,
+    Rows, annotations, bucket, bucket_snapshots as snapshots, catalog, changes, chunk_pages,
+    cluster, commit_tokens, garbage, jobs, listing, objects, page_size, past, recodings,
+    replication, second, uploads, usage, users, version_list, versions,
 };
 use cairn_store::View;
 use cairn_wire::metadata::answer::Answer as Kind;
@@ -27,15 +28,9 @@ use crate::keyspace::missing::RepairKey;
 use crate::keyspace::session::SessionKey;
 use crate::keyspace::user::AccountKey;
 
-mod changes;
-mod chunk_pages;
-mod cluster;
 mod due;
 mod encryption_keys;
-mod garbage;
-mod replication;
 mod sites;
-mod users;
 mod waiting;
 
 pub use cairn_reads::QueryError;
@@ -293,10 +288,6 @@ fn sessions(rows: &Rows<'_>) -> Result<SessionsAnswer, ApplyError> {
         generation: cluster.generation,
         gateways: u32::try_from(gateways.len()).unwrap_or(u32::MAX),
     })
-}
-
-fn second<K: KeyKind>(row: Result<(K, K::Row), ApplyError>) -> Result<K::Row, ApplyError> {
-    row.map(|(_, row)| row)
 }
 
 const _: () = assert!(limits::LIST_KEYS_MAX <= limits::LIST_BUCKETS_MAX);

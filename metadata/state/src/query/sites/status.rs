@@ -2,19 +2,18 @@
 
 use std::ops::Bound;
 
-use bytes::Bytes;
-use cairn_model::{RowVersion, limits};
-use cairn_sites::{Progress, Stamp, Vector};
+use cairn_model::limits;
+use cairn_sites::Progress;
 use cairn_store::{View, prefix_end};
 use cairn_wire::metadata::{SharedBucket, SiteBacklog, SitePeer, SiteProgress, SitesAnswer};
 
 use super::read;
 use crate::apply::sites::{encoding, local_buckets, members, progress};
-use crate::apply::{ApplyError, Stop, Transaction};
+use crate::apply::{Stop, Transaction};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::ChangeKey;
 use crate::keyspace::site::{ProgressKey, RestrictionsKey, ShadowedKey};
-use crate::query::{QueryError, Rows};
+use crate::query::QueryError;
 
 /// The buckets without a name that an answer lists.
 const SHADOWED_MAX: usize = 100;
@@ -105,22 +104,4 @@ fn backlog(
         backlog.oldest_ms = first.map_or(next.time_ms, |(_, change)| change.time_ms);
     }
     Ok(Some(backlog))
-}
-
-/// The oldest position of this site from `begin` on that a peer has reported. The change log waits for peers as for readers.
-pub(in crate::query) fn slowest_peer(
-    rows: &Rows<'_>,
-    begin: &Bytes,
-) -> Result<Option<Bytes>, ApplyError> {
-    let (Some(progress), Some(cluster)) =
-        (rows.get(&ProgressKey)?, crate::query::cluster_row(rows.0)?)
-    else {
-        return Ok(None);
-    };
-    let position =
-        |peer: &SitePeer| -> Option<Stamp> { Vector::from_bytes(&peer.heard)?.get(cluster.site) };
-    let positions = progress.peers.iter().filter_map(position);
-    let positions =
-        positions.map(|position| Bytes::copy_from_slice(&RowVersion::from(position).to_bytes()));
-    Ok(positions.filter(|position| position >= begin).min())
 }

@@ -9,16 +9,16 @@ use cairn_wire::metadata::{
     ListReplicas, ListTargets, Reading, Replica, ReplicasAnswer, TargetsAnswer, User,
 };
 
-use super::{QueryError, Rows, changes, page_size, second};
-use crate::apply::ApplyError;
 use crate::keyspace::KeyKind as _;
+use crate::keyspace::cluster::ClusterKey;
 use crate::keyspace::replication::{DestinationKey, FailedKey, ReplicaKey, TargetKey};
 use crate::keyspace::session::SessionKey;
 use crate::keyspace::usage::BucketUsageKey;
 use crate::keyspace::user::UserKey;
+use crate::{ApplyError, QueryError, Rows, changes, page_size, second};
 
 /// All targets, and the access keys that are marked as replicating.
-pub(super) fn targets(rows: &Rows<'_>, query: ListTargets) -> Result<TargetsAnswer, ApplyError> {
+pub fn targets(rows: &Rows<'_>, query: ListTargets) -> Result<TargetsAnswer, ApplyError> {
     let targets = rows.scan::<TargetKey>(&[TargetKey::PREFIX]).map(second);
     let mut answer = TargetsAnswer {
         targets: targets.collect::<Result<_, _>>()?,
@@ -42,7 +42,7 @@ pub(super) fn targets(rows: &Rows<'_>, query: ListTargets) -> Result<TargetsAnsw
 }
 
 /// The destinations of one bucket with the end of the log, or a page of all destinations.
-pub(super) fn destinations(
+pub fn destinations(
     rows: &Rows<'_>,
     query: ListDestinations,
 ) -> Result<DestinationsAnswer, ApplyError> {
@@ -101,10 +101,7 @@ fn with_key(key: ReplicaKey, row: Replica) -> Replica {
 }
 
 /// A page of the replica rows of a key, or of the failed ones of all keys.
-pub(super) fn replicas(
-    rows: &Rows<'_>,
-    query: &ListReplicas,
-) -> Result<ReplicasAnswer, QueryError> {
+pub fn replicas(rows: &Rows<'_>, query: &ListReplicas) -> Result<ReplicasAnswer, QueryError> {
     let destination = version(&query.destination)?;
     let after = if query.after.is_empty() {
         None
@@ -147,11 +144,11 @@ pub(super) fn replicas(
 }
 
 /// What each destination of a bucket has of a version.
-pub(super) fn find(rows: &Rows<'_>, query: &FindReplicas) -> Result<FoundReplicas, QueryError> {
+pub fn find(rows: &Rows<'_>, query: &FindReplicas) -> Result<FoundReplicas, QueryError> {
     let version = version(&query.version)?;
     let mut answer = FoundReplicas::default();
     // A version of another site is logged later than its ID says, so any change that was not read can be its arrival.
-    let is_received = super::cluster_row(rows.0)?.is_some_and(|cluster| {
+    let is_received = rows.get(&ClusterKey)?.is_some_and(|cluster| {
         cluster.is_site
             && version
                 .timed()

@@ -6,15 +6,15 @@ use cairn_wire::metadata::{
     ClusterAnswer, MembersAnswer, MoveUnderWay, Node, PartitionRow, SlotRelease,
 };
 
-use super::Rows;
-use crate::apply::ApplyError;
+use crate::ApplyError;
+use crate::Rows;
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::{ClusterKey, CountersKey, SettingsKey};
 use crate::keyspace::node::NodeKey;
 use crate::keyspace::partition::{self, PartitionKey};
 
 /// All that a gateway needs to place and find shards. Before `InitCluster` the answer is empty.
-pub(super) fn get(rows: &Rows<'_>) -> Result<ClusterAnswer, ApplyError> {
+pub fn get(rows: &Rows<'_>) -> Result<ClusterAnswer, ApplyError> {
     let counters = rows.get(&CountersKey)?.unwrap_or_default();
     let Some(cluster) = rows.get(&ClusterKey)? else {
         return Ok(ClusterAnswer::default());
@@ -61,7 +61,7 @@ pub(super) fn get(rows: &Rows<'_>) -> Result<ClusterAnswer, ApplyError> {
         frozen_since: cluster.frozen_since,
         feature_level: cluster.level,
         change_log: settings.change_log,
-        movement_paused: super::jobs::is_paused(rows, DATA_MOVEMENT)?,
+        movement_paused: crate::jobs::is_paused(rows, DATA_MOVEMENT)?,
         releases,
         rooms: cluster.rooms,
         absent: cluster.absent,
@@ -93,7 +93,7 @@ fn moves_of(
 }
 
 /// Only the nodes and disks. Every process asks for them once a second.
-pub(super) fn members(rows: &Rows<'_>) -> Result<MembersAnswer, ApplyError> {
+pub fn members(rows: &Rows<'_>) -> Result<MembersAnswer, ApplyError> {
     let cluster = rows.get(&ClusterKey)?;
     Ok(MembersAnswer {
         nodes: nodes(rows)?,

@@ -4,18 +4,19 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
+use cairn_sites::{Stamp, Vector};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{
     ChangeLogStatus, ChangeRecord, ChangesAnswer, GetChanges, GetReader, ListReaders, NamedReader,
-    ReaderAnswer, ReadersAnswer,
+    ReaderAnswer, ReadersAnswer, SitePeer,
 };
 
-use super::{QueryError, Rows, page_size};
-use crate::apply::ApplyError;
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::change::{ChangeKey, ReaderKey, TrimmedKey, TrimmedRow};
-use crate::keyspace::cluster::{CountersKey, SettingsKey};
+use crate::keyspace::cluster::{ClusterKey, CountersKey, SettingsKey};
 use crate::keyspace::replication::DestinationKey;
+use crate::keyspace::site::ProgressKey;
+use crate::{ApplyError, QueryError, Rows, page_size};
 
 /// The position of a reader that has seen everything before the first change of a new cluster.
 const START: RowVersion = RowVersion {
@@ -25,7 +26,7 @@ const START: RowVersion = RowVersion {
 };
 
 /// One page of changes. A reader that has missed changes gets the end of the log instead.
-pub(super) fn get(rows: &Rows<'_>, query: &GetChanges) -> Result<ChangesAnswer, QueryError> {
+pub fn get(rows: &Rows<'_>, query: &GetChanges) -> Result<ChangesAnswer, QueryError> {
     let limit = page_size(query.limit, limits::CHANGES_PER_ANSWER);
     if limit == 0 {
         return Ok(ChangesAnswer {
@@ -68,7 +69,7 @@ pub(super) fn get(rows: &Rows<'_>, query: &GetChanges) -> Result<ChangesAnswer, 
 }
 
 /// Where a reader of the log is.
-pub(super) fn reader(rows: &Rows<'_>, query: GetReader) -> Result<ReaderAnswer, ApplyError> {
+pub fn reader(rows: &Rows<'_>, query: GetReader) -> Result<ReaderAnswer, ApplyError> {
     let row = rows.get(&ReaderKey(query.name))?.unwrap_or_default();
     Ok(ReaderAnswer {
         revision: row.revision,
@@ -77,7 +78,7 @@ pub(super) fn reader(rows: &Rows<'_>, query: GetReader) -> Result<ReaderAnswer, 
 }
 
 /// One page of the readers whose names have a prefix.
-pub(super) fn readers(rows: &Rows<'_>, query: ListReaders) -> Result<ReadersAnswer, ApplyError> {
+pub fn readers(rows: &Rows<'_>, query: ListReaders) -> Result<ReadersAnswer, ApplyError> {
     let (prefix, after) = (
         ReaderKey(query.prefix).encode(),
         ReaderKey(query.after).encode(),
@@ -121,7 +122,7 @@ fn trimmed(rows: &Rows<'_>) -> Result<TrimmedRow, ApplyError> {
 }
 
 /// How many changes the log has, and how old they are.
-pub(super) fn status(rows: &Rows<'_>) -> Result<ChangeLogStatus, ApplyError> {
+pub fn status(rows: &Rows<'_>) -> Result<ChangeLogStatus, ApplyError> {
     let counters = rows.get(&CountersKey)?.unwrap_or_default();
     let trimmed = trimmed(rows)?;
     let from = ChangeKey(before_oldest(&trimmed)).encode();
@@ -165,7 +166,7 @@ impl Kept {
 
 /// The position before which changes are to be deleted, or `None` if there are none. What a reader has not seen yet is
 /// kept for longer. A position is at most one entry's work away.
-pub(super) fn to_trim(rows: &Rows<'_>) -> Result<Option<Bytes>, ApplyError> {
+pub fn to_trim(rows: &Rows<'_>) -> Result<Option<Bytes>, ApplyError> {
     let kept = Kept::of(rows)?;
     let Some(before) = overdue(rows, kept)? else {
         return Ok(None);
@@ -191,7 +192,7 @@ fn slowest_reader(rows: &Rows<'_>, age_ms: u64) -> Result<Option<Bytes>, ApplyEr
     let destinations = rows.scan::<DestinationKey>(&[DestinationKey::PREFIX]);
     let destinations = destinations
         .map(|row| row.map(|(_, one)| (one.revision, one.reading.unwrap_or_default().position)));
-    let mut slowest = super::sites::status::slowest_peer(rows, &begin)?;
+    let mut slowest = slowest_peer(rows, &begin)?;
     for row in readers.chain(destinations) {
         let (revision, position) = row?;
         let renewed = RowVersion::from_bytes(&revision).and_then(RowVersion::timed);
@@ -242,7 +243,7 @@ fn overdue(rows: &Rows<'_>, kept: Kept) -> Result<Option<Bytes>, ApplyError> {
 }
 
 /// The position of the newest change.
-pub(super) fn end(rows: &Rows<'_>) -> Result<Bytes, ApplyError> {
+pub fn end(rows: &Rows<'_>) -> Result<Bytes, ApplyError> {
     let (from, to) = ([ChangeKey::PREFIX], prefix_end(&[ChangeKey::PREFIX]));
     let last = rows
         .0
@@ -255,4 +256,17 @@ pub(super) fn end(rows: &Rows<'_>) -> Result<Bytes, ApplyError> {
         }
         None => Ok(to_bytes(before_oldest(&trimmed(rows)?))),
     }
+}
+
+/// The oldest position of this site from `begin` on that a peer has reported. The change log waits for peers as for readers.
+fn slowest_peer(rows: &Rows<'_>, begin: &Bytes) -> Result<Option<Bytes>, ApplyError> {
+    let (Some(progress), Some(cluster)) = (rows.get(&ProgressKey)?, rows.get(&ClusterKey)?) else {
+        return Ok(None);
+    };
+    let position =
+        |peer: &SitePeer| -> Option<Stamp> { Vector::from_bytes(&peer.heard)?.get(cluster.site) };
+    let positions = progress.peers.iter().filter_map(position);
+    let positions =
+        positions.map(|position| Bytes::copy_from_slice(&RowVersion::from(position).to_bytes()));
+    Ok(positions.filter(|position| position >= begin).min())
 }

@@ -10,15 +10,14 @@ use cairn_wire::metadata::{
     User, UsersAnswer,
 };
 
-use super::{QueryError, Rows, second};
-use crate::apply::ApplyError;
-use crate::apply::sites::conflicts::stamp_of;
+use crate::bucket_snapshots::stamp_of;
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::site::ProgressKey;
 use crate::keyspace::user::{AccountKey, RecordKey, RecordRow, UserKey};
+use crate::{ApplyError, QueryError, Rows, second};
 
 /// The user with an access key, if there is one.
-pub(super) fn get(rows: &Rows<'_>, query: GetUser) -> Result<UsersAnswer, ApplyError> {
+pub fn get(rows: &Rows<'_>, query: GetUser) -> Result<UsersAnswer, ApplyError> {
     let user = match rows.get(&UserKey(query.access_key.clone()))? {
         Some(row) => complete(rows, query.access_key, row, query.sealed)?,
         None => None,
@@ -29,7 +28,7 @@ pub(super) fn get(rows: &Rows<'_>, query: GetUser) -> Result<UsersAnswer, ApplyE
 }
 
 /// The root users of all accounts.
-pub(super) fn list(rows: &Rows<'_>, query: ListUsers) -> Result<UsersAnswer, ApplyError> {
+pub fn list(rows: &Rows<'_>, query: ListUsers) -> Result<UsersAnswer, ApplyError> {
     let mut users = Vec::new();
     for row in rows.scan::<UserKey>(&[UserKey::PREFIX]) {
         let (UserKey(access_key), row) = row?;
@@ -81,7 +80,7 @@ fn complete(
 
 /// An account, and the records that the query names or a page of one kind. A closed account is answered like one that
 /// does not exist.
-pub(super) fn account(rows: &Rows<'_>, query: GetAccount) -> Result<AccountAnswer, QueryError> {
+pub fn account(rows: &Rows<'_>, query: GetAccount) -> Result<AccountAnswer, QueryError> {
     let limit = limits::RECORDS_PER_ANSWER as usize;
     if query.records.len() > limit {
         return Err(QueryError::Malformed("too many records in one query"));
@@ -171,7 +170,7 @@ fn record(key: RecordKey, row: RecordRow) -> AccountRecord {
 }
 
 /// Up to `limit` users whose secret keys are stored in clear text.
-pub(super) fn in_clear_text(rows: &Rows<'_>, limit: usize) -> Result<Vec<User>, ApplyError> {
+pub fn in_clear_text(rows: &Rows<'_>, limit: usize) -> Result<Vec<User>, ApplyError> {
     let is_sealed =
         |row: &Result<User, ApplyError>| matches!(row, Ok(user) if user.secret_key.is_empty());
     let users = rows.scan::<UserKey>(&[UserKey::PREFIX]).map(second);

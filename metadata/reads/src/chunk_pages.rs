@@ -8,21 +8,17 @@ use bytes::Bytes;
 use cairn_model::{Incarnation, limits};
 use cairn_wire::metadata::{ChunkPage, GetChunkRows, GetMissingShards};
 
-use super::objects::chunk;
-use super::{QueryError, Rows, page_size};
-use crate::apply::ApplyError;
 use crate::keyspace::KeyKind;
 use crate::keyspace::chunk::{ChunkKey, ChunkState};
 use crate::keyspace::chunk_index::IncarnationKey;
 use crate::keyspace::cluster::ClusterKey;
 use crate::keyspace::missing::RepairKey;
+use crate::objects::chunk;
+use crate::{ApplyError, QueryError, Rows, page_size};
 
 /// Chunks that are suspect or have missing shards. Those that can lose the fewest further shards
 /// come first.
-pub(super) fn to_repair(
-    rows: &Rows<'_>,
-    query: &GetMissingShards,
-) -> Result<ChunkPage, QueryError> {
+pub fn to_repair(rows: &Rows<'_>, query: &GetMissingShards) -> Result<ChunkPage, QueryError> {
     let limit = page_size(query.limit, limits::CHUNK_PAGE_MAX);
     let mut page = ChunkPage::default();
     let start = start::<RepairKey>(&query.after)?;
@@ -42,7 +38,7 @@ pub(super) fn to_repair(
 }
 
 /// Chunks that may be read. An empty page is not always the last one.
-pub(super) fn all(rows: &Rows<'_>, query: &GetChunkRows) -> Result<ChunkPage, QueryError> {
+pub fn all(rows: &Rows<'_>, query: &GetChunkRows) -> Result<ChunkPage, QueryError> {
     let cluster = rows.get(&ClusterKey)?;
     let bits = cluster.as_ref().map_or(1, |row| row.partition_bits);
     let asked: BTreeSet<u32> = query.partitions.iter().copied().collect();

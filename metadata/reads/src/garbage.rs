@@ -8,7 +8,6 @@ use cairn_wire::metadata::{
     AbortWork, Condemned, EndWork, GarbageAnswer, GetGarbage, LeaseWork, ReleaseWork,
 };
 
-use super::{QueryError, Rows, page_size};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::DeadBucketKey;
 use crate::keyspace::cluster::{ClusterKey, CountersKey};
@@ -18,11 +17,13 @@ use crate::keyspace::manifest::ReleaseKey;
 use crate::keyspace::pin::{PinKey, PinTarget};
 use crate::keyspace::session::SessionKey;
 use crate::keyspace::upload::{DeadUploadKey, UploadKey};
+use crate::{QueryError, Rows, page_size};
 
 /// The most rows of each kind in one answer.
 const WORK_MAX: u32 = 4_096;
 
-pub(super) fn work(rows: &Rows<'_>, query: &GetGarbage) -> Result<GarbageAnswer, QueryError> {
+/// The work of the garbage planner.
+pub fn work(rows: &Rows<'_>, query: &GetGarbage) -> Result<GarbageAnswer, QueryError> {
     let limit = page_size(query.limit, WORK_MAX);
     let mut answer = GarbageAnswer::default();
     let mut oldest = None;
