@@ -95,6 +95,15 @@ pub struct ClusterRow {
     /// How often a coding was set.
     #[prost(uint64, tag = "25")]
     pub coding_changes: u64,
+    /// Whether local buckets and accounts can be changed despite `awaits_sites`, because the site joins with data.
+    #[prost(bool, tag = "26")]
+    pub serves_own: bool,
+    /// A vector that covers the changes of all sites that the cluster has left. Its rows still have their stamps.
+    #[prost(bytes = "bytes", tag = "27")]
+    pub former_numbers: Bytes,
+    /// The key from which on the rows of a former site are still to be deleted, or nothing.
+    #[prost(bytes = "bytes", tag = "28")]
+    pub site_rows_from: Bytes,
 }
 
 /// The layout of rows that this build reads and writes.
@@ -115,6 +124,12 @@ impl ClusterRow {
     #[must_use]
     pub fn allows_deletion(&self) -> bool {
         !self.is_frozen() || planted(Bug::FreezeIgnored)
+    }
+
+    /// Whether the cluster is or was a site, so that its rows can be the result of merges.
+    #[must_use]
+    pub fn has_merged(&self) -> bool {
+        self.is_site || !self.former_numbers.is_empty()
     }
 
     /// Whether the cluster has reached a feature level.

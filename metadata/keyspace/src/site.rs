@@ -344,6 +344,18 @@ pub enum HistoryKey {
     Account(String),
 }
 
+impl HistoryKey {
+    /// The history of a register, if its kind has one.
+    #[must_use]
+    pub fn of(register: &RegisterKey) -> Option<Self> {
+        match register {
+            RegisterKey::AccessKey(access_key) => Some(Self::AccessKey(access_key.clone())),
+            RegisterKey::Record(record) => Some(Self::Record(record.clone())),
+            RegisterKey::Annotation(..) | RegisterKey::LocalBucket { .. } => None,
+        }
+    }
+}
+
 impl KeyKind for HistoryKey {
     const PREFIX: u8 = 0x78;
     type Row = PartHistory;

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use cairn_model::limits::SITE_CLOCK_AHEAD_MS_MAX;
 use cairn_model::planted::{Bug, planted};
 
+use crate::returning::SiteReturn;
 use crate::vector::{Stamp, Vector};
 
 /// The identity of a site among its peers. Unlike the site number in its stamps, it survives a restore from a backup.
@@ -22,7 +23,7 @@ pub struct Request {
     pub from: Member,
     /// Its vector.
     pub vector: Vector,
-    /// Whether it began empty and has not finished its first comparison.
+    /// Whether it [is joining](Progress::is_joining).
     pub is_joining: bool,
 }
 
@@ -110,8 +111,10 @@ pub struct Progress {
     pub horizon: Vector,
     /// The other sites.
     pub peers: BTreeMap<Member, Peer>,
-    /// Whether the site began empty and has not finished its first comparison.
+    /// Whether the site joins or returns, and has not caught up with a peer yet. It sends nothing meanwhile.
     pub is_joining: bool,
+    /// The return of a site that was removed, until it has caught up.
+    pub returning: Option<SiteReturn>,
 }
 
 impl Progress {
@@ -127,10 +130,11 @@ impl Progress {
             horizon: Vector::default(),
             peers: BTreeMap::new(),
             is_joining: false,
+            returning: None,
         }
     }
 
-    /// Begins with an empty site that joins `sponsor`. The sponsor has written the row of the new member before, so every
+    /// Begins with a new site that joins `sponsor`. The sponsor has written the row of the new member before, so every
     /// site hears of it no later than of the next confirmation of the sponsor.
     #[must_use]
     pub fn joining(member: Member, position: Stamp, sponsor: Member) -> Self {
@@ -222,6 +226,12 @@ impl Progress {
     /// If the rows must not be merged.
     pub fn admit(&self, head: &Head, now_ms: u64) -> Result<Stamp, Refusal> {
         self.check_peer(head.from)?;
+        // Another peer can have purged a tombstone that the sponsor still had when it checked the rows.
+        if self.returning.is_some_and(|one| one.sponsor != head.from)
+            && !planted(Bug::SiteReturnsToAny)
+        {
+            return Err(Refusal::Joining);
+        }
         self.check_horizon(&head.vector)?;
         if !self.vector.covers_all(&head.basis) && !planted(Bug::SiteGapAccepted) {
             return Err(Refusal::Gap);
@@ -257,6 +267,7 @@ impl Progress {
             Extent::Compared(vector) => vector,
         };
         self.vector.join(complete);
+        self.returning = None;
         if std::mem::take(&mut self.is_joining) && !planted(Bug::SiteHorizonNotInherited) {
             // This site never gets the tombstones that the sender has purged.
             self.horizon.join(&head.horizon);

@@ -15,7 +15,8 @@ const OWNERSHIP: u32 = 3;
 const PUBLIC_ACCESS_BLOCK: u32 = 4;
 /// The kind of the bucket policy.
 pub const POLICY: u32 = 5;
-const ACL: u32 = 6;
+/// The kind of the access control list.
+pub const ACL: u32 = 6;
 const ENCRYPTION: u32 = 9;
 /// The kind of the lifecycle rules.
 pub const LIFECYCLE: u32 = 10;

@@ -28,7 +28,7 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// over from each other.
 ///
 /// All levels up to 18 have been released, so whatever changes the outcome of their entries needs a new level.
-pub const FEATURE_LEVEL: u32 = 18;
+pub const FEATURE_LEVEL: u32 = 19;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -93,6 +93,8 @@ pub const LEVEL_OF_BUCKET_SHARING: u32 = 18;
 pub const LEVEL_OF_SITE_ROUTES: u32 = 18;
 /// From this level on, sites accept each other's temporary credentials, and can share replication rules.
 pub const LEVEL_OF_FAILOVER: u32 = 18;
+/// From this level on, a store with data can join sites, a removed site can return, and a site can leave.
+pub const LEVEL_OF_UNITED_STORES: u32 = 19;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].

@@ -593,6 +593,12 @@ pub const SITE_SCAN_ROWS: usize = 10_000;
 pub const SITE_LOCAL_BUCKETS_NAMED: usize = 1_000;
 /// The local buckets whose sharing can be unfinished at once.
 pub const SITE_SHARINGS_MAX: usize = 100;
+/// The buckets, accounts, records and keys of each of two stores that are united. One entry changes those of the joining one.
+pub const SITE_JOIN_NAMES_MAX: usize = 100_000;
+/// Their length, with their policies.
+pub const SITE_JOIN_NAMES_LEN_MAX: usize = 64 << 20;
+/// The obstacles of each kind that the check of a join lists.
+pub const SITE_JOIN_OBSTACLES_MAX: usize = 1_000;
 /// The connections that a gateway accepts from other sites.
 pub const SITE_CONNECTIONS_MAX: usize = 512;
 /// The calls of another site that run at the same time on one connection.

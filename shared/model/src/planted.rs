@@ -254,6 +254,14 @@ bugs! {
     SiteReplicationSpreads = "site-replication-spreads",
     /// A site accepts temporary credentials under a key that a removed site has got.
     SiteCredentialKeyKept = "site-credential-key-kept",
+    /// A returning site keeps the rows whose deletions the others have forgotten.
+    SiteReturnUnchecked = "site-return-unchecked",
+    /// A returning site drops its own rows that never reached the others.
+    SiteUnconfirmedDropped = "site-unconfirmed-dropped",
+    /// A tombstone is purged although a removed site would take its row for one that it has never sent.
+    SiteUncoveredPurged = "site-uncovered-purged",
+    /// A returning site catches up with another peer than the one that has checked its rows.
+    SiteReturnsToAny = "site-returns-to-any",
     /// The versions of a deleted bucket get the settings of a new one with its name.
     SiteRecreationUnnoticed = "site-recreation-unnoticed",
     /// A null version replaces all older ones, also those that its site did not have.
@@ -268,6 +276,12 @@ bugs! {
     ExchangeLocalBucketSent = "exchange-local-bucket-sent",
     /// The versions of a bucket that is shared later keep the stamps that other sites cover already.
     ExchangeSharingUnstamped = "exchange-sharing-unstamped",
+    /// The KMS keys of a joining store get no stamps, so their versions count as those of the sponsor.
+    ExchangeJoinedKeyUnstamped = "exchange-joined-key-unstamped",
+    /// A join is not checked for access that it would give.
+    ExchangeJoinGrantsAccess = "exchange-join-grants-access",
+    /// A site leaves before it has exchanged the last changes.
+    ExchangeLeavesEarly = "exchange-leaves-early",
     /// A site that was put back from a copy claims the own changes that it has lost, and no comparison repairs that.
     ExchangePutBackUnnoticed = "exchange-put-back-unnoticed",
     /// A line waits for ever for a version that was deleted on its way.

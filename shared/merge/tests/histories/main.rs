@@ -16,6 +16,8 @@ mod history;
 #[cfg(test)]
 mod null_versions;
 mod random;
+#[cfg(test)]
+mod returns;
 mod rows;
 mod site;
 #[cfg(test)]
@@ -48,6 +50,7 @@ fn run_all_models(seed: u64, is_shown: bool) -> Result<(), String> {
     if seed.is_multiple_of(5) {
         null_versions::run(seed)?;
         credential_keys::run(seed)?;
+        returns::run(seed)?;
         users::run(seed)?;
         united_buckets::run(seed, is_shown)?;
     }

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use cairn_sites::{Bucket, Comparison, Member, Progress, Row as _, Stamp, Sum, SumKey, Version};
+use cairn_sites::{
+    Bucket, Comparison, Member, Progress, Row as _, Stamp, Sum, SumKey, Vector, Version,
+};
 
 use crate::rows::{AnyRow, Etag, Name};
 
@@ -30,6 +32,8 @@ pub(crate) struct Site {
     pub(crate) highest_ms: u64,
     /// One bit for each change of a client that can have reached the site. Only the checks use it.
     pub(crate) may_know: u128,
+    /// The site numbers of removed sites that can return.
+    pub(crate) removed: Vector,
 }
 
 impl Site {
@@ -56,6 +60,7 @@ impl Site {
             now_ms,
             highest_ms: now_ms,
             may_know: 0,
+            removed: Vector::default(),
         }
     }
 
@@ -145,6 +150,7 @@ impl Site {
     pub(crate) fn purge(&mut self, mut is_due: impl FnMut() -> bool) -> Vec<Name> {
         let is_needed = |name: Name, row: &AnyRow| {
             !row.is_tombstone()
+                || self.progress.keeps_for_return(&row.stamps(), &self.removed)
                 || matches!(row, AnyRow::Bucket(_)) && self.has_versions(name.number())
         };
         let unneeded = self
