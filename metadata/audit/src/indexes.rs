@@ -11,12 +11,13 @@ use cairn_keyspace::bucket::{BucketKey, BucketNameKey, BucketSettingKey};
 use cairn_keyspace::check::CheckKey;
 use cairn_keyspace::chunk::{ChunkKey, ChunkRow, ChunkState};
 use cairn_keyspace::chunk_index::TotalKey;
+use cairn_keyspace::cluster::ClusterKey;
 use cairn_keyspace::commit_token::CommitTokenKey;
 use cairn_keyspace::condemned::CondemnedKey;
 use cairn_keyspace::lease::{LeaseEndKey, LeaseKey, LeaseRow, TargetLeaseEndKey, TargetLeaseKey};
 use cairn_keyspace::missing::{MissingDiskKey, MissingKey, MissingSlotKey, RepairKey};
 use cairn_keyspace::pin::{PinKey, SessionPinKey};
-use cairn_keyspace::site::{ProgressKey, ShadowedKey, SharedBucketKey};
+use cairn_keyspace::site::{ShadowedKey, SharedBucketKey};
 use cairn_keyspace::user::{AccountKey, RecordKey, UserKey};
 use cairn_model::ChunkId;
 use cairn_store::View;
@@ -146,7 +147,7 @@ impl Audit {
     ) -> Result<(), Fault> {
         let account_of = |id: String| get(view, &AccountKey(id));
         // Sites merge an account and its access keys one by one, so they need not name each other there.
-        let is_alone = || has(view, &ProgressKey).map(|is_site| !is_site);
+        let is_alone = || get(view, &ClusterKey).map(|row| row.is_none_or(|row| !row.has_merged()));
         match kind {
             UserKey::PREFIX => {
                 let (UserKey(access_key), row) = decode::<UserKey>(key, value)?;

@@ -49,8 +49,11 @@ pub(crate) fn border(
 /// Whether this cluster has all rows that the site of a snapshot had when it made it.
 #[must_use]
 pub fn has_arrived(row: &BucketSnapshot, progress: &SiteProgress) -> bool {
-    if row.position == row.stamp {
+    if row.position == row.stamp || progress.member == 0 {
         return true;
+    }
+    if !row.shared.is_empty() {
+        return vector_of(&progress.vector).covers(stamp_of(&row.shared));
     }
     if row.vector.is_empty() {
         return !progress.is_joining;

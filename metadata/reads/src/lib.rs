@@ -22,6 +22,7 @@ pub mod recodings;
 pub mod replication;
 pub mod retention;
 mod rows;
+pub mod store_names;
 pub mod uploads;
 pub mod usage;
 pub mod users;

@@ -12,7 +12,7 @@ use cairn_wire::metadata::{
 
 use crate::bucket_snapshots::stamp_of;
 use crate::keyspace::KeyKind as _;
-use crate::keyspace::site::ProgressKey;
+use crate::keyspace::cluster::ClusterKey;
 use crate::keyspace::user::{AccountKey, RecordKey, RecordRow, UserKey};
 use crate::{ApplyError, QueryError, Rows, second};
 
@@ -96,7 +96,7 @@ pub fn account(rows: &Rows<'_>, query: GetAccount) -> Result<AccountAnswer, Quer
         ..AccountAnswer::default()
     };
     if let Some(after) = query.keys_after
-        && rows.get(&ProgressKey)?.is_some()
+        && rows.get(&ClusterKey)?.is_some_and(|row| row.has_merged())
     {
         answer.keys = Some(access_keys(rows, &query.account, after)?);
     }

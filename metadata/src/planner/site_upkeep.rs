@@ -1,4 +1,4 @@
-//! Purges the tombstones that all other sites have confirmed, and completes the sums and the sharing of buckets.
+//! Purges the tombstones that all other sites have confirmed, and completes the sums, the sharing of buckets, and leaving.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -161,6 +161,12 @@ impl Context {
         self.is_site() && !bucket.is_local
     }
 
+    /// Whether a bucket can have versions of other sites. A key can then have several, also without versioning.
+    pub(crate) fn has_merged(&self, bucket: &cairn_wire::metadata::Bucket) -> bool {
+        let cluster = self.cluster.as_ref();
+        self.shares(bucket) || cluster.is_some_and(|cluster| !cluster.former_numbers.is_empty())
+    }
+
     /// Whether the cluster is a site that has reached [`LEVEL_OF_SAFE_MERGES`].
     pub(crate) fn merges_safely(&self) -> bool {
         let cluster = self.cluster.as_ref();

@@ -8,7 +8,7 @@ use cairn_model::limits;
 use cairn_reads::{
     Rows, annotations, bucket, bucket_snapshots as snapshots, catalog, changes, chunk_pages,
     cluster, commit_tokens, garbage, jobs, listing, objects, page_size, past, recodings,
-    replication, second, uploads, usage, users, version_list, versions,
+    replication, second, store_names, uploads, usage, users, version_list, versions,
 };
 use cairn_store::View;
 use cairn_wire::metadata::answer::Answer as Kind;
@@ -82,6 +82,8 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         Asked::GetDigest(query) => Kind::Digest(sites::digests::get(view, query)?),
         Asked::ScanVersions(query) => Kind::Scanned(sites::digests::scan(view, query)?),
         Asked::ListConflicts(query) => Kind::Conflicts(sites::conflicts::list(view, &query)?),
+        Asked::ListHeldRows(query) => Kind::HeldRows(sites::held_rows::list(view, &query)?),
+        Asked::ListStoreNames(query) => Kind::StoreNames(store_names::page(&rows, &query)?),
         Asked::GetUsage(query) => Kind::Usage(usage::get(&rows, query)?),
         Asked::ListUsage(query) => Kind::UsagePage(usage::list(&rows, &query)?),
         Asked::ListObjects(query) => Kind::List(list_objects(&rows, &query)?),

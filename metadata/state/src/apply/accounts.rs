@@ -38,7 +38,7 @@ pub(super) fn change(
     if changes > limits::RECORDS_PER_ENTRY {
         return malformed("too many changes for one entry");
     }
-    sites::require_caught_up(context)?;
+    sites::require_serving(context)?;
     let key = AccountKey(command.account.clone());
     let Some(mut account) = txn.get(&key)? else {
         return refuse(Refusal::NoSuchUser);

@@ -128,7 +128,11 @@ pub(super) fn remove(txn: &mut Transaction<'_>, mut bucket: Bucket, row: &Bucket
     txn.put(&BucketKey(bucket.id), &bucket);
 }
 
-fn rows(txn: &Transaction<'_>, bucket: u64, most: usize) -> Result<Vec<BucketSnapshot>, Stop> {
+pub(super) fn rows(
+    txn: &Transaction<'_>,
+    bucket: u64,
+    most: usize,
+) -> Result<Vec<BucketSnapshot>, Stop> {
     let rows = txn.scan::<BucketSnapshotKey>(&BucketSnapshotKey::keys_of(bucket), most)?;
     Ok(rows.into_iter().map(|(_, row)| row).collect())
 }

@@ -32,8 +32,9 @@ pub(super) fn create(
     let mut bucket = reserve(txn, context, command.name, command.owner)?;
     bucket.location = command.location;
     let kind = sites::local_buckets::admit_new(txn, context, &bucket.name, command.is_local)?;
-    if kind.local {
+    if kind.local || context.cluster()?.serves_own {
         bucket.is_local = true;
+        bucket.awaits_sharing = !kind.local;
         sites::local_buckets::take_name(txn, context, &bucket.name)?;
     }
     if settings::exist(context) {

@@ -94,7 +94,7 @@ pub(super) fn delete_one(
         Err(stop) => return refused(stop),
     };
     let is_unversioned = bucket.versioning() == Versioning::None;
-    if is_unversioned && context.shares(bucket) {
+    if is_unversioned && context.has_merged(bucket) {
         return delete_shared(txn, context, bucket, key, cause);
     }
     let stamps = succession.note_at_site(txn, context, bucket, key)?;

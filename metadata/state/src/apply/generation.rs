@@ -68,7 +68,7 @@ pub(super) fn bump(
 
 /// The new number of the site. Row versions of the abandoned history have the old one, so that none of them is assigned
 /// again.
-fn other_site(old: u32, drawn: u32) -> Result<u32, Stop> {
+pub(super) fn other_site(old: u32, drawn: u32) -> Result<u32, Stop> {
     let site = cluster::checked_site(drawn)?;
     if site == old {
         Ok(site % TimedVersion::SITE_MAX + 1)

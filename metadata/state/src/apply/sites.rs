@@ -8,14 +8,18 @@ pub(crate) mod bucket_snapshots;
 pub(crate) mod buckets;
 pub(crate) mod conflicts;
 pub(crate) mod encoding;
+pub(crate) mod forgotten;
 pub(crate) mod histories;
+mod joining;
 pub(crate) mod kms_keys;
+mod leaving;
 pub(crate) mod local_buckets;
 pub(crate) mod members;
 pub(crate) mod names;
 pub(crate) mod null_versions;
 pub(crate) mod progress;
 mod restrictions;
+mod returning;
 pub(crate) mod sums;
 pub(crate) mod tombstones;
 pub(crate) mod uniting;
@@ -110,6 +114,12 @@ pub(super) fn merge(
     if newest.time_ms >= txn.counters().time_ms {
         txn.set_time(newest.time_ms + 1, txn.counters().clock_suspended);
     }
+    returning::check_age(
+        txn,
+        &exchange.progress,
+        head.vector.newest().unwrap_or_default(),
+    )?;
+    returning::check_delta(&exchange, &delta.rows, delta.extent.is_some())?;
     let MergedRows {
         touched,
         is_complete,
@@ -121,6 +131,7 @@ pub(super) fn merge(
         }
         if let Some(extent) = extent(&mut exchange, &head, reached)? {
             exchange.progress.applied(&head, &extent);
+            joining::note_caught_up(context, &mut exchange)?;
         }
     }
     progress::store(txn, &exchange)?;
@@ -180,7 +191,12 @@ fn merge_rows(
             Some(Row::BucketSnapshot(row)) if bucket_snapshots::exist(context) => {
                 touched.insert(bucket_snapshots::merge(txn, context, source, *row)?);
             }
-            Some(Row::BucketSnapshot(_)) | None => return malformed("a row of an unknown kind"),
+            Some(Row::Forgotten(row)) if exchange.progress.is_checking() => {
+                is_complete = is_complete && forgotten::drop_row(txn, context, source, head, &row)?;
+            }
+            Some(Row::BucketSnapshot(_) | Row::Forgotten(_)) | None => {
+                return malformed("a row of an unknown kind");
+            }
         }
     }
     Ok(MergedRows {
@@ -218,13 +234,31 @@ fn refusal(refusal: cairn_sites::Refusal) -> Stop {
     Stop::Refused(kind, refusal.to_string())
 }
 
-/// Goes on with the sums of the versions from before the cluster became a site, and then with the sharing of local buckets.
+/// Goes on with the work that follows when a cluster becomes a site, shares a bucket or leaves.
 pub(super) fn visit_versions(txn: &mut Transaction<'_>, context: &Context) -> Result<Reply, Stop> {
-    if context.cluster()?.is_summing {
-        sums::add_next(txn)
-    } else {
-        local_buckets::stamp_next(txn, context)
+    let cluster = context.cluster()?;
+    if !cluster.site_rows_from.is_empty() {
+        return leaving::delete_next(txn);
     }
+    if cluster.is_summing {
+        return sums::add_next(txn);
+    }
+    let has_more = joining::visit_buckets(txn, context)?;
+    let mut reply = local_buckets::stamp_next(txn, context)?;
+    reply.number |= u64::from(has_more);
+    Ok(reply)
+}
+
+/// Like [`require_caught_up`], for accounts and local buckets. A store that joins with data goes on serving these.
+pub(super) fn require_serving(context: &Context) -> Result<(), Stop> {
+    if context
+        .cluster
+        .as_ref()
+        .is_some_and(|cluster| cluster.serves_own)
+    {
+        return Ok(());
+    }
+    require_caught_up(context)
 }
 
 /// Refuses a change of a client while the site waits for the others.
@@ -249,9 +283,10 @@ pub(super) fn complete_record(
     record: &mut ChangeRecord,
 ) -> Result<(), Stop> {
     if record.bucket != 0 && record.bucket_owner.is_empty() {
-        require_caught_up(context)?;
+        require_serving(context)?;
         let bucket = super::buckets::require(txn, record.bucket)?;
         if names::is_shared(&bucket) {
+            require_caught_up(context)?;
             record.bucket_owner = bucket.owner;
         }
     }

@@ -278,7 +278,7 @@ pub(super) fn succession(
 ) -> Result<Succession, Stop> {
     let versioning = match bucket.versioning() {
         // The versions of a deleted bucket with the same name stay until their tombstones arrive.
-        Versioning::None if context.shares(bucket) => Versioning::Suspended,
+        Versioning::None if context.has_merged(bucket) => Versioning::Suspended,
         versioning => versioning,
     };
     let (lost, kept) = match (versioning, current) {

@@ -7,6 +7,7 @@ pub(super) mod conflicts;
 pub(super) mod deltas;
 pub(super) mod digests;
 pub(super) mod duties;
+pub(super) mod held_rows;
 mod names;
 pub(super) mod status;
 
@@ -72,9 +73,11 @@ pub(super) fn is_deletion_confirmed(
 /// The store fails, or a row cannot be read.
 pub fn site_work(view: &dyn View) -> Result<Option<Command>, ApplyError> {
     plan(view, |txn| {
-        let Some(cluster) = txn.cluster()?.filter(|cluster| cluster.is_site) else {
-            return Ok(None);
-        };
+        let cluster = txn.cluster()?.unwrap_or_default();
+        let visit = Command::SumVersions(SumVersions {});
+        if !cluster.is_site {
+            return Ok((!cluster.site_rows_from.is_empty()).then_some(visit));
+        }
         // A tombstone stays for as long as the log has its change, so that a site can be restored from a backup of that age.
         let exchange = progress::load(txn)?;
         let progress = exchange.progress;
@@ -82,7 +85,8 @@ pub fn site_work(view: &dyn View) -> Result<Option<Command>, ApplyError> {
             let last = encoding::stamp_bytes(progress.trimmed);
             return Ok(Some(Command::PurgeTombstones(PurgeTombstones { last })));
         }
-        let is_sharing = !exchange.sharings.is_empty() && progress.accepts_writes();
-        Ok((cluster.is_summing || is_sharing).then_some(Command::SumVersions(SumVersions {})))
+        let has_buckets = !exchange.sharings.is_empty() || exchange.next_bucket != 0;
+        let is_sharing = has_buckets && progress.accepts_writes();
+        Ok((cluster.is_summing || is_sharing).then_some(visit))
     })
 }

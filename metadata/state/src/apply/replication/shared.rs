@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_FAILOVER;
 use cairn_model::limits;
-use cairn_sites::settings::{SHARED_REPLICATION, replication_rules};
+use cairn_sites::settings::{SHARED_REPLICATION, replication_rules, stricter};
 use cairn_wire::metadata::{
     Bucket, BucketSetting, Destination, Origin, Refusal, Reply, SharedBucket,
 };
@@ -51,7 +51,7 @@ pub(super) fn put(
             return refuse(Refusal::TooLarge);
         }
         if context.is_site() {
-            progress::require_level_of_peers(txn, LEVEL_OF_FAILOVER)?;
+            progress::require_level_of_peers(txn, LEVEL_OF_FAILOVER, Refusal::TooSoon)?;
         }
     }
     let replaced = match stored(txn, bucket.id, LOCAL_REPLICATION)? {
@@ -78,6 +78,24 @@ pub(super) fn put(
         return refuse(Refusal::TooMany);
     }
     Ok(reply)
+}
+
+/// Disables the shared rules of a bucket, whose row the caller writes.
+pub(in crate::apply) fn disable(
+    txn: &mut Transaction<'_>,
+    bucket: &mut Bucket,
+    position: &Bytes,
+) -> Result<(), Stop> {
+    let Some(rules) = stored(txn, bucket.id, SHARED_REPLICATION)? else {
+        return Ok(());
+    };
+    let row = BucketSettingRow {
+        document: stricter(SHARED_REPLICATION, &[], &rules.document).into(),
+        stamp: position.clone(),
+    };
+    txn.put(&settings::key(bucket.id, SHARED_REPLICATION)?, &row);
+    bucket.settings = position.clone();
+    follow(txn, bucket, position)
 }
 
 /// Gives a bucket the destinations of its shared rules, which may have changed at `position`.

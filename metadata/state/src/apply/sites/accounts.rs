@@ -200,6 +200,7 @@ pub(super) fn is_newer(source: Source, received: &Bytes, own: Option<Bytes>) -> 
     Ok(own.is_none_or(|own| own < *received))
 }
 
+/// Writes an account. One that a joining store has given up begins anew, with another number and domain.
 pub(super) fn write_account(
     txn: &mut Transaction<'_>,
     context: &Context,
@@ -208,6 +209,11 @@ pub(super) fn write_account(
 ) -> Result<(), Stop> {
     let key = AccountKey(received.id);
     let own = txn.get(&key)?;
+    let is_given_up = own
+        .as_ref()
+        .is_some_and(|own| own.access_key.is_empty() && own.stamp.is_empty());
+    let own = own
+        .filter(|_| !(is_given_up && context.cluster.as_ref().is_some_and(|row| row.serves_own)));
     let own = own.unwrap_or_else(|| {
         txn.counters_mut().domain += 1;
         txn.put(

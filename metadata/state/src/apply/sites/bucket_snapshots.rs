@@ -6,7 +6,9 @@ use cairn_model::RowVersion;
 use cairn_model::format_version::LEVEL_OF_BUCKET_SNAPSHOTS;
 use cairn_reads::bucket_snapshots::has_arrived;
 use cairn_sites::Stamp;
-use cairn_wire::metadata::{Bucket, BucketSnapshot, ChangeEvent, ChangeRecord};
+use cairn_wire::metadata::{
+    Bucket, BucketSharing, BucketSnapshot, ChangeEvent, ChangeRecord, Refusal,
+};
 
 use super::{Source, buckets, encoding, names, progress, tombstones};
 use crate::apply::{
@@ -46,7 +48,7 @@ pub(super) fn exist(context: &Context) -> bool {
 /// The vector for a new snapshot. The command is refused with the name of a peer of an older release, which would stop
 /// merging at the row.
 pub(in crate::apply) fn vector_of_new(txn: &Transaction<'_>) -> Result<Bytes, Stop> {
-    progress::require_level_of_peers(txn, LEVEL_OF_BUCKET_SNAPSHOTS)?;
+    progress::require_level_of_peers(txn, LEVEL_OF_BUCKET_SNAPSHOTS, Refusal::TooSoon)?;
     Ok(progress::load(txn)?.to_row().vector)
 }
 
@@ -70,7 +72,7 @@ pub(crate) fn read(
 
 /// The stamps of the changes of a snapshot.
 pub(crate) fn stamps_of(row: &BucketSnapshot) -> Result<Vec<Stamp>, Stop> {
-    let all = [&row.stamp, &row.incomplete, &row.deleted].into_iter();
+    let all = [&row.stamp, &row.incomplete, &row.deleted, &row.shared].into_iter();
     all.filter_map(|stamp| encoding::optional_stamp(stamp).transpose())
         .collect()
 }
@@ -91,6 +93,40 @@ fn record(event: ChangeEvent, bucket: u64, row: &BucketSnapshot) -> ChangeRecord
         bucket_owner: row.bucket_owner.clone(),
         ..local::record(event, bucket, row)
     }
+}
+
+/// Whether a snapshot waits for the end of the sharing of its bucket. Other sites would take it for complete too early.
+pub(crate) fn is_withheld(txn: &Transaction<'_>, row: &BucketSnapshot) -> Result<bool, Stop> {
+    let sharings = txn.get(&ProgressKey)?.unwrap_or_default().sharings;
+    Ok(row.deleted.is_empty() && sharings.iter().any(|sharing| waits_for(row, sharing)))
+}
+
+fn waits_for(row: &BucketSnapshot, sharing: &BucketSharing) -> bool {
+    let is_own = row.position == row.stamp || row.position < sharing.begun;
+    sharing.with_snapshots && sharing.name == row.bucket && is_own
+}
+
+/// Stamps and logs the snapshots of a bucket whose versions are all shared.
+pub(super) fn share(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    sharing: &BucketSharing,
+) -> Result<(), Stop> {
+    for mut row in local::rows(txn, sharing.bucket, usize::MAX)? {
+        if waits_for(&row, sharing) {
+            let position = txn.next_version();
+            row.shared = stamps::stored(Some(position));
+            local::save(txn, sharing.bucket, &row);
+            changes::log_at(
+                txn,
+                context,
+                position,
+                record(ChangeEvent::RowMerged, 0, &row),
+                None,
+            )?;
+        }
+    }
+    Ok(())
 }
 
 /// Merges a snapshot of another site, and returns the key of its bucket.

@@ -92,6 +92,10 @@ pub(super) fn note_loser(
     loser: &ObjectRow,
     null: &ObjectRow,
 ) -> Result<(), Stop> {
+    // A cluster that has left the sites keeps its losers, but no list of them.
+    if txn.get(&ProgressKey)?.is_none() {
+        return Ok(());
+    }
     let listed = txn.get(&ConflictKey(versions::older_key(bucket, key, loser)?))?;
     if loser.delete_marker || listed.is_some_and(|row| row.newer == null.version) {
         return Ok(());

@@ -223,7 +223,7 @@ fn report_renaming(
     Ok(())
 }
 
-fn parted(row: &SharedAccountRow) -> Result<PartedRow, Stop> {
+pub(crate) fn parted(row: &SharedAccountRow) -> Result<PartedRow, Stop> {
     let Some(history) = row.history() else {
         return Ok(PartedRow::whole(stamp(row.stamp())?, row.values()));
     };

@@ -3,7 +3,7 @@
 //! A local bucket has none of the rows that sites merge, and its changes name no owner, so no delta finds it. The other sites
 //! get only a register with its name.
 
-use cairn_model::format_version::LEVEL_OF_BUCKET_SHARING;
+use cairn_model::format_version::{LEVEL_OF_BUCKET_SHARING, LEVEL_OF_UNITED_STORES};
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{RowVersion, limits};
 use cairn_wire::metadata::shared_row::Row;
@@ -12,7 +12,8 @@ use cairn_wire::metadata::{
     Refusal, Reply, SharedRow, SiteProgress,
 };
 
-use super::{Source, accounts, buckets, encoding, names, sums, tombstones, versions};
+use super::progress::{older_peer, require_level_of_peers};
+use super::{Source, accounts, buckets, encoding, joining, names, sums, tombstones, versions};
 use crate::apply::{
     self, Context, Stop, Transaction, bucket_snapshots, changes, malformed, refuse, stamps,
 };
@@ -41,24 +42,6 @@ fn name_of_site(txn: &Transaction<'_>, member: u32) -> Result<String, Stop> {
     Ok(txn.get(&MemberKey(member))?.unwrap_or_default().name)
 }
 
-/// A peer that would stop merging at the rows of this level.
-fn older_peer(progress: &SiteProgress) -> Option<u32> {
-    let mut peers = progress.peers.iter();
-    let older =
-        peers.find(|peer| !peer.heard.is_empty() && peer.level < LEVEL_OF_BUCKET_SHARING)?;
-    Some(older.member)
-}
-
-fn require_upgraded_peers(txn: &Transaction<'_>, progress: &SiteProgress) -> Result<(), Stop> {
-    match older_peer(progress) {
-        Some(member) => Err(Stop::Refused(
-            Refusal::OlderSite,
-            name_of_site(txn, member)?,
-        )),
-        None => Ok(()),
-    }
-}
-
 /// Replaces what the new buckets of this site are like.
 pub(super) fn put_defaults(
     txn: &mut Transaction<'_>,
@@ -66,7 +49,7 @@ pub(super) fn put_defaults(
 ) -> Result<Reply, Stop> {
     let mut progress = stored_progress(txn)?;
     if defaults != BucketDefaults::default() {
-        require_upgraded_peers(txn, &progress)?;
+        require_level_of_peers(txn, LEVEL_OF_BUCKET_SHARING, Refusal::OlderSite)?;
     }
     progress.defaults = Some(defaults);
     txn.put(&ProgressKey, &progress);
@@ -100,14 +83,14 @@ pub(in crate::apply) fn admit_new(
     }
     let mut kind = progress.defaults.unwrap_or_default();
     kind.local |= is_local;
-    kind.without_versioning &= older_peer(&progress).is_none();
+    kind.without_versioning &= older_peer(txn, LEVEL_OF_BUCKET_SHARING)?.is_none();
     if kind.local {
-        require_upgraded_peers(txn, &progress)?;
+        require_level_of_peers(txn, LEVEL_OF_BUCKET_SHARING, Refusal::OlderSite)?;
     }
     Ok(kind)
 }
 
-/// Makes buckets local while their cluster becomes the first site.
+/// Makes buckets local while their cluster becomes a site.
 pub(super) fn keep(
     txn: &mut Transaction<'_>,
     context: &Context,
@@ -122,6 +105,7 @@ pub(super) fn keep(
         };
         let mut bucket = apply::buckets::require(txn, named.id)?;
         bucket.is_local = true;
+        bucket.awaits_sharing = false;
         bucket.settings = stamps::stored(Some(txn.next_version()));
         txn.put(&BucketKey(bucket.id), &bucket);
         take_name(txn, context, &name)?;
@@ -270,21 +254,40 @@ pub(super) fn share(
     id: u64,
     origin: Option<&Origin>,
 ) -> Result<Reply, Stop> {
-    let mut bucket = apply::buckets::require(txn, id)?;
+    let bucket = apply::buckets::require(txn, id)?;
     if !bucket.is_local {
         return Ok(Reply::default());
     }
-    let mut progress = stored_progress(txn)?;
-    require_upgraded_peers(txn, &progress)?;
-    // Other sites could not tell when they have all versions of a snapshot.
-    bucket_snapshots::require_none(txn, &bucket)?;
+    let progress = stored_progress(txn)?;
+    require_level_of_peers(txn, LEVEL_OF_BUCKET_SHARING, Refusal::OlderSite)?;
+    let with_snapshots =
+        joining::exists(context) && older_peer(txn, LEVEL_OF_UNITED_STORES)?.is_none();
+    if !with_snapshots {
+        // Older sites could not tell when they have all versions of a snapshot.
+        bucket_snapshots::require_none(txn, &bucket)?;
+    }
     if names::find(txn, &SharedBucketKey::of(&bucket))?.is_some() {
         return refuse(Refusal::BucketExists);
     }
     if progress.sharings.len() >= limits::SITE_SHARINGS_MAX {
         return refuse(Refusal::TooMany);
     }
+    begin_sharing(txn, context, bucket, with_snapshots, origin)?;
+    stamp_next(txn, context)
+}
+
+/// Logs a local bucket for the other sites, and adds it to those whose versions are to be stamped.
+pub(super) fn begin_sharing(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    mut bucket: Bucket,
+    with_snapshots: bool,
+    origin: Option<&Origin>,
+) -> Result<(), Stop> {
+    let mut progress = stored_progress(txn)?;
+    let id = bucket.id;
     let position = txn.next_version();
+    bucket.awaits_sharing = false;
     buckets::note_sharing(txn, context, &mut bucket, position)?;
     txn.put(&BucketKey(id), &bucket);
     let record = changes::of_bucket(ChangeEvent::BucketChanged, &bucket);
@@ -295,9 +298,10 @@ pub(super) fn share(
         name: bucket.name,
         begun: stamps::stored(Some(position)),
         after: VersionKey::keys_with(id, b"").into(),
+        with_snapshots,
     });
     txn.put(&ProgressKey, &progress);
-    stamp_next(txn, context)
+    Ok(())
 }
 
 /// Whether a bucket has versions that other sites cannot get yet.
@@ -330,6 +334,8 @@ pub(super) fn stamp_next(txn: &mut Transaction<'_>, context: &Context) -> Result
         }
         if goes_on {
             progress.sharings.push(sharing);
+        } else {
+            super::bucket_snapshots::share(txn, context, &sharing)?;
         }
     }
     txn.put(&ProgressKey, &progress);

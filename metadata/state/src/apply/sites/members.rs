@@ -1,6 +1,6 @@
 //! Makes a cluster a site, and adds, changes and removes the other ones.
 
-use cairn_model::format_version::LEVEL_OF_SITE_ROUTES;
+use cairn_model::format_version::{LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES};
 use cairn_model::{RowVersion, limits};
 use cairn_sites::{Member, Progress};
 use cairn_wire::metadata::change_sites::Change;
@@ -10,7 +10,7 @@ use cairn_wire::metadata::{
 };
 
 use super::progress::{self, Exchange};
-use super::{Source, encoding, local_buckets, sums};
+use super::{Source, encoding, joining, leaving, local_buckets, returning, sums};
 use crate::apply::{Context, Stop, Transaction, changes, malformed, refuse, stamps, usage};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::BucketKey;
@@ -26,19 +26,36 @@ pub(in crate::apply) fn change(
     command: ChangeSites,
 ) -> Result<Reply, Stop> {
     let origin = command.origin.as_ref();
-    let change = match command.change {
-        Some(Change::Begin(site)) => return begin(txn, context, *site, origin),
+    match command.change {
+        Some(Change::Begin(site)) => begin(txn, context, *site, origin),
         Some(Change::Share(bucket)) if local_buckets::exist(context) => {
-            return local_buckets::share(txn, context, bucket, origin);
+            local_buckets::share(txn, context, bucket, origin)
         }
         Some(Change::Defaults(defaults)) if local_buckets::exist(context) => {
-            return local_buckets::put_defaults(txn, defaults);
+            local_buckets::put_defaults(txn, defaults)
         }
-        Some(Change::Share(_) | Change::Defaults(_)) | None => {
-            return malformed("the change of sites names no member");
+        Some(Change::Rejoin(site)) if joining::exists(context) => {
+            returning::begin(txn, context, &site, origin)
         }
-        Some(change) => change,
-    };
+        Some(Change::Checked(reached)) if joining::exists(context) => {
+            returning::note_checked(txn, reached)
+        }
+        Some(Change::Leave(number)) if joining::exists(context) => {
+            leaving::leave(txn, context, number, origin)
+        }
+        Some(change @ (Change::Add(_) | Change::Remove(_) | Change::Relocate(_))) => {
+            change_member(txn, context, change, origin)
+        }
+        _ => malformed("the change of sites names no member"),
+    }
+}
+
+fn change_member(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    change: Change,
+    origin: Option<&Origin>,
+) -> Result<Reply, Stop> {
     let mut exchange = progress::load(txn)?;
     let progress = &exchange.progress;
     // A site that waits for a peer may correct its address, and a restored one may remove it. Both would wait forever otherwise.
@@ -52,10 +69,14 @@ pub(in crate::apply) fn change(
     }
     let mut row = match change {
         Change::Add(row) => added(txn, progress, row)?,
-        Change::Remove(member) if member != progress.member.0 => SharedMember {
-            removed: true,
-            ..present(txn, member)?
-        },
+        Change::Remove(member) if member != progress.member.0 => {
+            let mut row = present(txn, member)?;
+            let mut numbers = exchange.numbers_of(Member(member))?;
+            numbers.join(&encoding::vector(&row.numbers)?);
+            row.numbers = encoding::vector_bytes(&numbers);
+            row.removed = true;
+            row
+        }
         Change::Relocate(row) => SharedMember {
             addresses: row.addresses,
             ..present(txn, row.member)?
@@ -88,7 +109,7 @@ fn added(
 ) -> Result<SharedMember, Stop> {
     let all = all(txn)?;
     for other in &all {
-        // A site that was removed can join again only as a new one.
+        // A site that was removed returns under a new number.
         if other.member == row.member {
             return refuse(Refusal::RowChanged);
         }
@@ -130,30 +151,38 @@ fn begin(
     if context.is_site() {
         return refuse(Refusal::RowChanged);
     }
+    if !context.cluster()?.site_rows_from.is_empty() {
+        return refuse(Refusal::TooSoon);
+    }
+    let data = site.data.filter(|_| joining::exists(context));
+    if let Some(data) = &data {
+        joining::follow_clock(txn, context, data);
+    }
     let position = txn.next_version();
     let (member, first) = (Member(own.member), encoding::timed(position));
     let mut exchange = match site.sponsor {
         None => {
             check_buckets(txn, context)?;
             own.stamp = stamps::stored(Some(position));
-            Exchange::new(Progress::first(member, first))
+            let mut progress = Progress::first(member, first);
+            progress
+                .vector
+                .join(&encoding::vector(&context.cluster()?.former_numbers)?);
+            Exchange::new(progress)
         }
-        Some(sponsor) => {
-            if let Some(content) = content(txn)? {
-                return Err(Stop::Refused(Refusal::BucketNotEmpty, content));
-            }
+        Some(mut sponsor) => {
             // Without stamps, both rows give way to those that the sponsor sends.
             own.stamp.clear();
+            sponsor.stamp.clear();
             let mut exchange =
                 Exchange::new(Progress::joining(member, first, Member(sponsor.member)));
-            put(
-                txn,
-                &mut exchange,
-                &SharedMember {
-                    stamp: own.stamp.clone(),
-                    ..sponsor
-                },
-            )?;
+            if let Some(data) = &data {
+                check_buckets(txn, context)?;
+                joining::bring_data(txn, &mut exchange, data, position)?;
+            } else if let Some(content) = content(txn)? {
+                return Err(Stop::Refused(Refusal::BucketNotEmpty, content));
+            }
+            put(txn, &mut exchange, &sponsor)?;
             exchange
         }
     };
@@ -187,8 +216,7 @@ fn check_buckets(txn: &Transaction<'_>, context: &Context) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Describes something that sites would share, if the cluster has any. Its numbers and stamps could contradict those of
-/// the other sites.
+/// Describes something that sites would share, if the cluster has any.
 pub(crate) fn content(txn: &Transaction<'_>) -> Result<Option<String>, Stop> {
     let buckets = txn.scan::<BucketKey>(&[BucketKey::PREFIX], 1)?.into_iter();
     let accounts = txn
@@ -217,10 +245,14 @@ pub(crate) fn content(txn: &Transaction<'_>) -> Result<Option<String>, Stop> {
     Ok(all.next())
 }
 
-fn put(txn: &mut Transaction<'_>, exchange: &mut Exchange, row: &SharedMember) -> Result<(), Stop> {
+pub(super) fn put(
+    txn: &mut Transaction<'_>,
+    exchange: &mut Exchange,
+    row: &SharedMember,
+) -> Result<(), Stop> {
     let is_address = |address: &String| (1..=limits::ADDRESS_LEN_MAX).contains(&address.len());
-    let cluster = txn.cluster()?;
-    let may_lack_address = cluster.is_some_and(|cluster| cluster.has_level(LEVEL_OF_SITE_ROUTES));
+    let cluster = txn.cluster()?.unwrap_or_default();
+    let may_lack_address = cluster.has_level(LEVEL_OF_SITE_ROUTES);
     let is_valid = row.member != 0
         && (1..=limits::SITE_NAME_LEN_MAX).contains(&row.name.len())
         && (may_lack_address || !row.addresses.is_empty())
@@ -236,7 +268,13 @@ fn put(txn: &mut Transaction<'_>, exchange: &mut Exchange, row: &SharedMember) -
     } else {
         exchange.progress.add_peer(Member(row.member));
     }
-    txn.put(&MemberKey(row.member), row);
+    let mut row = row.clone();
+    if !cluster.has_level(LEVEL_OF_UNITED_STORES) {
+        // Voters of older builds do not know the field.
+        row.numbers.clear();
+    }
+    encoding::vector(&row.numbers)?;
+    txn.put(&MemberKey(row.member), &row);
     Ok(())
 }
 
@@ -249,7 +287,7 @@ fn record(row: &SharedMember) -> ChangeRecord {
     }
 }
 
-fn log(
+pub(super) fn log(
     txn: &mut Transaction<'_>,
     context: &Context,
     row: &SharedMember,

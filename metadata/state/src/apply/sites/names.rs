@@ -37,7 +37,8 @@ pub(super) fn reserve(
     context: &Context,
     key: &SharedBucketKey,
 ) -> Result<Bucket, Stop> {
-    let bucket = buckets::reserve_id(txn, context, key.name.clone(), key.owner.clone())?;
+    let mut bucket = buckets::reserve_id(txn, context, key.name.clone(), key.owner.clone())?;
+    bucket.is_arriving = context.cluster()?.serves_own;
     let (name, row) = (
         BucketNameKey(key.name.clone()),
         BucketNameRow { id: bucket.id },

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
-use cairn_sites::{Comparison, Head, Member, Peer, Progress, Stamp, Vector};
-use cairn_wire::metadata::{BucketDefaults, BucketSharing, Refusal, SitePeer, SiteProgress};
+use cairn_sites::{Comparison, Head, Member, Peer, Progress, SiteReturn, Stamp, Vector};
+use cairn_wire::metadata::{
+    self as wire, BucketDefaults, BucketSharing, Refusal, SitePeer, SiteProgress,
+};
 
 use super::encoding::{stamp, stamp_bytes, timed, vector, vector_bytes};
 use crate::apply::{Stop, Transaction, malformed, refuse};
@@ -25,6 +27,10 @@ pub(crate) struct Exchange {
     summed: Bytes,
     pub(crate) sharings: Vec<BucketSharing>,
     pub(super) defaults: Option<BucketDefaults>,
+    /// The last row that a returning site has checked.
+    pub(super) checked: Bytes,
+    pub(super) brings_data: bool,
+    pub(crate) next_bucket: u64,
 }
 
 impl Exchange {
@@ -37,6 +43,9 @@ impl Exchange {
             summed: Bytes::new(),
             sharings: Vec::new(),
             defaults: None,
+            checked: Bytes::new(),
+            brings_data: false,
+            next_bucket: 0,
         }
     }
 
@@ -46,6 +55,15 @@ impl Exchange {
             head.from,
             (vector_bytes(&head.vector), vector_bytes(&positions)),
         );
+    }
+
+    /// The site numbers of a peer, as far as it has told them.
+    pub(super) fn numbers_of(&self, member: Member) -> Result<Vector, Stop> {
+        vector(
+            self.heard
+                .get(&member)
+                .map_or(&[], |(_, positions)| positions),
+        )
     }
 
     pub(crate) fn to_row(&self) -> SiteProgress {
@@ -79,6 +97,15 @@ impl Exchange {
             summed: self.summed.clone(),
             sharings: self.sharings.clone(),
             defaults: self.defaults,
+            returning: progress.returning.map(|one| {
+                Box::new(wire::SiteReturn {
+                    sponsor: one.sponsor.0,
+                    is_checked: one.is_checked,
+                    after: self.checked.clone(),
+                })
+            }),
+            brings_data: self.brings_data,
+            next_bucket: self.next_bucket,
         }
     }
 
@@ -91,7 +118,14 @@ impl Exchange {
             horizon: vector(&row.horizon)?,
             peers: BTreeMap::new(),
             is_joining: row.is_joining,
+            returning: row.returning.as_ref().map(|one| SiteReturn {
+                sponsor: Member(one.sponsor),
+                is_checked: one.is_checked,
+            }),
         });
+        exchange.checked = row.returning.unwrap_or_default().after;
+        exchange.brings_data = row.brings_data;
+        exchange.next_bucket = row.next_bucket;
         exchange.summed = row.summed;
         exchange.sharings = row.sharings;
         exchange.defaults = row.defaults;
@@ -127,17 +161,24 @@ pub(crate) fn load(txn: &Transaction<'_>) -> Result<Exchange, Stop> {
     Ok(exchange)
 }
 
-/// Refuses a command with the name of a peer that is known to be below a feature level of 16 or more.
+/// The name of a peer that is known to be below a feature level of 16 or more.
+pub(super) fn older_peer(txn: &Transaction<'_>, level: u32) -> Result<Option<String>, Stop> {
+    let mut peers = txn.get(&ProgressKey)?.unwrap_or_default().peers.into_iter();
+    let Some(older) = peers.find(|peer| !peer.heard.is_empty() && peer.level < level) else {
+        return Ok(None);
+    };
+    Ok(Some(
+        txn.get(&MemberKey(older.member))?.unwrap_or_default().name,
+    ))
+}
+
+/// Refuses a command with the name of an [older peer](older_peer), which would stop merging at its rows.
 pub(in crate::apply) fn require_level_of_peers(
     txn: &Transaction<'_>,
     level: u32,
+    refusal: Refusal,
 ) -> Result<(), Stop> {
-    let mut peers = load(txn)?.to_row().peers.into_iter();
-    let Some(older) = peers.find(|peer| !peer.heard.is_empty() && peer.level < level) else {
-        return Ok(());
-    };
-    let member = txn.get(&MemberKey(older.member))?.unwrap_or_default();
-    Err(Stop::Refused(Refusal::TooSoon, member.name))
+    older_peer(txn, level)?.map_or(Ok(()), |name| Err(Stop::Refused(refusal, name)))
 }
 
 /// The positions of the last change that was trimmed, and of the last one that was logged.
@@ -157,13 +198,16 @@ pub(super) fn store(txn: &mut Transaction<'_>, exchange: &Exchange) -> Result<()
     }
     txn.put(&ProgressKey, &exchange.to_row());
     let awaits_sites = !exchange.progress.accepts_writes();
-    if let Some(cluster) = txn
-        .cluster()?
-        .filter(|row| !row.is_site || row.awaits_sites != awaits_sites)
-    {
+    let serves_own = exchange.brings_data
+        && exchange.progress.is_joining
+        && exchange.progress.returning.is_none();
+    if let Some(cluster) = txn.cluster()?.filter(|row| {
+        !row.is_site || row.awaits_sites != awaits_sites || row.serves_own != serves_own
+    }) {
         let cluster = ClusterRow {
             is_site: true,
             awaits_sites,
+            serves_own,
             ..ClusterRow::clone(&cluster)
         };
         txn.put(&ClusterKey, &cluster);

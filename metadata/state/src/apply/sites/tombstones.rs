@@ -3,13 +3,13 @@
 use std::ops::Bound;
 
 use cairn_model::{RowVersion, limits};
-use cairn_sites::{Progress, Stamp};
+use cairn_sites::{Progress, Row as _, Stamp, Vector};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{PurgeTombstones, Reply, SharedRow};
 
-use super::encoding::{stamp, timed};
-use super::{buckets, progress};
+use super::encoding::{stamp, timed, vector};
+use super::{bucket_snapshots, buckets, members, names, progress, version_row, versions};
 use crate::apply::{Context, Stop, Transaction, stamps};
 use crate::keyspace::KeyKind;
 use crate::keyspace::bucket_snapshot::BucketSnapshotTombstoneKey;
@@ -71,9 +71,18 @@ pub(in crate::apply) fn purge(
     let mut exchange = progress::load(txn)?;
     let most = limits::SITE_ROWS_PER_ENTRY;
     let rows = confirmed(txn, &exchange.progress, stamp(&command.last)?, most)?;
+    let mut removed = Vector::default();
+    for member in members::all(txn)?.iter().filter(|row| row.removed) {
+        removed.join(&vector(&member.numbers)?);
+    }
     for (PurgeKey(position), row) in &rows {
+        let stays = !removed.is_empty()
+            && exchange
+                .progress
+                .keeps_for_return(&creation_of(txn, &row.key)?, &removed);
         let stored = stamps::stored(Some(*position));
         match row.key.first() {
+            _ if stays => {}
             Some(&TombstoneKey::PREFIX) => {
                 delete_if::<TombstoneKey>(txn, &row.key, |row| row.position == stored)?
             }
@@ -107,14 +116,47 @@ pub(in crate::apply) fn purge(
     })
 }
 
+/// The stamps by which a returning site decides whether the row of a tombstone has ever arrived here.
+fn creation_of(txn: &Transaction<'_>, key: &[u8]) -> Result<Vec<Stamp>, Stop> {
+    let of_version = |key: &TombstoneKey| -> Result<Vec<Stamp>, Stop> {
+        let Some(row) = versions::read(txn, key)? else {
+            return Ok(Vec::new());
+        };
+        let version = version_row::read(&row)?;
+        Ok(version.replaced.stamps().chain(version.stamps()).collect())
+    };
+    Ok(match key.first().copied() {
+        Some(TombstoneKey::PREFIX) => of_version(&TombstoneKey::decode(key)?)?,
+        Some(BucketSnapshotTombstoneKey::PREFIX) => {
+            let row = txn.get(&BucketSnapshotTombstoneKey::decode(key)?)?;
+            bucket_snapshots::stamps_of(&row.unwrap_or_default())?
+        }
+        Some(SharedBucketKey::PREFIX) => {
+            let key = SharedBucketKey::decode(key)?;
+            // One that still has ordinary rows is kept or emptied first.
+            let is_gone = names::find(txn, &key)?.is_none();
+            let bucket = buckets::read(txn, &key)?.filter(|_| is_gone);
+            bucket.map(|bucket| bucket.stamps()).unwrap_or_default()
+        }
+        Some(RegisterKey::PREFIX) => match RegisterKey::decode(key)? {
+            RegisterKey::Annotation(version, _) => of_version(&version)?,
+            key => {
+                let history = HistoryKey::of(&key).map(|key| txn.get(&key)).transpose()?;
+                vector(&history.flatten().unwrap_or_default().seen)?
+                    .stamps()
+                    .collect()
+            }
+        },
+        _ => Vec::new(),
+    })
+}
+
 fn purge_register(txn: &mut Transaction<'_>, key: &[u8], position: &[u8]) -> Result<(), Stop> {
     let key = RegisterKey::decode(key)?;
     if txn.get(&key)?.is_some_and(|row| row.position == position) {
         txn.delete(&key);
-        match key {
-            RegisterKey::AccessKey(access_key) => txn.delete(&HistoryKey::AccessKey(access_key)),
-            RegisterKey::Record(record) => txn.delete(&HistoryKey::Record(record)),
-            RegisterKey::Annotation(..) | RegisterKey::LocalBucket { .. } => {}
+        if let Some(history) = HistoryKey::of(&key) {
+            txn.delete(&history);
         }
     }
     Ok(())

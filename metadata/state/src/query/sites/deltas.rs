@@ -6,7 +6,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use cairn_model::format_version::{
     LEVEL_OF_BUCKET_SHARING, LEVEL_OF_BUCKET_SNAPSHOTS, LEVEL_OF_FAILOVER, LEVEL_OF_SITE_ROUTES,
-    LEVEL_OF_SITES,
+    LEVEL_OF_SITES, LEVEL_OF_UNITED_STORES,
 };
 use cairn_model::limits;
 use cairn_sites::{Member, Plan, Request, Row as _, Stamp, Vector};
@@ -19,8 +19,8 @@ use cairn_wire::metadata::{
 };
 use prost::Message as _;
 
-use super::annotations;
 use super::names::{self, Name};
+use super::{annotations, held_rows};
 use crate::apply::sites::account_row::SharedAccountRow;
 use crate::apply::sites::bucket_snapshots::{self, BucketSnapshotName};
 use crate::apply::sites::versioning::VERSIONING;
@@ -83,6 +83,13 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
             ..annotations::page(txn, asked, &request.vector, room)?
         });
     }
+    if !query.held.is_empty() {
+        return Ok(SiteDelta {
+            head: Some(head),
+            rows: held_rows::forgotten(txn, &progress, &query.held)?,
+            ..SiteDelta::default()
+        });
+    }
     let mut delta = Rows {
         txn,
         vector: &request.vector,
@@ -113,6 +120,7 @@ fn needed_level(row: &SharedRow) -> u32 {
     let is_new = |stamps: &Stamps| !stamps.replaced.is_empty() || !stamps.shared.is_empty();
     match &row.row {
         Some(Row::Member(member)) if member.addresses.is_empty() => LEVEL_OF_SITE_ROUTES,
+        Some(Row::BucketSnapshot(row)) if !row.shared.is_empty() => LEVEL_OF_UNITED_STORES,
         Some(Row::BucketSnapshot(_)) => LEVEL_OF_BUCKET_SNAPSHOTS,
         Some(Row::LocalBucket(_)) => LEVEL_OF_BUCKET_SHARING,
         Some(Row::Bucket(bucket)) if bucket.settings.iter().any(|one| one.kind == VERSIONING) => {
@@ -327,6 +335,7 @@ impl Rows<'_> {
         if bucket_snapshots::stamps_of(&row)?
             .into_iter()
             .all(|stamp| self.vector.covers(stamp))
+            || bucket_snapshots::is_withheld(self.txn, &row)?
         {
             return Ok(());
         }

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use cairn_model::limits;
-use cairn_sites::Progress;
+use cairn_sites::{Progress, Stamp};
 use cairn_store::{View, prefix_end};
 use cairn_wire::metadata::{SharedBucket, SiteBacklog, SitePeer, SiteProgress, SitesAnswer};
 
@@ -28,17 +28,30 @@ pub(in crate::query) fn progress(view: &dyn View) -> Result<SiteProgress, QueryE
 
 pub(in crate::query) fn get(view: &dyn View) -> Result<SitesAnswer, QueryError> {
     read(view, |txn| {
-        let Some(cluster) = txn.cluster()?.filter(|cluster| cluster.is_site) else {
+        let cluster = txn.cluster()?.unwrap_or_default();
+        if !cluster.is_site {
+            let number = Stamp {
+                site: cluster.site,
+                time_ms: txn.counters().time_ms,
+                ..Stamp::default()
+            };
             let content = members::content(txn)?.unwrap_or_default();
             return Ok(SitesAnswer {
                 content,
+                numbers: encoding::stamp_bytes(number),
+                former_numbers: cluster.former_numbers.clone(),
+                is_leaving: !cluster.site_rows_from.is_empty(),
                 ..SitesAnswer::default()
             });
-        };
+        }
         let exchange = progress::load(txn)?;
         let (row, mut backlogs) = (exchange.to_row(), Vec::new());
         // The log does not tell how much of a bucket is still to be shared.
-        for peer in row.peers.iter().filter(|_| row.sharings.is_empty()) {
+        for peer in row
+            .peers
+            .iter()
+            .filter(|_| row.sharings.is_empty() && !row.brings_data)
+        {
             backlogs.extend(backlog(txn, &exchange.progress, peer)?);
         }
         let shadowed = txn
@@ -58,9 +71,9 @@ pub(in crate::query) fn get(view: &dyn View) -> Result<SitesAnswer, QueryError> 
             tombstones: txn.counters().tombstones,
             conflicts: txn.counters().conflicts,
             shadowed: shadowed.collect(),
-            content: String::new(),
             local_buckets: local_buckets::first(txn)?,
             restrictions: txn.get(&RestrictionsKey)?.unwrap_or_default().restrictions,
+            ..SitesAnswer::default()
         })
     })
 }
