@@ -4,9 +4,11 @@ mod accounts;
 mod bookkeeping;
 mod bucket_snapshots;
 mod histories;
+mod joining;
 mod local_buckets;
 mod null_versions;
 mod replication;
+mod returning;
 mod site;
 mod uniting;
 

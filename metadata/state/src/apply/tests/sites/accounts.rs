@@ -10,7 +10,7 @@ use crate::keyspace::encryption_key::EncryptionKeyKey;
 use crate::keyspace::site::HistoryKey;
 use crate::keyspace::user::{AccountKey, RecordKey};
 
-fn put_user(site: &mut Site, id: &str, access_key: &str) {
+pub(super) fn put_user(site: &mut Site, id: &str, access_key: &str) {
     site.state.now_ms += 10;
     let user = Some(User {
         root: id == "root",
@@ -21,7 +21,7 @@ fn put_user(site: &mut Site, id: &str, access_key: &str) {
 }
 
 /// The account that an access key signs for.
-fn owner(site: &Site, access_key: &str) -> Option<String> {
+pub(super) fn owner(site: &Site, access_key: &str) -> Option<String> {
     secrets::found(&site.state, access_key, true).map(|user| user.id)
 }
 
@@ -45,7 +45,7 @@ pub(super) fn put_record(site: &mut Site, document: &str) -> Refusal {
     .refusal()
 }
 
-fn change_key(site: &mut Site, change: KeyChange) -> Refusal {
+pub(super) fn change_key(site: &mut Site, change: KeyChange) -> Refusal {
     site.run(Command::ChangeEncryptionKey(ChangeEncryptionKey {
         id: "key".to_owned(),
         change: Some(change),
@@ -54,7 +54,7 @@ fn change_key(site: &mut Site, change: KeyChange) -> Refusal {
     .refusal()
 }
 
-fn add_version(site: &mut Site, sealed: &'static str) {
+pub(super) fn add_version(site: &mut Site, sealed: &'static str) {
     let version = KeyVersion {
         number: 1,
         sealed: sealed.into(),
@@ -63,7 +63,7 @@ fn add_version(site: &mut Site, sealed: &'static str) {
     assert_eq!(change_key(site, KeyChange::Add(version)), Refusal::None);
 }
 
-fn kms_key(site: &Site) -> EncryptionKey {
+pub(super) fn kms_key(site: &Site) -> EncryptionKey {
     EncryptionKey {
         position: Bytes::new(),
         ..site.state.row(&EncryptionKeyKey("key".to_owned())).unwrap()

@@ -40,7 +40,7 @@ fn id(one: &ListedBucketSnapshot) -> BucketSnapshotId {
     }
 }
 
-fn list(site: &Site, bucket: &str) -> Vec<ListedBucketSnapshot> {
+pub(super) fn list(site: &Site, bucket: &str) -> Vec<ListedBucketSnapshot> {
     match site
         .state
         .answer(Asked::GetBucketSnapshots(GetBucketSnapshots {
@@ -60,7 +60,7 @@ fn states(site: &Site) -> Vec<BucketSnapshotState> {
 }
 
 /// Reads each key, and checks that the listing agrees.
-fn shown(site: &Site, bucket: &str, snapshot: &ListedBucketSnapshot) -> Shown {
+pub(super) fn shown(site: &Site, bucket: &str, snapshot: &ListedBucketSnapshot) -> Shown {
     let mut shown = Shown::new();
     let mut lengths = Vec::new();
     for key in KEYS {

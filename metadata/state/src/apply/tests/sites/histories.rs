@@ -9,7 +9,8 @@ use proptest::test_runner::RngSeed;
 
 use super::bucket_snapshots::{FirstSights, delete_oldest, freeze};
 use super::null_versions::set_versioning;
-use super::site::assert_expected;
+use super::returning::bring_back;
+use super::site::{assert_equal_rows, assert_expected};
 use super::*;
 
 #[derive(Clone, Copy, Debug)]
@@ -246,7 +247,13 @@ impl History {
             remaining[0].state.done(sites(Change::Remove(3)));
             converge(remaining);
         }
-        let versions = assert_equal(remaining).versions;
+        let has_removal = is_refused || remaining[2].progress().member != 3;
+        let versions = if has_removal {
+            assert_equal_rows(remaining)
+        } else {
+            assert_equal(remaining)
+        }
+        .versions;
         // A refused write has no version.
         self.written.remove(&Bytes::new());
         for version in self.written.difference(&self.doubtful) {
@@ -294,6 +301,30 @@ proptest! {
                 Event::Put | Event::Record | Event::Set | Event::Retain => history.happen(Event::Put, at, pick | 1),
                 Event::Mark | Event::Hold => history.happen(Event::Mark, at, pick | 1),
                 _ => history.happen(event, at, pick),
+            }
+        }
+        history.check();
+    }
+
+    #[test]
+    fn a_site_that_returns_loses_nothing_and_brings_nothing_back(phases in vec(vec(event(), 0..30), 3), is_plain: bool) {
+        let mut history = History::new([false; 3]);
+        set_defaults(&mut history.all[0], is_plain, false);
+        create(&mut history.all[0], "videos", false);
+        converge(&mut history.all);
+        for (phase, events) in phases.into_iter().enumerate() {
+            let [sponsor, _, away] = &mut history.all;
+            match phase {
+                1 => drop(sponsor.state.done(sites(Change::Remove(3)))),
+                2 => bring_back(away, sponsor),
+                _ => {}
+            }
+            for (event, at, pick) in events {
+                match event {
+                    Event::Restore | Event::Backup => converge(&mut history.all),
+                    Event::Upgrade => history.happen(Event::Put, at, pick),
+                    _ => history.happen(event, at, pick),
+                }
             }
         }
         history.check();

@@ -8,7 +8,7 @@ use super::*;
 const HOME: &str = "home";
 
 /// Returns two sites. The first one has a local bucket with objects whose keys begin with `secret`.
-fn with_local_bucket(objects: usize) -> [Site; 2] {
+pub(super) fn with_local_bucket(objects: usize) -> [Site; 2] {
     let mut all = joined();
     set_defaults(&mut all[0], true, true);
     create(&mut all[0], HOME, false);
@@ -20,11 +20,11 @@ fn with_local_bucket(objects: usize) -> [Site; 2] {
     all
 }
 
-fn share(site: &mut Site) -> Refusal {
+pub(super) fn share(site: &mut Site) -> Refusal {
     site.run(sites(Change::Share(site.id(HOME)))).refusal()
 }
 
-fn complete_sharing(site: &mut Site) {
+pub(super) fn complete_sharing(site: &mut Site) {
     while site.state.done(Command::SumVersions(SumVersions {})).number == 1 {}
 }
 

@@ -118,6 +118,13 @@ pub(super) fn converge(all: &mut [Site]) {
 /// Checks that the sites have equal contents, consistent rows and no tombstones. Returns the contents.
 #[track_caller]
 pub(super) fn assert_equal(all: &[Site]) -> Contents {
+    assert!(all.iter().all(|site| site.tombstones() == 0));
+    assert_equal_rows(all)
+}
+
+/// Like [`assert_equal`], but tombstones may have stayed for a removed site.
+#[track_caller]
+pub(super) fn assert_equal_rows(all: &[Site]) -> Contents {
     let contents = all[0].contents();
     for site in all {
         assert_eq!(site.contents(), contents);
@@ -128,7 +135,6 @@ pub(super) fn assert_equal(all: &[Site]) -> Contents {
         assert_eq!(site.sum_of_accounts(), all[0].sum_of_accounts());
         audit::check(&site.state);
         site.check_sums();
-        assert_eq!(site.tombstones(), 0);
     }
     contents
 }
@@ -335,7 +341,7 @@ impl Site {
             is_joining: own.is_joining,
             cursor: peer.unwrap_or_default().cursor,
             limit,
-            annotations: None,
+            ..GetDelta::default()
         };
         match sender.state.answer(Asked::GetDelta(query)) {
             Kind::Delta(answer) => answer,
@@ -421,6 +427,7 @@ impl Site {
                 settings: Bytes::new(),
                 versioning_stamp: Bytes::new(),
                 owner_number: 0,
+                domain: 0,
                 ..row
             };
             (shared.name.clone(), (shared, settings))
