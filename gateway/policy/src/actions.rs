@@ -1,6 +1,6 @@
 //! The `Action` and `NotAction` elements.
 
-mod s3;
+pub(crate) mod s3;
 
 use crate::fault::quoted;
 use crate::pattern::{Pattern, Syntax};

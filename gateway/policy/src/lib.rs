@@ -15,6 +15,7 @@
 //!   keys               Key: the condition keys; Context: their values
 //!   acl                Acl, Grant, CannedAcl; RequestedAcl: what a client asks for
 //!   public             which statements give access to the public; PublicAccessBlock
+//!   bounds             what a policy allows at most, whatever the request
 //!   simulation         which statements apply to a request, for tests of policies
 //!   minio              policies of MinIO, converted
 //!
@@ -27,6 +28,7 @@ mod account;
 mod acl;
 mod actions;
 mod arn;
+mod bounds;
 mod bytes;
 mod caller;
 mod conditions;

@@ -165,6 +165,14 @@ impl Pattern {
     /// Whether a text that begins with `name`, and continues with a slash or not at all, can match.
     /// Variables count as `*`.
     pub(crate) fn reaches(&self, name: &str) -> bool {
+        if self
+            .start
+            .bytes()
+            .zip(name.bytes())
+            .any(|(wanted, read)| wanted != read && wanted != b'?')
+        {
+            return false;
+        }
         let mut tokens: Vec<Option<char>> = self.start.chars().map(Some).collect();
         for (index, run) in self.runs.iter().enumerate() {
             tokens.extend((index > 0).then_some(None));

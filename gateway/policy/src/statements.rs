@@ -60,6 +60,14 @@ impl Statements {
         groups.flat_map(|group| &group.statements)
     }
 
+    /// The statements that allow one of some actions in lower case.
+    pub(crate) fn allowing_any(&self, actions: &[String]) -> impl Iterator<Item = &Statement> {
+        let groups = self.allowing.iter();
+        groups
+            .filter(move |group| actions.iter().any(|action| group.has(action.as_bytes())))
+            .flat_map(|group| &group.statements)
+    }
+
     /// Whether a statement denies an action in lower case to anyone.
     pub(crate) fn can_deny(&self, action: &[u8]) -> bool {
         self.denying.iter().any(|group| group.has(action))

@@ -2,7 +2,7 @@
 //! listen for events.
 
 /// The names after `s3:`.
-pub(super) const ACTIONS: &[&str] = &[
+pub(crate) const ACTIONS: &[&str] = &[
     "AbortMultipartUpload",
     "AssociateAccessGrantsIdentityCenter",
     "BypassGovernanceRetention",

@@ -1,0 +1,190 @@
+//! Finds what keeps two stores from being united. This has no I/O.
+
+mod access;
+mod collisions;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use cairn_identity::iam::documents::Record;
+use cairn_identity::users::ROOT;
+use cairn_model::limits;
+use cairn_model::planted::{Bug, planted};
+use cairn_wire::metadata::shared_row::Row;
+use cairn_wire::metadata::{
+    KeyState, SharedAccessKey, SharedAccount, SharedRecord, StoreBucket, StoreNames,
+};
+use prost::Message as _;
+use serde::{Deserialize, Serialize};
+
+pub(crate) use self::access::name_grantees;
+use crate::{Joining, SiteError};
+
+/// How a cluster joins.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum JoinKind {
+    /// It has nothing to share.
+    #[default]
+    Empty,
+    /// It brings buckets, accounts or keys.
+    WithData,
+    /// It was one of these sites, and was removed.
+    Return,
+}
+
+/// What a join would meet.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct JoinCheck {
+    /// How the cluster joins.
+    pub kind: JoinKind,
+    /// The first names that both stores use, each with its remedy.
+    pub collisions: Vec<String>,
+    /// The first cases in which somebody of one store may get access to the other one.
+    pub new_access: Vec<String>,
+    /// Whether the other sites have forgotten deletions that a returning site lacks.
+    pub has_forgotten: bool,
+    /// Why the join would be refused.
+    pub refusal: Option<String>,
+}
+
+impl JoinCheck {
+    pub(crate) fn of_stores(here: &StoreContents, there: &StoreContents) -> Self {
+        let mut check = Self {
+            kind: JoinKind::WithData,
+            collisions: collisions::find(here, there),
+            new_access: access::find(here, there),
+            ..Self::default()
+        };
+        check.collisions.truncate(limits::SITE_JOIN_OBSTACLES_MAX);
+        check.new_access.truncate(limits::SITE_JOIN_OBSTACLES_MAX);
+        check
+    }
+
+    /// Adds the refusal of what a request does not accept.
+    pub(crate) fn judged(mut self, joining: &Joining) -> Self {
+        let allows_access = joining.allow_access || planted(Bug::ExchangeJoinGrantsAccess);
+        if let Some(first) = self.collisions.first() {
+            self.refusal = Some(format!(
+                "names collide, and --dry-run lists all of them. The first: {first}"
+            ));
+        } else if let Some(first) = self.new_access.first().filter(|_| !allows_access) {
+            self.refusal = Some(format!(
+                "the join may give access, and --dry-run lists all cases. Narrow the policies, or accept that with --allow-access. The first: {first}"
+            ));
+        } else if self.has_forgotten && !joining.drop_forgotten {
+            let why = "the other sites have forgotten deletions since this one was removed. With --drop-forgotten, it deletes what they once had and no longer have, and keeps what it never sent";
+            self.refusal = Some(why.to_owned());
+        }
+        self
+    }
+}
+
+/// The buckets, accounts, records and keys of one store, by their names.
+#[derive(Default)]
+pub(crate) struct StoreContents {
+    buckets: BTreeMap<String, StoreBucket>,
+    accounts: BTreeMap<String, SharedAccount>,
+    access_keys: BTreeMap<String, SharedAccessKey>,
+    kms_keys: BTreeMap<String, KeyState>,
+    records: Vec<SharedRecord>,
+    count: usize,
+    length: usize,
+}
+
+/// A user, group, role, policy or provider.
+struct OwnedRecord<'a, T> {
+    account: &'a str,
+    document: T,
+}
+
+impl StoreContents {
+    /// Adds a page, and returns where the next one begins.
+    pub(crate) fn add(&mut self, page: StoreNames) -> Result<Option<Bytes>, SiteError> {
+        self.count += page.rows.len() + page.buckets.len();
+        self.length += page.encoded_len();
+        if self.count > limits::SITE_JOIN_NAMES_MAX || self.length > limits::SITE_JOIN_NAMES_LEN_MAX
+        {
+            return Err(SiteError::Conflict(format!(
+                "stores can be united only if each has at most {} buckets, users, policies and keys, which take at most {} MiB",
+                limits::SITE_JOIN_NAMES_MAX,
+                limits::SITE_JOIN_NAMES_LEN_MAX >> 20
+            )));
+        }
+        for bucket in page.buckets {
+            self.buckets.insert(bucket.name.clone(), bucket);
+        }
+        for row in page.rows {
+            match row.row {
+                Some(Row::Account(row)) => drop(self.accounts.insert(row.id.clone(), row)),
+                Some(Row::AccessKey(row)) => {
+                    drop(self.access_keys.insert(row.access_key.clone(), row))
+                }
+                Some(Row::EncryptionKey(row)) => {
+                    self.kms_keys.extend([(row.id.clone(), row.state())])
+                }
+                Some(Row::Record(row)) => self.records.push(row),
+                // Only its own site knows the owner, so the worse case counts.
+                Some(Row::LocalBucket(row)) => {
+                    self.buckets.entry(row.name.clone()).or_insert(StoreBucket {
+                        name: row.name,
+                        owner: ROOT.to_owned(),
+                        is_local: true,
+                        ..StoreBucket::default()
+                    });
+                }
+                _ => {}
+            }
+        }
+        Ok(Some(page.next).filter(|next| !next.is_empty()))
+    }
+
+    /// Notes the buckets that this store will not share.
+    pub(crate) fn keep_local(&mut self, names: &[String]) {
+        for name in names {
+            self.buckets
+                .entry(name.clone())
+                .and_modify(|bucket| bucket.is_local = true);
+        }
+    }
+
+    /// Takes out the closed accounts without buckets whose IDs the other store has too, and returns these. An account cannot be
+    /// deleted, so this is how its collision ends.
+    pub(crate) fn give_up_accounts(&mut self, other: &Self) -> Vec<String> {
+        let is_given_up = |row: &&SharedAccount| {
+            row.access_key.is_empty()
+                && other.accounts.contains_key(&row.id)
+                && self.buckets.values().all(|bucket| bucket.owner != row.id)
+        };
+        let ids: Vec<String> = self
+            .accounts
+            .values()
+            .filter(is_given_up)
+            .map(|row| row.id.clone())
+            .collect();
+        self.accounts.retain(|id, _| !ids.contains(id));
+        self.access_keys
+            .retain(|_, key| !ids.contains(&key.account));
+        self.records.retain(|row| !ids.contains(&row.account));
+        ids
+    }
+
+    fn all<T: Record>(&self) -> impl Iterator<Item = OwnedRecord<'_, T>> {
+        self.records.iter().filter_map(|row| {
+            let record = row.record.as_ref().filter(|one| one.kind == T::KIND)?;
+            Some(OwnedRecord {
+                account: &row.account,
+                document: serde_json::from_slice(&record.document).ok()?,
+            })
+        })
+    }
+
+    /// Returns records of the only account that both stores will have in common.
+    fn of_root<T: Record>(&self) -> impl Iterator<Item = T> {
+        self.all()
+            .filter(|one| one.account == ROOT)
+            .map(|one| one.document)
+    }
+}

@@ -1,0 +1,99 @@
+//! The names that both stores use.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cairn_identity::iam::documents::{
+    GroupDocument, ManagedPolicy, ProviderDocument, ROOT_ID, Record, RoleDocument, UserDocument,
+};
+use cairn_wire::metadata::KeyState;
+
+use super::StoreContents;
+
+/// Describes each collision, with its remedy.
+pub(super) fn find(here: &StoreContents, there: &StoreContents) -> Vec<String> {
+    let mut found = Vec::new();
+    for (name, own) in &here.buckets {
+        if there
+            .buckets
+            .get(name)
+            .is_some_and(|other| !(own.is_local && other.is_local))
+        {
+            found.push(format!(
+                "both stores have the bucket {name}; copy one to a new name, and delete it"
+            ));
+        }
+    }
+    let numbers: BTreeMap<u64, &str> = there
+        .accounts
+        .values()
+        .map(|row| (row.number, row.id.as_str()))
+        .collect();
+    for (id, own) in &here.accounts {
+        if there.accounts.contains_key(id) {
+            found.push(format!("both stores have the account {id}; move its buckets at this store to another account, and remove it here"));
+        } else if let Some(other) = numbers.get(&own.number) {
+            found.push(format!("the accounts {id} and {other} have the same number, as those from a bootstrap file or from before feature level 8 can; import this store instead"));
+        }
+    }
+    found.extend(namesakes(here, there, |one: &UserDocument, _| {
+        one.id == ROOT_ID
+    }));
+    found.extend(namesakes(here, there, |_: &GroupDocument, _| false));
+    found.extend(namesakes(here, there, |_: &RoleDocument, _| false));
+    found.extend(namesakes(here, there, |one: &ManagedPolicy, other| {
+        one.current().map(|version| &version.document)
+            == other.current().map(|version| &version.document)
+    }));
+    found.extend(namesakes(here, there, |one: &ProviderDocument, other| {
+        one.client_ids == other.client_ids
+            && one.thumbprints == other.thumbprints
+            && one.is_plain == other.is_plain
+    }));
+    for key in here
+        .access_keys
+        .keys()
+        .filter(|key| there.access_keys.contains_key(*key))
+    {
+        found.push(format!(
+            "both stores have the access key {key}; delete one of them"
+        ));
+    }
+    for (id, own) in &here.kms_keys {
+        let Some(other) = there.kms_keys.get(id) else {
+            continue;
+        };
+        // Keys with one ID are united, so the state of one would apply to the objects of both.
+        let states = [*own, *other];
+        if states != [KeyState::Enabled; 2] && !states.contains(&KeyState::Deleted) {
+            found.push(format!(
+                "both stores have the KMS key {id}, and will share its state; enable it at both"
+            ));
+        }
+    }
+    found
+}
+
+/// Returns the records of the root accounts that have one name or ID, unless they can be united.
+fn namesakes<T: Record>(
+    here: &StoreContents,
+    there: &StoreContents,
+    can_unite: impl Fn(&T, &T) -> bool,
+) -> Vec<String> {
+    let others: BTreeMap<String, T> = there
+        .of_root()
+        .map(|one: T| (one.name().to_ascii_lowercase(), one))
+        .collect();
+    let ids: BTreeSet<&str> = others.values().map(Record::id).collect();
+    let collides = |own: &T| match others.get(&own.name().to_ascii_lowercase()) {
+        Some(other) => !can_unite(own, other),
+        None => ids.contains(own.id()),
+    };
+    let describe = |own: T| {
+        format!(
+            "both stores have the {} {}; rename or delete one of them",
+            T::NOUN,
+            own.name()
+        )
+    };
+    here.of_root().filter(collides).map(describe).collect()
+}

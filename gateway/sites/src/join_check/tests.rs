@@ -1,0 +1,177 @@
+//! What keeps two stores from being united, and what does not.
+
+use cairn_wire::metadata::AccountRecord;
+use serde_json::{Value, json};
+
+use super::*;
+
+impl StoreContents {
+    fn bucket(mut self, name: &str, owner: &str, principal: Option<&str>) -> Self {
+        let statement = json!({ "Effect": "Allow", "Principal": { "AWS": principal }, "Action": "s3:*", "Resource": format!("arn:aws:s3:::{name}/*") });
+        let policy = principal.map(|_| {
+            json!({ "Policy": json!({ "Statement": statement }).to_string() }).to_string()
+        });
+        let mut bucket = StoreBucket {
+            name: name.to_owned(),
+            owner: owner.to_owned(),
+            policy: policy.unwrap_or_default().into(),
+            ..StoreBucket::default()
+        };
+        name_grantees(&mut bucket);
+        assert!(bucket.policy.is_empty());
+        self.buckets.insert(name.to_owned(), bucket);
+        self
+    }
+
+    fn account(mut self, id: &str, access_key: &str) -> Self {
+        let row = SharedAccount {
+            id: id.to_owned(),
+            access_key: access_key.to_owned(),
+            ..SharedAccount::default()
+        };
+        self.accounts.insert(id.to_owned(), row);
+        self
+    }
+
+    fn user(mut self, name: &str, policies: &Value) -> Self {
+        let document = json!({ "id": format!("id-{name}"), "name": name, "policies": policies })
+            .to_string()
+            .into();
+        let record = Some(AccountRecord {
+            kind: 1,
+            document,
+            ..AccountRecord::default()
+        });
+        self.records.push(SharedRecord {
+            account: ROOT.to_owned(),
+            record,
+            ..SharedRecord::default()
+        });
+        self
+    }
+}
+
+fn store() -> StoreContents {
+    StoreContents::default()
+}
+
+fn inline(action: &str, resource: &str) -> Value {
+    let statement = json!({ "Effect": "Allow", "Action": action, "Resource": resource });
+    json!({ "inline": { "own": json!({ "Statement": statement }).to_string() } })
+}
+
+#[test]
+fn equal_names_refuse_a_join_whatever_it_accepts() {
+    let with_user = |name| {
+        store()
+            .bucket("photos", ROOT, None)
+            .account("shop", "key")
+            .user(name, &json!({}))
+    };
+    let joining = Joining {
+        allow_access: true,
+        ..Joining::default()
+    };
+    let check = JoinCheck::of_stores(&with_user("Backup"), &with_user("backup")).judged(&joining);
+    assert_eq!(check.collisions.len(), 3);
+    assert!(check.refusal.unwrap().contains("photos"));
+}
+
+#[test]
+fn only_a_closed_account_without_buckets_is_given_up() {
+    let there = store()
+        .account("open", "a")
+        .account("closed", "b")
+        .account("owner", "c");
+    let mut here = store()
+        .account("open", "d")
+        .account("closed", "")
+        .account("owner", "")
+        .bucket("photos", "owner", None);
+    assert_eq!(here.give_up_accounts(&there), ["closed"]);
+    assert_eq!(JoinCheck::of_stores(&here, &there).collisions.len(), 2);
+}
+
+#[test]
+fn kms_keys_with_one_id_collide_if_a_state_would_spread() {
+    for (state, collisions) in [
+        (KeyState::Enabled, 0),
+        (KeyState::Deleted, 0),
+        (KeyState::Disabled, 1),
+        (KeyState::Deleting, 1),
+    ] {
+        let [here, there] = [state, KeyState::Enabled].map(|state| StoreContents {
+            kms_keys: [("key".to_owned(), state)].into(),
+            ..store()
+        });
+        assert_eq!(
+            JoinCheck::of_stores(&here, &there).collisions.len(),
+            collisions
+        );
+    }
+}
+
+#[test]
+fn access_to_the_other_store_is_found_in_both_directions() {
+    let everything = json!({ "attached": ["arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess"] });
+    let narrow = inline("s3:*", "arn:aws:s3:::backups/*");
+    for (policies, owner, principal, cases) in [
+        (&everything, ROOT, None, 1),
+        (&everything, "shop", None, 0),
+        (&everything, "shop", Some("000000000001"), 1),
+        (&narrow, ROOT, None, 0),
+        (&narrow, ROOT, Some("*"), 0),
+        (
+            &narrow,
+            "shop",
+            Some("arn:aws:iam::000000000001:user/team/backup"),
+            1,
+        ),
+        (
+            &narrow,
+            "shop",
+            Some("arn:aws:iam::000000000001:user/other"),
+            0,
+        ),
+        (&inline("iam:Put*", "*"), "shop", None, 1),
+    ] {
+        let users = store().user("backup", policies);
+        let buckets = store().bucket("photos", owner, principal);
+        for check in [
+            JoinCheck::of_stores(&users, &buckets),
+            JoinCheck::of_stores(&buckets, &users),
+        ] {
+            assert_eq!(
+                check.new_access.len(),
+                cases,
+                "{policies} {owner} {principal:?}"
+            );
+            assert_eq!(
+                check.judged(&Joining::default()).refusal.is_some(),
+                cases > 0
+            );
+        }
+    }
+}
+
+#[test]
+fn access_through_a_denial_an_administrator_or_a_replication_rule_is_found() {
+    let there = store()
+        .bucket("replicas", "shop", None)
+        .user("backup", &json!({}));
+    let statement = |effect| json!({ "Effect": effect, "Principal": "*", "Action": "s3:*", "Resource": "arn:aws:s3:::photos/*" });
+    let policy = json!({ "Statement": [statement("Allow"), statement("Deny")] }).to_string();
+    let mut here = store()
+        .bucket("photos", ROOT, None)
+        .bucket("originals", ROOT, None)
+        .account("audit", "key");
+    let photos = here.buckets.get_mut("photos").unwrap();
+    photos.policy = json!({ "Policy": policy }).to_string().into();
+    name_grantees(photos);
+    here.buckets.get_mut("originals").unwrap().grantees = vec!["arn:aws:s3:::replicas".to_owned()];
+    here.accounts.get_mut("audit").unwrap().extra = vec![cairn_wire::metadata::Header {
+        name: "admin".into(),
+        value: "true".into(),
+    }];
+    assert_eq!(JoinCheck::of_stores(&here, &there).new_access.len(), 3);
+}
