@@ -297,6 +297,10 @@ queries! {
     scan(ScanVersions) -> Scanned: wire::ScannedVersions;
     /// Returns a page of the conflicts between sites.
     conflicts(ListConflicts) -> Conflicts: wire::ConflictsAnswer;
+    /// Returns a page of the shared rows of a returning site.
+    held_rows(ListHeldRows) -> HeldRows: wire::HeldRows;
+    /// Returns a page of the buckets, accounts, records and keys.
+    store_names(ListStoreNames) -> StoreNames: wire::StoreNames;
     /// Returns what a bucket or an account contains, and its quota.
     usage(GetUsage) -> Usage: wire::UsageAnswer;
     /// Returns a page of all buckets or accounts with their usage and quotas.

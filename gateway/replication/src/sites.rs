@@ -15,21 +15,11 @@ use std::collections::BTreeSet;
 use cairn_model::format_version::LEVEL_OF_FAILOVER;
 use cairn_objects::settings::{DestinationBucket, Replication};
 use cairn_objects::{Code, S3Error};
-use cairn_service::heard_sites::peer_document;
 use cairn_service::replication::RuleScope;
 use cairn_wire::metadata as wire;
 
 pub(crate) use self::precedence::SitePrecedence;
 use crate::{Replicator, rows, tuning};
-
-/// The last answer of a peer, as its document has it.
-#[derive(Default, serde::Deserialize)]
-#[serde(default)]
-struct PeerContact {
-    contact_ms: u64,
-    /// Whether it has said that this site was removed.
-    is_removed: bool,
-}
 
 /// The targets that the operator of this site has marked as shared. Another one with the same name can be another store.
 #[derive(Debug, Default)]
@@ -98,14 +88,12 @@ impl Replicator {
         let is_starting =
             self.service.clock.wall().abs_diff(self.started_ms) < tuning::FIRST_CONTACT_MS;
         let mut reason = None;
-        for peer in progress.map_err(cairn_data::error::of_query)?.peers {
-            let name = peer_document(peer.member);
-            let contact: PeerContact = self
-                .service
-                .documents
-                .read_or_default(&name)
-                .await?
-                .document;
+        let progress = progress.map_err(cairn_data::error::of_query)?;
+        if progress.returning.is_some() {
+            reason = Some("This site is returning, and has not caught up with the others.");
+        }
+        for peer in progress.peers {
+            let contact = self.service.peer_contact(peer.member).await?;
             if contact.is_removed {
                 reason = Some("This site was removed, so the other sites carry out the rules.");
             } else if is_starting && contact.contact_ms < self.started_ms {

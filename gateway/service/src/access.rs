@@ -237,6 +237,9 @@ impl Service {
         let name = request.bucket.as_str();
         let missing = || S3Error::new(Code::NoSuchBucket).with("BucketName", name);
         let bucket = bucket.ok_or_else(missing)?;
+        if bucket.is_arriving {
+            Box::pin(self.require_joined()).await?;
+        }
         // Clients of AWS name the number of the account. Its ID is accepted too.
         let is_owner = |named: &str| {
             let number = owner_of(&bucket);

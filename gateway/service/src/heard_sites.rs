@@ -2,7 +2,7 @@
 
 use cairn_data::error;
 use cairn_model::planted::{Bug, planted};
-use cairn_objects::{S3Error, Timestamp};
+use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_wire::metadata as wire;
 use serde::Deserialize;
 
@@ -23,12 +23,16 @@ pub fn replication_document(member: u32) -> String {
     format!("sites/replication/{member:08x}")
 }
 
-/// The times in the document of a peer. Idle sites log no changes, so their vectors do not tell that nothing is missing.
+/// The last answer of a peer, as its document has it.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct PeerTimes {
-    contact_ms: u64,
-    caught_up_ms: u64,
+pub struct PeerContact {
+    /// When it has arrived.
+    pub contact_ms: u64,
+    /// All that the peer had at this time is merged. Idle sites log no changes, so their vectors do not tell that.
+    pub caught_up_ms: u64,
+    /// Whether the peer has said that this site was removed.
+    pub is_removed: bool,
 }
 
 /// What this site has heard of the others.
@@ -52,7 +56,7 @@ impl HeardSites {
         }
     }
 
-    fn add(&mut self, merged_ms: u64, times: &PeerTimes, wall_ms: u64) {
+    fn add(&mut self, merged_ms: u64, times: &PeerContact, wall_ms: u64) {
         let heard = Timestamp::from_millis(merged_ms.max(times.caught_up_ms));
         self.until = self.until.min(heard);
         // A peer whose clock is ahead raises the time of the store, which must not look like silence.
@@ -62,13 +66,35 @@ impl HeardSites {
 }
 
 impl Service {
+    /// Refuses a request for a bucket of the other sites while this one lacks a part of it.
+    pub(crate) async fn require_joined(&self) -> Result<(), S3Error> {
+        let progress = self.path.metadata.site_progress(wire::GetSiteProgress {});
+        if progress.await.map_err(error::of_query)?.is_joining {
+            let message =
+                "Use another site: this one is joining, and has only a part of this bucket.";
+            return Err(S3Error::because(Code::ServiceUnavailable, message));
+        }
+        Ok(())
+    }
+
+    /// Returns the last answer of a peer.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    pub async fn peer_contact(&self, member: u32) -> Result<PeerContact, S3Error> {
+        Ok(self
+            .documents
+            .read_or_default(&peer_document(member))
+            .await?
+            .document)
+    }
+
     /// Returns whether a peer has sent nothing for some time.
     ///
     /// # Errors
     /// `ServiceUnavailable`.
     pub async fn is_site_away(&self, member: u32) -> Result<bool, S3Error> {
-        let name = peer_document(member);
-        let times: PeerTimes = self.documents.read_or_default(&name).await?.document;
+        let times = self.peer_contact(member).await?;
         Ok(times.contact_ms.saturating_add(SILENT_MS) < self.clock.wall())
     }
 
@@ -85,8 +111,7 @@ impl Service {
             return Ok(heard);
         }
         for peer in &answer.peers {
-            let name = peer_document(peer.member);
-            let times = self.documents.read_or_default(&name).await?.document;
+            let times = self.peer_contact(peer.member).await?;
             heard.add(peer.until_ms, &times, self.clock.wall());
         }
         Ok(heard)
@@ -115,10 +140,11 @@ mod tests {
 
     const NOW_MS: u64 = 1_000_000;
 
-    fn connected(caught_up_ms: u64) -> PeerTimes {
-        PeerTimes {
+    fn connected(caught_up_ms: u64) -> PeerContact {
+        PeerContact {
             contact_ms: NOW_MS - 5_000,
             caught_up_ms,
+            is_removed: false,
         }
     }
 
@@ -140,7 +166,7 @@ mod tests {
         let mut heard = HeardSites::alone(NOW_MS + 50_000);
         heard.add(NOW_MS, &connected(NOW_MS), NOW_MS);
         assert!(!heard.is_one_away, "the store is ahead of the clock");
-        heard.add(NOW_MS, &PeerTimes::default(), NOW_MS);
+        heard.add(NOW_MS, &PeerContact::default(), NOW_MS);
         heard.add(NOW_MS, &connected(NOW_MS), NOW_MS);
         assert!(heard.is_one_away);
     }

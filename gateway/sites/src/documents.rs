@@ -13,6 +13,8 @@ pub(crate) const BANDWIDTH: &str = "sites/bandwidth";
 pub(crate) const UNDECIDED: &str = "sites/undecided";
 /// The cluster that this site [calls](crate::invitation), so that it can join.
 pub(crate) const INVITATION: &str = "sites/invitation";
+/// When this cluster has last left its sites.
+pub(crate) const LEFT: &str = "sites/left";
 
 /// The name of the last wish for a [connection](crate::routes) of a peer.
 pub(crate) fn of_wish(member: u32) -> String {

@@ -66,6 +66,19 @@ pub enum SiteError {
     Other(S3Error),
 }
 
+impl SiteError {
+    /// Returns the text for another site.
+    pub(crate) fn message(&self) -> &str {
+        match self {
+            Self::Invalid(why)
+            | Self::NoSuchSite(why)
+            | Self::Conflict(why)
+            | Self::OtherSite(why) => why,
+            Self::Other(error) => error.message(),
+        }
+    }
+}
+
 impl From<S3Error> for SiteError {
     fn from(error: S3Error) -> Self {
         Self::Other(error)

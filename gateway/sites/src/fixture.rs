@@ -129,7 +129,7 @@ impl SiteNetwork for FakeNetwork {
 pub(crate) struct TestSite {
     pub(crate) exchange: Arc<Exchange>,
     pub(crate) metadata: Arc<FakeMetadata>,
-    gateway: TestGateway,
+    pub(crate) gateway: TestGateway,
     _tasks: JoinSet<()>,
 }
 
@@ -168,6 +168,7 @@ impl TwoSites {
             token: self.east.exchange.token(NewSite::default()).await.unwrap(),
             name: "west".to_owned(),
             addresses: vec!["west.example:1".to_owned()],
+            ..Joining::default()
         };
         self.west.exchange.join(joining).await.unwrap();
         pass(10).await;

@@ -20,6 +20,8 @@ use crate::{Bandwidth, Exchange, audit, conflicts, documents, namesakes, puller,
 
 /// The work of the gateway that pulls. It ends when this is dropped.
 struct Holder {
+    /// As [`SiteMembers::membership`].
+    membership: String,
     all: Arc<SharedLines>,
     lines: BTreeMap<u32, RunningLine>,
     tasks: JoinSet<()>,
@@ -86,10 +88,12 @@ async fn step(
         *holder = None;
         return Ok(());
     }
+    holder.take_if(|holder| holder.membership != members.membership());
     let holder = match holder {
         Some(holder) => holder,
         None => holder.insert(Holder::new(
             exchange,
+            members.membership(),
             SiteKeys::open(service, &members.answer.sealed_key).await?,
         )),
     };
@@ -122,11 +126,12 @@ async fn run_line(line: Arc<PeerLine>) {
 }
 
 impl Holder {
-    fn new(exchange: &Arc<Exchange>, keys: SiteKeys) -> Self {
+    fn new(exchange: &Arc<Exchange>, membership: String, keys: SiteKeys) -> Self {
         let mut tasks = JoinSet::new();
         tasks.spawn(conflicts::run(Arc::clone(exchange)));
         tasks.spawn(namesakes::run(Arc::clone(exchange)));
         Self {
+            membership,
             all: Arc::new(SharedLines::new(Arc::clone(exchange), keys)),
             lines: BTreeMap::new(),
             tasks,
@@ -152,6 +157,7 @@ impl Holder {
                 Some(running) => Arc::clone(&running.line),
                 None => {
                     let stored: LineState = documents::read(service, &name).await?;
+                    let stored = stored.within(&self.membership);
                     let line = Arc::new(PeerLine::new(Arc::clone(&self.all), peer.clone(), stored));
                     let running = RunningLine {
                         line: Arc::clone(&line),

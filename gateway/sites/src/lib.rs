@@ -13,6 +13,7 @@
 //! merged. `docs/design/sites.md` explains the rules.
 
 mod addresses;
+mod admission;
 mod audit;
 mod backlog;
 mod bandwidth;
@@ -30,6 +31,9 @@ mod failover;
 mod fixture;
 mod holder;
 mod invitation;
+mod join_check;
+mod joining;
+mod leaving;
 mod line;
 mod local_options;
 mod members;
@@ -46,6 +50,7 @@ mod readiness;
 mod repair;
 mod report;
 mod restrictions;
+mod returning;
 mod routes;
 mod secrets;
 mod sender;
@@ -63,7 +68,10 @@ pub use conflicts::{
 };
 pub use error::SiteError;
 pub use exchange::Exchange;
-pub use membership::{Joining, NewSite};
+pub use join_check::{JoinCheck, JoinKind};
+pub use joining::Joining;
+pub use leaving::{LeaveRequest, SiteDeparture};
+pub use membership::NewSite;
 pub use orders::RepairRequest;
 pub use report::{PeerReport, Report, ShadowedBucket, SiteName, State};
 pub use restrictions::MergeRestriction;

@@ -60,6 +60,8 @@ impl SharedLines {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct LineState {
+    /// As [`members::SiteMembers::membership`]. Older releases leave it empty.
+    pub(crate) membership: String,
     /// When this was stored.
     pub(crate) stored_ms: u64,
     /// When the last batch has arrived, or 0.
@@ -95,6 +97,18 @@ pub(crate) struct LineState {
     pub(crate) repaired_asked: u64,
     /// The last order of this site that the peer has carried out, unless its release knows no orders.
     pub(crate) repaired_there: Option<u64>,
+}
+
+impl LineState {
+    /// Returns the state without what was heard in an earlier membership, such as a removal.
+    pub(crate) fn within(self, membership: &str) -> Self {
+        let is_current = self.membership.is_empty() || self.membership == membership;
+        let state = if is_current { self } else { Self::default() };
+        Self {
+            membership: membership.to_owned(),
+            ..state
+        }
+    }
 }
 
 /// The line to a peer.

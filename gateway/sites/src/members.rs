@@ -1,11 +1,13 @@
 //! The members as the metadata had them at one moment.
 
+use bytes::Bytes;
+use cairn_digest::Sha256;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{RowVersion, typed};
 use cairn_rpc::quic::PublicKey;
 use cairn_rpc::sites::SiteAddress;
 use cairn_sites::Vector;
-use cairn_wire::metadata::{SharedMember, SiteBacklog, SiteProgress, SitesAnswer};
+use cairn_wire::metadata::{SharedMember, SiteBacklog, SiteHead, SiteProgress, SitesAnswer};
 
 use crate::SiteError;
 
@@ -78,6 +80,35 @@ impl SiteMembers {
         self.answer.members.iter().find(|row| row.member == member)
     }
 
+    /// Returns the member with a key. A site that has returned also has a removed row.
+    pub(crate) fn with_key(&self, key: &[u8]) -> Option<&SharedMember> {
+        let rows = self.answer.members.iter();
+        rows.filter(|row| row.public_key == key)
+            .min_by_key(|row| row.removed)
+    }
+
+    /// Returns what this site has, and what it has forgotten.
+    pub(crate) fn head(&self) -> SiteHead {
+        SiteHead {
+            member: self.own.member,
+            vector: self.progress.vector.clone(),
+            horizon: self.progress.horizon.clone(),
+            ..SiteHead::default()
+        }
+    }
+
+    /// Returns a hash that only these sites have.
+    pub(crate) fn group(&self) -> Bytes {
+        let mut hash = Sha256::new();
+        hash.update(&self.answer.sum_key);
+        Bytes::copy_from_slice(&hash.finish())
+    }
+
+    /// Returns what changes when this cluster returns, or becomes a site once more.
+    pub(crate) fn membership(&self) -> String {
+        format!("{}-{:.16}", id(self.own.member), hex::encode(self.group()))
+    }
+
     /// Returns the site that has written a version, unless it was removed.
     pub(crate) fn writer(&self, version: &[u8]) -> Option<&SharedMember> {
         let site = RowVersion::from_bytes(version)?.timed()?.site;
@@ -99,7 +130,7 @@ pub(crate) fn id(member: u32) -> String {
     format!("{member:08x}")
 }
 
-/// Returns the number of the site with a key. It is the same whenever the site asks to join.
+/// Returns the number with which the site with a key first joins. It is the same whenever the site asks.
 pub(crate) fn number_of(key: PublicKey) -> u32 {
     let [a, b, c, d, ..] = key.0;
     u32::from_be_bytes([a, b, c, d]).max(1)

@@ -1,16 +1,9 @@
-//! Makes a cluster a site, and lets others join and leave.
-//!
-//! ```text
-//!   joining site                                   sponsor
-//!   is it empty? ───── Join, with the token ─────> is the token valid?
-//!                <──── Probe ───────────────────── can the addresses be reached?
-//!   begins       <──── Welcome, with the keys ──── adds the member
-//! ```
+//! Makes a cluster the first site, and changes and removes members.
 
 use bytes::Bytes;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
-use cairn_model::format_version::{LEVEL_OF_SITE_ROUTES, LEVEL_OF_SITES};
+use cairn_model::format_version::LEVEL_OF_SITES;
 use cairn_model::{limits, typed};
 use cairn_rpc::quic::PublicKey;
 use cairn_wire::metadata::change_sites::Change;
@@ -18,15 +11,16 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
     BeginSite, BucketDefaults, ChangeSites, GetSites, Refusal, SharedMember,
 };
-use cairn_wire::sites::request::Call;
-use cairn_wire::sites::response::Outcome;
-use cairn_wire::sites::{Join, Probe, Token, Welcome};
+use cairn_wire::sites::Token;
 use serde::Deserialize;
 
-use crate::addresses::{checked_addresses, need_routes};
-use crate::exchange::{PeerAnswer, UNEXPECTED};
-use crate::secrets::{self, SiteKeys};
-use crate::{Bandwidth, Exchange, SiteError, documents, invitation, members, token, tuning};
+use crate::addresses::checked_addresses;
+use crate::{
+    Bandwidth, Exchange, SiteError, documents, invitation, members, secrets, token, tuning,
+};
+
+/// Why a member cannot join once more.
+pub(crate) const WAS_A_SITE: &str = "this cluster, or the one whose directory it is a copy of, is or was a site already; join with a new, empty directory";
 
 /// The name and the addresses of a site.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -42,25 +36,6 @@ pub struct NewSite {
     pub local: Vec<String>,
     /// Whether the new buckets of the first site get versioning. By default they do not.
     pub versioning: Option<bool>,
-}
-
-/// A request to join the site that has made a token.
-#[derive(Clone, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Joining {
-    /// The token.
-    pub token: String,
-    /// The name of the joining site.
-    pub name: String,
-    /// As in [`NewSite`].
-    #[serde(default)]
-    pub addresses: Vec<String>,
-}
-
-impl std::fmt::Debug for Joining {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Joining({}, {:?}, ..)", self.name, self.addresses)
-    }
 }
 
 fn checked_name(name: &str) -> Result<String, SiteError> {
@@ -79,7 +54,11 @@ fn checked_name(name: &str) -> Result<String, SiteError> {
     }
 }
 
-fn member(key: PublicKey, name: &str, addresses: &[String]) -> Result<SharedMember, SiteError> {
+pub(crate) fn member(
+    key: PublicKey,
+    name: &str,
+    addresses: &[String],
+) -> Result<SharedMember, SiteError> {
     Ok(SharedMember {
         member: members::number_of(key),
         name: checked_name(name)?,
@@ -89,32 +68,43 @@ fn member(key: PublicKey, name: &str, addresses: &[String]) -> Result<SharedMemb
     })
 }
 
-fn not_empty(content: &str) -> SiteError {
-    SiteError::Conflict(format!(
-        "a cluster must be empty to join other sites, but this one has {content}"
-    ))
-}
-
 fn explained(error: CommitError) -> SiteError {
     let CommitError::Refused { refusal, detail } = &error else {
         return error::of_commit(error).into();
     };
     SiteError::Conflict(match refusal {
-        Refusal::BucketState => format!("until all nodes are upgraded, all buckets of a site need versioning, and the bucket {detail} does not have it enabled"),
+        Refusal::BucketState => format!(
+            "until all nodes are upgraded, all buckets of a site need versioning, and the bucket {detail} does not have it enabled"
+        ),
         Refusal::TooSoon if detail.is_empty() => return error::still_counting().into(),
-        Refusal::BucketNotEmpty => return not_empty(detail),
-        Refusal::RowChanged => "this cluster, or the one whose directory it is a copy of, is or was a site already; join with a new, empty directory".to_owned(),
+        Refusal::BucketNotEmpty => {
+            format!("this cluster has just got {detail}; repeat the command")
+        }
+        Refusal::UserConflict => {
+            format!("the account {detail} has just been changed; repeat the command")
+        }
+        Refusal::BucketExists => {
+            format!("a bucket without a name needs the name {detail}, which is taken")
+        }
+        Refusal::RowChanged => WAS_A_SITE.to_owned(),
         Refusal::NoSuchToken => "the token has been used".to_owned(),
         Refusal::NodeConflict => "another site has this name".to_owned(),
         Refusal::NoSuchNode => "the site has been removed".to_owned(),
-        Refusal::InUse => "a site cannot remove itself; remove it at one of the others".to_owned(),
-        Refusal::TooMany => format!("there can be {} sites, and {} joins and restores", limits::SITE_PEERS_MAX + 1, limits::SITE_NUMBERS_MAX),
+        Refusal::InUse => {
+            "a site cannot remove itself; use `cairn site leave`, or remove it at one of the others"
+                .to_owned()
+        }
+        Refusal::TooMany => format!(
+            "there can be {} sites, and {} joins and restores",
+            limits::SITE_PEERS_MAX + 1,
+            limits::SITE_NUMBERS_MAX
+        ),
         _ => return error::of_commit(error).into(),
     })
 }
 
 impl Exchange {
-    async fn change_sites(&self, change: Change) -> Result<(), SiteError> {
+    pub(crate) async fn change_sites(&self, change: Change) -> Result<(), SiteError> {
         let command = Command::ChangeSites(ChangeSites {
             change: Some(change),
             origin: None,
@@ -132,22 +122,33 @@ impl Exchange {
         Ok(())
     }
 
-    async fn require_support(&self) -> Result<(), SiteError> {
+    pub(crate) async fn require_support(&self) -> Result<(), SiteError> {
         self.service
             .path
             .views
             .require_level(LEVEL_OF_SITES, "Sites", "joining")
             .await?;
+        if self
+            .service
+            .path
+            .metadata
+            .sites(GetSites {})
+            .await?
+            .is_leaving
+        {
+            let why = "this cluster still deletes the rows that it had as a site; try again later";
+            return Err(SiteError::Conflict(why.to_owned()));
+        }
         self.require_network()
     }
 
-    fn random<const N: usize>(&self) -> [u8; N] {
+    pub(crate) fn random<const N: usize>(&self) -> [u8; N] {
         let mut bytes = [0; N];
         self.service.entropy.fill(&mut bytes);
         bytes
     }
 
-    /// Returns a token with which one site can join. A cluster that is no site becomes the first one, for good.
+    /// Returns a token with which one site can join. A cluster that is no site becomes the first one.
     ///
     /// # Errors
     /// See [`SiteError`].
@@ -169,6 +170,7 @@ impl Exchange {
             let begin = BeginSite {
                 member: Some(own),
                 sponsor: None,
+                data: None,
                 local_buckets,
                 defaults: Some(BucketDefaults {
                     without_versioning: site.versioning != Some(true),
@@ -207,117 +209,6 @@ impl Exchange {
             addresses: own.addresses,
             secret,
         }))
-    }
-
-    /// Makes this empty cluster a site that copies the one which has made the token.
-    ///
-    /// # Errors
-    /// See [`SiteError`]. The request can be repeated with the same token.
-    pub async fn join(&self, joining: Joining) -> Result<(), SiteError> {
-        self.require_support().await?;
-        let invalid = || {
-            SiteError::Invalid(
-                "the token is incomplete, or was not printed by `cairn site token`".to_owned(),
-            )
-        };
-        let token = token::parse(&joining.token).ok_or_else(invalid)?;
-        let own = member(
-            self.key().await?.public(),
-            &joining.name,
-            &joining.addresses,
-        )?;
-        let state = self.service.path.metadata.sites(GetSites {}).await?;
-        if state.progress.is_some() {
-            return Err(SiteError::Conflict(
-                "this cluster is a site already, or its directory is the copy of one; join with a new, empty directory".to_owned(),
-            ));
-        }
-        if !state.content.is_empty() {
-            return Err(not_empty(&state.content));
-        }
-        self.require_routes(&own.addresses).await?;
-        self.require_routes(&token.addresses).await?;
-        let call = Call::Join(Join {
-            secret: token.secret,
-            member: Some(own.clone()),
-            knows_routes: self
-                .service
-                .path
-                .views
-                .has_level(LEVEL_OF_SITE_ROUTES)
-                .await?,
-        });
-        let sponsor = members::address_of(&token.public_key, &token.addresses);
-        if sponsor.addresses.is_empty() {
-            self.await_sponsor(sponsor.key, &own.addresses).await?;
-        }
-        let PeerAnswer::Other(Outcome::Welcome(welcome)) = self.call(&sponsor, call).await? else {
-            return Err(UNEXPECTED.into());
-        };
-        let sealed_key = secrets::seal_shared_key(&self.service, &welcome.key).await?;
-        let sponsor = Some(welcome.sponsor.ok_or(UNEXPECTED)?);
-        let begin = BeginSite {
-            member: Some(own),
-            sponsor,
-            sum_key: welcome.sum_key,
-            local_buckets: Vec::new(),
-            defaults: welcome.defaults,
-            sealed_key,
-        };
-        self.change_sites(Change::Begin(Box::new(begin))).await
-    }
-
-    /// Adds the caller as a member, or returns why not.
-    pub(crate) async fn admit(&self, caller: PublicKey, join: Join) -> Result<Welcome, String> {
-        self.welcome(caller, join)
-            .await
-            .map_err(|error| match error {
-                SiteError::Invalid(why)
-                | SiteError::NoSuchSite(why)
-                | SiteError::Conflict(why)
-                | SiteError::OtherSite(why) => why,
-                SiteError::Other(error) => error.message().to_owned(),
-            })
-    }
-
-    async fn welcome(&self, caller: PublicKey, join: Join) -> Result<Welcome, SiteError> {
-        let id = token::check(&self.seed().await?, &join.secret, self.service.clock.wall());
-        let id = id.map_err(|why| SiteError::Invalid(why.to_owned()))?;
-        let members = self.require_members().await?;
-        let asked = join.member.unwrap_or_default();
-        let row = SharedMember {
-            token: Bytes::copy_from_slice(&id),
-            ..member(caller, &asked.name, &asked.addresses)?
-        };
-        let mut all = members.answer.members.iter();
-        if !join.knows_routes && all.any(|one| need_routes(&one.addresses)) {
-            return Err(SiteError::Conflict(format!(
-                "a site has no address, or a URL as its address, so the joining cluster needs feature level {LEVEL_OF_SITE_ROUTES}"
-            )));
-        }
-        self.require_routes(&row.addresses).await?;
-        let joining = members::address_of(&row.public_key, &row.addresses);
-        if !joining.addresses.is_empty()
-            && let Err(fault) = self.call(&joining, Call::Probe(Probe {})).await
-        {
-            return Err(SiteError::OtherSite(format!(
-                "the joining site must answer at its addresses, but {fault}"
-            )));
-        }
-        // The response to an earlier request can have been lost.
-        if !members
-            .peers()
-            .any(|peer| peer.public_key == row.public_key && peer.name == row.name)
-        {
-            self.change_sites(Change::Add(row)).await?;
-        }
-        let keys = SiteKeys::open(&self.service, &members.answer.sealed_key).await?;
-        Ok(Welcome {
-            sponsor: Some(members.own.clone()),
-            defaults: Some(members.defaults()),
-            sum_key: members.answer.sum_key.clone(),
-            key: Bytes::copy_from_slice(keys.shared.as_bytes()),
-        })
     }
 
     /// Removes another site. It need not be reachable.

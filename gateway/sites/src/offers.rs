@@ -27,7 +27,7 @@ fn needs_offers(members: &SiteMembers, row: &SharedMember, now_ms: u64) -> bool 
         let version = RowVersion::from_bytes(&row.stamp);
         version.and_then(RowVersion::timed).unwrap_or_default()
     };
-    if row.addresses.is_empty() || row.member == members.own.member {
+    if row.addresses.is_empty() || row.public_key == members.own.public_key {
         return false;
     }
     if members.own.addresses.is_empty() {
@@ -54,7 +54,11 @@ pub(crate) async fn run(exchange: Arc<Exchange>) {
     let mut running = Vec::<RunningOffers>::new();
     loop {
         while tasks.try_join_next().is_some() || inviting.try_join_next().is_some() {}
-        if let Ok(Some(members)) = exchange.read_members().await {
+        let members = exchange.read_members().await;
+        if matches!(members, Ok(None)) {
+            running.drain(..).for_each(|ended| ended.task.abort());
+        }
+        if let Ok(Some(members)) = members {
             let rows = members.answer.members.iter();
             let wanted: Vec<SiteAddress> = rows
                 .filter(|row| needs_offers(&members, row, clock.wall()))

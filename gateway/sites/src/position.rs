@@ -50,7 +50,7 @@ impl PullPosition {
             is_joining: self.is_joining,
             cursor: self.comparison.cursor().cloned().unwrap_or_default(),
             limit: limits::LIST_KEYS_MAX,
-            annotations: None,
+            ..GetDelta::default()
         }
     }
 

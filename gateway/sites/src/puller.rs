@@ -24,7 +24,7 @@ use crate::line::PeerLine;
 use crate::overwrites::TravellingKeys;
 use crate::position::{self, PullPosition, vector};
 use crate::transfer::{self, LateTombstone, ReceivedVersion, VersionTransfer};
-use crate::{entries, tuning};
+use crate::{entries, returning, tuning};
 
 /// Pulls for as long as the future is polled.
 pub(crate) async fn pull(line: Arc<PeerLine>) {
@@ -117,6 +117,9 @@ impl Puller {
             .metadata
             .site_progress(GetSiteProgress {})
             .await?;
+        if returning::takes_turn(line, &progress).await? {
+            return Ok(());
+        }
         let before = std::mem::replace(&mut self.stored, vector(&progress.vector));
         if !self.stored.covers_all(&before) {
             return Err(ExchangeFault::Outdated(

@@ -7,15 +7,14 @@ use cairn_model::format_version::LEVEL_OF_SITES;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata::{GetSiteProgress, SiteProgress};
 
-use crate::line::LineState;
-use crate::{Exchange, State, documents, tuning};
+use crate::{Exchange, State, tuning};
 
 impl State {
     /// Returns why a site in this state accepts no writes, if it does not.
     #[must_use]
     pub fn refusal(self) -> Option<&'static str> {
         match self {
-            Self::Alone | Self::Ready => None,
+            Self::Alone | Self::Uniting | Self::Ready => None,
             Self::Joining => Some("this site is joining, and has not caught up with the others"),
             Self::CatchingUp => {
                 Some("this site was restored, and has not caught up with the others")
@@ -53,18 +52,19 @@ impl Exchange {
         if progress.member == 0 {
             return Ok(State::Alone);
         }
-        if progress.is_joining {
+        if progress.is_joining && (!progress.brings_data || progress.returning.is_some()) {
             return Ok(State::Joining);
         }
         for peer in &progress.peers {
-            let name = documents::of_line(peer.member);
-            let line: LineState = documents::read(&self.service, &name).await?;
-            if line.is_removed {
+            if self.service.peer_contact(peer.member).await?.is_removed {
                 return Ok(State::Removed);
             }
         }
         if progress.peers.iter().any(|peer| peer.is_awaited) {
             return Ok(State::CatchingUp);
+        }
+        if progress.brings_data {
+            return Ok(State::Uniting);
         }
         Ok(State::Ready)
     }

@@ -148,7 +148,7 @@ impl RepairPass<'_> {
             Row::LocalBucket(row) => row.released || self.is_recent(&row.stamp),
             // These rows stay after a deletion.
             Row::Member(_) | Row::Account(_) | Row::EncryptionKey(_) => true,
-            Row::Annotation(_) => return Err(UNEXPECTED),
+            Row::Annotation(_) | Row::Forgotten(_) => return Err(UNEXPECTED),
         })
     }
 

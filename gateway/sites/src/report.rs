@@ -52,6 +52,8 @@ pub enum State {
     Alone,
     /// The site does not have everything of the others yet, and answers no clients.
     Joining,
+    /// The site has joined with data. It serves its own buckets, and the sites do not have everything of each other yet.
+    Uniting,
     /// The site was restored from a backup, and accepts no writes until it has heard from all others.
     CatchingUp,
     /// The site accepts writes.

@@ -135,7 +135,7 @@ impl Exchange {
         key: PublicKey,
         request: Bytes,
     ) -> Result<PeerAnswer, ExchangeFault> {
-        let member = members::number_of(key);
+        let member = members.with_key(&key.0).map_or(0, |row| row.member);
         let request = encoded(Call::Relay(Relay { member, request }));
         let last = self.routes.relay_to(key);
         let mut relays: Vec<&SharedMember> = members

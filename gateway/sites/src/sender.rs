@@ -7,6 +7,7 @@ use bytes::Bytes;
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
 use cairn_rpc::sites::{Priority, SiteCaller, SiteResponse, SiteServer};
 use cairn_wire::frame::FrameType;
+use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::site_delta::Extent;
 use cairn_wire::metadata::{GetDelta, GetPages, SharedMember, SiteDelta};
 use cairn_wire::sites::request::Call;
@@ -19,7 +20,7 @@ use crate::exchange::encoded;
 use crate::line::LineState;
 use crate::members::{SiteMembers, address_of};
 use crate::secrets::SiteKeys;
-use crate::{Exchange, batch, documents, failover, orders, position, tuning};
+use crate::{Exchange, SiteError, batch, documents, failover, orders, position, tuning};
 
 /// The refusal by which a site learns of its removal. All releases must use these words.
 pub(crate) const REMOVED: &str = "the caller was removed from the sites";
@@ -59,6 +60,10 @@ fn refusal(why: &str) -> Outcome {
     Outcome::Refusal(why.to_owned())
 }
 
+fn to_stranger(outcome: Result<Outcome, SiteError>) -> SiteResponse {
+    outcome.map_or_else(|error| last(refusal(error.message())), urgent)
+}
+
 fn call_in(request: Bytes) -> Option<Call> {
     Request::decode(request).ok()?.call
 }
@@ -91,10 +96,20 @@ impl SiteServer for PeerServer {
             }
             Some(Call::Probe(_)) => return last(Outcome::Probe(Probe {})),
             Some(Call::Join(join)) => {
-                let admitted = self.exchange.admit(caller.key, join).await;
-                return admitted.map_or_else(
-                    |why| last(Outcome::Refusal(why)),
-                    |welcome| urgent(Outcome::Welcome(welcome)),
+                return to_stranger(
+                    exchange
+                        .welcome(caller.key, join)
+                        .await
+                        .map(Box::new)
+                        .map(Outcome::Welcome),
+                );
+            }
+            Some(Call::Inspect(inspect)) => {
+                return to_stranger(
+                    exchange
+                        .inspect(caller.key, inspect)
+                        .await
+                        .map(Outcome::Inspected),
                 );
             }
             Some(call) => call,
@@ -102,15 +117,17 @@ impl SiteServer for PeerServer {
         };
         let members = match self.exchange.members().await {
             Ok(Some(members)) => members,
-            Ok(None) => return last(refusal("the cluster is no site yet")),
+            Ok(None) => return last(refusal("the cluster is no site yet, or has left")),
             // Another gateway may reach it.
             Err(_) => return last(refusal("the gateway cannot reach its metadata")),
         };
-        let row = members
-            .answer
-            .members
-            .iter()
-            .find(|row| *row.public_key == caller.key.0);
+        // A returning site pulls under its new number, of which this one may not have heard.
+        let row = match &call {
+            Call::Pull(request) if request.member != 0 => members
+                .numbered(request.member)
+                .filter(|row| *row.public_key == caller.key.0),
+            _ => members.with_key(&caller.key.0),
+        };
         let member = match admitted(row) {
             Ok(member) => member,
             Err(why) => return last(refusal(why)),
@@ -194,9 +211,19 @@ impl PeerServer {
             }
             Call::Digest(query) => urgent(Outcome::Digest(metadata.digest(query).await?)),
             Call::Scan(query) => urgent(Outcome::Scanned(metadata.scan(query).await?)),
-            Call::Join(_) | Call::Probe(_) | Call::Offer(_) | Call::Relay(_) | Call::Relayed(_) => {
-                urgent(refusal("this request cannot be relayed"))
+            Call::Leave(leave) => {
+                let removed = self.exchange.change_sites(Change::Remove(member)).await;
+                urgent(
+                    removed
+                        .map_or_else(|error| refusal(error.message()), |()| Outcome::Left(leave)),
+                )
             }
+            Call::Join(_)
+            | Call::Inspect(_)
+            | Call::Probe(_)
+            | Call::Offer(_)
+            | Call::Relay(_)
+            | Call::Relayed(_) => urgent(refusal("this request cannot be relayed")),
         })
     }
 

@@ -99,11 +99,11 @@ impl Exchange {
             .ok_or(missing)
     }
 
-    /// Returns the buckets that a request for a token keeps local. A later token can only repeat what holds already.
+    /// Returns the buckets that a first token or a join keeps local. A site can only repeat what holds already.
     pub(crate) async fn local_buckets_of(&self, site: &NewSite) -> Result<Vec<String>, SiteError> {
         if site.local.len() > limits::SITE_LOCAL_BUCKETS_NAMED {
             return Err(SiteError::Invalid(format!(
-                "a token can name {} local buckets",
+                "a request can name {} local buckets",
                 limits::SITE_LOCAL_BUCKETS_NAMED
             )));
         }
@@ -194,7 +194,9 @@ fn explained(error: CommitError) -> SiteError {
                 .to_owned()
         }
         Refusal::HasSnapshots => {
-            format!("a bucket with snapshots cannot be shared; delete {detail} first")
+            format!(
+                "until all sites are upgraded, a bucket with snapshots cannot be shared; delete {detail} first"
+            )
         }
         Refusal::TooMany => format!(
             "{} buckets are being shared; wait until one is complete",

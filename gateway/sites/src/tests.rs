@@ -4,7 +4,7 @@ use cairn_fakes::keyspace::site::ProgressKey;
 use serde_json::json;
 
 use crate::fixture::{NetworkState, TestSite, TwoSites, long_body, pass};
-use crate::{Bandwidth, RepairRequest, State};
+use crate::{Bandwidth, LeaveRequest, RepairRequest, State};
 
 #[tokio::test(start_paused = true)]
 async fn a_site_joins_only_when_it_has_all_chunks() {
@@ -292,4 +292,70 @@ async fn only_an_operator_brings_back_versions_whose_deletion_may_be_forgotten()
     assert_eq!(west.get("lost").await, Some(long_body()));
     assert_eq!(east.peer().await.different_buckets, 0);
     assert!(!knows_alice(&west).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_joins_with_data_serves_its_own_buckets_but_no_incomplete_one() {
+    let sites = TwoSites::apart().await;
+    let TwoSites {
+        east,
+        west,
+        network,
+    } = &sites;
+    east.put("long", long_body()).await;
+    west.gateway.create_bucket("own").await;
+    network.set(NetworkState::WithoutChunks);
+    sites.join().await;
+    assert_eq!(west.report().await.state, State::Uniting);
+    assert_eq!(west.exchange.require_open(true).await, Ok(()));
+    west.gateway.put("own", "key", "text").await;
+    let request = cairn_service::access::Request {
+        origin: &west.gateway.root().await,
+        actions: &["s3:ListBucket"],
+        bucket: &cairn_objects::BucketName::parse("bucket").unwrap(),
+        key: None,
+        expected_owner: None,
+    };
+    let refusal = west.gateway.service.authorize(&request).await.unwrap_err();
+    assert!(refusal.message().contains("joining"));
+    network.set(NetworkState::Up);
+    pass(20).await;
+    assert_eq!(west.get("long").await, Some(long_body()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_site_returns_with_what_it_never_sent() {
+    let sites = TwoSites::joined().await;
+    let TwoSites { east, west, .. } = &sites;
+    for name in ["first", "second"] {
+        east.exchange.remove("west").await.unwrap();
+        west.put(name, long_body()).await;
+        pass(15).await;
+        assert_eq!(west.report().await.state, State::Removed);
+        sites.join().await;
+        assert_eq!(west.report().await.state, State::Ready);
+        assert_eq!(east.get(name).await, Some(long_body()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_site_leaves_without_the_last_changes_only_by_force() {
+    let TwoSites {
+        east,
+        west,
+        network,
+    } = TwoSites::joined().await;
+    network.set(NetworkState::WithoutChunks);
+    east.put("long", long_body()).await;
+    assert!(west.exchange.leave(LeaveRequest::default()).await.is_err());
+    assert_eq!(east.report().await.peers.len(), 1);
+    network.set(NetworkState::Cut);
+    assert!(
+        west.exchange
+            .leave(LeaveRequest { force: true })
+            .await
+            .unwrap()
+            .needs_removal
+    );
+    assert_eq!(west.report().await.state, State::Alone);
 }

@@ -49,6 +49,8 @@ pub(crate) const OFFER_PATIENCE: Duration = Duration::from_secs(20);
 pub(crate) const HOLDER_PATIENCE: Duration = Duration::from_secs(15);
 /// How long a token is valid.
 pub(crate) const TOKEN_MS: u64 = 3_600_000;
+/// How long a leaving site waits for the last changes, and then for an answer to its farewell.
+pub(crate) const LEAVE_PATIENCE: Duration = Duration::from_secs(12);
 /// One request compares for this long, or until it has found this many differences.
 pub(crate) const COMPARE_TIME: Duration = Duration::from_secs(5);
 pub(crate) const DIFFERENCES_MAX: usize = 1_000;

@@ -1,0 +1,242 @@
+//! Decides at a sponsor whether a cluster may [join](crate::joining), and adds it.
+
+use bytes::Bytes;
+use cairn_model::format_version::{LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES};
+use cairn_rpc::quic::PublicKey;
+use cairn_wire::metadata::change_sites::Change;
+use cairn_wire::metadata::{ListStoreNames, ReturnSite, SharedMember, SiteHead, StoreNames};
+use cairn_wire::sites::request::Call;
+use cairn_wire::sites::{Inspect, Inspected, Join, Probe, Welcome};
+
+use crate::addresses::need_routes;
+use crate::members::{self, SiteMembers};
+use crate::position::vector;
+use crate::secrets::SiteKeys;
+use crate::{Exchange, SiteError, documents, join_check, membership, token, tuning};
+
+fn refuse<T>(why: impl Into<String>) -> Result<T, SiteError> {
+    Err(SiteError::Conflict(why.into()))
+}
+
+impl SiteMembers {
+    /// Gives a new member its number, or returns why it cannot join. After a lost response it has one already.
+    fn number_for(&self, row: &SharedMember, join: &Join) -> Result<u32, SiteError> {
+        if let Some(head) = &join.returning {
+            self.check_return(row, head, &join.group)?;
+        }
+        let is_new = !join.has_data && join.returning.is_none() && join.former_numbers.is_empty();
+        let all = &self.answer.members;
+        if let Some(known) = self.with_key(&row.public_key) {
+            let mut peers = self.progress.peers.iter();
+            let is_silent =
+                peers.any(|peer| peer.member == known.member && (is_new || peer.heard.is_empty()));
+            let has_left = vector(&known.numbers)
+                .stamps()
+                .any(|one| vector(&join.former_numbers).get(one.site).is_some());
+            if is_silent && !has_left && known.name == row.name {
+                return Ok(known.member);
+            }
+            if !known.removed || join.returning.is_none() {
+                return refuse(membership::WAS_A_SITE);
+            }
+        }
+        if all.iter().any(|other| other.token == row.token) {
+            return refuse("the token has been used");
+        }
+        if all
+            .iter()
+            .any(|other| other.name == row.name && !other.removed)
+        {
+            return refuse("another site has this name");
+        }
+        if join.has_data && self.has_number_of(row, join) {
+            return refuse(
+                "the joining store has data of one of these sites, or the same site number; import it instead",
+            );
+        }
+        let mut number = row.member;
+        while join.returning.is_some() && (number == 0 || self.numbered(number).is_some()) {
+            number = number.wrapping_add(1);
+        }
+        Ok(number)
+    }
+
+    /// Returns whether the stamps of a store would be taken for those of a member.
+    fn has_number_of(&self, row: &SharedMember, join: &Join) -> bool {
+        let mut used = vector(&self.progress.positions);
+        let of_peers = self.progress.peers.iter().map(|peer| &peer.positions);
+        for numbers in of_peers.chain(self.answer.members.iter().map(|one| &one.numbers)) {
+            used.join(&vector(numbers));
+        }
+        !used.meet(&vector(&join.former_numbers)).is_empty()
+            || !vector(&self.progress.vector)
+                .meet(&vector(&row.numbers))
+                .is_empty()
+    }
+
+    fn check_return(
+        &self,
+        row: &SharedMember,
+        head: &SiteHead,
+        group: &Bytes,
+    ) -> Result<(), SiteError> {
+        if *group != self.group() {
+            return refuse(
+                "the joining cluster is a site already, and not one of these; run `cairn site leave` there first",
+            );
+        }
+        let before = self.numbered(head.member);
+        if !before.is_some_and(|before| before.removed && before.public_key == row.public_key) {
+            return refuse(
+                "the joining cluster is a site already, or its directory is the copy of one; a site can return only after `cairn site remove`",
+            );
+        }
+        let own = vector(&self.progress.vector);
+        if !own.covers_all(&vector(&head.horizon)) {
+            return refuse(
+                "the returning site has worked alone, and has forgotten deletions that the others never got; join with a new, empty directory, and import what is missing",
+            );
+        }
+        // The returning site replaces its list of members by this one, which must not be older.
+        for peer in &self.progress.peers {
+            let numbers = vector(&peer.positions);
+            let known = vector(&head.vector);
+            let mut theirs = known
+                .stamps()
+                .filter(|stamp| numbers.get(stamp.site).is_some());
+            if theirs.any(|stamp| !own.covers(stamp)) {
+                let name = self.numbered(peer.member).map_or("", |row| &row.name);
+                return refuse(format!(
+                    "the site {} must catch up with {name} first, or remove it",
+                    self.own.name
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn require_upgraded_peers(&self) -> Result<(), SiteError> {
+        let mut peers = self.progress.peers.iter();
+        let older =
+            peers.find(|peer| !peer.heard.is_empty() && peer.level < LEVEL_OF_UNITED_STORES);
+        match older.and_then(|peer| self.numbered(peer.member)) {
+            Some(site) => refuse(format!("the site {} must be upgraded first", site.name)),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Exchange {
+    /// Returns the row that a caller would get.
+    async fn admitted_row(
+        &self,
+        caller: PublicKey,
+        join: &Join,
+    ) -> Result<SharedMember, SiteError> {
+        let left_ms = documents::read(&self.service, documents::LEFT).await?;
+        let now_ms = self.service.clock.wall();
+        // The members that show which tokens were used are gone after leaving, so all tokens from before count as expired.
+        let id = token::check(
+            &self.seed().await?,
+            &join.secret,
+            now_ms.max(tuning::TOKEN_MS.saturating_add(left_ms)),
+        );
+        let id = id.map_err(|why| SiteError::Invalid(why.to_owned()))?;
+        let members = self.require_members().await?;
+        let asked = join.member.clone().unwrap_or_default();
+        let mut row = SharedMember {
+            token: Bytes::copy_from_slice(&id),
+            numbers: asked.numbers,
+            ..membership::member(caller, &asked.name, &asked.addresses)?
+        };
+        let mut all = members.answer.members.iter();
+        if !join.knows_routes && all.any(|one| need_routes(&one.addresses)) {
+            return refuse(format!(
+                "a site has no address, or a URL as its address, so the joining cluster needs feature level {LEVEL_OF_SITE_ROUTES}"
+            ));
+        }
+        self.require_routes(&row.addresses).await?;
+        row.member = members.number_for(&row, join)?;
+        if join.has_data || join.returning.is_some() {
+            let views = &self.service.path.views;
+            views
+                .require_level(LEVEL_OF_UNITED_STORES, "Joins with data", "this request")
+                .await?;
+            members.require_upgraded_peers()?;
+            if self.state().await?.refusal().is_some() || members.progress.is_joining {
+                return refuse("the site that has made the token is not ready");
+            }
+        }
+        Ok(row)
+    }
+
+    /// Returns a page of the names of this cluster.
+    pub(crate) async fn store_names(&self, after: Bytes) -> Result<StoreNames, SiteError> {
+        let mut page = self
+            .service
+            .path
+            .metadata
+            .store_names(ListStoreNames { after })
+            .await?;
+        page.buckets.iter_mut().for_each(join_check::name_grantees);
+        Ok(page)
+    }
+
+    /// Answers the questions of a caller that could join.
+    pub(crate) async fn inspect(
+        &self,
+        caller: PublicKey,
+        inspect: Inspect,
+    ) -> Result<Inspected, SiteError> {
+        let join = inspect.join.unwrap_or_default();
+        self.admitted_row(caller, &join).await?;
+        let mut inspected = Inspected {
+            head: Some(Box::new(self.require_members().await?.head())),
+            names: None,
+        };
+        if join.has_data {
+            inspected.names = Some(self.store_names(inspect.after).await?);
+        }
+        Ok(inspected)
+    }
+
+    /// Adds the caller as a member.
+    pub(crate) async fn welcome(
+        &self,
+        caller: PublicKey,
+        join: Join,
+    ) -> Result<Welcome, SiteError> {
+        let row = self.admitted_row(caller, &join).await?;
+        let joining = members::address_of(&row.public_key, &row.addresses);
+        if !joining.addresses.is_empty()
+            && let Err(fault) = self.call(&joining, Call::Probe(Probe {})).await
+        {
+            return Err(SiteError::OtherSite(format!(
+                "the joining site must answer at its addresses, but {fault}"
+            )));
+        }
+        let member = row.member;
+        if !self
+            .require_members()
+            .await?
+            .peers()
+            .any(|peer| peer.public_key == row.public_key)
+        {
+            self.change_sites(Change::Add(row)).await?;
+        }
+        let members = self.require_members().await?;
+        let keys = SiteKeys::open(&self.service, &members.answer.sealed_key).await?;
+        let returned = join.returning.map(|_| ReturnSite {
+            member,
+            sponsor: Some(members.head()),
+            members: members.answer.members.clone(),
+        });
+        Ok(Welcome {
+            sponsor: Some(members.own.clone()),
+            defaults: Some(members.defaults()),
+            sum_key: members.answer.sum_key.clone(),
+            key: Bytes::copy_from_slice(keys.shared.as_bytes()),
+            returned: returned.map(Box::new),
+        })
+    }
+}

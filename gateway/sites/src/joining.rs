@@ -1,0 +1,246 @@
+//! Joins the site that has made a token: empty, with data, or after a removal.
+//!
+//! ```text
+//!   joining cluster                                   sponsor
+//!   do names collide? <─── Inspect, page by page ───> would it be admitted?
+//!                     ──── Join, with the token ────>
+//!                     <─── Probe ──────────────────── can the addresses be reached?
+//!   begins            <─── Welcome, with the keys ─── adds the member
+//! ```
+
+use bytes::Bytes;
+use cairn_model::format_version::{LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES};
+use cairn_model::limits;
+use cairn_rpc::sites::SiteAddress;
+use cairn_wire::metadata::change_sites::Change;
+use cairn_wire::metadata::{BeginSite, BroughtData, GetSites, SharedMember};
+use cairn_wire::sites::request::Call;
+use cairn_wire::sites::response::Outcome;
+use cairn_wire::sites::{Inspect, Inspected, Join};
+use serde::Deserialize;
+
+use crate::error::ExchangeFault;
+use crate::exchange::{PeerAnswer, UNEXPECTED};
+use crate::join_check::{JoinCheck, JoinKind, StoreContents};
+use crate::members::{self, SiteMembers};
+use crate::position::vector;
+use crate::{Exchange, NewSite, SiteError, membership, secrets, token, tuning};
+
+/// A request to join the site that has made a token.
+#[derive(Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Joining {
+    /// The token.
+    pub token: String,
+    /// The name of the joining site.
+    pub name: String,
+    /// As in [`NewSite`](crate::NewSite).
+    #[serde(default)]
+    pub addresses: Vec<String>,
+    /// The buckets of this store that it does not share.
+    #[serde(default)]
+    pub local: Vec<String>,
+    /// Whether the operator accepts the [access](JoinCheck::new_access) that the join gives.
+    #[serde(default)]
+    pub allow_access: bool,
+    /// Whether a returning site may drop what the others have [forgotten](JoinCheck::has_forgotten).
+    #[serde(default)]
+    pub drop_forgotten: bool,
+}
+
+impl std::fmt::Debug for Joining {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Joining({}, {:?}, ..)", self.name, self.addresses)
+    }
+}
+
+/// A join before anything is changed.
+struct Candidacy {
+    sponsor: SiteAddress,
+    call: Join,
+    local_buckets: Vec<String>,
+    data: Option<BroughtData>,
+    check: JoinCheck,
+}
+
+impl Exchange {
+    /// Tells what keeps this cluster from joining the site that has made the token. It changes nothing.
+    ///
+    /// # Errors
+    /// See [`SiteError`].
+    pub async fn check_join(&self, joining: &Joining) -> Result<JoinCheck, SiteError> {
+        let mut candidacy = self.candidacy(joining).await?;
+        self.examine_sponsor(&mut candidacy).await?;
+        Ok(candidacy.check.judged(joining))
+    }
+
+    /// Makes this cluster a peer of the site that has made the token.
+    ///
+    /// # Errors
+    /// See [`SiteError`]. The request can be repeated with the same token.
+    pub async fn join(&self, joining: Joining) -> Result<(), SiteError> {
+        let mut candidacy = self.candidacy(&joining).await?;
+        // An empty cluster can also join an older release, which answers no questions.
+        if candidacy.check.kind != JoinKind::Empty {
+            self.examine_sponsor(&mut candidacy).await?;
+        }
+        if let Some(why) = candidacy.check.clone().judged(&joining).refusal {
+            return Err(SiteError::Conflict(why));
+        }
+        let call = Call::Join(candidacy.call.clone());
+        let Outcome::Welcome(welcome) = self.ask_sponsor(&candidacy, call).await? else {
+            return Err(UNEXPECTED.into());
+        };
+        if let Some(returned) = welcome.returned {
+            return self.change_sites(Change::Rejoin(returned)).await;
+        }
+        let begin = BeginSite {
+            member: candidacy.call.member,
+            sponsor: Some(welcome.sponsor.ok_or(UNEXPECTED)?),
+            sum_key: welcome.sum_key,
+            local_buckets: candidacy.local_buckets,
+            defaults: welcome.defaults,
+            sealed_key: secrets::seal_shared_key(&self.service, &welcome.key).await?,
+            data: candidacy.data,
+        };
+        self.change_sites(Change::Begin(Box::new(begin))).await
+    }
+
+    async fn candidacy(&self, joining: &Joining) -> Result<Candidacy, SiteError> {
+        self.require_support().await?;
+        let Some(token) = token::parse(&joining.token) else {
+            let why = "the token is incomplete, or was not printed by `cairn site token`";
+            return Err(SiteError::Invalid(why.to_owned()));
+        };
+        let views = &self.service.path.views;
+        let state = self.service.path.metadata.sites(GetSites {}).await?;
+        let key = self.key().await?.public();
+        let own = SharedMember {
+            numbers: state
+                .progress
+                .as_ref()
+                .map_or(&state.numbers, |one| &one.positions)
+                .clone(),
+            ..membership::member(key, &joining.name, &joining.addresses)?
+        };
+        let sponsor = members::address_of(&token.public_key, &token.addresses);
+        if sponsor.key == key {
+            return Err(SiteError::Conflict(membership::WAS_A_SITE.to_owned()));
+        }
+        let mut call = Join {
+            secret: token.secret,
+            member: Some(own.clone()),
+            knows_routes: views.has_level(LEVEL_OF_SITE_ROUTES).await?,
+            has_data: !state.content.is_empty(),
+            former_numbers: state.former_numbers.clone(),
+            ..Join::default()
+        };
+        let mut check = JoinCheck::default();
+        if let Some(members) = SiteMembers::of(state) {
+            call.returning = Some(Box::new(members.head()));
+            call.group = members.group();
+            check.kind = JoinKind::Return;
+        } else if call.has_data {
+            check.kind = JoinKind::WithData;
+        }
+        if check.kind != JoinKind::Empty {
+            views
+                .require_level(LEVEL_OF_UNITED_STORES, "Joins with data", "this request")
+                .await?;
+        }
+        let kept = NewSite {
+            local: joining.local.clone(),
+            ..NewSite::default()
+        };
+        let local_buckets = self.local_buckets_of(&kept).await?;
+        self.require_routes(&own.addresses).await?;
+        self.require_routes(&sponsor.addresses).await?;
+        Ok(Candidacy {
+            sponsor,
+            call,
+            local_buckets,
+            data: None,
+            check,
+        })
+    }
+
+    /// A call is repeated, because a sponsor closes its connection whenever a removed site pulls, and one without an address
+    /// replaces it regularly.
+    async fn ask_sponsor(&self, candidacy: &Candidacy, call: Call) -> Result<Outcome, SiteError> {
+        let sponsor = &candidacy.sponsor;
+        let clock = &self.service.clock;
+        let own = candidacy.call.member.clone().unwrap_or_default();
+        let until = clock.monotonic() + tuning::RENEW;
+        loop {
+            if sponsor.addresses.is_empty() {
+                self.await_sponsor(sponsor.key, &own.addresses).await?;
+            }
+            match self.call(sponsor, call.clone()).await {
+                Ok(PeerAnswer::Other(outcome)) => return Ok(outcome),
+                Ok(PeerAnswer::Batch(_)) => return Err(UNEXPECTED.into()),
+                Err(ExchangeFault::Unreachable(_)) if clock.monotonic() < until => {
+                    clock.sleep(tuning::PULL_LOOK).await
+                }
+                Err(fault) => return Err(fault.into()),
+            }
+        }
+    }
+
+    async fn inspect_sponsor(
+        &self,
+        candidacy: &Candidacy,
+        after: Bytes,
+    ) -> Result<Inspected, SiteError> {
+        let join = Some(Box::new(candidacy.call.clone()));
+        match self
+            .ask_sponsor(candidacy, Call::Inspect(Inspect { join, after }))
+            .await?
+        {
+            Outcome::Inspected(inspected) => Ok(inspected),
+            _ => Err(UNEXPECTED.into()),
+        }
+    }
+
+    /// Completes the check with what the sponsor has.
+    async fn examine_sponsor(&self, candidacy: &mut Candidacy) -> Result<(), SiteError> {
+        let first = self.inspect_sponsor(candidacy, Bytes::new()).await?;
+        let head = first.head.ok_or(UNEXPECTED)?;
+        if let Some(own) = &candidacy.call.returning {
+            candidacy.check.has_forgotten = !vector(&own.vector).covers_all(&vector(&head.horizon));
+        }
+        if !candidacy.call.has_data {
+            return Ok(());
+        }
+        let sponsor_ms = vector(&head.vector).newest().unwrap_or_default().time_ms;
+        if sponsor_ms > self.service.clock.wall() + limits::SITE_CLOCK_AHEAD_MS_MAX / 2 {
+            let why =
+                "the clock of the other site is ahead of this one; correct the wrong clock first";
+            return Err(SiteError::Conflict(why.to_owned()));
+        }
+        let mut there = StoreContents::default();
+        let mut page = first.names.ok_or(UNEXPECTED)?;
+        while let Some(after) = there.add(page)? {
+            page = self
+                .inspect_sponsor(candidacy, after)
+                .await?
+                .names
+                .ok_or(UNEXPECTED)?;
+        }
+        let mut here = StoreContents::default();
+        let mut next = Some(Bytes::new());
+        while let Some(after) = next {
+            next = here.add(self.store_names(after).await?)?;
+        }
+        here.keep_local(&candidacy.local_buckets);
+        let given_up = here.give_up_accounts(&there);
+        candidacy.check = JoinCheck::of_stores(&here, &there);
+        candidacy.check.new_access.extend(given_up.iter().map(|id| {
+            format!("the account {id} of the other store gets the objects that its removed namesake owns or may read here")
+        }));
+        candidacy.data = Some(BroughtData {
+            sponsor_ms,
+            given_up,
+        });
+        Ok(())
+    }
+}
