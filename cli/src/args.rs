@@ -69,7 +69,7 @@ pub(crate) use replication::{
     NewTargetArgs, ReplicatingKeyCommand, ReplicationCommand, TargetCommand,
 };
 use setting::Setting;
-pub(crate) use sites::{ConflictPolicy, FirstBuckets, SiteCommand, SiteOptionsArgs};
+pub(crate) use sites::{ConflictPolicy, FirstBuckets, SiteCommand, SiteJoinArgs, SiteOptionsArgs};
 pub(crate) use usage::{AccountQuotaArgs, BucketQuotaArgs, QuotaArgs};
 
 /// An S3-compatible object store

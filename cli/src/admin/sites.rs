@@ -1,6 +1,7 @@
 //! `cairn site`.
 
-use std::io::Read as _;
+mod joining;
+
 use std::time::Duration;
 
 use cairn_exchange::{
@@ -15,8 +16,6 @@ use super::usage::{self, encoded, read};
 use crate::args::{AdminArgs, ConflictPolicy, FirstBuckets, SiteCommand, SiteOptionsArgs};
 use crate::{Fatal, console};
 
-/// A token is much shorter than this.
-const TOKEN_LEN_MAX: u64 = 16 << 10;
 /// How often the end of a repair is looked for.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// For how many looks in a row a line may have a problem.
@@ -41,21 +40,8 @@ pub(crate) fn run(args: AdminArgs<SiteCommand>) -> Result<(), Fatal> {
             show(&client.submit("POST", "/v1/site/share", &json!({ "bucket": bucket }))?)
         }
         SiteCommand::Defaults { versioning, local } => return defaults(&client, versioning, local),
-        SiteCommand::Join {
-            token,
-            name,
-            addresses,
-        } => {
-            let token = token.map_or_else(token_from_input, Ok)?;
-            client.submit::<Report>(
-                "POST",
-                "/v1/site/join",
-                &json!({ "token": token, "name": name, "addresses": addresses }),
-            )?;
-            console::notice(
-                "This cluster has joined and copies the other sites. Send clients to it when `cairn site list` shows it as ready.",
-            );
-        }
+        SiteCommand::Join(args) => return joining::join(&client, args),
+        SiteCommand::Leave { force } => return joining::leave(&client, force),
         SiteCommand::List => show(&client.fetch("/v1/sites")?),
         SiteCommand::Remove { site } => show(&read(&client.call(
             "DELETE",
@@ -145,18 +131,6 @@ fn defaults(client: &Client, versioning: Option<bool>, local: Option<bool>) -> R
     Ok(())
 }
 
-fn token_from_input() -> Result<String, Fatal> {
-    if console::is_attended() {
-        console::notice("Paste the token, and end with Ctrl-D.");
-    }
-    let mut token = String::new();
-    let read = std::io::stdin()
-        .take(TOKEN_LEN_MAX)
-        .read_to_string(&mut token);
-    read.map(|_| token)
-        .map_err(|error| Fatal::new("the token on standard input", error))
-}
-
 fn show(report: &Report) {
     let Some(own) = &report.site else {
         return console::notice(
@@ -176,6 +150,9 @@ fn show(report: &Report) {
     ]);
     let state = match report.state {
         State::Joining => "joining: it answers no clients until it has everything",
+        State::Uniting => {
+            "uniting: it serves its own buckets, while the sites copy those of each other"
+        }
         State::CatchingUp => {
             "restored: it accepts no writes until it has heard from all other sites"
         }

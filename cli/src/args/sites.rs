@@ -7,8 +7,8 @@ use super::setting::{self, Setting};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SiteCommand {
-    /// Print a token with which one empty cluster can join this one within an hour. The first token makes this cluster a
-    /// site for good, which shares all buckets except the local ones
+    /// Print a token with which one cluster can join this one within an hour. The first token makes this cluster a
+    /// site, which shares all buckets except the local ones
     Token {
         /// Name of this site. Only the first token needs it
         #[arg(long, value_parser = setting::word())]
@@ -28,22 +28,17 @@ pub(crate) enum SiteCommand {
         #[command(flatten)]
         buckets: FirstBuckets,
     },
-    /// Make this empty cluster a site. It takes over the buckets, accounts and keys of the others
-    Join {
-        /// What `cairn site token` has printed at another site. By default it is read from standard input
-        token: Option<String>,
-        /// Name of this site
-        #[arg(long, value_parser = setting::word())]
-        name: String,
-        /// Where other sites reach this one: HOST:PORT of --site-listen, or the URL of an S3 port with --sites.
-        /// Can be given more than once.
-        /// A site without an address calls the others, and needs no open port
-        #[arg(long = "address", value_name = "ADDRESS", value_delimiter = ',')]
-        addresses: Vec<String>,
+    /// Join other sites. This cluster can be empty, have data of its own, or be a site that they have removed
+    Join(SiteJoinArgs),
+    /// Make this site an ordinary store, which keeps all buckets, accounts and keys. It cannot return
+    Leave {
+        /// Leave although changes are on their way, or another site does not answer
+        #[arg(long)]
+        force: bool,
     },
     /// Show the sites, what each lacks of this one, and why changes do not arrive
     List,
-    /// Remove another site for good. It need not be reachable, and what only it has is not copied any more
+    /// Remove another site. It need not be reachable, and what only it has is not copied unless it returns
     Remove {
         /// Its name or ID
         #[arg(value_parser = setting::word())]
@@ -102,6 +97,32 @@ pub(crate) enum SiteCommand {
         #[arg(long = "during", value_name = "PERIOD", requires = "limit")]
         schedule: Vec<String>,
     },
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct SiteJoinArgs {
+    /// What `cairn site token` has printed at another site. By default it is read from standard input
+    pub(crate) token: Option<String>,
+    /// Name of this site
+    #[arg(long, value_parser = setting::word())]
+    pub(crate) name: String,
+    /// Where other sites reach this one: HOST:PORT of --site-listen, or the URL of an S3 port with --sites.
+    /// Can be given more than once.
+    /// A site without an address calls the others, and needs no open port
+    #[arg(long = "address", value_name = "ADDRESS", value_delimiter = ',')]
+    pub(crate) addresses: Vec<String>,
+    /// A bucket of this store that stays at this site. Can be given more than once
+    #[arg(long, value_name = "BUCKET", value_delimiter = ',')]
+    pub(crate) local: Vec<String>,
+    /// Only list the names that collide and the access that the join may give. Exit code 1 if it would be refused
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Accept that users of one store get the access to the other one that --dry-run lists
+    #[arg(long)]
+    pub(crate) allow_access: bool,
+    /// Let a site that returns after a long time delete what the others once had and no longer have
+    #[arg(long)]
+    pub(crate) drop_forgotten: bool,
 }
 
 #[derive(Debug, Parser)]

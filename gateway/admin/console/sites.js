@@ -13,6 +13,7 @@ const OFFSET_MS = 30_000
 const STATES = {
   ready: ['ready', 'accepts writes', 'good'],
   joining: ['joining', 'answers no clients until it has everything of the others', 'warn'],
+  uniting: ['uniting', 'serves its own buckets, while the sites copy those of each other', 'warn'],
   removed: ['removed', 'accepts no writes, and gets no changes', 'bad'],
   'catching-up': ['catching up', 'was restored, and accepts no writes until it has heard from all others', 'warn'],
 }
@@ -77,7 +78,7 @@ const ofSite = (report) => [
 ]
 
 const alone = () => h('p', { class: 'note' }, 'This cluster is no site: ', h('code', {}, 'cairn site token'), ' makes it the first one, and ',
-  h('code', {}, 'cairn site join'), ' adds an empty cluster to others.')
+  h('code', {}, 'cairn site join'), ' adds it to others.')
 
 export const open = async ({ main, signal }) => {
   const [outdated, place] = [h('p', { class: 'note warn', role: 'alert', hidden: true }), h('div', { class: 'stack' })]

@@ -89,6 +89,8 @@ routes! {
     post "/v1/site/join" sites::join;
     put "/v1/site/bandwidth" sites::limit;
     put "/v1/site/defaults" sites::change_defaults;
+    post "/v1/site/join-check" sites::check_join;
+    post "/v1/site/leave" sites::leave;
     post "/v1/site/share" sites::share;
     get "/v1/buckets/{bucket}/digest" sites::digest;
     get "/v1/buckets/{bucket}/differences/{site}" sites::differences;

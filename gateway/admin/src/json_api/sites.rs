@@ -121,6 +121,18 @@ pub(crate) async fn join(State(gateway): Gateway, request: Request<Body>) -> Ans
     done(gateway.exchange.report().await)
 }
 
+/// `POST /v1/site/join-check`
+pub(crate) async fn check_join(State(gateway): Gateway, request: Request<Body>) -> Answer {
+    let joining = read(&gateway, request, "a token and a site").await?;
+    done(gateway.exchange.check_join(&joining).await)
+}
+
+/// `POST /v1/site/leave`
+pub(crate) async fn leave(State(gateway): Gateway, request: Request<Body>) -> Answer {
+    let asked = read(&gateway, request, "a request to leave").await?;
+    done(gateway.exchange.leave(asked).await)
+}
+
 /// `PUT /v1/site/bandwidth`
 pub(crate) async fn limit(State(gateway): Gateway, request: Request<Body>) -> Answer {
     let bandwidth = read(&gateway, request, "a bandwidth").await?;

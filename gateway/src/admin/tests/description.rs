@@ -80,7 +80,7 @@ async fn call(site: &Site, route: &ApiRoute, operation: &Value, document: &Value
 }
 
 /// The operations that a site answers without another one.
-const OF_SITES: [&str; 7] = [
+const OF_SITES: [&str; 8] = [
     "changeSiteDefaults",
     "shareBucket",
     "relocateSite",
@@ -88,6 +88,7 @@ const OF_SITES: [&str; 7] = [
     "bucketConflicts",
     "siteOptions",
     "changeSiteOptions",
+    "leaveSites",
 ];
 
 /// Returns the status with which a route answers the example. Some need more than one gateway with fakes has.
@@ -107,7 +108,8 @@ fn expected(operation: &Value) -> u16 {
         "setCoding" => 400,
         "removeDisk" | "removeNode" => 409,
         // The cluster is no site.
-        "siteToken" | "joinSites" | "removeSite" | "repairSite" | "bucketDifferences" => 409,
+        "siteToken" | "joinSites" | "checkJoin" | "removeSite" | "repairSite"
+        | "bucketDifferences" => 409,
         id if OF_SITES.contains(&id) => 409,
         _ => {
             let mut statuses = operation["responses"].as_object().unwrap().keys();

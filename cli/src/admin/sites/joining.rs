@@ -1,0 +1,92 @@
+//! `cairn site join` and `cairn site leave`.
+
+use std::io::Read as _;
+
+use cairn_exchange::{JoinCheck, JoinKind, Report, SiteDeparture, State};
+use serde_json::{Map, Value, json};
+
+use super::{Client, printable};
+use crate::args::SiteJoinArgs;
+use crate::{Fatal, console};
+
+/// A token is much shorter than this.
+const TOKEN_LEN_MAX: u64 = 16 << 10;
+
+pub(super) fn join(client: &Client, args: SiteJoinArgs) -> Result<(), Fatal> {
+    let mut request = Map::new();
+    request.insert(
+        "token".to_owned(),
+        args.token.map_or_else(token_from_input, Ok)?.into(),
+    );
+    request.insert("name".to_owned(), args.name.into());
+    request.insert("addresses".to_owned(), args.addresses.into());
+    // Older servers refuse fields that they do not know.
+    if !args.local.is_empty() {
+        request.insert("local".to_owned(), args.local.into());
+    }
+    if args.allow_access {
+        request.insert("allow_access".to_owned(), true.into());
+    }
+    if args.drop_forgotten {
+        request.insert("drop_forgotten".to_owned(), true.into());
+    }
+    let request = Value::Object(request);
+    if args.dry_run {
+        return show_check(client.submit("POST", "/v1/site/join-check", &request)?);
+    }
+    let report: Report = client.submit("POST", "/v1/site/join", &request)?;
+    console::notice(if report.state == State::Uniting {
+        "This store has joined, and goes on serving its buckets. Use them at other sites when `cairn site list` here shows it as ready, with a lag of 0."
+    } else {
+        "This cluster has joined and copies the other sites. Send clients to it when `cairn site list` shows it as ready."
+    });
+    Ok(())
+}
+
+fn show_check(check: JoinCheck) -> Result<(), Fatal> {
+    for collision in &check.collisions {
+        console::line(format_args!("collision\t{}", printable(collision)));
+    }
+    for access in &check.new_access {
+        console::line(format_args!("access\t{}", printable(access)));
+    }
+    if let Some(why) = check.refusal {
+        return Err(Fatal::new("the join would be refused", printable(&why)));
+    }
+    console::notice(match check.kind {
+        JoinKind::Empty => "This empty cluster can join. Nothing was changed.",
+        JoinKind::WithData => "This store can join with its data. Nothing was changed.",
+        JoinKind::Return => "This site can return. Nothing was changed.",
+    });
+    Ok(())
+}
+
+fn token_from_input() -> Result<String, Fatal> {
+    if console::is_attended() {
+        console::notice("Paste the token, and end with Ctrl-D.");
+    }
+    let mut token = String::new();
+    let read = std::io::stdin()
+        .take(TOKEN_LEN_MAX)
+        .read_to_string(&mut token);
+    read.map(|_| token)
+        .map_err(|error| Fatal::new("the token on standard input", error))
+}
+
+pub(super) fn leave(client: &Client, force: bool) -> Result<(), Fatal> {
+    let departure: SiteDeparture =
+        client.submit("POST", "/v1/site/leave", &json!({ "force": force }))?;
+    console::notice(
+        "This cluster is an ordinary store again. It keeps its buckets, and all access keys go on working here.",
+    );
+    if force {
+        console::notice("Its buckets lack what had not arrived from the other sites.");
+    }
+    if departure.needs_removal {
+        console::notice(format_args!(
+            "No other site has heard of it. Run `cairn site remove {}` at one of them.",
+            printable(&departure.name)
+        ));
+    }
+    Ok(())
+}
