@@ -9,6 +9,7 @@ mod contents;
 mod failover;
 mod joining;
 mod lifecycle;
+mod membership;
 mod outages;
 pub(crate) mod pair;
 mod routes;

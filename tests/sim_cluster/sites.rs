@@ -4,7 +4,8 @@
 //!   join ─> disputes ─> [ storm with cut lines ─> heal ─> one rare event ] x rounds ─> settle ─> checks ─> removal of a site
 //!
 //!   rare events: a cut of hours, a restore from a backup, a jump of the clock, a restart of each process in turn,
-//!                a return to copied disks, the deletion of a version on its way, a local bucket that is shared
+//!                a return to copied disks, the deletion of a version on its way, a local bucket that is shared,
+//!                a removal and a return, a store that joins with data and leaves
 //! ```
 //!
 //! Clients work at all sites all the time.
@@ -15,6 +16,7 @@ mod clients;
 mod directed;
 mod events;
 mod ledger;
+mod membership;
 mod plain_buckets;
 pub(crate) mod site;
 pub(crate) mod wan;
@@ -41,7 +43,13 @@ use site::Site;
 use wan::Wan;
 
 /// The planted bugs that these runs find, each with the event that shows it. `cairn_sites` finds the other ones.
-pub(crate) const BUGS: [(Bug, Event); 24] = [
+pub(crate) const BUGS: [(Bug, Event); 30] = [
+    (Bug::ExchangeJoinedKeyUnstamped, Event::Visit),
+    (Bug::ExchangeJoinGrantsAccess, Event::Visit),
+    (Bug::ExchangeLeavesEarly, Event::Visit),
+    (Bug::SiteReturnUnchecked, Event::Return),
+    (Bug::SiteUnconfirmedDropped, Event::Return),
+    (Bug::SiteUncoveredPurged, Event::Return),
     (Bug::ExchangeLeaseStays, Event::Pinned),
     (Bug::SiteRecordMergedWhole, Event::Disputes),
     (Bug::SiteLaterSettingWins, Event::Disputes),
@@ -103,7 +111,9 @@ pub(crate) async fn run(options: &Options, count: usize, time: TrueTime, trace: 
         .iter()
         .find(|(bug, _)| options.plant == Some(*bug))
         .map(|(_, event)| *event);
-    let has_short_logs = focus.map_or(random.chance(1, 2), |event| event == Event::LongCut);
+    let has_short_logs = focus.map_or(random.chance(1, 2), |event| {
+        matches!(event, Event::LongCut | Event::Return)
+    });
     let behind_nat = match (focus, options.seed % 3) {
         (Some(Event::Pinned), _) | (None, 1) => 0..1,
         (None, 2) => 1..count,

@@ -6,18 +6,18 @@ use super::pair::{Pair, Place, report, wait_until};
 use crate::replication::bucket::{BUCKET, must, send};
 
 /// Runs `cairn admin` for the account of the root user.
-fn admin(server: &Server<'_>, command: &str) -> String {
+pub(super) fn admin(server: &Server<'_>, command: &str) -> String {
     let words: Vec<&str> = command.split_whitespace().collect();
     must_run(server.admin(&words).args(["--account", "root"]))
 }
 
-struct AccessKey {
+pub(super) struct AccessKey {
     id: String,
     secret: String,
 }
 
 impl AccessKey {
-    fn printed(text: &str) -> Self {
+    pub(super) fn printed(text: &str) -> Self {
         let mut values = text
             .lines()
             .rev()
@@ -28,7 +28,7 @@ impl AccessKey {
     }
 
     /// Waits until both sites answer a listing with this status.
-    fn must_get(&self, pair: &Pair<'_>, status: u16) {
+    pub(super) fn must_get(&self, pair: &Pair<'_>, status: u16) {
         for client in [pair.here(), pair.there()] {
             let client = client.with_credentials(&self.id, &self.secret);
             wait_until(&format!("the key gets {status}"), || {
@@ -40,7 +40,7 @@ impl AccessKey {
     }
 }
 
-fn add_reader(pair: &Pair<'_>) -> AccessKey {
+pub(super) fn add_reader(pair: &Pair<'_>) -> AccessKey {
     let key = AccessKey::printed(&admin(&pair.east, "user add reader"));
     admin(
         &pair.east,

@@ -106,12 +106,12 @@ fn a_refusal_to_join_names_its_cause() {
         join(&pair.west, &token[..60], "west", &address),
         "incomplete",
     );
-    must(pair.there(), &Call::new("PUT", "own"));
+    must(pair.there(), &Call::new("PUT", BUCKET));
     refuses(
         join(&pair.west, &token, "west", &address),
-        "has the bucket own",
+        "both stores have the bucket photos",
     );
-    must(pair.there(), &Call::new("DELETE", "own"));
+    must(pair.there(), &Call::new("DELETE", BUCKET));
     // rustfs#3228: the setup reports success and copies nothing.
     refuses(
         join(&pair.west, &token, "west", &places[0].address()),

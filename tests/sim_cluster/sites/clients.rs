@@ -36,6 +36,7 @@ pub(super) async fn prepare(door: &Door) -> Result<(), String> {
         door.must(Call::new("PUT", bucket).header("x-amz-bucket-object-lock-enabled", "true"))
             .await?;
     }
+    super::membership::put_encrypted(door, "locked/secret").await?;
     let rule = "<Rule><Status>Enabled</Status><Prefix></Prefix><Expiration><Days>1</Days></Expiration></Rule>";
     let rules = format!("<LifecycleConfiguration>{rule}</LifecycleConfiguration>");
     door.must(Call::new("PUT", "aging").query("lifecycle", "").body(rules))

@@ -111,14 +111,19 @@ impl World {
     }
 
     /// Writes a new key, which the random clients leave alone.
-    async fn write(&mut self, door: &Door, prefix: &str, length: usize) -> Result<Name, String> {
+    pub(super) async fn write(
+        &mut self,
+        door: &Door,
+        prefix: &str,
+        length: usize,
+    ) -> Result<Name, String> {
         let path = format!("{prefix}-{}", self.time.elapsed().as_secs());
         let body = new_bytes(&mut self.random, length);
         let written = door.must(Call::new("PUT", &path).body(body)).await?;
         Ok((path, version_in(&written).unwrap()))
     }
 
-    async fn until_everywhere(
+    pub(super) async fn until_everywhere(
         &self,
         name: &Name,
         status: u16,

@@ -41,10 +41,16 @@ pub(crate) enum Event {
     PlainBuckets,
     /// Load balancers send all connections of sites without an address to one gateway, and then to the other one.
     Pinned,
+    /// A site is removed during a transfer. It returns after the others have deleted versions and an access key.
+    Return,
+    /// A further store joins with data, and leaves.
+    Visit,
 }
 
 impl Event {
-    pub(super) const ALL: [Self; 10] = [
+    pub(super) const ALL: [Self; 12] = [
+        Self::Return,
+        Self::Visit,
         Self::Pinned,
         Self::PlainBuckets,
         Self::LongCut,
@@ -57,7 +63,9 @@ impl Event {
         Self::DeletionOnTheWay,
     ];
     /// The events that check their own outcome, and need no storm.
-    const DIRECTED: [Self; 5] = [
+    const DIRECTED: [Self; 7] = [
+        Self::Visit,
+        Self::Return,
         Self::Pinned,
         Self::Disputes,
         Self::PlainBuckets,
@@ -86,6 +94,8 @@ impl Event {
             Self::PlainBuckets => "bucket shared",
             Self::PutBack => "site put back",
             Self::DeletionOnTheWay => "version deleted on its way",
+            Self::Return => "site returned",
+            Self::Visit => "store joined and left",
             Self::Pinned => "connections pinned",
         }
     }
@@ -115,6 +125,8 @@ impl World {
             Event::PlainBuckets => self.use_plain_bucket(place).await,
             Event::PutBack => self.put_back(place).await,
             Event::DeletionOnTheWay => self.delete_on_the_way(place).await,
+            Event::Return => self.remove_and_return().await,
+            Event::Visit => self.join_and_leave().await,
             Event::Pinned => self.pin_connections().await,
         }
     }

@@ -9,7 +9,7 @@ use cairn_exchange::{Report, State};
 use cairn_tests::simulated::transport::{Answer, Received, Transport};
 use cairn_tests::sites::SiteClient;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::World;
 use super::clients;
@@ -163,11 +163,10 @@ impl World {
         Ok(())
     }
 
-    /// Creates a cluster. It becomes the first site, or joins another one.
-    pub(super) async fn create_site(&mut self, place: usize) -> Result<Site, String> {
+    /// Creates a cluster that is no site yet.
+    pub(super) async fn create_store(&mut self, place: usize) -> Result<Site, String> {
         let mut cluster = Cluster::new(self.random.next_u64(), self.time, self.trace.clone());
         cluster.place = Some(Place(self.wan.clone(), place));
-        let addresses = self.addresses(place);
         cluster.create().await?;
         cluster.until_level().await?;
         let name = format!("site-{place}-{}", self.time.elapsed().as_secs());
@@ -177,35 +176,6 @@ impl World {
         if self.has_short_logs {
             cluster.keep_changes(SHORT_LOG).await?;
         }
-        let others = self.sites.iter().filter(|site| site.door.place != place);
-        match others.max_by_key(|site| !self.behind_nat.contains(&site.door.place)) {
-            None => {
-                let call = self.to_call(place, place + 1);
-                clients::prepare(&door).await?;
-                door.admin::<Value>(
-                    "POST",
-                    "v1/site/token",
-                    Some(json!({ "name": door.name, "call": call, "addresses": addresses, "versioning": true })),
-                )
-                .await?;
-                door.admin::<Value>(
-                    "PUT",
-                    "v1/buckets/ordered/site-options",
-                    Some(json!({ "ordered": true })),
-                )
-                .await?;
-            }
-            Some(sponsor) => {
-                let call = self.to_call(sponsor.door.place, place);
-                let token: Value = sponsor
-                    .door
-                    .admin("POST", "v1/site/token", Some(json!({ "call": call })))
-                    .await?;
-                let joining = json!({ "token": token.get("token"), "name": door.name, "addresses": addresses });
-                door.admin::<Report>("POST", "v1/site/join", Some(joining))
-                    .await?;
-            }
-        }
         // A site waits for the changes of a clock that is years ahead. The events have jumps that end.
         let faults =
             Faults::draw(self.random.next_u64(), &Focus::default()).without(Kind::ClockJump);
@@ -214,6 +184,49 @@ impl World {
             faults,
             door,
         })
+    }
+
+    /// Returns the request with which a cluster joins the other sites, unless there are none.
+    pub(super) async fn joining(&self, door: &Door) -> Result<Option<Map<String, Value>>, String> {
+        let others = self
+            .sites
+            .iter()
+            .filter(|site| site.door.place != door.place);
+        let Some(sponsor) = others.max_by_key(|site| !self.behind_nat.contains(&site.door.place))
+        else {
+            return Ok(None);
+        };
+        let call = self.to_call(sponsor.door.place, door.place);
+        let mut joining: Map<String, Value> = sponsor
+            .door
+            .admin("POST", "v1/site/token", Some(json!({ "call": call })))
+            .await?;
+        joining.insert("name".to_owned(), door.name.clone().into());
+        joining.insert("addresses".to_owned(), self.addresses(door.place).into());
+        Ok(Some(joining))
+    }
+
+    /// Creates a cluster. It becomes the first site, or joins another one.
+    pub(super) async fn create_site(&mut self, place: usize) -> Result<Site, String> {
+        let site = self.create_store(place).await?;
+        let door = &site.door;
+        if let Some(joining) = self.joining(door).await? {
+            door.admin::<Report>("POST", "v1/site/join", Some(joining.into()))
+                .await?;
+            return Ok(site);
+        }
+        clients::prepare(door).await?;
+        let call = self.to_call(place, place + 1);
+        let first = json!({ "name": door.name, "call": call, "addresses": self.addresses(place), "versioning": true });
+        door.admin::<Value>("POST", "v1/site/token", Some(first))
+            .await?;
+        door.admin::<Value>(
+            "PUT",
+            "v1/buckets/ordered/site-options",
+            Some(json!({ "ordered": true })),
+        )
+        .await?;
+        Ok(site)
     }
 
     /// Waits until every site accepts writes and knows that the others lack nothing.
