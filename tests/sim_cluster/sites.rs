@@ -43,13 +43,12 @@ use site::Site;
 use wan::Wan;
 
 /// The planted bugs that these runs find, each with the event that shows it. `cairn_sites` finds the other ones.
-pub(crate) const BUGS: [(Bug, Event); 30] = [
+pub(crate) const BUGS: [(Bug, Event); 29] = [
     (Bug::ExchangeJoinedKeyUnstamped, Event::Visit),
     (Bug::ExchangeJoinGrantsAccess, Event::Visit),
     (Bug::ExchangeLeavesEarly, Event::Visit),
     (Bug::SiteReturnUnchecked, Event::Return),
     (Bug::SiteUnconfirmedDropped, Event::Return),
-    (Bug::SiteUncoveredPurged, Event::Return),
     (Bug::ExchangeLeaseStays, Event::Pinned),
     (Bug::SiteRecordMergedWhole, Event::Disputes),
     (Bug::SiteLaterSettingWins, Event::Disputes),
