@@ -15,10 +15,12 @@ mod description;
 mod leader;
 mod member;
 mod placed;
+mod planned_ports;
 mod versions;
 mod whole;
 
 use std::fs::File;
+use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -78,6 +80,7 @@ pub struct Cluster {
     parent: Option<Child>,
     directory: PathBuf,
     log: PathBuf,
+    port_claims: Vec<UnixDatagram>,
     /// The temporary folder. It is deleted with the cluster.
     _home: TempDir,
 }
@@ -121,6 +124,21 @@ impl Cluster {
     }
 
     fn of_nodes(binary: &Path, voters: usize, variables: &[(&str, &str)]) -> Self {
+        let mut cluster = eventually("a cluster has ports of its own", START_PATIENCE, || {
+            let mut cluster = Self::launch_new(binary, voters, variables);
+            let file = cluster.directory.join(planned_ports::FILE);
+            let plan = eventually("the cluster is planned", READY_PATIENCE, || {
+                std::fs::read(&file).map_err(|why| why.to_string())
+            });
+            cluster.port_claims = planned_ports::claim(&plan).map_err(|why| why.to_string())?;
+            Ok(cluster)
+        });
+        cluster.add_processes();
+        assert_eq!(cluster.voters().len(), voters);
+        cluster
+    }
+
+    fn launch_new(binary: &Path, voters: usize, variables: &[(&str, &str)]) -> Self {
         let home = home();
         let directory = home.path().join("cluster");
         let mut command = Command::new(binary);
@@ -130,9 +148,7 @@ impl Cluster {
         command.args(["--voters", &voters.to_string()]);
         without_settings(&mut command);
         command.envs(variables.iter().copied());
-        let cluster = Self::launch(home, directory, command);
-        assert_eq!(cluster.voters().len(), voters);
-        cluster
+        Self::launch(home, directory, command)
     }
 
     /// Restarts the cluster that an earlier `cairn dev cluster` created in `directory`, which is inside
@@ -145,7 +161,9 @@ impl Cluster {
         let mut command = Command::new(binary::cairn());
         command.args(["dev", "cluster"]).arg(&directory);
         without_settings(&mut command);
-        Self::launch(home, directory, command)
+        let mut cluster = Self::launch(home, directory, command);
+        cluster.add_processes();
+        cluster
     }
 
     fn launch(home: TempDir, directory: PathBuf, mut command: Command) -> Self {
@@ -155,17 +173,15 @@ impl Cluster {
         give_credentials(&mut command);
         command.stdin(Stdio::null()).stdout(output).stderr(errors);
         let parent = command.spawn().expect("the cluster starts");
-        let mut cluster = Self {
+        Self {
             nodes: Vec::new(),
             gateways: Vec::new(),
             parent: Some(parent),
             directory,
             log,
+            port_claims: Vec::new(),
             _home: home,
-        };
-        let description = cluster.wait_described();
-        cluster.add_processes(description);
-        cluster
+        }
     }
 
     /// Creates a cluster from processes that the test starts itself.
@@ -177,6 +193,7 @@ impl Cluster {
             parent: None,
             directory: home.path().to_owned(),
             log: home.path().join("none"),
+            port_claims: Vec::new(),
             _home: home,
         }
     }
@@ -198,7 +215,8 @@ impl Cluster {
         panic!("the cluster did not come up within {START_PATIENCE:?}");
     }
 
-    fn add_processes(&mut self, description: Description) {
+    fn add_processes(&mut self) {
+        let description = self.wait_described();
         let keys = &description.credentials;
         assert_eq!(
             (keys.access_key.as_str(), keys.secret_key.as_str()),

@@ -25,13 +25,18 @@ pub fn free_port() -> u16 {
 }
 
 fn reserve(port: u16) -> std::io::Result<()> {
-    let name = SocketAddr::from_abstract_name(format!("cairn-test-port-{port}"))?;
-    let claim = UnixDatagram::bind_addr(&name)?;
+    let claim = claim(port)?;
     TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
     UdpSocket::bind((Ipv4Addr::LOCALHOST, port))?;
     // The kernel frees the name with the process.
     std::mem::forget(claim);
     Ok(())
+}
+
+/// Keeps other tests from choosing a port, for as long as the result lives.
+pub(crate) fn claim(port: u16) -> std::io::Result<UnixDatagram> {
+    let name = SocketAddr::from_abstract_name(format!("cairn-test-port-{port}"))?;
+    UnixDatagram::bind_addr(&name)
 }
 
 #[cfg(test)]
