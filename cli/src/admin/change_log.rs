@@ -35,7 +35,9 @@ pub(super) fn run(client: &Client, command: &ChangeLogCommand) -> Result<(), Fat
         serde_json::from_str(&answer).map_err(|error| Fatal::new("the answer", error))?;
     let oldest = log.oldest.unwrap_or_else(|| "-".to_owned());
     let hours = log.keep_seconds / 3_600;
-    let time = if hours.is_multiple_of(24) && hours > 24 {
+    let time = if !log.keep_seconds.is_multiple_of(3_600) {
+        format!("{} seconds", log.keep_seconds)
+    } else if hours.is_multiple_of(24) && hours > 24 {
         format!("{} days", hours / 24)
     } else {
         format!("{hours} hours")
