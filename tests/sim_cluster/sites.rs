@@ -5,7 +5,7 @@
 //!
 //!   rare events: a cut of hours, a restore from a backup, a jump of the clock, a restart of each process in turn,
 //!                a return to copied disks, the deletion of a version on its way, a local bucket that is shared,
-//!                a removal and a return, a store that joins with data and leaves
+//!                a removal and a return, a store that joins with data and leaves, a client that changes sites
 //! ```
 //!
 //! Clients work at all sites all the time.
@@ -15,6 +15,7 @@ mod checks;
 mod clients;
 mod directed;
 mod events;
+mod failover;
 mod ledger;
 mod membership;
 mod plain_buckets;
@@ -43,7 +44,9 @@ use site::Site;
 use wan::Wan;
 
 /// The planted bugs that these runs find, each with the event that shows it. `cairn_sites` finds the other ones.
-pub(crate) const BUGS: [(Bug, Event); 29] = [
+pub(crate) const BUGS: [(Bug, Event); 31] = [
+    (Bug::SiteCredentialKeyKept, Event::Failover),
+    (Bug::SiteUncoveredPurged, Event::Return),
     (Bug::ExchangeJoinedKeyUnstamped, Event::Visit),
     (Bug::ExchangeJoinGrantsAccess, Event::Visit),
     (Bug::ExchangeLeavesEarly, Event::Visit),

@@ -23,18 +23,8 @@ fn keys_in(response: &Response) -> Credentials {
 
 /// Asks for temporary credentials, and returns a request that reads an object with them.
 fn temporary(site: &Client, keys: &Credentials, command: &str) -> Call {
-    let mut call = Call::new("POST", "").query("Version", "2011-06-15");
-    call.service = "sts";
-    call.credentials = Some(keys.clone());
-    for word in command.split_whitespace() {
-        let (name, value) = word.split_once('=').unwrap_or(("Action", word));
-        call = call.query(name, value);
-    }
-    let issued = must(site, &call);
-    let mut read =
-        object("GET", "a").header("x-amz-security-token", &element(&issued, "SessionToken"));
-    read.credentials = Some(keys_in(&issued));
-    read
+    let issued = must(site, &iam::sts_call(command, keys));
+    iam::with_session(object("GET", "a"), &issued.text()).expect("the response has credentials")
 }
 
 /// Creates a user and a role that may do everything. Returns the keys, and the commands for each kind of session.

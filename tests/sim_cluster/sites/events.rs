@@ -45,10 +45,13 @@ pub(crate) enum Event {
     Return,
     /// A further store joins with data, and leaves.
     Visit,
+    /// A client goes on at another site while its own is cut off, and a third one is removed.
+    Failover,
 }
 
 impl Event {
-    pub(super) const ALL: [Self; 12] = [
+    pub(super) const ALL: [Self; 13] = [
+        Self::Failover,
         Self::Return,
         Self::Visit,
         Self::Pinned,
@@ -63,7 +66,8 @@ impl Event {
         Self::DeletionOnTheWay,
     ];
     /// The events that check their own outcome, and need no storm.
-    const DIRECTED: [Self; 7] = [
+    const DIRECTED: [Self; 8] = [
+        Self::Failover,
         Self::Visit,
         Self::Return,
         Self::Pinned,
@@ -96,6 +100,7 @@ impl Event {
             Self::DeletionOnTheWay => "version deleted on its way",
             Self::Return => "site returned",
             Self::Visit => "store joined and left",
+            Self::Failover => "client failed over",
             Self::Pinned => "connections pinned",
         }
     }
@@ -127,6 +132,7 @@ impl World {
             Event::DeletionOnTheWay => self.delete_on_the_way(place).await,
             Event::Return => self.remove_and_return().await,
             Event::Visit => self.join_and_leave().await,
+            Event::Failover => self.fail_over().await,
             Event::Pinned => self.pin_connections().await,
         }
     }

@@ -110,6 +110,8 @@ impl World {
         for name in [&deleted, &passing] {
             first.must(of_version("DELETE", name)).await?;
         }
+        // The tombstone of the last change is not purged.
+        self.write(&first, "locked/later", 200).await?;
         tokio::time::sleep(MOMENT).await;
         self.wan.mend();
         if self.has_short_logs {

@@ -21,8 +21,36 @@ const OF_GROUPS: [&str; 2] = ["GetGroup", "ListGroupPolicies"];
 /// Returns the request for a command such as `CreateUser UserName=reader`.
 #[must_use]
 pub fn call(command: &str) -> Call {
-    let mut call = Call::new("POST", "").query("Version", "2010-05-08");
-    call.service = "iam";
+    call_of("iam", "2010-05-08", command)
+}
+
+/// Returns the request for a command of STS, signed with these keys.
+#[must_use]
+pub fn sts_call(command: &str, keys: &Credentials) -> Call {
+    let mut call = call_of("sts", "2011-06-15", command);
+    call.credentials = Some(keys.clone());
+    call
+}
+
+/// Gives a request the temporary credentials from a response of STS.
+pub fn with_session(mut call: Call, response: &str) -> Result<Call, String> {
+    let results = xml::parse(response)?.children;
+    let field = |name| {
+        let found = results
+            .iter()
+            .find_map(|one| one.texts(&format!("Credentials/{name}")).pop());
+        found.ok_or_else(|| response.to_owned())
+    };
+    call.credentials = Some(Credentials {
+        access_key: field("AccessKeyId")?,
+        secret_key: field("SecretAccessKey")?,
+    });
+    Ok(call.header("x-amz-security-token", &field("SessionToken")?))
+}
+
+fn call_of(service: &'static str, version: &str, command: &str) -> Call {
+    let mut call = Call::new("POST", "").query("Version", version);
+    call.service = service;
     for word in command.split_whitespace() {
         let (name, value) = word.split_once('=').unwrap_or(("Action", word));
         call = call.query(name, value);
