@@ -190,6 +190,10 @@ async fn ensure(
     if let Some(key) = startup_calls::master_key(metadata).await? {
         seal_user(&key, &mut user, entropy).map_err(|error| Fatal::new("master key", error))?;
     }
+    if !user.root {
+        // An account that exists keeps its number.
+        user.number = cairn_model::account_number(entropy.next_u64());
+    }
     let put = Command::PutUser(PutUser {
         user: Some(user),
         origin: None,

@@ -5,6 +5,7 @@
 //! folder, was emptied afterwards. The addresses of both sites are [`NOWHERE`], because their ports may belong to other
 //! processes now.
 
+mod account_numbers;
 mod membership;
 mod sharing;
 

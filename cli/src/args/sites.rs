@@ -114,7 +114,8 @@ pub(crate) struct SiteJoinArgs {
     /// A bucket of this store that stays at this site. Can be given more than once
     #[arg(long, value_name = "BUCKET", value_delimiter = ',')]
     pub(crate) local: Vec<String>,
-    /// Only list the names that collide and the access that the join may give. Exit code 1 if it would be refused
+    /// Only list the names that collide, the access that the join may give, and what it would change or delete.
+    /// Exit code 1 if it would be refused
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Accept that users of one store get the access to the other one that --dry-run lists
@@ -123,6 +124,9 @@ pub(crate) struct SiteJoinArgs {
     /// Let a site that returns after a long time delete what the others once had and no longer have
     #[arg(long)]
     pub(crate) drop_forgotten: bool,
+    /// Give accounts of this store new numbers, and so new ARNs, if the other store uses theirs
+    #[arg(long)]
+    pub(crate) renumber: bool,
 }
 
 #[derive(Debug, Parser)]

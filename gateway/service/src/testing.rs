@@ -100,6 +100,8 @@ pub struct TestGateway {
     pub service: Arc<Service>,
     /// Its metadata.
     pub metadata: Arc<FakeMetadata>,
+    /// Its only disk.
+    pub disks: FakeDisks,
     /// Its clock.
     pub clock: Arc<HandClock>,
 }
@@ -120,6 +122,7 @@ impl TestGateway {
     pub fn over(metadata: FakeMetadata, seed: u64) -> Self {
         let metadata = Arc::new(metadata);
         let clock = Arc::new(HandClock::new());
+        let disks = FakeDisks::new(&clock);
         let parts = Parts {
             region: "us-east-1".to_owned(),
             name: "gateway".to_owned(),
@@ -127,7 +130,7 @@ impl TestGateway {
             clock: clock.clone(),
             entropy: Arc::new(SimEntropy::new(seed)),
             metadata: metadata.clone(),
-            disks: FakeDisks::new(&clock).routes(1),
+            disks: disks.routes(1),
             old_store: Arc::new(NoOldStore),
             memory: RequestMemory::default(),
             // A paused runtime would let time pass while it waits for a thread.
@@ -139,6 +142,7 @@ impl TestGateway {
             service: Arc::new(Service::new(parts, &Registry::default())),
             metadata,
             clock,
+            disks,
         }
     }
 

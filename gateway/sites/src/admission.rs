@@ -4,7 +4,9 @@ use bytes::Bytes;
 use cairn_model::format_version::{LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES};
 use cairn_rpc::quic::PublicKey;
 use cairn_wire::metadata::change_sites::Change;
-use cairn_wire::metadata::{ListStoreNames, ReturnSite, SharedMember, SiteHead, StoreNames};
+use cairn_wire::metadata::{
+    GetDelta, ListStoreNames, ReturnSite, SharedMember, SiteHead, StoreNames,
+};
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::{Inspect, Inspected, Join, Probe, Welcome};
 
@@ -12,7 +14,9 @@ use crate::addresses::need_routes;
 use crate::members::{self, SiteMembers};
 use crate::position::vector;
 use crate::secrets::SiteKeys;
-use crate::{Exchange, SiteError, documents, join_check, membership, token, tuning};
+use crate::{Exchange, SiteError, documents, join_check, local_options, membership, token, tuning};
+
+const NOT_REMOVED: &str = "the joining cluster is a site already, or its directory is the copy of one; a site can return only after `cairn site remove`";
 
 fn refuse<T>(why: impl Into<String>) -> Result<T, SiteError> {
     Err(SiteError::Conflict(why.into()))
@@ -36,8 +40,11 @@ impl SiteMembers {
             if is_silent && !has_left && known.name == row.name {
                 return Ok(known.member);
             }
-            if !known.removed || join.returning.is_none() {
+            if join.returning.is_none() {
                 return refuse(membership::WAS_A_SITE);
+            }
+            if !known.removed {
+                return refuse(NOT_REMOVED);
             }
         }
         if all.iter().any(|other| other.token == row.token) {
@@ -87,9 +94,7 @@ impl SiteMembers {
         }
         let before = self.numbered(head.member);
         if !before.is_some_and(|before| before.removed && before.public_key == row.public_key) {
-            return refuse(
-                "the joining cluster is a site already, or its directory is the copy of one; a site can return only after `cairn site remove`",
-            );
+            return refuse(NOT_REMOVED);
         }
         let own = vector(&self.progress.vector);
         if !own.covers_all(&vector(&head.horizon)) {
@@ -178,7 +183,10 @@ impl Exchange {
             .metadata
             .store_names(ListStoreNames { after })
             .await?;
-        page.buckets.iter_mut().for_each(join_check::name_grantees);
+        let view = self.service.path.views.get().await?;
+        for bucket in &mut page.buckets {
+            join_check::name_grantees(bucket, &view.object_ownership);
+        }
         Ok(page)
     }
 
@@ -190,12 +198,32 @@ impl Exchange {
     ) -> Result<Inspected, SiteError> {
         let join = inspect.join.unwrap_or_default();
         self.admitted_row(caller, &join).await?;
+        let members = self.require_members().await?;
+        let path = &self.service.path;
+        let view = path.views.get().await?;
         let mut inspected = Inspected {
-            head: Some(Box::new(self.require_members().await?.head())),
-            names: None,
+            head: Some(Box::new(members.head())),
+            defaults: local_options::defaults(&view),
+            ..Inspected::default()
         };
         if join.has_data {
-            inspected.names = Some(self.store_names(inspect.after).await?);
+            let mut page = self.store_names(inspect.after).await?;
+            for bucket in &mut page.buckets {
+                bucket.policy.clear();
+            }
+            inspected.names = Some(page);
+        }
+        if join.returning.is_some() && !inspect.held.is_empty() {
+            let query = GetDelta {
+                member: members.own.member,
+                held: inspect.held,
+                ..GetDelta::default()
+            };
+            let answer = path.metadata.delta(query).await?;
+            inspected.forgotten = answer
+                .delta
+                .ok_or(SiteError::Conflict(answer.refusal))?
+                .rows;
         }
         Ok(inspected)
     }

@@ -70,6 +70,7 @@ impl PeerContents<'_> {
         if service.has_stored_chunk(chunk).await? {
             return Ok(None);
         }
+        let permit = self.line.room.enter(service.clock.as_ref()).await?;
         let step = self.line.all.pacer.piece_len();
         let mut requests = Vec::new();
         for offset in (0..length).step_by(step as usize) {
@@ -88,14 +89,13 @@ impl PeerContents<'_> {
             .try_collect()
             .await?;
         let session = service.enter().await?;
-        let written = service
-            .write_received_chunk(&session, chunk, pieces)
-            .await?;
+        let written = service.write_received_chunk(&session, chunk, pieces).await;
+        permit.finish(written.as_ref().err(), service.clock.monotonic());
         Ok(Some(FetchedChunk {
             session,
             extent: ExtentWrite {
                 encrypted,
-                ..written
+                ..written?
             },
             _reserved: reserved,
         }))

@@ -35,7 +35,7 @@ pub struct Exchange {
     /// The name of the gateway.
     pub(crate) name: String,
     /// The options that should be equal at all sites.
-    pub(crate) local_options: Vec<LocalOption>,
+    local_options: Vec<LocalOption>,
     /// Whether requests of clients have to read the state of the site.
     pub(crate) may_be_closed: AtomicBool,
     network: OnceLock<Arc<dyn SiteNetwork>>,
@@ -92,6 +92,15 @@ impl Exchange {
             value: values.join(" "),
         });
         self
+    }
+
+    /// Returns all that should be equal at all sites.
+    pub(crate) async fn compared_options(&self) -> Vec<LocalOption> {
+        let mut options = self.local_options.clone();
+        if let Ok(view) = self.service.path.views.get().await {
+            options.extend(crate::local_options::defaults(&view));
+        }
+        options
     }
 
     /// Gives the gateway its port for other sites. It must come before [`Exchange::keep`], and a second call has no effect.

@@ -2,6 +2,7 @@
 
 mod access;
 mod collisions;
+mod numbers;
 #[cfg(test)]
 mod tests;
 
@@ -16,11 +17,13 @@ use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
     KeyState, SharedAccessKey, SharedAccount, SharedRecord, StoreBucket, StoreNames,
 };
+use cairn_wire::sites::LocalOption;
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::access::name_grantees;
-use crate::{Joining, SiteError};
+pub use self::numbers::NumberChange;
+use crate::{Joining, SiteError, local_options};
 
 /// How a cluster joins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,16 +49,40 @@ pub struct JoinCheck {
     pub new_access: Vec<String>,
     /// Whether the other sites have forgotten deletions that a returning site lacks.
     pub has_forgotten: bool,
+    /// What a return would delete for that reason, of one page of the rows of this site.
+    pub dropped: Vec<String>,
+    /// The value of [`Joining::after`] for the next page, unless this is the last one.
+    pub next: Option<String>,
+    /// The accounts that need a new number.
+    pub renumbered: Vec<NumberChange>,
+    /// The closed accounts that give way to their namesakes.
+    #[serde(skip)]
+    pub(crate) given_up: Vec<String>,
     /// Why the join would be refused.
     pub refusal: Option<String>,
 }
 
 impl JoinCheck {
-    pub(crate) fn of_stores(here: &StoreContents, there: &StoreContents) -> Self {
+    pub(crate) fn of_stores(mut here: StoreContents, there: &StoreContents) -> Self {
+        let given_up = here.give_up_accounts(there);
+        let renumbered = here.renumber(there);
+        let mut new_access = here.outdated_policies(&renumbered);
+        new_access.extend(given_up.iter().map(|id| {
+            format!("the account {id} of the other store gets the objects that its removed namesake owns or may read here")
+        }));
+        new_access.extend(access::find(&here, there));
+        let mut collisions = collisions::find(&here, there);
+        for difference in local_options::differences(&here.defaults, &there.defaults) {
+            collisions.push(format!(
+                "the stores differ in {difference}; make their bootstrap files agree"
+            ));
+        }
         let mut check = Self {
             kind: JoinKind::WithData,
-            collisions: collisions::find(here, there),
-            new_access: access::find(here, there),
+            collisions,
+            new_access,
+            renumbered,
+            given_up,
             ..Self::default()
         };
         check.collisions.truncate(limits::SITE_JOIN_OBSTACLES_MAX);
@@ -70,12 +97,17 @@ impl JoinCheck {
             self.refusal = Some(format!(
                 "names collide, and --dry-run lists all of them. The first: {first}"
             ));
+        } else if let Some(first) = self.renumbered.first().filter(|_| !joining.renumber) {
+            self.refusal = Some(format!(
+                "the other store uses the number of the account {}. With --renumber, its ARNs get {} instead of {}; --dry-run lists all such accounts",
+                first.account, first.new, first.old
+            ));
         } else if let Some(first) = self.new_access.first().filter(|_| !allows_access) {
             self.refusal = Some(format!(
                 "the join may give access, and --dry-run lists all cases. Narrow the policies, or accept that with --allow-access. The first: {first}"
             ));
         } else if self.has_forgotten && !joining.drop_forgotten {
-            let why = "the other sites have forgotten deletions since this one was removed. With --drop-forgotten, it deletes what they once had and no longer have, and keeps what it never sent";
+            let why = "the other sites have forgotten deletions since this one was removed. With --drop-forgotten, it deletes what they once had and no longer have, and keeps what it never sent; --dry-run lists the deletions";
             self.refusal = Some(why.to_owned());
         }
         self
@@ -83,8 +115,9 @@ impl JoinCheck {
 }
 
 /// The buckets, accounts, records and keys of one store, by their names.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct StoreContents {
+    defaults: Vec<LocalOption>,
     buckets: BTreeMap<String, StoreBucket>,
     accounts: BTreeMap<String, SharedAccount>,
     access_keys: BTreeMap<String, SharedAccessKey>,
@@ -101,6 +134,13 @@ struct OwnedRecord<'a, T> {
 }
 
 impl StoreContents {
+    pub(crate) fn with_defaults(defaults: Vec<LocalOption>) -> Self {
+        Self {
+            defaults,
+            ..Self::default()
+        }
+    }
+
     /// Adds a page, and returns where the next one begins.
     pub(crate) fn add(&mut self, page: StoreNames) -> Result<Option<Bytes>, SiteError> {
         self.count += page.rows.len() + page.buckets.len();
@@ -152,7 +192,7 @@ impl StoreContents {
 
     /// Takes out the closed accounts without buckets whose IDs the other store has too, and returns these. An account cannot be
     /// deleted, so this is how its collision ends.
-    pub(crate) fn give_up_accounts(&mut self, other: &Self) -> Vec<String> {
+    fn give_up_accounts(&mut self, other: &Self) -> Vec<String> {
         let is_given_up = |row: &&SharedAccount| {
             row.access_key.is_empty()
                 && other.accounts.contains_key(&row.id)

@@ -8,23 +8,30 @@
 //!   begins            <─── Welcome, with the keys ─── adds the member
 //! ```
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
+use cairn_identity::tuning::CACHED_FOR;
 use cairn_model::format_version::{LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES};
 use cairn_model::limits;
 use cairn_rpc::sites::SiteAddress;
 use cairn_wire::metadata::change_sites::Change;
-use cairn_wire::metadata::{BeginSite, BroughtData, GetSites, SharedMember};
+use cairn_wire::metadata::shared_row::Row;
+use cairn_wire::metadata::{BeginSite, BroughtData, GetSites, HeldRow, ListHeldRows, SharedMember};
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{Inspect, Inspected, Join};
+use prost::Message as _;
 use serde::Deserialize;
 
 use crate::error::ExchangeFault;
 use crate::exchange::{PeerAnswer, UNEXPECTED};
-use crate::join_check::{JoinCheck, JoinKind, StoreContents};
+use crate::join_check::{JoinCheck, JoinKind, NumberChange, StoreContents};
 use crate::members::{self, SiteMembers};
 use crate::position::vector;
-use crate::{Exchange, NewSite, SiteError, membership, secrets, token, tuning};
+use crate::{
+    Exchange, NewSite, SiteError, local_options, membership, returning, secrets, token, tuning,
+};
 
 /// A request to join the site that has made a token.
 #[derive(Clone, Default, Deserialize)]
@@ -46,6 +53,11 @@ pub struct Joining {
     /// Whether a returning site may drop what the others have [forgotten](JoinCheck::has_forgotten).
     #[serde(default)]
     pub drop_forgotten: bool,
+    /// Whether accounts may get [new numbers](JoinCheck::renumbered).
+    #[serde(default)]
+    pub renumber: bool,
+    /// Only for a check: where its [list of deletions](JoinCheck::dropped) continues.
+    pub after: Option<String>,
 }
 
 impl std::fmt::Debug for Joining {
@@ -71,6 +83,10 @@ impl Exchange {
     pub async fn check_join(&self, joining: &Joining) -> Result<JoinCheck, SiteError> {
         let mut candidacy = self.candidacy(joining).await?;
         self.examine_sponsor(&mut candidacy).await?;
+        if candidacy.check.has_forgotten {
+            self.list_dropped(&mut candidacy, joining.after.as_deref())
+                .await?;
+        }
         Ok(candidacy.check.judged(joining))
     }
 
@@ -79,6 +95,11 @@ impl Exchange {
     /// # Errors
     /// See [`SiteError`]. The request can be repeated with the same token.
     pub async fn join(&self, joining: Joining) -> Result<(), SiteError> {
+        if joining.after.is_some() {
+            return Err(SiteError::Invalid(
+                "only the check of a join takes `after`".to_owned(),
+            ));
+        }
         let mut candidacy = self.candidacy(&joining).await?;
         // An empty cluster can also join an older release, which answers no questions.
         if candidacy.check.kind != JoinKind::Empty {
@@ -94,6 +115,7 @@ impl Exchange {
         if let Some(returned) = welcome.returned {
             return self.change_sites(Change::Rejoin(returned)).await;
         }
+        self.renumber(&candidacy.check.renumbered).await?;
         let begin = BeginSite {
             member: candidacy.call.member,
             sponsor: Some(welcome.sponsor.ok_or(UNEXPECTED)?),
@@ -104,6 +126,18 @@ impl Exchange {
             data: candidacy.data,
         };
         self.change_sites(Change::Begin(Box::new(begin))).await
+    }
+
+    async fn renumber(&self, changes: &[NumberChange]) -> Result<(), SiteError> {
+        for change in changes {
+            self.change_sites(Change::Renumber(change.account.clone()))
+                .await?;
+        }
+        if !changes.is_empty() {
+            // No gateway may know an old number when the other account with it arrives. One cache is filled from another.
+            self.service.clock.sleep(3 * CACHED_FOR).await;
+        }
+        Ok(())
     }
 
     async fn candidacy(&self, joining: &Joining) -> Result<Candidacy, SiteError> {
@@ -190,10 +224,11 @@ impl Exchange {
         &self,
         candidacy: &Candidacy,
         after: Bytes,
+        held: Vec<HeldRow>,
     ) -> Result<Inspected, SiteError> {
         let join = Some(Box::new(candidacy.call.clone()));
         match self
-            .ask_sponsor(candidacy, Call::Inspect(Inspect { join, after }))
+            .ask_sponsor(candidacy, Call::Inspect(Inspect { join, after, held }))
             .await?
         {
             Outcome::Inspected(inspected) => Ok(inspected),
@@ -203,7 +238,9 @@ impl Exchange {
 
     /// Completes the check with what the sponsor has.
     async fn examine_sponsor(&self, candidacy: &mut Candidacy) -> Result<(), SiteError> {
-        let first = self.inspect_sponsor(candidacy, Bytes::new()).await?;
+        let first = self
+            .inspect_sponsor(candidacy, Bytes::new(), Vec::new())
+            .await?;
         let head = first.head.ok_or(UNEXPECTED)?;
         if let Some(own) = &candidacy.call.returning {
             candidacy.check.has_forgotten = !vector(&own.vector).covers_all(&vector(&head.horizon));
@@ -217,30 +254,67 @@ impl Exchange {
                 "the clock of the other site is ahead of this one; correct the wrong clock first";
             return Err(SiteError::Conflict(why.to_owned()));
         }
-        let mut there = StoreContents::default();
+        let mut there = StoreContents::with_defaults(first.defaults);
         let mut page = first.names.ok_or(UNEXPECTED)?;
         while let Some(after) = there.add(page)? {
             page = self
-                .inspect_sponsor(candidacy, after)
+                .inspect_sponsor(candidacy, after, Vec::new())
                 .await?
                 .names
                 .ok_or(UNEXPECTED)?;
         }
-        let mut here = StoreContents::default();
+        let view = self.service.path.views.get().await?;
+        let mut here = StoreContents::with_defaults(local_options::defaults(&view));
         let mut next = Some(Bytes::new());
         while let Some(after) = next {
             next = here.add(self.store_names(after).await?)?;
         }
         here.keep_local(&candidacy.local_buckets);
-        let given_up = here.give_up_accounts(&there);
-        candidacy.check = JoinCheck::of_stores(&here, &there);
-        candidacy.check.new_access.extend(given_up.iter().map(|id| {
-            format!("the account {id} of the other store gets the objects that its removed namesake owns or may read here")
-        }));
+        candidacy.check = JoinCheck::of_stores(here, &there);
         candidacy.data = Some(BroughtData {
             sponsor_ms,
-            given_up,
+            given_up: candidacy.check.given_up.clone(),
         });
+        Ok(())
+    }
+
+    /// Asks the sponsor about one page of rows, as a return would.
+    async fn list_dropped(
+        &self,
+        candidacy: &mut Candidacy,
+        after: Option<&str>,
+    ) -> Result<(), SiteError> {
+        let Ok(after) = hex::decode(after.unwrap_or_default()) else {
+            return Err(SiteError::Invalid(
+                "`after` is not the `next` of an earlier check".to_owned(),
+            ));
+        };
+        let page = self
+            .service
+            .path
+            .metadata
+            .held_rows(ListHeldRows {
+                after: after.into(),
+            })
+            .await?;
+        let mut names = BTreeSet::new();
+        for held in returning::split(page.rows.clone(), candidacy.call.encoded_len()) {
+            for row in self
+                .inspect_sponsor(candidacy, Bytes::new(), held)
+                .await?
+                .forgotten
+            {
+                if let Some(Row::Forgotten(row)) = row.row {
+                    names.insert(row.name);
+                }
+            }
+        }
+        let dropped = page
+            .rows
+            .into_iter()
+            .filter(|row| names.contains(&row.name));
+        candidacy.check.dropped = dropped.map(|row| row.description).collect();
+        candidacy.check.next = (!page.next.is_empty()).then(|| hex::encode(&page.next));
         Ok(())
     }
 }

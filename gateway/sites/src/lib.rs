@@ -51,6 +51,7 @@ mod repair;
 mod report;
 mod restrictions;
 mod returning;
+mod room;
 mod routes;
 mod secrets;
 mod sender;
@@ -68,7 +69,7 @@ pub use conflicts::{
 };
 pub use error::SiteError;
 pub use exchange::Exchange;
-pub use join_check::{JoinCheck, JoinKind};
+pub use join_check::{JoinCheck, JoinKind, NumberChange};
 pub use joining::Joining;
 pub use leaving::{LeaveRequest, SiteDeparture};
 pub use membership::NewSite;

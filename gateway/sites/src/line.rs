@@ -21,6 +21,7 @@ use crate::exchange::{PeerAnswer, UNEXPECTED, printable};
 use crate::failover::StoredNotes;
 use crate::pacer::BandwidthPacer;
 use crate::puller::OwnedBucket;
+use crate::room::RoomGate;
 use crate::secrets::SiteKeys;
 use crate::{Exchange, batch, local_options, members, sender, tuning};
 
@@ -122,6 +123,7 @@ pub(crate) struct PeerLine {
     /// The places of small and of large versions.
     pub(crate) small: Semaphore,
     pub(crate) large: Semaphore,
+    pub(crate) room: RoomGate,
     address: SiteAddress,
 }
 
@@ -142,6 +144,7 @@ impl PeerLine {
             notes: tokio::sync::Mutex::default(),
             small: Semaphore::new(tuning::SMALL_AT_ONCE),
             large: Semaphore::new(tuning::LARGE_AT_ONCE),
+            room: RoomGate::default(),
         }
     }
 
@@ -208,6 +211,7 @@ impl PeerLine {
         let mut batch = batch::open(sealed, self.peer.member, self.address.key, receiver)?;
         if let Some(notes) = &batch.notes {
             self.store_notes(notes).await;
+            self.hear(notes).await;
         }
         let mut state = lock(&self.state);
         state.received_bytes += length;
@@ -218,9 +222,6 @@ impl PeerLine {
             state.level = head.sender_level;
         }
         drop(state);
-        if let Some(notes) = &batch.notes {
-            self.hear(notes);
-        }
         let entropy = self.service().entropy.as_ref();
         for delta in &mut batch.deltas {
             self.all.keys.import(delta, entropy)?;
@@ -237,8 +238,9 @@ impl PeerLine {
         }
     }
 
-    fn hear(&self, notes: &SiteNotes) {
-        let options = local_options::differences(&self.all.exchange.local_options, &notes.options);
+    async fn hear(&self, notes: &SiteNotes) {
+        let own = self.all.exchange.compared_options().await;
+        let options = local_options::differences(&own, &notes.options);
         let mut state = lock(&self.state);
         if !options.is_empty() && options != state.different_options {
             tracing::warn!(site = self.peer.name, ?options, "a site has other options");

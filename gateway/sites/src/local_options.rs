@@ -1,8 +1,22 @@
 //! Compares the options of gateways. They stay at their site, but the shared settings of buckets depend on them.
 
+use cairn_data::view::View;
 use cairn_wire::sites::LocalOption;
 
 use crate::exchange::printable;
+
+/// Returns the defaults of the bootstrap file that give shared buckets and roles another meaning.
+pub(crate) fn defaults(view: &View) -> Vec<LocalOption> {
+    let option = |name: &str, value| LocalOption {
+        name: format!("defaults.{name}"),
+        value,
+    };
+    vec![
+        option("object_ownership", view.object_ownership.clone()),
+        option("lifecycle_day", format!("{}s", view.day.millis() / 1_000)),
+        option("roles_need_consent", view.roles_need_consent.to_string()),
+    ]
+}
 
 /// Describes the options that differ. One that the other release does not tell is left out.
 pub(crate) fn differences(here: &[LocalOption], there: &[LocalOption]) -> Vec<String> {

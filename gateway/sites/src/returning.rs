@@ -47,7 +47,7 @@ async fn check_page(
         .held_rows(ListHeldRows { after })
         .await?;
     let mut calls = Vec::new();
-    for held in split(page.rows) {
+    for held in split(page.rows, 0) {
         calls.push(line.pull(GetDelta {
             member,
             is_joining: true,
@@ -77,14 +77,18 @@ async fn check_page(
     Ok(())
 }
 
-/// Divides rows among requests.
-fn split(rows: Vec<HeldRow>) -> Vec<Vec<HeldRow>> {
+/// Divides rows among requests, of which `reserved` further bytes are in use.
+pub(crate) fn split(rows: Vec<HeldRow>, reserved: usize) -> Vec<Vec<HeldRow>> {
     let mut all: Vec<Vec<HeldRow>> = Vec::new();
     let mut length = 0;
-    for row in rows {
+    for mut row in rows {
+        row.description.clear();
         length += row.encoded_len();
         match all.last_mut() {
-            Some(last) if length <= ROWS_LEN_MAX && last.len() < limits::SITE_ROWS_PER_ENTRY => {
+            Some(last)
+                if reserved + length <= ROWS_LEN_MAX
+                    && last.len() < limits::SITE_ROWS_PER_ENTRY =>
+            {
                 last.push(row)
             }
             _ => {
@@ -107,7 +111,7 @@ mod tests {
                 name: vec![1; length].into(),
                 ..HeldRow::default()
             };
-            let all = split(vec![row; 200]);
+            let all = split(vec![row; 200], 0);
             assert_eq!(all.concat().len(), 200);
             for held in all {
                 assert!(held.len() <= limits::SITE_ROWS_PER_ENTRY);

@@ -117,7 +117,11 @@ impl SiteServer for PeerServer {
         };
         let members = match self.exchange.members().await {
             Ok(Some(members)) => members,
-            Ok(None) => return last(refusal("the cluster is no site yet, or has left")),
+            Ok(None) => {
+                return last(refusal(
+                    "the cluster is no site yet, has left, or was restored from before its join",
+                ));
+            }
             // Another gateway may reach it.
             Err(_) => return last(refusal("the gateway cannot reach its metadata")),
         };
@@ -130,6 +134,12 @@ impl SiteServer for PeerServer {
         };
         let member = match admitted(row) {
             Ok(member) => member,
+            // The site behind a relay would take the refusal for the news of its own removal.
+            Err(_) if matches!(call, Call::Relayed(_)) => {
+                let why =
+                    "the relay is no member there; give one of both sites an address for a while";
+                return last(Outcome::NotRelayed(why.to_owned()));
+            }
             Err(why) => return last(refusal(why)),
         };
         let answered = match call {
@@ -260,7 +270,7 @@ impl PeerServer {
         }
         let line: LineState = documents::read(service, &documents::of_line(receiver)).await?;
         let notes = SiteNotes {
-            options: self.exchange.local_options.clone(),
+            options: self.exchange.compared_options().await,
             repair: Some(orders::read(service, receiver).await?),
             repaired: line.repaired_asked,
             ..failover::notes(service, members, &keys).await?

@@ -1,9 +1,14 @@
 //! The rules of the exchange between two sites.
 
+use cairn_fakes::DiskFault;
 use cairn_fakes::keyspace::site::ProgressKey;
+use cairn_wire::sites::Relay;
+use cairn_wire::sites::request::Call;
 use serde_json::json;
 
+use crate::error::ExchangeFault;
 use crate::fixture::{NetworkState, TestSite, TwoSites, long_body, pass};
+use crate::members::address_of;
 use crate::{Bandwidth, LeaveRequest, RepairRequest, State};
 
 #[tokio::test(start_paused = true)]
@@ -358,4 +363,33 @@ async fn a_site_leaves_without_the_last_changes_only_by_force() {
             .needs_removal
     );
     assert_eq!(west.report().await.state, State::Alone);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_site_does_not_fetch_all_waiting_chunks_again_and_again() {
+    let TwoSites { east, west, .. } = TwoSites::joined().await;
+    west.gateway.disks.fault(0, DiskFault::Full);
+    for number in 0..20_u8 {
+        east.put(&number.to_string(), vec![number; 200_000]).await;
+    }
+    pass(100).await;
+    let peer = west.peer().await;
+    assert!(peer.received_bytes < 40 * 200_000, "{peer:?}");
+    assert!(peer.problem.unwrap().contains("no room"));
+    west.gateway.disks.heal();
+    pass(90).await;
+    assert_eq!(east.peer().await.pending_changes, Some(0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_removal_of_a_relay_is_not_passed_on_as_that_of_the_site_behind_it() {
+    let TwoSites { east, west, .. } = TwoSites::joined().await;
+    east.exchange.remove("west").await.unwrap();
+    let own = &east.exchange.require_members().await.unwrap().own;
+    let to = address_of(&own.public_key, &own.addresses);
+    let answer = west
+        .exchange
+        .call(&to, Call::Relayed(Relay::default()))
+        .await;
+    assert!(matches!(answer, Err(ExchangeFault::Unreachable(_))));
 }

@@ -19,6 +19,8 @@ const RETRY: Duration = Duration::from_millis(250);
 const RETRY_MAX: Duration = Duration::from_secs(4);
 /// The longest pause of a transfer that keeps failing.
 const TRANSFER_RETRY_MAX: Duration = Duration::from_secs(60);
+/// How long a line fetches no chunk after one has found no room.
+pub(crate) const FULL_PAUSE: Duration = Duration::from_secs(10);
 /// When a line with a version that does not arrive first reads again from its stored position. The time then doubles.
 pub(crate) const STUCK_PATIENCE: Duration = Duration::from_secs(60);
 pub(crate) const STUCK_PATIENCE_MAX: Duration = Duration::from_secs(3_600);

@@ -8,7 +8,7 @@ use cairn_keyspace::encryption_key::EncryptionKeyKey;
 use cairn_keyspace::site::{ProgressKey, RegisterKey};
 use cairn_keyspace::user::{AccountKey, AccountRow, RecordKey, RecordRow, UserKey};
 use cairn_model::limits;
-use cairn_sites::settings::{ACL, POLICY, replication_rules};
+use cairn_sites::settings::{ACL, LOCAL_REPLICATION, OWNERSHIP, POLICY, replication_rules};
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
     AccountRecord, Bucket, EncryptionKey, ListStoreNames, SharedAccessKey, SharedAccount,
@@ -17,9 +17,6 @@ use cairn_wire::metadata::{
 use prost::Message as _;
 
 use crate::{ApplyError, Rows};
-
-/// The kind of the replication rules that stay at their site.
-const REPLICATION: u32 = 15;
 
 /// The next page, in the order of the keys of the rows.
 pub fn page(rows: &Rows<'_>, query: &ListStoreNames) -> Result<StoreNames, ApplyError> {
@@ -72,11 +69,13 @@ fn bucket(rows: &Rows<'_>, row: Bucket) -> Result<StoreBucket, ApplyError> {
             .map(|setting| setting.unwrap_or_default().document)
     };
     // The readers of a destination in this cluster get the objects too.
-    let mut rules = replication_rules(&document(REPLICATION)?);
+    let mut rules = replication_rules(&document(LOCAL_REPLICATION)?);
     rules.retain(|rule| rule.target.is_empty());
     Ok(StoreBucket {
         policy: document(POLICY)?,
         acl: document(ACL)?,
+        ownership: document(OWNERSHIP)?,
+        has_acls: false,
         name: row.name,
         owner: row.owner,
         is_local: row.is_local && !row.awaits_sharing,

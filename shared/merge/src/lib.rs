@@ -11,6 +11,7 @@
 //! This crate has no I/O, no clock and no store. The caller reads and writes rows, assigns stamps, and keeps the
 //! [`Progress`] of its site.
 
+mod accounts;
 mod bucket;
 mod comparison;
 mod conflict;
@@ -28,6 +29,7 @@ mod uniting;
 mod vector;
 mod version;
 
+pub use accounts::account_number;
 pub use bucket::Bucket;
 pub use comparison::{Comparison, Cutter, Range, Span};
 pub use conflict::Written;

@@ -11,7 +11,8 @@ use crate::policy::{self, items};
 
 /// The kind of the setting that has what a bucket was created with.
 pub const CREATION: u32 = 0;
-const OWNERSHIP: u32 = 3;
+/// The kind of the ownership controls.
+pub const OWNERSHIP: u32 = 3;
 const PUBLIC_ACCESS_BLOCK: u32 = 4;
 /// The kind of the bucket policy.
 pub const POLICY: u32 = 5;
@@ -20,6 +21,8 @@ pub const ACL: u32 = 6;
 const ENCRYPTION: u32 = 9;
 /// The kind of the lifecycle rules.
 pub const LIFECYCLE: u32 = 10;
+/// The kind of the replication rules that stay at their site.
+pub const LOCAL_REPLICATION: u32 = 15;
 /// The kind of the replication rules that all sites carry out.
 pub const SHARED_REPLICATION: u32 = 18;
 /// The kinds that give access to objects, copy them, protect them or delete them. For the others, the later change wins.

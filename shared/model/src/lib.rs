@@ -4,6 +4,7 @@
 //! on no other crate of Cairn. In debug builds, [`planted`] holds the switches with which the
 //! simulation turns off one safety rule.
 
+mod account_number;
 pub mod bucket_snapshot;
 pub mod chunk;
 pub mod coding;
@@ -20,6 +21,7 @@ pub mod segments;
 pub mod typed;
 pub mod version;
 
+pub use account_number::account_number;
 pub use chunk::{ChunkId, DomainId, Sha256};
 pub use coding::{Coding, CodingError};
 pub use incarnation::{Incarnation, SessionId};

@@ -72,6 +72,38 @@ fn two_stores_are_united_only_when_no_name_collides_and_nobody_gains_access() {
 }
 
 #[test]
+fn stores_with_bootstrap_files_are_united_when_their_defaults_agree() {
+    let write = |place: &Place, id: &str, day: &str| {
+        let file = place.site.home().join("bootstrap.toml");
+        let user = format!("id = '{id}'\naccess_key = '{id}'\nsecret_key = 'a-secret-key'");
+        std::fs::write(
+            &file,
+            format!("[defaults]\nlifecycle_day = '{day}'\n[[user]]\n{user}"),
+        )
+        .unwrap();
+        format!("--bootstrap={}", file.display())
+    };
+    let mut places = Place::two();
+    let files = [
+        write(&places[0], "shop", "60s"),
+        write(&places[1], "lab", "1s"),
+    ];
+    for (place, file) in places.iter_mut().zip(files) {
+        place.site.arguments.push(file);
+    }
+    let mut pair = Pair::start(&places);
+    assert!(must_fail(&mut join_west(&pair, &[])).contains("lifecycle_day"));
+    write(&places[1], "lab", "60s");
+    pair.kill_and_start_west();
+    must_run(&mut join_west(&pair, &[]));
+    pair.assert_equal();
+    must(
+        &pair.here().with_credentials("lab", "a-secret-key"),
+        &Call::new("GET", ""),
+    );
+}
+
+#[test]
 fn a_site_that_has_left_is_an_ordinary_store_with_the_last_changes() {
     let places = Place::two();
     let pair = Pair::joined(&places);
@@ -111,6 +143,17 @@ fn a_site_returns_after_its_peer_has_forgotten_deletions_and_revocations() {
     });
     pair.set_cut(false);
     assert!(must_fail(&mut join_west(&pair, &[])).contains("--drop-forgotten"));
+    let listed = must_run(&mut join_west(&pair, &["--drop-forgotten", "--dry-run"]));
+    for part in [
+        "version of photos/deleted",
+        "annotation note",
+        "reader",
+        "access key",
+    ] {
+        assert!(listed.contains(part), "{listed}");
+    }
+    assert_eq!(listed.matches("drop\t").count(), 4, "{listed}");
+    assert!(current(pair.there(), "deleted").is_some());
     must_run(&mut join_west(&pair, &["--drop-forgotten"]));
     pair.kill_and_start_west();
     pair.assert_equal();

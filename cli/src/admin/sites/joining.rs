@@ -30,10 +30,13 @@ pub(super) fn join(client: &Client, args: SiteJoinArgs) -> Result<(), Fatal> {
     if args.drop_forgotten {
         request.insert("drop_forgotten".to_owned(), true.into());
     }
-    let request = Value::Object(request);
-    if args.dry_run {
-        return show_check(client.submit("POST", "/v1/site/join-check", &request)?);
+    if args.renumber {
+        request.insert("renumber".to_owned(), true.into());
     }
+    if args.dry_run {
+        return dry_run(client, request);
+    }
+    let request = Value::Object(request);
     let report: Report = client.submit("POST", "/v1/site/join", &request)?;
     console::notice(if report.state == State::Uniting {
         "This store has joined, and goes on serving its buckets. Use them at other sites when `cairn site list` here shows it as ready, with a lag of 0."
@@ -43,7 +46,27 @@ pub(super) fn join(client: &Client, args: SiteJoinArgs) -> Result<(), Fatal> {
     Ok(())
 }
 
+fn dry_run(client: &Client, mut request: Map<String, Value>) -> Result<(), Fatal> {
+    loop {
+        let check: JoinCheck = client.submit("POST", "/v1/site/join-check", &json!(request))?;
+        for row in &check.dropped {
+            console::line(format_args!("drop\t{}", printable(row)));
+        }
+        let Some(next) = check.next else {
+            return show_check(check);
+        };
+        request.insert("after".to_owned(), next.into());
+    }
+}
+
 fn show_check(check: JoinCheck) -> Result<(), Fatal> {
+    for change in &check.renumbered {
+        let text = format!(
+            "the account {} needs {} instead of {}",
+            change.account, change.new, change.old
+        );
+        console::line(format_args!("number\t{}", printable(&text)));
+    }
     for collision in &check.collisions {
         console::line(format_args!("collision\t{}", printable(collision)));
     }

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use cairn_digest::Sha256;
+use cairn_model::limits::ACCOUNT_NUMBER_MIN;
 use cairn_objects::{Code, S3Error, SecretKey, Timestamp};
 use cairn_policy::Account;
 use prost::Message as _;
@@ -12,6 +13,7 @@ use prost::Message as _;
 use super::parameters::{SessionParameters, Tag};
 use crate::Identities;
 use crate::caller::{Identity, Limited, LimitedKind, Session};
+use crate::users::ROOT;
 use crate::users::User;
 
 /// The content of a session token.
@@ -165,10 +167,11 @@ impl Identities {
             let message = "The user, the access key or the role of these temporary credentials no longer exists.";
             S3Error::because(Code::InvalidToken, message)
         };
-        if opened.is_of_peer
-            && let Some(Subject::Role(role)) = &mut content.subject
+        if let Some(Subject::Role(role)) = &mut content.subject
+            && (opened.is_of_peer || role.number < ACCOUNT_NUMBER_MIN && role.account != ROOT)
         {
-            // Each site numbers its domains. The one in the token can belong to another account here.
+            // The numbers in the token can belong to another account: each site numbers its domains, and a join can replace
+            // a small account number.
             let owners = self.owners().await?;
             let owner = owners
                 .values()

@@ -186,7 +186,7 @@ impl Identities {
             }
         }
         if known.is_none() && !user.root {
-            user.number = self.draw_account_number();
+            user.number = cairn_model::account_number(self.entropy.next_u64());
         }
         let session = self.enter().await?;
         let command = Command::PutUser(wire::PutUser {
@@ -200,12 +200,6 @@ impl Identities {
             self.users.remove(&known.access_key);
         }
         Ok(user.into())
-    }
-
-    /// Draws the number of a new account. The metadata takes the next one if another account has it.
-    fn draw_account_number(&self) -> u64 {
-        let (first, last) = (limits::ACCOUNT_NUMBER_MIN, limits::ACCOUNT_NUMBER_MAX);
-        first + self.entropy.next_u64() % (last - first + 1)
     }
 
     /// Removes the user with this access key.

@@ -11,7 +11,7 @@ use cairn_identity::iam::documents::{
     RoleDocument, UserDocument,
 };
 use cairn_identity::users::ROOT;
-use cairn_objects::settings::{BucketAcl, BucketPolicy};
+use cairn_objects::settings::{BucketAcl, BucketPolicy, OwnershipControls};
 use cairn_policy::{Account, Grantee, Place, Policy};
 use cairn_wire::metadata::StoreBucket;
 
@@ -40,8 +40,8 @@ const ACCOUNT_WIDE: [&str; 16] = [
     "cairn:UseChunks",
 ];
 
-/// Replaces the policy and the access control list of a bucket by those whom they name.
-pub(crate) fn name_grantees(bucket: &mut StoreBucket) {
+/// Notes whom the settings of a bucket name. Of these settings, only the policy stays in the row.
+pub(crate) fn name_grantees(bucket: &mut StoreBucket, default_ownership: &str) {
     if let Ok(stored) = serde_json::from_slice::<BucketPolicy>(&bucket.policy)
         && let Ok(policy) = Policy::parse(&stored.text, Place::Bucket(&bucket.name))
     {
@@ -58,7 +58,11 @@ pub(crate) fn name_grantees(bucket: &mut StoreBucket) {
             .grantees
             .extend(grant.id.filter(|id| *id != bucket.owner));
     }
-    bucket.policy.clear();
+    let controls = serde_json::from_slice(&bucket.ownership);
+    bucket.has_acls = controls
+        .unwrap_or_else(|_| OwnershipControls::of(default_ownership))
+        .allow_acls();
+    bucket.ownership.clear();
     bucket.acl.clear();
 }
 
@@ -266,6 +270,13 @@ impl Side<'_> {
         let mut found: Vec<String> = buckets
             .filter_map(|one| describe(format!("bucket {}", one.name), &one.grantees))
             .collect();
+        if strangers.contains(ANYBODY) {
+            // Reading the lists of all objects would take too long.
+            let with_acls = self.store.buckets.values().filter(|one| one.has_acls);
+            found.extend(with_acls.map(|one| {
+                format!("the bucket {} of {} has access control lists, so its objects may allow all authenticated users", one.name, self.name)
+            }));
+        }
         for role in self.store.all::<RoleDocument>() {
             if let Ok(trust) = Policy::parse(&role.document.trust, Place::Trust) {
                 found.extend(describe(

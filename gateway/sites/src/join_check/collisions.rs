@@ -23,16 +23,9 @@ pub(super) fn find(here: &StoreContents, there: &StoreContents) -> Vec<String> {
             ));
         }
     }
-    let numbers: BTreeMap<u64, &str> = there
-        .accounts
-        .values()
-        .map(|row| (row.number, row.id.as_str()))
-        .collect();
-    for (id, own) in &here.accounts {
+    for id in here.accounts.keys() {
         if there.accounts.contains_key(id) {
             found.push(format!("both stores have the account {id}; move its buckets at this store to another account, and remove it here"));
-        } else if let Some(other) = numbers.get(&own.number) {
-            found.push(format!("the accounts {id} and {other} have the same number, as those from a bootstrap file or from before feature level 8 can; import this store instead"));
         }
     }
     found.extend(namesakes(here, there, |one: &UserDocument, _| {

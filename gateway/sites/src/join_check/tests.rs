@@ -17,8 +17,7 @@ impl StoreContents {
             policy: policy.unwrap_or_default().into(),
             ..StoreBucket::default()
         };
-        name_grantees(&mut bucket);
-        assert!(bucket.policy.is_empty());
+        name_grantees(&mut bucket, "BucketOwnerEnforced");
         self.buckets.insert(name.to_owned(), bucket);
         self
     }
@@ -27,6 +26,7 @@ impl StoreContents {
         let row = SharedAccount {
             id: id.to_owned(),
             access_key: access_key.to_owned(),
+            number: 2,
             ..SharedAccount::default()
         };
         self.accounts.insert(id.to_owned(), row);
@@ -72,7 +72,7 @@ fn equal_names_refuse_a_join_whatever_it_accepts() {
         allow_access: true,
         ..Joining::default()
     };
-    let check = JoinCheck::of_stores(&with_user("Backup"), &with_user("backup")).judged(&joining);
+    let check = JoinCheck::of_stores(with_user("Backup"), &with_user("backup")).judged(&joining);
     assert_eq!(check.collisions.len(), 3);
     assert!(check.refusal.unwrap().contains("photos"));
 }
@@ -83,13 +83,15 @@ fn only_a_closed_account_without_buckets_is_given_up() {
         .account("open", "a")
         .account("closed", "b")
         .account("owner", "c");
-    let mut here = store()
+    let here = store()
         .account("open", "d")
         .account("closed", "")
         .account("owner", "")
         .bucket("photos", "owner", None);
-    assert_eq!(here.give_up_accounts(&there), ["closed"]);
-    assert_eq!(JoinCheck::of_stores(&here, &there).collisions.len(), 2);
+    let check = JoinCheck::of_stores(here, &there);
+    assert_eq!(check.given_up, ["closed"]);
+    assert_eq!(check.collisions.len(), 2);
+    assert!(check.new_access[0].contains("removed namesake"));
 }
 
 #[test]
@@ -105,7 +107,7 @@ fn kms_keys_with_one_id_collide_if_a_state_would_spread() {
             ..store()
         });
         assert_eq!(
-            JoinCheck::of_stores(&here, &there).collisions.len(),
+            JoinCheck::of_stores(here, &there).collisions.len(),
             collisions
         );
     }
@@ -138,8 +140,8 @@ fn access_to_the_other_store_is_found_in_both_directions() {
         let users = store().user("backup", policies);
         let buckets = store().bucket("photos", owner, principal);
         for check in [
-            JoinCheck::of_stores(&users, &buckets),
-            JoinCheck::of_stores(&buckets, &users),
+            JoinCheck::of_stores(users.clone(), &buckets),
+            JoinCheck::of_stores(buckets.clone(), &users),
         ] {
             assert_eq!(
                 check.new_access.len(),
@@ -167,11 +169,67 @@ fn access_through_a_denial_an_administrator_or_a_replication_rule_is_found() {
         .account("audit", "key");
     let photos = here.buckets.get_mut("photos").unwrap();
     photos.policy = json!({ "Policy": policy }).to_string().into();
-    name_grantees(photos);
+    name_grantees(photos, "BucketOwnerEnforced");
     here.buckets.get_mut("originals").unwrap().grantees = vec!["arn:aws:s3:::replicas".to_owned()];
     here.accounts.get_mut("audit").unwrap().extra = vec![cairn_wire::metadata::Header {
         name: "admin".into(),
         value: "true".into(),
     }];
-    assert_eq!(JoinCheck::of_stores(&here, &there).new_access.len(), 3);
+    assert_eq!(JoinCheck::of_stores(here, &there).new_access.len(), 3);
+}
+
+#[test]
+fn an_account_gets_a_new_number_only_on_request_and_when_no_policy_has_the_old_one() {
+    let there = store()
+        .account("shop", "a")
+        .bucket("orders", "shop", Some("000000000002"));
+    let here = store().account("lab", "b");
+    let refusal = |here: &StoreContents, renumber| {
+        let joining = Joining {
+            renumber,
+            ..Joining::default()
+        };
+        JoinCheck::of_stores(here.clone(), &there)
+            .judged(&joining)
+            .refusal
+    };
+    assert!(refusal(&here, false).unwrap().contains("--renumber"));
+    assert_eq!(refusal(&here, true), None);
+    for here in [
+        here.clone().bucket("results", "lab", Some("000000000002")),
+        here.user(
+            "backup",
+            &inline("iam:GetRole", "arn:aws:iam::000000000002:role/*"),
+        ),
+    ] {
+        assert!(refusal(&here, true).unwrap().contains("replace it"));
+    }
+}
+
+#[test]
+fn a_bucket_whose_objects_can_have_grants_may_give_access() {
+    use cairn_objects::settings::OwnershipControls;
+
+    let stored = |controls: OwnershipControls| serde_json::to_vec(&controls).unwrap();
+    for (ownership, default, cases) in [
+        (Vec::new(), "BucketOwnerEnforced", 0),
+        (Vec::new(), "ObjectWriter", 1),
+        (
+            stored(OwnershipControls::of("BucketOwnerEnforced")),
+            "ObjectWriter",
+            0,
+        ),
+        (
+            stored(OwnershipControls::deleted()),
+            "BucketOwnerEnforced",
+            1,
+        ),
+    ] {
+        let mut here = store().bucket("photos", ROOT, None);
+        let bucket = here.buckets.get_mut("photos").unwrap();
+        bucket.ownership = ownership.into();
+        name_grantees(bucket, default);
+        let check = JoinCheck::of_stores(here, &store().account("shop", "key"));
+        assert_eq!(check.new_access.len(), cases);
+    }
 }

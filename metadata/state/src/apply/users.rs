@@ -7,6 +7,8 @@ use cairn_wire::metadata::{
 };
 
 use super::{Context, Stop, Transaction, changes, malformed, refuse, sites, stamps};
+use crate::keyspace::KeyKind as _;
+use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::deletion::{self, AccountNumberKey, AccountNumberRow};
 use crate::keyspace::user::{AccountKey, AccountRow, UserKey};
 
@@ -41,7 +43,7 @@ pub(super) fn put(
         changed_keys.extend(remove_replaced_key(txn, &user, old, stamp)?);
     }
     if context.is_site() && !user.root {
-        user.number = sites::accounts::number_of(&user.id);
+        user.number = cairn_sites::account_number(&user.id);
     }
     user.number = match (&known, context.has_stamps()) {
         (Some(row), _) => row.number,
@@ -124,6 +126,42 @@ fn draw_number(txn: &mut Transaction<'_>, user: &User) -> Result<u64, Stop> {
     let account = user.id.clone();
     txn.put(&AccountNumberKey(number), &AccountNumberRow { account });
     Ok(number)
+}
+
+/// Gives an account the number that it would get at a site, because a store that this one joins has its present one.
+pub(super) fn renumber(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    id: String,
+    origin: Option<&Origin>,
+) -> Result<Reply, Stop> {
+    let key = AccountKey(id.clone());
+    let Some(mut row) = txn.get(&key)?.filter(|row| !row.root) else {
+        return refuse(Refusal::NoSuchUser);
+    };
+    row.number = cairn_sites::account_number(&id);
+    let number = AccountNumberKey(row.number);
+    if context.is_site() || txn.get(&number)?.is_some_and(|other| other.account != id) {
+        return refuse(Refusal::UserConflict);
+    }
+    let stamp = changes::stamp(txn, context);
+    // Gateways keep the ARNs of its users until the revision changes.
+    row.revision = stamps::stored(stamp);
+    txn.put(&key, &row);
+    txn.put(&number, &AccountNumberRow { account: key.0 });
+    for (key, mut bucket) in txn.scan::<BucketKey>(&[BucketKey::PREFIX], usize::MAX)? {
+        if bucket.owner == id {
+            bucket.owner_number = row.number;
+            txn.put(&key, &bucket);
+        }
+    }
+    log(
+        txn,
+        context,
+        (stamp, ChangeEvent::AccountChanged, id),
+        origin,
+    )?;
+    Ok(Reply::default())
 }
 
 fn log(

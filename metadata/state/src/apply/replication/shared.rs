@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_FAILOVER;
 use cairn_model::limits;
-use cairn_sites::settings::{SHARED_REPLICATION, replication_rules, stricter};
+use cairn_sites::settings::{LOCAL_REPLICATION, SHARED_REPLICATION, replication_rules, stricter};
 use cairn_wire::metadata::{
     Bucket, BucketSetting, Destination, Origin, Refusal, Reply, SharedBucket,
 };
@@ -12,9 +12,6 @@ use cairn_wire::metadata::{
 use crate::apply::sites::progress;
 use crate::apply::{Context, Stop, Transaction, refuse, settings};
 use crate::keyspace::bucket::BucketSettingRow;
-
-/// The kind of the rules that stay at their site.
-const LOCAL_REPLICATION: u32 = 15;
 
 fn stored(txn: &Transaction<'_>, bucket: u64, kind: u32) -> Result<Option<BucketSettingRow>, Stop> {
     let row = txn.get(&settings::key(bucket, kind)?)?;

@@ -4,8 +4,7 @@
 //! access keys of its account are shared.
 
 use bytes::Bytes;
-use cairn_digest::Sha256;
-use cairn_model::{RowVersion, limits};
+use cairn_model::RowVersion;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{
     AccountRecord, ChangeEvent, ChangeRecord, Origin, Refusal, SharedAccessKey, SharedAccount,
@@ -17,15 +16,6 @@ use crate::apply::{Context, Stop, Transaction, changes, refuse, stamps};
 use crate::keyspace::deletion::{AccountNumberKey, AccountNumberRow};
 use crate::keyspace::site::{RegisterKey, RegisterRow};
 use crate::keyspace::user::{AccountKey, AccountRow, RecordKey, RecordRow, UserKey};
-
-/// The number of a new account. It follows from the id, so two sites that create the account give it the same one.
-pub(in crate::apply) fn number_of(id: &str) -> u64 {
-    let mut hash = Sha256::new();
-    hash.update(id.as_bytes());
-    let [a, b, c, d, e, f, g, h, ..]: [u8; 32] = hash.finish();
-    let numbers = limits::ACCOUNT_NUMBER_MAX - limits::ACCOUNT_NUMBER_MIN + 1;
-    limits::ACCOUNT_NUMBER_MIN + u64::from_be_bytes([a, b, c, d, e, f, g, h]) % numbers
-}
 
 /// An account as deltas have it, unless it is that of the root user.
 pub(crate) fn account(txn: &Transaction<'_>, id: &str) -> Result<Option<SharedAccount>, Stop> {

@@ -61,6 +61,13 @@ fn read(txn: &Transaction<'_>, query: &GetDelta) -> Result<SiteDelta, Stop> {
         is_joining: query.is_joining,
     };
     let progress = sites::progress::load(txn)?.progress;
+    // The own gateway asks for a removed site, which is no peer.
+    if request.from == progress.member && !query.held.is_empty() {
+        return Ok(SiteDelta {
+            rows: held_rows::forgotten(txn, &progress, &query.held)?,
+            ..SiteDelta::default()
+        });
+    }
     let (head, plan) = progress
         .plan(&request)
         .or_else(|refusal| malformed(&refusal.to_string()))?;

@@ -42,11 +42,32 @@ pub(in crate::query) fn list(
                 break;
             }
         }
+        for row in &mut page.rows {
+            row.description = describe(&HeldName::of(row)?);
+        }
         Ok(HeldRows {
             rows: page.rows,
             next: next.into(),
         })
     })
+}
+
+fn describe(name: &HeldName) -> String {
+    let path =
+        |key: &TombstoneKey| format!("{}/{}", key.bucket.name, String::from_utf8_lossy(&key.key));
+    match name {
+        HeldName::Bucket(key) => format!("the bucket {}", key.name),
+        HeldName::Version(key) => format!("a version of {}", path(key)),
+        HeldName::BucketSnapshot(one) => {
+            format!("the snapshot {} of {}", one.name, one.bucket.name)
+        }
+        HeldName::Register(key) => match key {
+            RegisterKey::AccessKey(key) => format!("the access key {key}"),
+            RegisterKey::Record(key) => format!("the IAM record {} of {}", key.name, key.account),
+            RegisterKey::Annotation(key, name) => format!("the annotation {name} of {}", path(key)),
+            RegisterKey::LocalBucket { name, .. } => format!("the reserved bucket name {name}"),
+        },
+    }
 }
 
 struct Page<'a> {

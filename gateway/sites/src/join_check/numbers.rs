@@ -1,0 +1,68 @@
+//! The accounts of a joining store whose numbers the other store has given to other ones.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::StoreContents;
+
+/// An account that needs a new number.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct NumberChange {
+    /// Its ID.
+    pub account: String,
+    /// The 12 digits in its ARNs so far.
+    pub old: String,
+    /// Those after the join.
+    pub new: String,
+}
+
+impl StoreContents {
+    /// Gives accounts the numbers that they will have after the join, and returns the changes.
+    pub(super) fn renumber(&mut self, other: &Self) -> Vec<NumberChange> {
+        let taken: BTreeSet<u64> = other.accounts.values().map(|row| row.number).collect();
+        let mut changes = Vec::new();
+        for (id, row) in &mut self.accounts {
+            if taken.contains(&row.number) && !other.accounts.contains_key(id) {
+                let new = cairn_sites::account_number(id);
+                changes.push(NumberChange {
+                    account: id.clone(),
+                    old: format!("{:012}", row.number),
+                    new: format!("{new:012}"),
+                });
+                row.number = new;
+            }
+        }
+        changes
+    }
+
+    /// Describes the policies that contain an old number anywhere. A denial would stop applying, and a permission would pass
+    /// to the account of the other store.
+    pub(super) fn outdated_policies(&self, changes: &[NumberChange]) -> Vec<String> {
+        let mut found = Vec::new();
+        let mut search = |what: String, document: &[u8]| {
+            let words: BTreeSet<&[u8]> = document.split(|byte| !byte.is_ascii_digit()).collect();
+            if let Some(one) = changes
+                .iter()
+                .find(|one| words.contains(one.old.as_bytes()))
+            {
+                found.push(format!("{what} names {}, which will be an account of the other store; replace it by {}", one.old, one.new));
+            }
+        };
+        for (name, bucket) in &self.buckets {
+            search(format!("the policy of the bucket {name}"), &bucket.policy);
+        }
+        for row in &self.records {
+            if let Some(record) = &row.record {
+                search(
+                    format!(
+                        "the user, group, role or policy {} of {}",
+                        record.name, row.account
+                    ),
+                    &record.document,
+                );
+            }
+        }
+        found
+    }
+}

@@ -1,0 +1,104 @@
+//! Releases below feature level 19 give the first account of every bootstrap file the same number.
+
+use cairn_model::format_version::FEATURE_LEVEL;
+use cairn_tests::sites::{SitePair, iam};
+use cairn_tests::{binary, skip};
+
+use super::*;
+
+const SECRET: &str = "a-secret-key";
+const SMALL_NUMBER: &str = "000000000002";
+
+/// Lets a release create a store with an account and a bucket of this name.
+fn old_store(released: &Path, name: &str) -> Site {
+    let mut site = new_directory();
+    let file = site.home().join("users.toml");
+    let text = format!("[[user]]\nid = '{name}'\naccess_key = '{name}'\nsecret_key = '{SECRET}'");
+    std::fs::write(&file, text).expect("the file is written");
+    site.arguments = vec![format!("--bootstrap={}", file.display())];
+    site.program = Some(released.to_owned());
+    let server = site.start();
+    let owner = server.client.with_credentials(name, SECRET);
+    make_bucket(&owner, name);
+    must_put(&owner, &format!("{name}/key"), name.as_bytes());
+    server.stop();
+    site.program = None;
+    site
+}
+
+/// Returns the response with the credentials of a role that may use all buckets of its account.
+fn assume_role(owner: &Client) -> String {
+    let trust = json!({"Statement": {"Effect": "Allow", "Principal": {"AWS": SMALL_NUMBER}, "Action": "sts:AssumeRole"}});
+    for command in [
+        &format!("CreateRole RoleName=all AssumeRolePolicyDocument={trust}"),
+        "AttachRolePolicy RoleName=all PolicyArn=arn:aws:iam::aws:policy/AmazonS3FullAccess",
+    ] {
+        send(owner, &iam::call(command), 200);
+    }
+    let assume =
+        format!("AssumeRole RoleArn=arn:aws:iam::{SMALL_NUMBER}:role/all RoleSessionName=test");
+    send(owner, &iam::sts_call(&assume, owner.credentials()), 200).text()
+}
+
+#[test]
+fn accounts_that_had_one_number_stay_apart_and_so_do_their_sessions() {
+    let Some(released) = binary::released() else {
+        return;
+    };
+    let mut sites = NAMES.map(|name| old_store(&released, name));
+    let [first, second] = sites.each_mut().map(listen);
+    let servers = sites.each_ref().map(Site::start);
+    let clients = servers.each_ref().map(as_released);
+    let [east, west] = &clients;
+    let owner = west.with_credentials("west", SECRET);
+    if !get(&owner, "v1/caller").contains(SMALL_NUMBER) {
+        return skip::machine("the released build draws the numbers of all accounts");
+    }
+    for client in &clients {
+        SitePair::wait_for(
+            client,
+            "v1/cluster",
+            "/feature_level",
+            &json!(FEATURE_LEVEL),
+        );
+    }
+    let session = assume_role(&owner);
+    let token = admin(
+        east,
+        "POST",
+        "v1/site/token",
+        &json!({"name": "east", "addresses": [first]}),
+    );
+    let mut joining = json!({"token": token["token"], "name": "west", "addresses": [second]});
+    for (option, reason) in [("renumber", "--renumber"), ("allow_access", "replace it")] {
+        let refusal = send(
+            west,
+            &Call::new("POST", "v1/site/join").body(joining.to_string()),
+            409,
+        )
+        .text();
+        assert!(refusal.contains(reason), "{refusal}");
+        joining[option] = true.into();
+    }
+    admin(west, "POST", "v1/site/join", &joining);
+    settle(&clients);
+    for bucket in NAMES {
+        let read = Call::new("GET", &format!("{bucket}/key"));
+        let status = |account| if account == bucket { 200 } else { 403 };
+        for client in &clients {
+            for account in NAMES {
+                send(
+                    &client.with_credentials(account, SECRET),
+                    &read,
+                    status(account),
+                );
+            }
+        }
+        send(
+            west,
+            &iam::with_session(read, &session).unwrap(),
+            status("west"),
+        );
+    }
+    servers.into_iter().for_each(Server::stop);
+}
