@@ -92,6 +92,7 @@ fn stores_with_bootstrap_files_are_united_when_their_defaults_agree() {
         place.site.arguments.push(file);
     }
     let mut pair = Pair::start(&places);
+    bucket::create(pair.here());
     assert!(must_fail(&mut join_west(&pair, &[])).contains("lifecycle_day"));
     write(&places[1], "lab", "60s");
     pair.kill_and_start_west();

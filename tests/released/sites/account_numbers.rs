@@ -1,5 +1,6 @@
 //! Releases below feature level 19 give the first account of every bootstrap file the same number.
 
+use cairn_compat_suite::xml;
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_tests::sites::{SitePair, iam};
 use cairn_tests::{binary, skip};
@@ -32,12 +33,22 @@ fn assume_role(owner: &Client) -> String {
     for command in [
         &format!("CreateRole RoleName=all AssumeRolePolicyDocument={trust}"),
         "AttachRolePolicy RoleName=all PolicyArn=arn:aws:iam::aws:policy/AmazonS3FullAccess",
+        "CreateUser UserName=admin",
+        "AttachUserPolicy UserName=admin PolicyArn=arn:aws:iam::aws:policy/AdministratorAccess",
     ] {
         send(owner, &iam::call(command), 200);
     }
+    let created = send(owner, &iam::call("CreateAccessKey UserName=admin"), 200);
+    let created = xml::parse(&created.text()).expect("the response is XML");
+    let field = |name| {
+        created
+            .texts(&format!("CreateAccessKeyResult/AccessKey/{name}"))
+            .concat()
+    };
+    let user = owner.with_credentials(&field("AccessKeyId"), &field("SecretAccessKey"));
     let assume =
         format!("AssumeRole RoleArn=arn:aws:iam::{SMALL_NUMBER}:role/all RoleSessionName=test");
-    send(owner, &iam::sts_call(&assume, owner.credentials()), 200).text()
+    send(owner, &iam::sts_call(&assume, user.credentials()), 200).text()
 }
 
 #[test]
