@@ -17,6 +17,7 @@ mod conditions;
 mod console_session;
 mod error;
 mod jwt;
+mod old_numbers;
 mod owners;
 mod parameters;
 mod roles;

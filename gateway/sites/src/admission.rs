@@ -92,8 +92,13 @@ impl SiteMembers {
                 "the joining cluster is a site already, and not one of these; run `cairn site leave` there first",
             );
         }
-        let before = self.numbered(head.member);
-        if !before.is_some_and(|before| before.removed && before.public_key == row.public_key) {
+        let Some(before) = self.numbered(head.member) else {
+            return refuse(format!(
+                "the site {0} has not heard that the caller has joined. If no site can tell it any more, remove {0} at the caller, and let {0} return with a token from there",
+                self.own.name
+            ));
+        };
+        if !before.removed || before.public_key != row.public_key {
             return refuse(NOT_REMOVED);
         }
         let own = vector(&self.progress.vector);
@@ -210,6 +215,7 @@ impl Exchange {
             let mut page = self.store_names(inspect.after).await?;
             for bucket in &mut page.buckets {
                 bucket.policy.clear();
+                bucket.replication.clear();
             }
             inspected.names = Some(page);
         }

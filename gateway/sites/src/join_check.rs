@@ -74,7 +74,7 @@ impl JoinCheck {
         let mut collisions = collisions::find(&here, there);
         for difference in local_options::differences(&here.defaults, &there.defaults) {
             collisions.push(format!(
-                "the stores differ in {difference}; make their bootstrap files agree"
+                "the stores differ in {difference}; write one value into both bootstrap files"
             ));
         }
         let mut check = Self {

@@ -129,14 +129,17 @@ impl Exchange {
     }
 
     async fn renumber(&self, changes: &[NumberChange]) -> Result<(), SiteError> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let numbers = changes.iter().map(|one| one.old.clone()).collect();
+        self.service.identities.retire_numbers(numbers).await?;
         for change in changes {
             self.change_sites(Change::Renumber(change.account.clone()))
                 .await?;
         }
-        if !changes.is_empty() {
-            // No gateway may know an old number when the other account with it arrives. One cache is filled from another.
-            self.service.clock.sleep(3 * CACHED_FOR).await;
-        }
+        // No gateway may know an old number when the other account with it arrives. One cache is filled from another.
+        self.service.clock.sleep(3 * CACHED_FOR).await;
         Ok(())
     }
 

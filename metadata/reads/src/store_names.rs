@@ -68,13 +68,15 @@ fn bucket(rows: &Rows<'_>, row: Bucket) -> Result<StoreBucket, ApplyError> {
         rows.get(&key)
             .map(|setting| setting.unwrap_or_default().document)
     };
+    let replication = document(LOCAL_REPLICATION)?;
     // The readers of a destination in this cluster get the objects too.
-    let mut rules = replication_rules(&document(LOCAL_REPLICATION)?);
+    let mut rules = replication_rules(&replication);
     rules.retain(|rule| rule.target.is_empty());
     Ok(StoreBucket {
         policy: document(POLICY)?,
         acl: document(ACL)?,
         ownership: document(OWNERSHIP)?,
+        replication,
         has_acls: false,
         name: row.name,
         owner: row.owner,

@@ -27,8 +27,8 @@ fn old_store(released: &Path, name: &str) -> Site {
     site
 }
 
-/// Returns the response with the credentials of a role that may use all buckets of its account.
-fn assume_role(owner: &Client) -> String {
+/// Creates a role that may use all buckets of its account, and returns the request that assumes it.
+fn create_role(owner: &Client) -> Call {
     let trust = json!({"Statement": {"Effect": "Allow", "Principal": {"AWS": SMALL_NUMBER}, "Action": "sts:AssumeRole"}});
     for command in [
         &format!("CreateRole RoleName=all AssumeRolePolicyDocument={trust}"),
@@ -48,7 +48,18 @@ fn assume_role(owner: &Client) -> String {
     let user = owner.with_credentials(&field("AccessKeyId"), &field("SecretAccessKey"));
     let assume =
         format!("AssumeRole RoleArn=arn:aws:iam::{SMALL_NUMBER}:role/all RoleSessionName=test");
-    send(owner, &iam::sts_call(&assume, user.credentials()), 200).text()
+    iam::sts_call(&assume, user.credentials())
+}
+
+/// Returns a request of a session whose policy denies it by the number of its account.
+fn denied_read(site: &Client, assume: Call) -> Call {
+    let condition = json!({"StringEquals": {"aws:PrincipalAccount": SMALL_NUMBER}});
+    let policy = json!({"Statement": [
+        {"Effect": "Allow", "Action": "*", "Resource": "*"},
+        {"Effect": "Deny", "Action": "*", "Resource": "*", "Condition": condition},
+    ]});
+    let issued = send(site, &assume.query("Policy", &policy.to_string()), 200);
+    iam::with_session(Call::new("GET", "west/key"), &issued.text()).expect("it has credentials")
 }
 
 #[test]
@@ -73,7 +84,10 @@ fn accounts_that_had_one_number_stay_apart_and_so_do_their_sessions() {
             &json!(FEATURE_LEVEL),
         );
     }
-    let session = assume_role(&owner);
+    let assume = create_role(&owner);
+    let session = send(west, &assume, 200).text();
+    let denied = denied_read(west, assume);
+    send(west, &denied, 403);
     let token = admin(
         east,
         "POST",
@@ -93,6 +107,7 @@ fn accounts_that_had_one_number_stay_apart_and_so_do_their_sessions() {
     }
     admin(west, "POST", "v1/site/join", &joining);
     settle(&clients);
+    send(west, &denied, 400);
     for bucket in NAMES {
         let read = Call::new("GET", &format!("{bucket}/key"));
         let status = |account| if account == bucket { 200 } else { 403 };

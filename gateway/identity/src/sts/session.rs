@@ -163,6 +163,13 @@ impl Identities {
         if end <= now {
             return Err(S3Error::new(Code::ExpiredToken));
         }
+        if !opened.is_of_peer
+            && let Some(parameters) = &content.parameters
+            && Box::pin(self.names_old_number(parameters, content.issued_ms)).await?
+        {
+            let message = "A policy of these temporary credentials names an account whose number has changed.";
+            return Err(S3Error::because(Code::InvalidToken, message));
+        }
         let ended = || {
             let message = "The user, the access key or the role of these temporary credentials no longer exists.";
             S3Error::because(Code::InvalidToken, message)

@@ -40,7 +40,7 @@ const ACCOUNT_WIDE: [&str; 16] = [
     "cairn:UseChunks",
 ];
 
-/// Notes whom the settings of a bucket name. Of these settings, only the policy stays in the row.
+/// Notes whom the settings of a bucket name. It takes the access control list and the ownership controls out of the row.
 pub(crate) fn name_grantees(bucket: &mut StoreBucket, default_ownership: &str) {
     if let Ok(stored) = serde_json::from_slice::<BucketPolicy>(&bucket.policy)
         && let Ok(policy) = Policy::parse(&stored.text, Place::Bucket(&bucket.name))

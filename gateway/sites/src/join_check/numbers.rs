@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cairn_sites::parts;
 use serde::{Deserialize, Serialize};
 
 use super::StoreContents;
@@ -36,28 +37,34 @@ impl StoreContents {
         changes
     }
 
-    /// Describes the policies that contain an old number anywhere. A denial would stop applying, and a permission would pass
+    /// Describes the policies and rules that contain an old number anywhere. A denial would stop applying, and a permission would pass
     /// to the account of the other store.
     pub(super) fn outdated_policies(&self, changes: &[NumberChange]) -> Vec<String> {
         let mut found = Vec::new();
         let mut search = |what: String, document: &[u8]| {
             let words: BTreeSet<&[u8]> = document.split(|byte| !byte.is_ascii_digit()).collect();
-            if let Some(one) = changes
+            for one in changes
                 .iter()
-                .find(|one| words.contains(one.old.as_bytes()))
+                .filter(|one| words.contains(one.old.as_bytes()))
             {
                 found.push(format!("{what} names {}, which will be an account of the other store; replace it by {}", one.old, one.new));
             }
         };
         for (name, bucket) in &self.buckets {
             search(format!("the policy of the bucket {name}"), &bucket.policy);
+            search(
+                format!("a replication rule of the bucket {name}"),
+                &bucket.replication,
+            );
         }
         for row in &self.records {
             if let Some(record) = &row.record {
+                let name = parts::name_of(&parts::split(record.kind, &record.document));
                 search(
                     format!(
                         "the user, group, role or policy {} of {}",
-                        record.name, row.account
+                        name.as_ref().unwrap_or(&record.name),
+                        row.account
                     ),
                     &record.document,
                 );

@@ -1,7 +1,7 @@
 //! Lists the rows of a returning site, and tells at its sponsor which of them were deleted and forgotten.
 
 use cairn_model::limits;
-use cairn_sites::{Progress, Row as _, Stamp, Vector};
+use cairn_sites::{Progress, Row as _, Stamp, Vector, parts};
 use cairn_store::View;
 use cairn_wire::metadata::shared_row::Row;
 use cairn_wire::metadata::{HeldRow, HeldRows, ListHeldRows, SharedRow};
@@ -43,7 +43,7 @@ pub(in crate::query) fn list(
             }
         }
         for row in &mut page.rows {
-            row.description = describe(&HeldName::of(row)?);
+            row.description = describe(txn, &HeldName::of(row)?)?;
         }
         Ok(HeldRows {
             rows: page.rows,
@@ -52,10 +52,10 @@ pub(in crate::query) fn list(
     })
 }
 
-fn describe(name: &HeldName) -> String {
+fn describe(txn: &Transaction<'_>, name: &HeldName) -> Result<String, Stop> {
     let path =
         |key: &TombstoneKey| format!("{}/{}", key.bucket.name, String::from_utf8_lossy(&key.key));
-    match name {
+    Ok(match name {
         HeldName::Bucket(key) => format!("the bucket {}", key.name),
         HeldName::Version(key) => format!("a version of {}", path(key)),
         HeldName::BucketSnapshot(one) => {
@@ -63,11 +63,16 @@ fn describe(name: &HeldName) -> String {
         }
         HeldName::Register(key) => match key {
             RegisterKey::AccessKey(key) => format!("the access key {key}"),
-            RegisterKey::Record(key) => format!("the IAM record {} of {}", key.name, key.account),
+            RegisterKey::Record(key) => {
+                let document = txn.get(key)?.unwrap_or_default().document;
+                let name = parts::name_of(&parts::split(key.kind.into(), &document));
+                let name = name.as_ref().unwrap_or(&key.name);
+                format!("the user, group, role or policy {name} of {}", key.account)
+            }
             RegisterKey::Annotation(key, name) => format!("the annotation {name} of {}", path(key)),
             RegisterKey::LocalBucket { name, .. } => format!("the reserved bucket name {name}"),
         },
-    }
+    })
 }
 
 struct Page<'a> {
