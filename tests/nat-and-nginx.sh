@@ -7,7 +7,7 @@
 # after home was removed and has returned. Deleted buckets must free their space on every disk, and
 # home must be able to leave. The exit code is 0 only if all of that holds.
 #
-# Needs root, 3 GB in TMPDIR, cairn, nginx, rclone, restic 0.17 or later, aws, curl, jq, openssl,
+# Needs root, 4 GB in TMPDIR, cairn, nginx, rclone, restic 0.17 or later, aws, curl, jq, openssl,
 # nft, ip, tc, pgrep, unshare and nsenter. CAIRN and NGINX can name the first two. KEEP=1 keeps the data
 # and the logs. All servers and clients run in new network namespaces.
 set -Eeuo pipefail
@@ -25,7 +25,7 @@ readonly HUB_IP=198.51.100.2
 declare -rA URL=([home]=http://127.0.0.1:9000 [hub]=https://$HUB_IP)
 declare -rA OTHER=([home]=hub [hub]=home)
 declare -rA PORT=([home]=9000 [hub1]=9001 [hub2]=9002 [hub3]=9003)
-declare -A pid=() allocated_before=() data_before=()
+declare -A pid=() allocated_before=() reserved_before=() data_before=()
 clients=()
 
 # --- Helpers
@@ -467,6 +467,11 @@ allocated_kib() {
   du -sk "$1/shards" | cut -f 1
 }
 
+# The segments that are being filled have their full length.
+reserved_kib() {
+  echo $(($(find "$1/shards" -type f -size 256M | wc -l) * 256 * 1024))
+}
+
 # du includes what a server has reserved in advance, which reads as zeros. The objects are random.
 data_kib() {
   local bytes
@@ -478,6 +483,8 @@ data_kib() {
 space_is_back() {
   local server=$1 deleted_kib=$2 freed left
   freed=$((allocated_before[$server] - $(allocated_kib "$server")))
+  # Compaction can have begun a segment of its own.
+  freed=$((freed + $(reserved_kib "$server") - reserved_before[$server]))
   echo "$freed KiB freed"
   ((freed >= deleted_kib * 9 / 10)) || return 1
   left=$(data_kib "$server")
@@ -583,6 +590,7 @@ free_space() {
   deleted_kib=$(du -sk download | cut -f 1)
   for server in "${SERVERS[@]}"; do
     allocated_before[$server]=$(allocated_kib "$server")
+    reserved_before[$server]=$(reserved_kib "$server")
     data_before[$server]=$(data_kib "$server")
     say "$server before: ${allocated_before[$server]} KiB allocated, ${data_before[$server]} KiB of data"
   done
