@@ -20,7 +20,7 @@ from programs import CLIENTS, run
 
 ADDRESS = os.environ["CAIRN_ENDPOINT"].removeprefix("http://")
 ROOT = os.environ["CAIRN_ACCESS_KEY"], os.environ["CAIRN_SECRET_KEY"]
-PROTO = CLIENTS.parent / "gateway/grpc/proto"
+PROTO = CLIENTS.parent / "gateway/api/grpc/proto"
 CODES = {code.value[0]: code.name for code in grpc.StatusCode}
 
 

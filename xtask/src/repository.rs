@@ -91,6 +91,6 @@ mod tests {
     #[test]
     fn finds_the_files_of_every_crate() {
         let paths = Repository::of_this_build().paths();
-        assert!(paths.contains(&"gateway/data/Cargo.toml".to_owned()));
+        assert!(paths.contains(&"gateway/core/data/Cargo.toml".to_owned()));
     }
 }

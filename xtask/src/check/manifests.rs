@@ -9,7 +9,7 @@ const RULE: &str = "manifests";
 /// the paths of libraries and from filters in `CAIRN_LOG`.
 const OWN_NAMES: [(&str, &str); 3] = [
     ("cli/Cargo.toml", "cairn"),
-    ("gateway/sites/Cargo.toml", "cairn-exchange"),
+    ("gateway/features/sites/Cargo.toml", "cairn-exchange"),
     ("shared/merge/Cargo.toml", "cairn-sites"),
 ];
 

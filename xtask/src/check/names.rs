@@ -15,6 +15,8 @@ const JUNK: [&str; 10] = [
     "mod",
     "utilities",
 ];
+/// The folder of the crates on which the APIs and the features are built.
+const OBJECT_SERVICE: &str = "gateway/core";
 
 /// Returns a violation for every path whose last part is in [`JUNK`]. `paths` includes folders.
 pub(crate) fn violations(paths: &[String]) -> Vec<Violation> {
@@ -22,6 +24,9 @@ pub(crate) fn violations(paths: &[String]) -> Vec<Violation> {
 }
 
 fn breach(path: &str) -> Option<Violation> {
+    if path == OBJECT_SERVICE {
+        return None;
+    }
     let last = path.rsplit('/').next().unwrap_or(path);
     let (stem, is_source) = match last.strip_suffix(".rs") {
         Some(stem) => (stem, true),

@@ -41,7 +41,7 @@ const RESERVED: [(&str, &[&str], &str); 5] = [
         &[
             "cli/src/trust.rs",
             "compat-suite/",
-            "gateway/remote/src/trust.rs",
+            "gateway/features/remote/src/trust.rs",
             "gateway/src/tls",
             "shared/rpc/",
             "shared/tls/",

@@ -232,7 +232,7 @@ mod tests {
         let packages = [
             package("cairn", "cli", &["cairn-gateway"]),
             package("cairn-gateway", "gateway", &["cairn-data"]),
-            package("cairn-data", "gateway/data", &[]),
+            package("cairn-data", "gateway/core/data", &[]),
             package("cairn-tests", "tests", &["cairn-gateway"]),
             package("cairn-xtask", "xtask", &[]),
         ];
@@ -260,7 +260,7 @@ mod tests {
             filters(&["gateway/src/lib.rs"]),
             [PROMISES, "package(=cairn)", "package(=cairn-gateway)"]
         );
-        assert_eq!(filters(&["gateway/data/src/lib.rs"]).len(), 4);
+        assert_eq!(filters(&["gateway/core/data/src/lib.rs"]).len(), 4);
         assert_eq!(filters(&["xtask/src/main.rs"]), ["package(=cairn-xtask)"]);
     }
 
