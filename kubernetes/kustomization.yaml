@@ -1,4 +1,4 @@
-# A cluster of three servers. docs/operations/kubernetes.md describes it.
+# A cluster of three servers. docs/deployment/kubernetes.md describes it.
 #
 #   kubectl apply -k kubernetes
 #   kubernetes/join.sh

@@ -119,7 +119,7 @@ tests:
           - exp_labels: {severity: warning, job: cairn, remedy: old_level}
             exp_annotations:
               summary: "The shards of disks that are away are not rebuilt: old_level."
-              description: "`cairn admin repair` names the disks, and docs/operations/repair.md what to do."
+              description: "`cairn admin repair` names the disks, and docs/runbooks/degraded-data.md what to do."
       - eval_time: 65m
         alertname: CairnProtectionUnknown
         exp_alerts:
@@ -167,7 +167,7 @@ tests:
           - exp_labels: {severity: critical, job: rome}
             exp_annotations:
               summary: The metadata has no majority, and nothing is read or written.
-              description: Start the voters that are missing. If they are lost, docs/operations/repair.md explains how to continue without them.
+              description: Start the voters that are missing. If they are lost, docs/runbooks/degraded-data.md explains how to continue without them.
 
   - name: one of two gateways does not reach the metadata, and repeats the last state of the disks
     interval: 1m
@@ -191,7 +191,7 @@ tests:
           - exp_labels: {severity: critical, job: cairn, node: 2a, disk: d1}
             exp_annotations:
               summary: The disk d1 is not available.
-              description: It failed, or its node is silent. `cairn admin cluster` shows the state of all disks, and docs/operations/repair.md how to replace one.
+              description: It failed, or its node is silent. `cairn admin cluster` shows the state of all disks, and docs/runbooks/degraded-data.md how to replace one.
 
   - name: requests fail
     interval: 1m
@@ -226,14 +226,14 @@ tests:
           - exp_labels: {severity: critical, job: cairn, node: 2a, disk: d1}
             exp_annotations:
               summary: The disk /srv/cairn of the node 10.0.0.7:9100 is not available.
-              description: It failed, or its node is silent. `cairn admin cluster` shows the state of all disks, and docs/operations/repair.md how to replace one.
+              description: It failed, or its node is silent. `cairn admin cluster` shows the state of all disks, and docs/runbooks/degraded-data.md how to replace one.
       - eval_time: 5m
         alertname: CairnNodeSilent
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, node: 2a}
             exp_annotations:
               summary: The storage node 10.0.0.7:9100 has not answered for 4m 30s.
-              description: Start it, or replace it as docs/operations/repair.md describes.
+              description: Start it, or replace it as docs/runbooks/degraded-data.md describes.
       - eval_time: 11m
         alertname: CairnDiskAlmostFull
         exp_alerts:
@@ -288,7 +288,7 @@ tests:
           - exp_labels: {severity: warning, job: cairn, instance: server}
             exp_annotations:
               summary: The server server has lost a copy of its metadata.
-              description: 2 are left. Replace the disk that failed, as docs/operations/repair.md describes.
+              description: 2 are left. Replace the disk that failed, as docs/runbooks/degraded-data.md describes.
 
   - name: background work has problems
     interval: 1m
@@ -415,7 +415,7 @@ tests:
           - exp_labels: {severity: warning, job: cairn, site: west}
             exp_annotations:
               summary: Changes of the site west do not arrive.
-              description: "`cairn site list` names the problem, and docs/operations/sites.md what to do."
+              description: "`cairn site list` names the problem, and docs/features/sites.md what to do."
       - {eval_time: 70m, alertname: CairnSiteLate, exp_alerts: []}
       - {eval_time: 70m, alertname: CairnSiteFailing, exp_alerts: []}
 
@@ -432,7 +432,7 @@ tests:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
               summary: Logs of receipts do not grow, or lack the signature of a witness.
-              description: "`cairn admin receipts list` names the problem, and docs/operations/receipts.md what to do."
+              description: "`cairn admin receipts list` names the problem, and docs/features/receipts.md what to do."
       - {eval_time: 35m, alertname: CairnReceiptsFailing, exp_alerts: []}
 
   - name: a bucket differs from that of another site

@@ -22,7 +22,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The metadata has no majority, and nothing is read or written.
-          description: Start the voters that are missing. If they are lost, docs/operations/repair.md explains how to continue without them.
+          description: Start the voters that are missing. If they are lost, docs/runbooks/degraded-data.md explains how to continue without them.
 
       - alert: CairnGatewayCutOff
         expr: cairn_raft_has_leader == 0 unless on (job) max by (job) (cairn_raft_has_leader) == 0
@@ -54,7 +54,7 @@ groups:
             {{- or .Labels.directory $labels.disk }} {{ with .Labels.address }}of the node {{ . }} {{ end }}
             {{- else }}{{ $labels.disk }} {{ end -}}
             is not available.
-          description: It failed, or its node is silent. `cairn admin cluster` shows the state of all disks, and docs/operations/repair.md how to replace one.
+          description: It failed, or its node is silent. `cairn admin cluster` shows the state of all disks, and docs/runbooks/degraded-data.md how to replace one.
 
       - alert: CairnNodeSilent
         expr: max by (job, node) (cairn_node_silent_seconds) > 60
@@ -66,7 +66,7 @@ groups:
             {{ range printf "max by (address) (cairn_disk_info{node='%s'})" $labels.node | query }}
             {{- or .Labels.address $labels.node }} {{ else }}{{ $labels.node }} {{ end -}}
             has not answered for {{ $value | humanizeDuration }}.
-          description: Start it, or replace it as docs/operations/repair.md describes.
+          description: Start it, or replace it as docs/runbooks/degraded-data.md describes.
 
       - alert: CairnMetadataCopyMissing
         expr: |
@@ -76,7 +76,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The server {{ $labels.instance }} has lost a copy of its metadata.
-          description: "{{ $value }} are left. Replace the disk that failed, as docs/operations/repair.md describes."
+          description: "{{ $value }} are left. Replace the disk that failed, as docs/runbooks/degraded-data.md describes."
 
       - alert: CairnMetadataFull
         expr: max by (job) (cairn_metadata_full) == 1
@@ -146,7 +146,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The shards of disks that are away are not rebuilt: {{ $labels.remedy }}."
-          description: "`cairn admin repair` names the disks, and docs/operations/repair.md what to do."
+          description: "`cairn admin repair` names the disks, and docs/runbooks/degraded-data.md what to do."
 
       - alert: CairnRepairMissesDeadline
         expr: max by (job) (cairn_repair_deadline_missed) == 1
@@ -263,7 +263,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Changes of the site {{ $labels.site }} do not arrive.
-          description: "`cairn site list` names the problem, and docs/operations/sites.md what to do."
+          description: "`cairn site list` names the problem, and docs/features/sites.md what to do."
 
       - alert: CairnReceiptsFailing
         expr: max by (job) (cairn_receipt_logs_failing) > 0
@@ -271,7 +271,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Logs of receipts do not grow, or lack the signature of a witness.
-          description: "`cairn admin receipts list` names the problem, and docs/operations/receipts.md what to do."
+          description: "`cairn admin receipts list` names the problem, and docs/features/receipts.md what to do."
 
       - alert: CairnSitesDiffer
         expr: max by (job, site) (cairn_site_different_buckets) > 0

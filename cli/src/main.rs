@@ -35,7 +35,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 /// The allocator of the C library returns memory to the system and requests it again for almost every request body,
-/// which costs a quarter of the processor time of small requests. `docs/design/dependencies.md` has the comparison.
+/// which costs a quarter of the processor time of small requests. `docs/internals/dependencies.md` has the comparison.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,4 +1,4 @@
-//! `cairn restore`: the offline commands after a disaster, described in `docs/design/restore.md`.
+//! `cairn restore`: the offline commands after a disaster, described in `docs/internals/restore.md`.
 
 use cairn_node::restore::Clock;
 use cairn_node::{master_key, restore};

@@ -25,7 +25,7 @@ func TestTheChunksAreThoseOfThePublishedVectors(t *testing.T) {
 			Blocks, Length int
 		}
 	}
-	must(0, json.Unmarshal(must(os.ReadFile("../../docs/formats/cutting-vectors.json")), &vectors))
+	must(0, json.Unmarshal(must(os.ReadFile("../../docs/internals/formats/cutting-vectors.json")), &vectors))
 	if len(vectors) < 8 {
 		t.Fatal("vectors are missing")
 	}

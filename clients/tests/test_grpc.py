@@ -259,7 +259,7 @@ def test_policies_and_rate_limits_see_the_client_of_a_call(call, s3, bucket):
 
 def test_the_example_of_the_manual_runs_as_printed(generated, s3, tmp_path):
     s3.create_bucket(Bucket="first")
-    [example] = re.findall("```python\n(.*?)```", (CLIENTS.parent / "docs/operations/grpc.md").read_text(), re.DOTALL)
+    [example] = re.findall("```python\n(.*?)```", (CLIENTS.parent / "docs/reference/grpc.md").read_text(), re.DOTALL)
     environment = os.environ | {"PYTHONPATH": str(generated), "TOKEN": token().removeprefix("Bearer ")}
     run(sys.executable, "-c", example.replace("127.0.0.1:9000", ADDRESS), env=environment)
     assert s3.get_object(Bucket="first", Key="hello")["Body"].read() == b"hello\n" * 100_000

@@ -16,7 +16,7 @@ def piece(seed, blocks, length):
 
 
 def test_the_chunks_are_those_of_the_published_vectors(cairnstore):
-    vectors = json.loads((CLIENTS.parent / "docs/formats/cutting-vectors.json").read_text())
+    vectors = json.loads((CLIENTS.parent / "docs/internals/formats/cutting-vectors.json").read_text())
     assert len(vectors) >= 8
     for vector in vectors:
         content = io.BytesIO(b"".join(piece(**part) for part in vector["content"]))

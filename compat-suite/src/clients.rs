@@ -4,7 +4,7 @@
 //! runners ── one process per client: its own program, or a script that calls its library
 //!    │           (`compat-suite/clients/`, `compat-suite/rust-sdks/`), and the suite's own cases
 //!    ▼ lines of JSON
-//! rows ──► results/<subject>.tsv   stored results, from which docs/s3-compatibility.md is written
+//! rows ──► results/<subject>.tsv   stored results, from which docs/reference/s3-compatibility.md is written
 //!    │
 //!    └──► drift                    differences between a new run and the stored results
 //! ```

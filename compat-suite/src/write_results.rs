@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! new results ──► compared with results/<subject>.tsv
-//! results/*.tsv, results/public-suite/, reasons.toml ──► docs/s3-compatibility.md, README's table
+//! results/*.tsv, results/public-suite/, reasons.toml ──► docs/reference/s3-compatibility.md, README's table
 //! --accept: stores the new results and writes the pages
 //! ```
 
@@ -17,7 +17,7 @@ pub(crate) const USAGE: &str =
 
 const BEGIN: &str = "<!-- compat:begin -->\n";
 const END: &str = "<!-- compat:end -->";
-const PAGE: &str = "docs/s3-compatibility.md";
+const PAGE: &str = "docs/reference/s3-compatibility.md";
 const HEAD: &str = "# S3 compatibility\n\n\
     `cargo xtask clients --accept` writes this page from `compat-suite/results/` and `compat-suite/reasons.toml`; do not \
     edit it. `cargo xtask test` runs the cases again and fails if one ends differently. With `--long` it also runs the \

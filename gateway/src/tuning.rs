@@ -22,7 +22,7 @@ pub(crate) const READY_DISK_PATIENCE: Duration = Duration::from_millis(500);
 /// The maximum time for requests to end after the gateway was told to stop.
 pub(crate) const DRAIN: Duration = Duration::from_secs(25);
 /// The maximum time for sessions to end after the requests. Supervisors kill a gateway after 40 s, as set in
-/// `docker/compose.yaml` and `docs/operations/install.md`.
+/// `docker/compose.yaml` and `docs/deployment/install.md`.
 pub(crate) const SESSIONS_END: Duration = Duration::from_secs(10);
 /// After an early response, the server reads and discards the rest of the request until the client sends nothing for
 /// this time.

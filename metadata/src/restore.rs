@@ -1,5 +1,5 @@
 //! Restores the metadata from a backup. The directory of a stopped voter, or a copy of it, becomes a cluster with one
-//! voter and a new generation. `docs/design/restore.md` describes the procedure.
+//! voter and a new generation. `docs/internals/restore.md` describes the procedure.
 //!
 //! ```text
 //!   snapshot of a running cluster ── Unpacking ──> directory of a voter ── restore ──> cluster with one voter

@@ -1,4 +1,4 @@
-//! Offline repair of the metadata after a disaster, described in `docs/design/restore.md`.
+//! Offline repair of the metadata after a disaster, described in `docs/internals/restore.md`.
 //!
 //! ```text
 //!   restore_cluster   one voter's directory, or a copy ──> a cluster with this voter only, in the next generation

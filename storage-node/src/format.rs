@@ -1,4 +1,4 @@
-//! The binary format of segments, without any I/O. `docs/formats/segment.md` describes it in full.
+//! The binary format of segments, without any I/O. `docs/internals/formats/segment.md` describes it in full.
 //!
 //! ```text
 //!  unit 0 (4 KiB)       segment header: number, disk, secret salt

@@ -19,8 +19,8 @@
 //!
 //! [`Rebuilder`] reconstructs a shard on one of the node's disks from shards on other disks.
 //!
-//! This crate does not know about buckets, users or HTTP. `docs/design/storage-node.md` explains
-//! the design and `docs/formats/segment.md` the format on disk.
+//! This crate does not know about buckets, users or HTTP. `docs/internals/storage-node.md` explains
+//! the design and `docs/internals/formats/segment.md` the format on disk.
 
 mod background;
 mod format;

@@ -7,7 +7,7 @@
 //!                     └ different: transfer the missing chunks, or everything through S3
 //! ```
 //!
-//! The program signs and sends the requests ([`StoreLine`]) and prints ([`TransferOutput`]). `docs/design/transfers.md`
+//! The program signs and sends the requests ([`StoreLine`]) and prints ([`TransferOutput`]). `docs/internals/transfers.md`
 //! gives the reasons for the steps.
 
 mod attributes;

@@ -10,7 +10,7 @@ function piece({ seed, blocks, length }) {
 }
 
 test("the chunks are those of the published vectors", async () => {
-  const vectors = JSON.parse(readFileSync("../../docs/formats/cutting-vectors.json"));
+  const vectors = JSON.parse(readFileSync("../../docs/internals/formats/cutting-vectors.json"));
   assert.ok(vectors.length >= 8);
   for (const vector of vectors) {
     const lengths = [];

@@ -25,7 +25,7 @@
 //! | [`index`] | where each entry is |
 //! | [`segments`], [`format`], [`identity`], [`two_slot`] | the files and their contents |
 //!
-//! `docs/formats/journal.md` describes the format.
+//! `docs/internals/formats/journal.md` describes the format.
 
 mod driver;
 mod format;

@@ -1,4 +1,4 @@
-//! The kinds of rows in the metadata store. `docs/formats/keyspace.md` lists all of them.
+//! The kinds of rows in the metadata store. `docs/internals/formats/keyspace.md` lists all of them.
 //!
 //! ```text
 //!  prefix u8 | key fields, big-endian, in an order that makes range scans useful

@@ -1,4 +1,4 @@
-//! Lists the snapshots of a bucket, and tells what they show and hold (`docs/design/bucket-snapshots.md`).
+//! Lists the snapshots of a bucket, and tells what they show and hold (`docs/internals/bucket-snapshots.md`).
 
 mod border;
 mod diff;

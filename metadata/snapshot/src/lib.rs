@@ -1,4 +1,4 @@
-//! Snapshots of the store of a voter, in two forms. `docs/formats/journal.md` describes both.
+//! Snapshots of the store of a voter, in two forms. `docs/internals/formats/journal.md` describes both.
 //!
 //! ```text
 //!  checkpoint     checkpoint-...   a manifest, which lists tables      voters, incremental backups

@@ -1,6 +1,6 @@
 //! Cuts contents into chunks at borders that depend on their bytes, so that an insertion changes only the chunks around it.
 //!
-//! `docs/formats/cutting.md` specifies the rule. All clients follow it, and a change would lose the chunks that they share.
+//! `docs/internals/formats/cutting.md` specifies the rule. All clients follow it, and a change would lose the chunks that they share.
 
 use std::io::{self, Read};
 
@@ -85,7 +85,7 @@ mod tests {
 
     use super::*;
 
-    const VECTORS: &str = include_str!("../../../docs/formats/cutting-vectors.json");
+    const VECTORS: &str = include_str!("../../../docs/internals/formats/cutting-vectors.json");
 
     fn content(pieces: &Value) -> Vec<u8> {
         let mut content = Vec::new();

@@ -9,7 +9,7 @@
 //!
 //! In both algorithms each step depends on the one before. A single digest therefore leaves most of
 //! a processor core idle, and a batch of sixteen takes hardly longer than one. That matters because
-//! the digests are the slowest passes over an upload (`docs/design/gateway.md`).
+//! the digests are the slowest passes over an upload (`docs/internals/gateway.md`).
 //!
 //! A [`Chain`] computes one digest, and [`add_together`] adds bytes to several of them. [`add_both`]
 //! computes MD5s and SHA-256s at the same time.

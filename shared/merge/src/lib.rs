@@ -1,4 +1,4 @@
-//! The rules by which several sites merge their rows and exchange them (`docs/design/sites.md`).
+//! The rules by which several sites merge their rows and exchange them (`docs/internals/sites.md`).
 //!
 //! ```text
 //!   receiver                                        sender

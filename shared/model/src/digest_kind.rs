@@ -1,4 +1,4 @@
-//! What the digest of a content was computed from (`docs/formats/keyspace.md`).
+//! What the digest of a content was computed from (`docs/internals/formats/keyspace.md`).
 //!
 //! A hash alone does not tell whether it is that of bytes or of other hashes, so a list of hashes could pass for the
 //! content. A stored digest is therefore followed by its kind, as text.

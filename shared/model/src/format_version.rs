@@ -1,8 +1,8 @@
 //! The versions of formats on disk and on the wire.
 
-/// Segments and records of shards (`docs/formats/segment.md`).
+/// Segments and records of shards (`docs/internals/formats/segment.md`).
 pub const SEGMENT: u16 = 1;
-/// Frames between processes (`docs/formats/wire.md`).
+/// Frames between processes (`docs/internals/formats/wire.md`).
 pub const WIRE: u8 = 2;
 /// The oldest supported version of frames. HELLO uses it, before a version is negotiated.
 pub const WIRE_OLDEST: u8 = 1;
@@ -10,7 +10,7 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// The highest feature level that this build supports. The level determines what log entries of the
 /// metadata do. During a rolling upgrade, voters of different versions apply the same entries and
 /// must reach the same state. So an entry uses new behaviour only once the cluster's level includes
-/// it, and the old behaviour before that. `docs/design/metadata.md` has the details.
+/// it, and the old behaviour before that. `docs/internals/metadata.md` has the details.
 ///
 /// Level 1: builds without feature levels. Level 2: feature levels. Level 3: shards on lost disks
 /// count as lost, and an upload stamp cannot be used twice. Level 4: gateways take part, and

@@ -12,7 +12,7 @@
 //! The crate does no I/O and is deterministic. The same view, table and seed give the same result
 //! on all machines, and the order of the view does not matter. The metadata service decides when
 //! moves begin, how many run at the same time, and when a cut-over is allowed
-//! (`docs/design/placement.md`).
+//! (`docs/internals/placement.md`).
 
 pub mod advice;
 pub mod amounts;

@@ -1,4 +1,4 @@
-//! Computes the digest that an entry without `digest_kind` has for the content of an object (`docs/formats/keyspace.md`).
+//! Computes the digest that an entry without `digest_kind` has for the content of an object (`docs/internals/formats/keyspace.md`).
 
 use cairn_digest::Sha256;
 use cairn_model::limits::{CHUNK_LEN_DEFAULT, MIB, PART_LEN_MIN};

@@ -5,7 +5,7 @@
 //!                 └─ root ──> checkpoint ──> witness ──> cosignatures            └─ conflict
 //! ```
 //!
-//! `docs/formats/receipts.md` has the formats, and `docs/design/receipts.md` the reasons.
+//! `docs/internals/formats/receipt.md` has the formats, and `docs/internals/transparency-log.md` the reasons.
 
 pub mod audit;
 pub mod chain;

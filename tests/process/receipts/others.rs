@@ -9,7 +9,7 @@ use cairn_tests::tools::{Tool, aws, must_fail, must_run};
 
 use super::store::*;
 
-const MANUAL: &str = include_str!("../../../docs/operations/receipts.md");
+const MANUAL: &str = include_str!("../../../docs/features/receipts.md");
 const GO: &str = "/usr/bin/go";
 const GO_PACKAGES: &str = "/usr/share/gocode";
 const CRYPTOGRAPHY: &str = "/usr/lib/python3/dist-packages/cryptography";

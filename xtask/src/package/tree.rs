@@ -30,10 +30,10 @@ pub(super) const DOCUMENTS: &str = "usr/share/doc/cairn";
 /// The manual and the pages that it refers to.
 const MANUAL: [&str; 5] = [
     "docs/operations",
-    "docs/limits.md",
-    "docs/s3-compatibility.md",
-    "docs/s3-operations.md",
-    "docs/semantics.md",
+    "docs/reference/limits.md",
+    "docs/reference/s3-compatibility.md",
+    "docs/reference/s3-operations.md",
+    "docs/reference/semantics.md",
 ];
 
 /// Shells, and the file with the completions for each.

@@ -293,7 +293,7 @@ mod tests {
 
     #[test]
     fn a_page_selects_no_test() {
-        assert!(selected(&["docs/limits.md", "docker/README.md"]).is_empty());
+        assert!(selected(&["docs/reference/limits.md", "docker/README.md"]).is_empty());
         assert!(selected(&[]).is_empty());
     }
 

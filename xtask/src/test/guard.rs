@@ -7,7 +7,7 @@
 //!
 //! The load generator is part of the same build and runs on the same machine. The ratio of the two CPU times
 //! is therefore comparable between machines, even busy ones. This test finds requests that became 1.6 times
-//! as expensive. It is not a benchmark: see `cairn bench` and `docs/performance.md`.
+//! as expensive. It is not a benchmark: see `cairn bench` and `docs/reference/performance.md`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! All servers run on this machine at the same time, and one at a time has load. What a server has not written yet is
-//! synced before the next one has its turn. `docs/operations/benchmarks.md` describes the options and the conditions.
+//! synced before the next one has its turn. `docs/deployment/benchmarks.md` describes the options and the conditions.
 //!
 //! The floor is `gateway/examples/floor.rs`: hyper and the digests without a store. No S3 server on this machine can
 //! need less CPU time.

@@ -243,7 +243,7 @@ mod tests {
 
     #[test]
     fn the_manual_lists_exactly_the_operations_that_exist() {
-        let page = include_str!("../../../../docs/s3-operations.md");
+        let page = include_str!("../../../../docs/reference/s3-operations.md");
         let mut sections = page.split("\n## ");
         let section = sections.find(|section| section.starts_with("IAM\n"));
         let lines = section.expect("the page has this heading").lines();

@@ -1,4 +1,4 @@
-//! The catalog: finds and counts objects by their names, sizes, times, tags and metadata (`docs/design/catalog.md`).
+//! The catalog: finds and counts objects by their names, sizes, times, tags and metadata (`docs/internals/catalog.md`).
 //!
 //! ```text
 //!   request ──> search ── for each bucket: permissions ── for each page of rows: FindObjects ──> progress ──> answer

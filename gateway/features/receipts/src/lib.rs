@@ -10,7 +10,7 @@
 //!   witness   signs the checkpoints of other logs
 //! ```
 //!
-//! The formats and their rules are in `cairn_tlog`. `docs/design/receipts.md` explains the design.
+//! The formats and their rules are in `cairn_tlog`. `docs/internals/transparency-log.md` explains the design.
 
 mod append;
 mod asked;

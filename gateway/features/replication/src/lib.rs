@@ -9,7 +9,7 @@
 //! ```
 //!
 //! There is no queue. A destination has a position in the change log, and a row for each version that it has got.
-//! `docs/design/replication.md` explains the rules and what was rejected.
+//! `docs/internals/replication.md` explains the rules and what was rejected.
 
 mod configure;
 mod fault;

@@ -10,7 +10,7 @@
 //! ```
 //!
 //! There is no queue. The vector in the metadata says what a site has, and it moves only when all rows before it are
-//! merged. `docs/design/sites.md` explains the rules.
+//! merged. `docs/internals/sites.md` explains the rules.
 
 mod addresses;
 mod admission;

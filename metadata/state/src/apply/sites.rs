@@ -1,5 +1,5 @@
 //! The commands of a cluster that is one of several sites. `cairn_sites` decides, and these modules read and write the rows
-//! (`docs/design/sites.md`).
+//! (`docs/internals/sites.md`).
 
 pub(crate) mod account_row;
 pub(crate) mod accounts;

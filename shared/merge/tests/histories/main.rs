@@ -1,4 +1,4 @@
-//! Random histories of three sites (`docs/design/sites.md`).
+//! Random histories of three sites (`docs/internals/sites.md`).
 //!
 //! ```text
 //!   clients, skewed clocks, lost, late and repeated messages, purges, trims, restores, a replaced site

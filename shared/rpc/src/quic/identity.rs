@@ -215,7 +215,7 @@ impl Peer {
     /// Reads the identity from a certificate that TLS has verified.
     ///
     /// # Errors
-    /// [`IdentityError::Certificate`] if it does not have the form that `docs/formats/wire.md`
+    /// [`IdentityError::Certificate`] if it does not have the form that `docs/internals/formats/wire.md`
     /// specifies.
     pub fn of_certificate(der: &CertificateDer<'_>) -> Result<Self, IdentityError> {
         let unreadable = |what: &str| IdentityError::Certificate(what.to_owned());

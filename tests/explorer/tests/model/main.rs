@@ -15,7 +15,7 @@
 //! compares answers, listings, locks and the change log with a plain list of versions.
 //!
 //! `sound` explores the unchanged product. `mutants` disables one rule of the design at a time and expects
-//! the error that the rule prevents. `docs/simulation-model.md` describes the limits.
+//! the error that the rule prevents. `docs/internals/simulation-model.md` describes the limits.
 
 #![expect(
     clippy::print_stdout,

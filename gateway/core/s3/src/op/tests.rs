@@ -312,7 +312,7 @@ fn the_table_is_whole_and_unambiguous() {
 
 /// Returns the operations that the manual lists in the tables below a heading.
 fn listed_in_the_manual(heading: &str) -> BTreeSet<&'static str> {
-    let page = include_str!("../../../../../docs/s3-operations.md");
+    let page = include_str!("../../../../../docs/reference/s3-operations.md");
     let mut sections = page.split("\n## ");
     let section = sections.find(|section| section.lines().next() == Some(heading));
     let lines = section.expect("the page has this heading").lines();
