@@ -137,7 +137,7 @@ pub(super) fn show_json(client: &Client) -> Result<(), Fatal> {
 
 /// What to do without a majority of the voters.
 const LOST: &str = "nothing can be read or written. Start the voters that do not answer. If they cannot come back, follow \
-                    \"The majority of the voters is lost\" in docs/runbooks/degraded-data.md";
+                    \"Recover from one voter\" in docs/runbooks/lost-quorum.md";
 
 fn member(member: &Member) -> String {
     let kind = if member.votes { "voter" } else { "node" };

@@ -340,7 +340,7 @@ impl Survival {
         let left = majority_losses(voters.all).checked_sub(voters.missing.len());
         let further = match left {
             None => {
-                "The majority is lost, so nothing can be read or written. Start them again, or see docs/runbooks/degraded-data.md"
+                "The majority is lost, so nothing can be read or written. Start them again, or see docs/runbooks/lost-quorum.md"
             }
             Some(0) => "The cluster stops if another one is lost",
             Some(_) => "The cluster continues without them",
