@@ -45,8 +45,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
-              summary: The shards of a lost disk are not all rebuilt yet.
-              description: 12 slots are left. Until they have moved, the store survives fewer losses.
+              summary: The shards of a lost disk have not all been rebuilt yet.
+              description: 12 slots remain. The store tolerates fewer failures until the rebuild has finished.
+              runbook: docs/runbooks/degraded-data.md
       - {eval_time: 15m, alertname: CairnLostDiskNotRebuilt, exp_alerts: []}
 
   - name: a recoding stalls
@@ -61,8 +62,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
-              summary: The recoding does not advance, so data keeps its old protection.
-              description: "`cairn admin repair` names what holds it up."
+              summary: Re-encoding has stalled, so some data still uses the old erasure-coding scheme.
+              description: "`cairn admin repair` shows what is blocking the re-encoding."
+              runbook: docs/runbooks/degraded-data.md
 
   - name: a repair stalls while data has no protection left
     interval: 1m
@@ -79,30 +81,34 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: cairn}
             exp_annotations:
-              summary: 1kiB of data cannot be read, because too many shards are missing.
-              description: Bring back the disks that are away. `cairn admin repair` lists them.
+              summary: 1kiB of data is unreadable because too many shards are missing.
+              description: Bring the offline disks back. `cairn admin repair` lists them.
+              runbook: docs/runbooks/degraded-data.md
       - eval_time: 10m
         alertname: CairnDataUnprotected
         exp_alerts:
           - exp_labels: {severity: critical, job: cairn}
             exp_annotations:
-              summary: 2kiB of data have no protection left.
-              description: One more failure loses them. Stop no machine. `cairn admin repair` shows the repair and its expected end.
+              summary: 2kiB of degraded data has no redundancy left.
+              description: One more failure can lose this data, so do not stop any machine. `cairn admin repair` shows the progress of the repair.
+              runbook: docs/runbooks/degraded-data.md
       - {eval_time: 29m, alertname: CairnRepairStalled, exp_alerts: []}
       - eval_time: 50m
         alertname: CairnRepairStalled
         exp_alerts:
           - exp_labels: {severity: critical, job: cairn}
             exp_annotations:
-              summary: The repair does not advance, and 1kiB are left.
-              description: "`cairn admin repair` names what holds it up."
+              summary: The repair has stalled with 1kiB remaining.
+              description: "`cairn admin repair` shows what is blocking the repair."
+              runbook: docs/runbooks/degraded-data.md
       - eval_time: 20m
         alertname: CairnRepairMissesDeadline
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
-              summary: Repair and balancing will not end by their deadline.
-              description: "`cairn admin repair` shows the expected end, and the rate that the deadline needs."
+              summary: Repair and rebalancing will miss their deadline.
+              description: "`cairn admin repair` shows the estimated completion time and the rate that the deadline requires."
+              runbook: docs/runbooks/degraded-data.md
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 70m, exp_samples: []}
 
@@ -118,15 +124,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, remedy: old_level}
             exp_annotations:
-              summary: "The shards of disks that are away are not rebuilt: old_level."
-              description: "`cairn admin repair` names the disks, and docs/runbooks/degraded-data.md what to do."
+              summary: "The shards of offline disks are not being rebuilt: old_level."
+              description: "`cairn admin repair` lists the disks and the reason."
+              runbook: docs/runbooks/degraded-data.md
       - eval_time: 65m
         alertname: CairnProtectionUnknown
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
-              summary: The protection of the data has not been known for an hour, so its alerts cannot fire.
-              description: After an upgrade the chunks are counted, once all metadata nodes and gateways run the new release.
+              summary: The redundancy of the data has been unknown for an hour, so the alerts for degraded data cannot fire.
+              description: After an upgrade, Cairn counts the chunks once all voters and gateways run the new release.
+              runbook: docs/runbooks/degraded-data.md
 
   - name: no metrics arrive
     interval: 1m
@@ -137,8 +145,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: No gateway of Cairn can be reached.
-              description: Prometheus gets no metrics. Check that the gateways run, and the scrape configuration.
+              summary: No Cairn server or gateway can be scraped.
+              description: Prometheus receives no metrics. Check that the servers are running, and check the scrape configuration.
+              runbook: docs/runbooks/troubleshoot.md
 
   - name: one of two clusters does not answer any more
     interval: 1m
@@ -152,8 +161,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: rome}
             exp_annotations:
-              summary: No gateway of Cairn can be reached.
-              description: Prometheus gets no metrics. Check that the gateways run, and the scrape configuration.
+              summary: No Cairn server or gateway can be scraped.
+              description: Prometheus receives no metrics. Check that the servers are running, and check the scrape configuration.
+              runbook: docs/runbooks/troubleshoot.md
 
   - name: one of two clusters has no majority
     interval: 1m
@@ -166,8 +176,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: rome}
             exp_annotations:
-              summary: The metadata has no majority, and nothing is read or written.
-              description: Start the voters that are missing. If they are lost, docs/runbooks/degraded-data.md explains how to continue without them.
+              summary: The metadata has lost its quorum, so all reads and writes fail.
+              description: Start the voters that are offline. `cairn admin cluster` shows which voters respond.
+              runbook: docs/runbooks/lost-quorum.md
 
   - name: one of two gateways does not reach the metadata, and repeats the last state of the disks
     interval: 1m
@@ -183,15 +194,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: cairn, instance: gateway2}
             exp_annotations:
-              summary: The gateway gateway2 does not reach the metadata, and its requests fail.
-              description: Other gateways do. Check the network between it and the voters, which `cairn admin cluster` lists.
+              summary: The gateway gateway2 cannot reach the metadata, so its requests fail.
+              description: Other gateways still work. Take this gateway out of the load balancer, and check its network path to the voters.
+              runbook: docs/runbooks/lost-quorum.md
       - eval_time: 5m
         alertname: CairnDiskUnavailable
         exp_alerts:
           - exp_labels: {severity: critical, job: cairn, node: 2a, disk: d1}
             exp_annotations:
-              summary: The disk d1 is not available.
-              description: It failed, or its node is silent. `cairn admin cluster` shows the state of all disks, and docs/runbooks/degraded-data.md how to replace one.
+              summary: The disk d1 is unavailable.
+              description: The disk has failed, or its node is offline. `cairn admin cluster` shows the state of all disks.
+              runbook: docs/runbooks/failed-disk.md
 
   - name: requests fail
     interval: 1m
@@ -204,8 +217,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: cairn}
             exp_annotations:
-              summary: 5% of the requests fail with a server error.
-              description: The logs of the gateways name the reason of each. Usual ones are disks that are full or away, and clients that exceed a rate limit.
+              summary: 5% of requests fail with a server error.
+              description: The gateway logs give the reasons. Common causes are full or offline disks, and clients that exceed a rate limit.
+              runbook: docs/runbooks/troubleshoot.md
 
   - name: a node is away, and a disk of another one is almost full
     interval: 1m
@@ -225,15 +239,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: cairn, node: 2a, disk: d1}
             exp_annotations:
-              summary: The disk /srv/cairn of the node 10.0.0.7:9100 is not available.
-              description: It failed, or its node is silent. `cairn admin cluster` shows the state of all disks, and docs/runbooks/degraded-data.md how to replace one.
+              summary: The disk /srv/cairn of the node 10.0.0.7:9100 is unavailable.
+              description: The disk has failed, or its node is offline. `cairn admin cluster` shows the state of all disks.
+              runbook: docs/runbooks/failed-disk.md
       - eval_time: 5m
         alertname: CairnNodeSilent
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, node: 2a}
             exp_annotations:
-              summary: The storage node 10.0.0.7:9100 has not answered for 4m 30s.
-              description: Start it, or replace it as docs/runbooks/degraded-data.md describes.
+              summary: The storage node 10.0.0.7:9100 has been offline for 4m 30s.
+              description: Start the node, or replace it if it will not come back.
+              runbook: docs/runbooks/failed-machine.md
       - eval_time: 11m
         alertname: CairnDiskAlmostFull
         exp_alerts:
@@ -241,7 +257,8 @@ tests:
             exp_annotations:
               # The place of this disk is not known.
               summary: The disk d2 is almost full.
-              description: New objects can fill another 5% of it. After that, uploads are refused with the status 507. Add disks, or delete data.
+              description: 5% of the disk is still available for new objects. After that, uploads fail with status 507. Add disks or delete data.
+              runbook: docs/runbooks/full-disks.md
 
   - name: a disk with the metadata fills up
     interval: 1m
@@ -254,8 +271,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: cairn}
             exp_annotations:
-              summary: New objects are refused, because a disk with the metadata is full.
-              description: Free space on its file system, or delete objects. Writes resume without a restart.
+              summary: Uploads are rejected because a metadata disk is full.
+              description: Free some space on that file system, or delete objects. Writes resume without a restart.
+              runbook: docs/runbooks/full-disks.md
 
   - name: the scrub of one of two disks is overdue
     interval: 1m
@@ -270,8 +288,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, node: 2a, disk: d1}
             exp_annotations:
-              summary: The disk d1 has data that was not checked for 15d 0h 0m 0s.
-              description: If `cairn doctor` finds no files that cannot be accessed on its node, the disk is too slow for the period. Raise --scrub-period.
+              summary: The disk d1 has data that has not been scrubbed for 15d 0h 0m 0s.
+              description: Run `cairn doctor` on the node to find inaccessible files. If there are none, the disk is too slow for the scrub period, so raise --scrub-period.
+              runbook: docs/runbooks/degraded-data.md
 
   - name: a server with four directories has lost a copy of its metadata
     interval: 1m
@@ -288,7 +307,8 @@ tests:
           - exp_labels: {severity: warning, job: cairn, instance: server}
             exp_annotations:
               summary: The server server has lost a copy of its metadata.
-              description: 2 are left. Replace the disk that failed, as docs/runbooks/degraded-data.md describes.
+              description: "Remaining copies: 2. Replace the failed disk, or restart the server if the disk only stalled."
+              runbook: docs/runbooks/failed-disk.md
 
   - name: background work has problems
     interval: 1m
@@ -308,59 +328,67 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
-              summary: Lifecycle rules and the ends of retentions and leases wait because of the clock.
-              description: Check the clocks of the machines. `cairn admin clock show` names the cause and the remedy.
+              summary: Lifecycle rules and the expiry of retentions and leases are suspended because of a clock jump.
+              description: Check the clocks of all machines. `cairn admin clock show` explains the cause and what to do.
+              runbook: docs/runbooks/clock.md
       - {eval_time: 30m, alertname: CairnClockRefusesWrites, exp_alerts: []}
       - eval_time: 50m
         alertname: CairnClockRefusesWrites
         exp_alerts:
           - exp_labels: {severity: critical, job: cairn}
             exp_annotations:
-              summary: Writes are refused, because they could get a wrong date.
-              description: Check the clocks of the machines. `cairn admin clock show` names the cause and the remedy.
+              summary: Writes are rejected because the clock may be wrong.
+              description: Check the clocks of all machines. `cairn admin clock show` explains the cause and what to do.
+              runbook: docs/runbooks/clock.md
       - {eval_time: 5h, alertname: CairnRepairTakesLong, exp_alerts: []}
       - eval_time: 6h5m
         alertname: CairnRepairTakesLong
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
-              summary: Chunks have been waiting for their repair for six hours.
-              description: 7 chunks lack a shard. Repairs need enough disks with free space.
+              summary: Chunks have been waiting for repair for six hours.
+              description: 7 chunks are degraded. Repair needs enough online disks with free space.
+              runbook: docs/runbooks/degraded-data.md
       - eval_time: 1h
         alertname: CairnMetadataAuditFailed
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
-              summary: The daily audit of the metadata has found wrong counts.
-              description: It changed nothing. Report it with the error lines in the log of the leading metadata node.
+              summary: The daily metadata audit has found wrong reference counts.
+              description: The audit changed nothing. Report this as a bug, with the error lines from the log of the metadata leader.
+              runbook: docs/runbooks/damaged-metadata.md
       - eval_time: 1h
         alertname: CairnSessionOld
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, instance: gateway1}
             exp_annotations:
-              summary: A request at gateway1 has been running for more than a day.
-              description: Deleted data takes up space until it ends.
+              summary: A request on gateway1 has been running for more than a day.
+              description: Garbage collection cannot free the space of deleted data until the request ends.
+              runbook: docs/runbooks/full-disks.md
       - eval_time: 1h
         alertname: CairnNotificationsLate
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, target: orders}
             exp_annotations:
-              summary: Notifications reach orders with a delay of 1h 0m 0s.
-              description: The target is away or too slow. Notifications are lost once the change log no longer has them.
+              summary: Notifications to orders are delayed by 1h 0m 0s.
+              description: The target is offline or too slow. Events are lost when they expire from the change log.
+              runbook: docs/runbooks/troubleshoot.md
       - eval_time: 6h5m
         alertname: CairnJobFailures
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, kind: delete}
             exp_annotations:
-              summary: Jobs of the kind delete could not handle some objects.
-              description: "`cairn admin job list` names the jobs, and `cairn admin job show NAME --failures` the objects."
+              summary: Jobs of the kind delete have failed for some objects.
+              description: "`cairn admin job list` shows the jobs, and `cairn admin job show NAME --failures` lists the objects."
+              runbook: docs/runbooks/troubleshoot.md
       - eval_time: 6h5m
         alertname: CairnAuditLogIncomplete
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, instance: gateway1}
             exp_annotations:
-              summary: The audit log of gateway1 lacks lines.
-              description: Its file cannot be written, or not fast enough.
+              summary: gateway1 has dropped lines from its audit log.
+              description: The audit log file is not writable, or its disk is full or too slow.
+              runbook: docs/runbooks/troubleshoot.md
 
   - name: replication falls behind, fails for some versions, and recovers
     interval: 1m
@@ -377,15 +405,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
-              summary: A change has been waiting for its replication for 30m 0s.
-              description: The destination is away or too slow. `cairn admin replication` names the rule and the problem.
+              summary: Bucket replication lags by 30m 0s.
+              description: The destination is offline or too slow. `cairn admin replication` shows the rule and the problem.
+              runbook: docs/runbooks/troubleshoot.md
       - eval_time: 30m
         alertname: CairnReplicationFailures
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
-              summary: Replication could not copy 3 versions.
-              description: "`cairn admin replication` names the buckets, and `cairn admin replication failures BUCKET` the versions and the reasons."
+              summary: Bucket replication has failed for 3 versions.
+              description: "`cairn admin replication` lists the buckets, and `cairn admin replication failures BUCKET` lists the versions and the reasons."
+              runbook: docs/runbooks/troubleshoot.md
       - {eval_time: 70m, alertname: CairnReplicationLate, exp_alerts: []}
       - {eval_time: 70m, alertname: CairnReplicationFailures, exp_alerts: []}
 
@@ -407,15 +437,17 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, site: west}
             exp_annotations:
-              summary: The site west has lacked a change of this site for 30m 0s.
-              description: It is away, or the line is too slow. `cairn site list` at that site names the problem.
+              summary: The site west lags behind this site by 30m 0s.
+              description: That site is offline or full, or the link is too slow. `cairn site list` at that site shows the problem.
+              runbook: docs/runbooks/lost-site.md
       - eval_time: 30m
         alertname: CairnSiteFailing
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, site: west}
             exp_annotations:
-              summary: Changes of the site west do not arrive.
-              description: "`cairn site list` names the problem, and docs/features/sites.md what to do."
+              summary: This site is not receiving changes from the site west.
+              description: "`cairn site list` shows the problem."
+              runbook: docs/runbooks/lost-site.md
       - {eval_time: 70m, alertname: CairnSiteLate, exp_alerts: []}
       - {eval_time: 70m, alertname: CairnSiteFailing, exp_alerts: []}
 
@@ -431,8 +463,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
-              summary: Logs of receipts do not grow, or lack the signature of a witness.
-              description: "`cairn admin receipts list` names the problem, and docs/features/receipts.md what to do."
+              summary: Receipt logs have stalled or lack a witness signature.
+              description: "`cairn admin receipts list` shows the problem."
+              runbook: docs/runbooks/troubleshoot.md
       - {eval_time: 35m, alertname: CairnReceiptsFailing, exp_alerts: []}
 
   - name: a bucket differs from that of another site
@@ -447,7 +480,8 @@ tests:
           - exp_labels: {severity: warning, job: cairn, site: west}
             exp_annotations:
               summary: Buckets differ between this site and west.
-              description: "The automatic repair has not made them equal. `cairn site compare` lists the differences, and `--repair` mends them."
+              description: The automatic repair has not resolved the differences. `cairn site compare` lists them, and `--repair` fetches what is missing.
+              runbook: docs/runbooks/troubleshoot.md
       - {eval_time: 35m, alertname: CairnSitesDiffer, exp_alerts: []}
 
   - name: accounts differ, and a merge restricts access
@@ -463,15 +497,17 @@ tests:
           - exp_labels: {severity: warning, job: cairn, site: west}
             exp_annotations:
               summary: Accounts differ between this site and west.
-              description: Compare the users, policies and access keys of both sites, and make the missing change again.
+              description: Compare the users, policies and access keys of both sites, and repeat the missing change.
+              runbook: docs/runbooks/troubleshoot.md
       - {eval_time: 14m, alertname: CairnSiteMergeRestricted, exp_alerts: []}
       - eval_time: 20m
         alertname: CairnSiteMergeRestricted
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
-              summary: Conflicting changes of two sites have restricted access.
-              description: "`cairn site list` names the buckets, policies, names and accounts."
+              summary: A merge of conflicting changes from two sites has restricted access.
+              description: "`cairn site list` shows the affected buckets, policies, names and accounts."
+              runbook: docs/runbooks/troubleshoot.md
 
   - name: the clock of one site is ahead, and that of another is behind
     interval: 1m
@@ -485,12 +521,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, site: west}
             exp_annotations:
-              summary: The clocks of this site and of west differ by 45s.
-              description: Changes that are more than 60 seconds ahead wait. Check the time service of both sites.
+              summary: The clocks of this site and west differ by 45s.
+              description: Changes from a site that is more than 60 seconds ahead are held back. Check NTP at both sites.
+              runbook: docs/runbooks/clock.md
           - exp_labels: {severity: warning, job: cairn, site: north}
             exp_annotations:
-              summary: The clocks of this site and of north differ by 31s.
-              description: Changes that are more than 60 seconds ahead wait. Check the time service of both sites.
+              summary: The clocks of this site and north differ by 31s.
+              description: Changes from a site that is more than 60 seconds ahead are held back. Check NTP at both sites.
+              runbook: docs/runbooks/clock.md
       - {eval_time: 30m, alertname: CairnSiteClockOffset, exp_alerts: []}
 
   - name: a certificate is reported from two weeks before its end until it is renewed
@@ -504,8 +542,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn, instance: gateway1}
             exp_annotations:
-              summary: The certificate of gateway1 expires within 14 days, or has expired.
-              description: Replace its files. If they are renewed already, the log says why they cannot be used.
+              summary: The TLS certificate of gateway1 has expired or expires within 14 days.
+              description: Renew the certificate. If you already have, the log says why the new files were rejected.
+              runbook: docs/runbooks/troubleshoot.md
       - {eval_time: 45m, alertname: CairnCertificateExpires, exp_alerts: []}
 
   - name: a site catches up slowly, and has conflicts and shadowed buckets for a while
@@ -524,22 +563,25 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
-              summary: This site has accepted no writes for an hour, because it is joining or was restored.
-              description: It waits for the changes of the other sites. `cairn site list` shows whether they arrive.
+              summary: This site has rejected writes for an hour because it is joining or was restored.
+              description: The site is waiting for changes from the other sites. `cairn site list` shows whether they are arriving.
+              runbook: docs/runbooks/lost-site.md
       - eval_time: 65m
         alertname: CairnSiteConflictsUndecided
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
-              summary: 3 conflicts between sites wait for a decision.
-              description: "`cairn site conflicts BUCKET` and the settings of the bucket in the console list them."
+              summary: 3 conflicts between sites are unresolved.
+              description: List them with `cairn site conflicts BUCKET`, or in the bucket settings in the console.
+              runbook: docs/runbooks/troubleshoot.md
       - eval_time: 65m
         alertname: CairnSiteBucketsShadowed
         exp_alerts:
           - exp_labels: {severity: warning, job: cairn}
             exp_annotations:
-              summary: 2 buckets of other sites cannot be reached at this site.
-              description: Buckets of other owners have their names. `cairn site list` names them. Delete one bucket of each name.
+              summary: 2 buckets from other sites are hidden at this site by name collisions.
+              description: "`cairn site list` shows the names that collide. Delete one bucket of each name."
+              runbook: docs/runbooks/troubleshoot.md
       - {eval_time: 80m, alertname: CairnSiteCatchingUp, exp_alerts: []}
       - {eval_time: 80m, alertname: CairnSiteConflictsUndecided, exp_alerts: []}
       - {eval_time: 80m, alertname: CairnSiteBucketsShadowed, exp_alerts: []}

@@ -1,8 +1,10 @@
-# Alert rules of Prometheus for Cairn. Load the file with `rule_files` in prometheus.yml.
+# Prometheus alert rules for Cairn. Load this file with `rule_files` in prometheus.yml.
 #
-# Every gateway reports the state of the whole cluster, so most rules combine the values of all gateways of a scrape
-# job. If one Prometheus watches several clusters, give each a job of its own. A gateway that does not reach the metadata
-# repeats what it knew last, so the worst value of all gateways counts.
+# Every gateway reports the state of the whole cluster, so most rules aggregate over all gateways of a scrape job. If one
+# Prometheus monitors several clusters, give each cluster its own job. A gateway that cannot reach the metadata repeats
+# its last known values, so the rules use the worst value of all gateways.
+#
+# The annotation `runbook` is the path of the alert's runbook in the Cairn repository.
 groups:
   - name: cairn
     rules:
@@ -13,26 +15,29 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: No gateway of Cairn can be reached.
-          description: Prometheus gets no metrics. Check that the gateways run, and the scrape configuration.
+          summary: No Cairn server or gateway can be scraped.
+          description: Prometheus receives no metrics. Check that the servers are running, and check the scrape configuration.
+          runbook: docs/runbooks/troubleshoot.md
 
       - alert: CairnWithoutLeader
         expr: max by (job) (cairn_raft_has_leader) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The metadata has no majority, and nothing is read or written.
-          description: Start the voters that are missing. If they are lost, docs/runbooks/degraded-data.md explains how to continue without them.
+          summary: The metadata has lost its quorum, so all reads and writes fail.
+          description: Start the voters that are offline. `cairn admin cluster` shows which voters respond.
+          runbook: docs/runbooks/lost-quorum.md
 
       - alert: CairnGatewayCutOff
         expr: cairn_raft_has_leader == 0 unless on (job) max by (job) (cairn_raft_has_leader) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The gateway {{ $labels.instance }} does not reach the metadata, and its requests fail.
-          description: Other gateways do. Check the network between it and the voters, which `cairn admin cluster` lists.
+          summary: The gateway {{ $labels.instance }} cannot reach the metadata, so its requests fail.
+          description: Other gateways still work. Take this gateway out of the load balancer, and check its network path to the voters.
+          runbook: docs/runbooks/lost-quorum.md
 
-      # 501 is the answer to operations that Cairn does not have.
+      # Status 501 only means that a client requested an unsupported operation.
       - alert: CairnServerErrors
         expr: |
           sum by (job) (rate(cairn_requests_total{status=~"5..",status!="501"}[5m]))
@@ -40,8 +45,9 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of the requests fail with a server error."
-          description: The logs of the gateways name the reason of each. Usual ones are disks that are full or away, and clients that exceed a rate limit.
+          summary: "{{ $value | humanizePercentage }} of requests fail with a server error."
+          description: The gateway logs give the reasons. Common causes are full or offline disks, and clients that exceed a rate limit.
+          runbook: docs/runbooks/troubleshoot.md
 
       - alert: CairnDiskUnavailable
         expr: min by (job, node, disk) (cairn_disk_ready) == 0
@@ -53,8 +59,9 @@ groups:
             {{ range printf "max by (directory, address) (cairn_disk_info{disk='%s'})" $labels.disk | query }}
             {{- or .Labels.directory $labels.disk }} {{ with .Labels.address }}of the node {{ . }} {{ end }}
             {{- else }}{{ $labels.disk }} {{ end -}}
-            is not available.
-          description: It failed, or its node is silent. `cairn admin cluster` shows the state of all disks, and docs/runbooks/degraded-data.md how to replace one.
+            is unavailable.
+          description: The disk has failed, or its node is offline. `cairn admin cluster` shows the state of all disks.
+          runbook: docs/runbooks/failed-disk.md
 
       - alert: CairnNodeSilent
         expr: max by (job, node) (cairn_node_silent_seconds) > 60
@@ -65,8 +72,9 @@ groups:
             The storage node
             {{ range printf "max by (address) (cairn_disk_info{node='%s'})" $labels.node | query }}
             {{- or .Labels.address $labels.node }} {{ else }}{{ $labels.node }} {{ end -}}
-            has not answered for {{ $value | humanizeDuration }}.
-          description: Start it, or replace it as docs/runbooks/degraded-data.md describes.
+            has been offline for {{ $value | humanizeDuration }}.
+          description: Start the node, or replace it if it will not come back.
+          runbook: docs/runbooks/failed-machine.md
 
       - alert: CairnMetadataCopyMissing
         expr: |
@@ -76,17 +84,19 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The server {{ $labels.instance }} has lost a copy of its metadata.
-          description: "{{ $value }} are left. Replace the disk that failed, as docs/runbooks/degraded-data.md describes."
+          description: "Remaining copies: {{ $value }}. Replace the failed disk, or restart the server if the disk only stalled."
+          runbook: docs/runbooks/failed-disk.md
 
       - alert: CairnMetadataFull
         expr: max by (job) (cairn_metadata_full) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: New objects are refused, because a disk with the metadata is full.
-          description: Free space on its file system, or delete objects. Writes resume without a restart.
+          summary: Uploads are rejected because a metadata disk is full.
+          description: Free some space on that file system, or delete objects. Writes resume without a restart.
+          runbook: docs/runbooks/full-disks.md
 
-      # cairn_disk_free_bytes does not contain the reserve (--keep-free).
+      # cairn_disk_free_bytes excludes the reserve (--keep-free).
       - alert: CairnDiskAlmostFull
         expr: |
           min by (job, node, disk) (cairn_disk_free_bytes)
@@ -100,24 +110,27 @@ groups:
             {{- or .Labels.directory $labels.disk }} {{ with .Labels.address }}of the node {{ . }} {{ end }}
             {{- else }}{{ $labels.disk }} {{ end -}}
             is almost full.
-          description: New objects can fill another {{ $value | humanizePercentage }} of it. After that, uploads are refused with the status 507. Add disks, or delete data.
+          description: "{{ $value | humanizePercentage }} of the disk is still available for new objects. After that, uploads fail with status 507. Add disks or delete data."
+          runbook: docs/runbooks/full-disks.md
 
       - alert: CairnDataUnreadable
         expr: max by (job) (cairn_protection_bytes{spare="-1"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value | humanize1024 }}B of data cannot be read, because too many shards are missing."
-          description: Bring back the disks that are away. `cairn admin repair` lists them.
+          summary: "{{ $value | humanize1024 }}B of data is unreadable because too many shards are missing."
+          description: Bring the offline disks back. `cairn admin repair` lists them.
+          runbook: docs/runbooks/degraded-data.md
 
-      # Data that is stored without parity is `whole`, and does not count.
+      # Healthy data without parity has the state `whole`, so it does not trigger this alert.
       - alert: CairnDataUnprotected
         expr: max by (job) (cairn_protection_bytes{spare="0",state="degraded"}) > 0
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value | humanize1024 }}B of data have no protection left."
-          description: One more failure loses them. Stop no machine. `cairn admin repair` shows the repair and its expected end.
+          summary: "{{ $value | humanize1024 }}B of degraded data has no redundancy left."
+          description: One more failure can lose this data, so do not stop any machine. `cairn admin repair` shows the progress of the repair.
+          runbook: docs/runbooks/degraded-data.md
 
       - alert: CairnRepairStalled
         expr: |
@@ -126,8 +139,9 @@ groups:
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: The repair does not advance, and {{ $value | humanize1024 }}B are left.
-          description: "`cairn admin repair` names what holds it up."
+          summary: The repair has stalled with {{ $value | humanize1024 }}B remaining.
+          description: "`cairn admin repair` shows what is blocking the repair."
+          runbook: docs/runbooks/degraded-data.md
 
       - alert: CairnRecodingStalled
         expr: |
@@ -136,40 +150,45 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: The recoding does not advance, so data keeps its old protection.
-          description: "`cairn admin repair` names what holds it up."
+          summary: Re-encoding has stalled, so some data still uses the old erasure-coding scheme.
+          description: "`cairn admin repair` shows what is blocking the re-encoding."
+          runbook: docs/runbooks/degraded-data.md
 
-      # The remedies that are left out are the normal course of a repair, and an announced maintenance.
+      # The excluded states are the normal stages of a repair, and planned maintenance.
       - alert: CairnRepairDoesNotBegin
         expr: max by (job, remedy) (cairn_disks_away{remedy!~"waiting|emptying|emptied|maintenance"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The shards of disks that are away are not rebuilt: {{ $labels.remedy }}."
-          description: "`cairn admin repair` names the disks, and docs/runbooks/degraded-data.md what to do."
+          summary: "The shards of offline disks are not being rebuilt: {{ $labels.remedy }}."
+          description: "`cairn admin repair` lists the disks and the reason."
+          runbook: docs/runbooks/degraded-data.md
 
       - alert: CairnRepairMissesDeadline
         expr: max by (job) (cairn_repair_deadline_missed) == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Repair and balancing will not end by their deadline.
-          description: "`cairn admin repair` shows the expected end, and the rate that the deadline needs."
+          summary: Repair and rebalancing will miss their deadline.
+          description: "`cairn admin repair` shows the estimated completion time and the rate that the deadline requires."
+          runbook: docs/runbooks/degraded-data.md
 
       - alert: CairnProtectionUnknown
         expr: max by (job) (cairn_repair_state_known) == 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: The protection of the data has not been known for an hour, so its alerts cannot fire.
-          description: After an upgrade the chunks are counted, once all metadata nodes and gateways run the new release.
+          summary: The redundancy of the data has been unknown for an hour, so the alerts for degraded data cannot fire.
+          description: After an upgrade, Cairn counts the chunks once all voters and gateways run the new release.
+          runbook: docs/runbooks/degraded-data.md
 
       - alert: CairnLostDiskNotRebuilt
         expr: max by (job) (cairn_slots_lost) > 0
         labels: {severity: warning}
         annotations:
-          summary: The shards of a lost disk are not all rebuilt yet.
-          description: "{{ $value }} slots are left. Until they have moved, the store survives fewer losses."
+          summary: The shards of a lost disk have not all been rebuilt yet.
+          description: "{{ $value }} slots remain. The store tolerates fewer failures until the rebuild has finished."
+          runbook: docs/runbooks/degraded-data.md
 
       - alert: CairnScrubOverdue
         expr: |
@@ -183,95 +202,107 @@ groups:
             {{ range printf "max by (directory, address) (cairn_disk_info{disk='%s'})" $labels.disk | query }}
             {{- or .Labels.directory $labels.disk }} {{ with .Labels.address }}of the node {{ . }} {{ end }}
             {{- else }}{{ $labels.disk }} {{ end -}}
-            has data that was not checked for {{ $value | humanizeDuration }}.
-          description: If `cairn doctor` finds no files that cannot be accessed on its node, the disk is too slow for the period. Raise --scrub-period.
+            has data that has not been scrubbed for {{ $value | humanizeDuration }}.
+          description: Run `cairn doctor` on the node to find inaccessible files. If there are none, the disk is too slow for the scrub period, so raise --scrub-period.
+          runbook: docs/runbooks/degraded-data.md
 
       - alert: CairnRepairTakesLong
         expr: max by (job) (cairn_chunks_owed) > 0
         for: 6h
         labels: {severity: warning}
         annotations:
-          summary: Chunks have been waiting for their repair for six hours.
-          description: "{{ $value }} chunks lack a shard. Repairs need enough disks with free space."
+          summary: Chunks have been waiting for repair for six hours.
+          description: "{{ $value }} chunks are degraded. Repair needs enough online disks with free space."
+          runbook: docs/runbooks/degraded-data.md
 
       - alert: CairnMetadataAuditFailed
         expr: max by (job) (cairn_mark_discrepancies) > 0
         labels: {severity: warning}
         annotations:
-          summary: The daily audit of the metadata has found wrong counts.
-          description: It changed nothing. Report it with the error lines in the log of the leading metadata node.
+          summary: The daily metadata audit has found wrong reference counts.
+          description: The audit changed nothing. Report this as a bug, with the error lines from the log of the metadata leader.
+          runbook: docs/runbooks/damaged-metadata.md
 
       - alert: CairnClockSuspended
         expr: max by (job) (cairn_clock_suspended) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: Lifecycle rules and the ends of retentions and leases wait because of the clock.
-          description: Check the clocks of the machines. `cairn admin clock show` names the cause and the remedy.
+          summary: Lifecycle rules and the expiry of retentions and leases are suspended because of a clock jump.
+          description: Check the clocks of all machines. `cairn admin clock show` explains the cause and what to do.
+          runbook: docs/runbooks/clock.md
 
       - alert: CairnClockRefusesWrites
         expr: max by (job) (cairn_clock_refuses_writes) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Writes are refused, because they could get a wrong date.
-          description: Check the clocks of the machines. `cairn admin clock show` names the cause and the remedy.
+          summary: Writes are rejected because the clock may be wrong.
+          description: Check the clocks of all machines. `cairn admin clock show` explains the cause and what to do.
+          runbook: docs/runbooks/clock.md
 
       - alert: CairnSessionOld
         expr: max by (job, instance) (cairn_session_oldest_seconds) > 86400
         labels: {severity: warning}
         annotations:
-          summary: A request at {{ $labels.instance }} has been running for more than a day.
-          description: Deleted data takes up space until it ends.
+          summary: A request on {{ $labels.instance }} has been running for more than a day.
+          description: Garbage collection cannot free the space of deleted data until the request ends.
+          runbook: docs/runbooks/full-disks.md
 
       - alert: CairnNotificationsLate
         expr: max by (job, target) (cairn_notification_lag_seconds) > 600
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Notifications reach {{ $labels.target }} with a delay of {{ $value | humanizeDuration }}.
-          description: The target is away or too slow. Notifications are lost once the change log no longer has them.
+          summary: Notifications to {{ $labels.target }} are delayed by {{ $value | humanizeDuration }}.
+          description: The target is offline or too slow. Events are lost when they expire from the change log.
+          runbook: docs/runbooks/troubleshoot.md
 
       - alert: CairnReplicationLate
         expr: max by (job) (cairn_replication_highest_lag_seconds) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: A change has been waiting for its replication for {{ $value | humanizeDuration }}.
-          description: The destination is away or too slow. `cairn admin replication` names the rule and the problem.
+          summary: Bucket replication lags by {{ $value | humanizeDuration }}.
+          description: The destination is offline or too slow. `cairn admin replication` shows the rule and the problem.
+          runbook: docs/runbooks/troubleshoot.md
 
       - alert: CairnReplicationFailures
         expr: max by (job) (cairn_replication_all_failures) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Replication could not copy {{ $value }} versions.
-          description: "`cairn admin replication` names the buckets, and `cairn admin replication failures BUCKET` the versions and the reasons."
+          summary: Bucket replication has failed for {{ $value }} versions.
+          description: "`cairn admin replication` lists the buckets, and `cairn admin replication failures BUCKET` lists the versions and the reasons."
+          runbook: docs/runbooks/troubleshoot.md
 
-      # Only gateways with --sites or --site-listen have the metrics of sites. The label `site` names the other site.
+      # Only gateways with --sites or --site-listen export the multi-site metrics. The label `site` names the other site.
       - alert: CairnSiteLate
         expr: max by (job, site) (cairn_site_lag_seconds) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The site {{ $labels.site }} has lacked a change of this site for {{ $value | humanizeDuration }}.
-          description: It is away, or the line is too slow. `cairn site list` at that site names the problem.
+          summary: The site {{ $labels.site }} lags behind this site by {{ $value | humanizeDuration }}.
+          description: That site is offline or full, or the link is too slow. `cairn site list` at that site shows the problem.
+          runbook: docs/runbooks/lost-site.md
 
       - alert: CairnSiteFailing
         expr: max by (job, site) (cairn_site_failing) == 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Changes of the site {{ $labels.site }} do not arrive.
-          description: "`cairn site list` names the problem, and docs/features/sites.md what to do."
+          summary: This site is not receiving changes from the site {{ $labels.site }}.
+          description: "`cairn site list` shows the problem."
+          runbook: docs/runbooks/lost-site.md
 
       - alert: CairnReceiptsFailing
         expr: max by (job) (cairn_receipt_logs_failing) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Logs of receipts do not grow, or lack the signature of a witness.
-          description: "`cairn admin receipts list` names the problem, and docs/features/receipts.md what to do."
+          summary: Receipt logs have stalled or lack a witness signature.
+          description: "`cairn admin receipts list` shows the problem."
+          runbook: docs/runbooks/troubleshoot.md
 
       - alert: CairnSitesDiffer
         expr: max by (job, site) (cairn_site_different_buckets) > 0
@@ -279,7 +310,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Buckets differ between this site and {{ $labels.site }}.
-          description: "The automatic repair has not made them equal. `cairn site compare` lists the differences, and `--repair` mends them."
+          description: The automatic repair has not resolved the differences. `cairn site compare` lists them, and `--repair` fetches what is missing.
+          runbook: docs/runbooks/troubleshoot.md
 
       - alert: CairnSiteAccountsDiffer
         expr: max by (job, site) (cairn_site_accounts_differ) > 0
@@ -287,65 +319,74 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Accounts differ between this site and {{ $labels.site }}.
-          description: Compare the users, policies and access keys of both sites, and make the missing change again.
+          description: Compare the users, policies and access keys of both sites, and repeat the missing change.
+          runbook: docs/runbooks/troubleshoot.md
 
       - alert: CairnSiteMergeRestricted
         expr: max by (job) (cairn_site_restrictions) > max by (job) (min_over_time(cairn_site_restrictions[1d]))
         labels: {severity: warning}
         annotations:
-          summary: Conflicting changes of two sites have restricted access.
-          description: "`cairn site list` names the buckets, policies, names and accounts."
+          summary: A merge of conflicting changes from two sites has restricted access.
+          description: "`cairn site list` shows the affected buckets, policies, names and accounts."
+          runbook: docs/runbooks/troubleshoot.md
 
       - alert: CairnSiteClockOffset
         expr: max by (job, site) (abs(cairn_site_clock_offset_milliseconds)) / 1000 > 30
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The clocks of this site and of {{ $labels.site }} differ by {{ $value | humanizeDuration }}.
-          description: Changes that are more than 60 seconds ahead wait. Check the time service of both sites.
+          summary: The clocks of this site and {{ $labels.site }} differ by {{ $value | humanizeDuration }}.
+          description: Changes from a site that is more than 60 seconds ahead are held back. Check NTP at both sites.
+          runbook: docs/runbooks/clock.md
 
       - alert: CairnSiteCatchingUp
         expr: max by (job) (cairn_site_catching_up) == 1
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: This site has accepted no writes for an hour, because it is joining or was restored.
-          description: It waits for the changes of the other sites. `cairn site list` shows whether they arrive.
+          summary: This site has rejected writes for an hour because it is joining or was restored.
+          description: The site is waiting for changes from the other sites. `cairn site list` shows whether they are arriving.
+          runbook: docs/runbooks/lost-site.md
 
       - alert: CairnSiteConflictsUndecided
         expr: max by (job) (cairn_site_undecided_conflicts) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} conflicts between sites wait for a decision."
-          description: "`cairn site conflicts BUCKET` and the settings of the bucket in the console list them."
+          summary: "{{ $value }} conflicts between sites are unresolved."
+          description: List them with `cairn site conflicts BUCKET`, or in the bucket settings in the console.
+          runbook: docs/runbooks/troubleshoot.md
 
       - alert: CairnSiteBucketsShadowed
         expr: max by (job) (cairn_site_shadowed_buckets) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} buckets of other sites cannot be reached at this site."
-          description: Buckets of other owners have their names. `cairn site list` names them. Delete one bucket of each name.
+          summary: "{{ $value }} buckets from other sites are hidden at this site by name collisions."
+          description: "`cairn site list` shows the names that collide. Delete one bucket of each name."
+          runbook: docs/runbooks/troubleshoot.md
 
       - alert: CairnJobFailures
         expr: sum by (job, kind) (increase(cairn_job_failures_total[1h])) > 0
         labels: {severity: warning}
         annotations:
-          summary: Jobs of the kind {{ $labels.kind }} could not handle some objects.
-          description: "`cairn admin job list` names the jobs, and `cairn admin job show NAME --failures` the objects."
+          summary: Jobs of the kind {{ $labels.kind }} have failed for some objects.
+          description: "`cairn admin job list` shows the jobs, and `cairn admin job show NAME --failures` lists the objects."
+          runbook: docs/runbooks/troubleshoot.md
 
       - alert: CairnCertificateExpires
         expr: cairn_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: The certificate of {{ $labels.instance }} expires within 14 days, or has expired.
-          description: Replace its files. If they are renewed already, the log says why they cannot be used.
+          summary: The TLS certificate of {{ $labels.instance }} has expired or expires within 14 days.
+          description: Renew the certificate. If you already have, the log says why the new files were rejected.
+          runbook: docs/runbooks/troubleshoot.md
 
       - alert: CairnAuditLogIncomplete
         expr: increase(cairn_audit_lines_dropped_total[10m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: The audit log of {{ $labels.instance }} lacks lines.
-          description: Its file cannot be written, or not fast enough.
+          summary: "{{ $labels.instance }} has dropped lines from its audit log."
+          description: The audit log file is not writable, or its disk is full or too slow.
+          runbook: docs/runbooks/troubleshoot.md

@@ -1,6 +1,7 @@
-//! The alert rules and the dashboard of the repository use series that the server exports.
+//! The alert rules and the dashboard use series that the server exports, and alerts name runbooks that exist.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use bytes::Bytes;
 use http::Request;
@@ -61,5 +62,21 @@ async fn alerts_and_dashboard_name_series_that_exist() {
         let mut unknown: Vec<_> = named.difference(&series).collect();
         unknown.retain(|name| !OF_OTHERS.iter().any(|start| name.starts_with(start)));
         assert!(unknown.is_empty(), "{unknown:?} are not in\n{exported}");
+    }
+}
+
+#[test]
+fn every_alert_names_a_runbook_that_exists() {
+    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let alerts: Vec<&str> = ALERTS.split("- alert: ").skip(1).collect();
+    assert!(!alerts.is_empty());
+    for alert in alerts {
+        let runbook = alert
+            .lines()
+            .find_map(|line| line.trim().strip_prefix("runbook: "));
+        let exists = runbook.is_some_and(|path| {
+            path.starts_with("docs/runbooks/") && repository.join(path).is_file()
+        });
+        assert!(exists, "this alert names no existing runbook: {alert}");
     }
 }
