@@ -97,8 +97,7 @@ impl Call {
         if is_allowed || !encryption::has_customer_key(head) {
             return Ok(());
         }
-        // Boxed, because few requests have a key, and all would reserve the memory for it.
-        if Box::pin(self.service().allows_customer_keys_over_http()).await? {
+        if self.service().allows_customer_keys_over_http().await? {
             return Ok(());
         }
         let message = "Requests specifying Server Side Encryption with Customer provided keys must be made over a \

@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use axum::body::Body;
 use bytes::Bytes;
 use cairn_admin::{AdminState, Console, ConsoleSettings};
+use cairn_boxed::boxed;
 use cairn_catalog::Catalog;
 use cairn_data::hashing::Hashing;
 use cairn_data::key_service::KeyService;
@@ -249,10 +250,15 @@ impl Gateway {
         B: http_body::Body<Data = Bytes> + Send + 'static,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
+        self.route(request.map(Body::new)).await
+    }
+
+    #[boxed]
+    async fn route(&self, request: Request<Body>) -> Response<Body> {
         if cairn_grpc::is_call(&request) {
-            return grpc::answer(self, request.map(Body::new)).await;
+            return grpc::answer(self, request).await;
         }
-        app::respond(&self.inner, &self.router, request.map(Body::new)).await
+        app::respond(&self.inner, &self.router, request).await
     }
 
     /// Returns the registry of the metrics that `/metrics` shows. Other parts of the process can
@@ -265,6 +271,7 @@ impl Gateway {
     /// Replaces and ends sessions, refreshes the view of the cluster, records the use of access keys, delivers
     /// notifications, stays logged in to Vault, works on jobs, replicates, exchanges with other sites, updates metrics, and
     /// writes the audit log and the access logs of buckets, for as long as the future is polled.
+    #[boxed]
     pub async fn keep(&self) {
         tokio::join!(
             self.inner.service.sessions.keep(),
@@ -383,6 +390,7 @@ impl Gateway {
 
     /// Stops notifications, replication and jobs, writes the access logs of buckets, refuses new uploads and reads, and ends each
     /// session after its last request. It waits as long as these requests take, so the caller must limit the time.
+    #[boxed]
     pub async fn close(&self) {
         self.inner.notifications.stop().await;
         self.inner.replicator.stop().await;

@@ -27,10 +27,12 @@ mod websocket;
 use std::future::Future;
 use std::io;
 use std::net::IpAddr;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use cairn_admin::Console;
+use cairn_boxed::boxed;
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
@@ -82,7 +84,7 @@ impl Gateway {
         listener: TcpListener,
         shutdown: impl Future<Output = ()> + Send,
     ) -> io::Result<()> {
-        self.serve_port(listener, None, shutdown).await
+        self.serve_port(listener, None, pin!(shutdown)).await
     }
 
     /// Like [`Gateway::serve`], but over TLS. A certificate that replaces the one in `tls` applies
@@ -96,14 +98,15 @@ impl Gateway {
         tls: Arc<Tls>,
         shutdown: impl Future<Output = ()> + Send,
     ) -> io::Result<()> {
-        self.serve_port(listener, Some(tls), shutdown).await
+        self.serve_port(listener, Some(tls), pin!(shutdown)).await
     }
 
+    #[boxed]
     async fn serve_port(
         &self,
         listener: TcpListener,
         tls: Option<Arc<Tls>>,
-        shutdown: impl Future<Output = ()> + Send,
+        shutdown: Pin<&mut (dyn Future<Output = ()> + Send)>,
     ) -> io::Result<()> {
         let (end, ending) = watch::channel(false);
         let limits = self.inner.settings.connections;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::response::IntoResponse as _;
+use cairn_boxed::boxed;
 use cairn_model::limits::PROOF_LEN_MAX;
 use cairn_tlog::Invalid;
 use cairn_tlog::witness::{Refusal, TEXT};
@@ -27,6 +28,7 @@ pub type Answer = (u16, &'static str, String);
 pub type Handler = Arc<dyn Fn(&str, &str, &[u8]) -> Answer + Send + Sync>;
 
 /// Serves requests for as long as the future is polled.
+#[boxed]
 pub async fn serve(listener: TcpListener, clock: Arc<dyn Clock>, handler: Handler) -> Infallible {
     let mut connections = JoinSet::new();
     loop {

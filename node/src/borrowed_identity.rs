@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_boxed::boxed;
 use cairn_model::NodeId;
 use cairn_rpc::quic::{Role, Roles};
 use cairn_rpc::sockets::ANY_ADDRESS;
@@ -77,6 +78,7 @@ pub fn node_id(dir: &Path) -> Result<Option<NodeId>, Fatal> {
 ///
 /// # Errors
 /// A directory of another kind, and a cluster that does not answer.
+#[boxed]
 pub async fn join_token(
     dir: &Path,
     roles: Roles,
@@ -104,6 +106,7 @@ pub async fn join_token(
 ///
 /// # Errors
 /// A directory of another kind, and a cluster that does not answer.
+#[boxed]
 pub async fn replace_root_keys(
     dir: &Path,
     given: Option<Credentials>,
@@ -121,6 +124,7 @@ pub async fn replace_root_keys(
 ///
 /// # Errors
 /// A node that is not a member, or does not answer within `patience`.
+#[boxed]
 pub async fn heartbeat(dir: &Path, patience: Duration) -> Result<(NodeId, Duration), Fatal> {
     let fail = |why: &dyn std::fmt::Display| Fatal::new(dir.display(), why);
     let node_dir = open(dir)?;

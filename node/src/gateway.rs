@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_gateway::{Gateway, Settings};
 use cairn_rpc::MetadataService;
 use cairn_rpc::quic::{Role, Roles};
@@ -23,6 +24,7 @@ use crate::{
 ///
 /// # Errors
 /// A start that fails, and a port that fails later.
+#[boxed]
 pub async fn run(settings: GatewaySettings) -> Result<(), Fatal> {
     let world = World::real();
     let mut signals = Signals::listen()?;

@@ -15,6 +15,7 @@ mod membership;
 mod parts;
 mod survival;
 
+use std::pin::Pin;
 use std::sync::Arc;
 
 use cairn_gateway::{Gateway, Settings as S3Settings};
@@ -47,7 +48,12 @@ const SERVICE: &str = "cairn-server";
 ///
 /// # Errors
 /// A start that fails, and metadata that fails later.
-pub async fn run(settings: ServerSettings) -> Result<(), Fatal> {
+pub fn run(settings: ServerSettings) -> Pin<Box<dyn Future<Output = Result<(), Fatal>>>> {
+    // The future is not `Send`, which `#[boxed]` requires.
+    Box::pin(run_until_stopped(settings))
+}
+
+async fn run_until_stopped(settings: ServerSettings) -> Result<(), Fatal> {
     Signals::outlive_hangup()?;
     let world = World::real();
     settings.serve.check()?;

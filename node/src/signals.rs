@@ -1,5 +1,6 @@
 //! The signals that a process handles.
 
+use cairn_boxed::boxed;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::Fatal;
@@ -35,6 +36,7 @@ impl Signals {
     }
 
     /// Returns at SIGTERM or SIGINT. At SIGHUP, it reads the certificate again.
+    #[boxed]
     pub async fn until_stop(&mut self, certificate: Option<&Certificate>) {
         loop {
             tokio::select! {

@@ -11,6 +11,7 @@
 pub(crate) mod founding;
 
 use std::path::PathBuf;
+use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -57,7 +58,12 @@ const KEY_CHECK_EVERY: Duration = Duration::from_secs(5);
 ///
 /// # Errors
 /// A start that fails.
-pub async fn run(settings: StorageNodeSettings) -> Result<(), Fatal> {
+pub fn run(settings: StorageNodeSettings) -> Pin<Box<dyn Future<Output = Result<(), Fatal>>>> {
+    // The future is not `Send`, which `#[boxed]` requires.
+    Box::pin(run_until_stopped(settings))
+}
+
+async fn run_until_stopped(settings: StorageNodeSettings) -> Result<(), Fatal> {
     let world = World::real();
     let mut signals = Signals::listen()?;
     file_permissions::check(&settings.dirs)?;

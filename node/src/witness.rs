@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
+use cairn_boxed::boxed;
 use cairn_gateway::witness_port::{self, Answer};
 use cairn_keys::MasterKey;
 use cairn_rpc::sockets;
@@ -48,6 +49,7 @@ struct Witness {
 ///
 /// # Errors
 /// A start that fails.
+#[boxed]
 pub async fn run(settings: WitnessSettings, ready: fn(SocketAddr, &Verifier)) -> Result<(), Fatal> {
     let witness = Arc::new(Witness::open(settings, &World::real())?);
     let listen = witness.settings.listen;

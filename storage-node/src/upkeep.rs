@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::DiskId;
 use cairn_rpc::{MetadataError, MetadataService};
 use cairn_wire::metadata::answer::Answer as Kind;
@@ -32,6 +33,7 @@ const DAMAGE_EVERY: Duration = Duration::from_secs(5);
 
 /// Updates the node's partition rows and reports damaged shards, for as long as the future is
 /// polled.
+#[boxed]
 pub async fn keep(storage: &Arc<StorageNode>, metadata: &dyn MetadataService, clock: &dyn Clock) {
     tokio::join!(
         keep_placement(storage, metadata, clock),

@@ -1,5 +1,6 @@
 //! Opens a member of the Raft group, answers reads, and stops it.
 
+use cairn_boxed::boxed;
 use cairn_store::{StoreError, View};
 use cairn_world::{Clock, Disk, Entropy, lock};
 use openraft::errors::{InitializeError as RaftInitializeError, RaftError};
@@ -115,8 +116,23 @@ impl RaftHost {
         clock: Arc<dyn Clock>,
         entropy: Arc<dyn Entropy>,
         stores: Arc<dyn StoreFactory>,
-        mut machine: Box<dyn StateMachine>,
+        machine: Box<dyn StateMachine>,
         transport: T,
+    ) -> Result<Self, OpenError> {
+        let transport = Arc::new(transport);
+        Self::start(settings, disk, clock, entropy, stores, machine, transport).await
+    }
+
+    /// Not generic, so that openraft is compiled once, in this crate.
+    #[boxed]
+    async fn start(
+        settings: RaftSettings,
+        disk: Arc<dyn Disk>,
+        clock: Arc<dyn Clock>,
+        entropy: Arc<dyn Entropy>,
+        stores: Arc<dyn StoreFactory>,
+        mut machine: Box<dyn StateMachine>,
+        transport: Arc<dyn RaftTransport>,
     ) -> Result<Self, OpenError> {
         let config = config(&settings)?;
         let journal = Journal::open(disk.clone(), settings.journal.clone(), entropy.as_ref())?;
@@ -234,6 +250,7 @@ impl RaftHost {
     ///
     /// # Errors
     /// See [`InitializeError`].
+    #[boxed]
     pub async fn initialize(&self, members: Vec<Member>) -> Result<(), InitializeError> {
         let nodes: BTreeMap<u64, BasicNode> = members
             .into_iter()
@@ -362,6 +379,7 @@ impl RaftHost {
     }
 
     /// Waits until [`RaftHost::is_ready`], at most for `limit`. Returns whether it is.
+    #[boxed]
     pub async fn wait_ready(&self, limit: Duration) -> bool {
         let deadline = self.inner.clock.monotonic() + limit;
         while !self.is_ready() {
@@ -493,6 +511,7 @@ impl RaftHost {
     ///
     /// # Errors
     /// The snapshot could not be built. The member continues to work.
+    #[boxed]
     pub async fn snapshot(&self) -> Result<(), UpkeepError> {
         let stores = self.inner.stores.clone();
         let built = blocking(self.inner.settings.inline, move || stores.prebuild()).await;
@@ -505,6 +524,7 @@ impl RaftHost {
     ///
     /// # Errors
     /// The store failed and cannot be used any more.
+    #[boxed]
     pub async fn sync(&self) -> Result<(), UpkeepError> {
         let stores = self.inner.stores.clone();
         let sync = move || stores.sync().map_err(std::io::Error::other);
@@ -528,6 +548,7 @@ impl RaftHost {
     ///
     /// # Errors
     /// One of these steps failed. The next start repairs the damage.
+    #[boxed]
     pub async fn shutdown(&self) -> Result<(), UpkeepError> {
         self.inner.stopped.store(true, Ordering::Release);
         self.inner.stopping.send_replace(true);
@@ -548,15 +569,15 @@ impl RaftHost {
     }
 }
 
-fn peers<T: RaftTransport>(
+fn peers(
     settings: &RaftSettings,
     clock: &Arc<dyn Clock>,
-    transport: T,
+    transport: Arc<dyn RaftTransport>,
 ) -> Arc<Peers> {
     Arc::new(Peers {
         cluster_id: settings.cluster_id,
         node_id: settings.node_id,
-        transport: Arc::new(transport),
+        transport,
         clock: clock.clone(),
         timeout: settings.call_timeout,
         inline: settings.inline,

@@ -10,6 +10,7 @@
 //! with every majority after it. The next step begins when this one is committed. An id is never used again, and a
 //! member that lost its journal has to join under a new one.
 
+use cairn_boxed::boxed;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::Precondition;
 use openraft::{BasicNode, EntryPayload, Membership};
@@ -106,6 +107,7 @@ impl RaftHost {
     ///
     /// # Errors
     /// See [`MembershipError`].
+    #[boxed]
     pub async fn add_learner(&self, member: Member) -> Result<(), MembershipError> {
         self.change(&Step::Add(member)).await
     }
@@ -114,6 +116,7 @@ impl RaftHost {
     ///
     /// # Errors
     /// [`MembershipError::Behind`] if the learner lacks too much of the log, because commits would have to wait for it.
+    #[boxed]
     pub async fn promote(&self, id: u64) -> Result<(), MembershipError> {
         if self.is_leader() {
             let behind = self.behind(id)?;
@@ -186,6 +189,7 @@ impl RaftHost {
     ///
     /// # Errors
     /// See [`MembershipError`].
+    #[boxed]
     pub async fn remove(&self, id: u64) -> Result<(), MembershipError> {
         if id == self.inner.settings.node_id && self.is_leader() {
             return Err(MembershipError::Leads);
@@ -200,6 +204,7 @@ impl RaftHost {
     ///
     /// # Errors
     /// [`MembershipError::NotAMember`] if `to` has no vote.
+    #[boxed]
     pub async fn hand_over(&self, to: u64) -> Result<(), MembershipError> {
         let voter = self.inner.raft.voter_ids().any(|id| id == to);
         if !voter {

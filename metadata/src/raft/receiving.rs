@@ -1,6 +1,7 @@
 //! Answers the calls of other members.
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::planted::{Bug, planted};
 
 use super::errors::ReadError;
@@ -29,6 +30,7 @@ impl RaftHost {
     ///
     /// The member refuses malformed calls, calls in the name of another member, of another cluster or for another
     /// member, and all calls if it has lost its journal.
+    #[boxed]
     pub async fn handle(&self, caller: u64, call: Bytes) -> Bytes {
         let answer = match messages::read_call(call) {
             Ok(call) if call.from != caller => Err(Malformed("a call in another's name").into()),

@@ -6,6 +6,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_boxed::boxed;
 use cairn_store::TableSum;
 use cairn_world::{Clock, Disk, is_shortage};
 use tokio::sync::Notify;
@@ -76,6 +77,7 @@ impl RaftHost {
     ///
     /// # Errors
     /// The table stays damaged, or the disk failed. The next call takes the next table.
+    #[boxed]
     pub async fn scrub_next_table(&self) -> io::Result<usize> {
         let stores = self.inner.stores.clone();
         let disk = self.inner.disk.clone();

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_metadata::Metadata;
 use cairn_model::NodeId;
 use cairn_rpc::{DiskRoute, MetadataError, MetadataGroup, MetadataService};
@@ -117,6 +118,7 @@ impl Peers {
     /// `own` is the metadata replica of this process. If no leader answers, the members that it has applied count,
     /// because voters must know each other before they can elect a leader. A removed member that still has a vote stays
     /// known: the entry that ends its vote may need that very vote.
+    #[boxed]
     pub async fn refresh(
         &self,
         metadata: &dyn MetadataService,
@@ -138,6 +140,7 @@ impl Peers {
     }
 
     /// Sends heartbeats to the other members for as long as the future is polled.
+    #[boxed]
     pub async fn watch(&self) {
         let watched = |node| self.members.watches(node);
         self.network.watch(&watched).await;
@@ -145,6 +148,7 @@ impl Peers {
 
     /// Reports the state of the disks in `storage` to all voters for as long as the future is polled. `own` is the
     /// metadata replica of this process.
+    #[boxed]
     pub async fn report(&self, storage: &StorageNode, own: Option<&Metadata>) {
         let me = self.members.me();
         let mut number = 0;

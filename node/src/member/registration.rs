@@ -1,5 +1,6 @@
 //! Registers the address and the disks of a storage node with the cluster.
 
+use cairn_boxed::boxed;
 use cairn_model::{DiskId, NodeId};
 use cairn_rpc::MetadataService;
 use cairn_storage_node::registration::pending_commands;
@@ -7,6 +8,7 @@ use cairn_wire::metadata::{MembersAnswer, Refusal};
 
 /// Registers the address and the disks of `node` if `members` do not contain them yet. `members` is the latest answer
 /// of the metadata. The caller calls this function with every new answer, so a command that fails is sent again.
+#[boxed]
 pub async fn register(
     metadata: &dyn MetadataService,
     members: &MembersAnswer,

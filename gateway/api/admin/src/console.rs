@@ -30,6 +30,7 @@ use std::sync::Mutex;
 
 use axum::body::Body;
 use axum::response::IntoResponse;
+use cairn_boxed::boxed;
 use cairn_identity::sts::ConsoleSession;
 use cairn_requests::json::JsonError;
 use cairn_s3::sigv4::Credentials;
@@ -66,6 +67,7 @@ impl Console {
     }
 
     /// Answers a request of a browser.
+    #[boxed]
     pub async fn respond(&self, gateway: &OwnGateway, request: Request<Body>) -> Response<Body> {
         let outcome = self.route(gateway, request).await;
         let mut response = outcome.unwrap_or_else(IntoResponse::into_response);

@@ -31,6 +31,7 @@ mod users;
 use std::sync::Arc;
 
 use axum::body::Body;
+use cairn_boxed::boxed;
 use cairn_iam::check_session;
 use cairn_requests::{Caller, Client, json, log_refusal, trail};
 use cairn_s3::sigv4::SecretKey;
@@ -108,6 +109,7 @@ pub fn has_path<B>(request: &Request<B>) -> bool {
 }
 
 /// Returns whether a request with a path of this API belongs to it, and not to a bucket named `minio`.
+#[boxed]
 pub async fn is_asked(gateway: &AdminState, agent: Option<HeaderValue>) -> bool {
     let mut words = agent
         .iter()
@@ -136,6 +138,7 @@ pub struct MinioAnswer {
 }
 
 /// Answers a request.
+#[boxed]
 pub async fn answer(gateway: &Arc<AdminState>, request: Request<Body>) -> MinioAnswer {
     let id = request.extensions().get::<RequestId>();
     let id = id.map_or_else(String::new, RequestId::short);

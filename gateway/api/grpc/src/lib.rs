@@ -26,6 +26,7 @@ mod tests;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_service::Service;
 use http::header::CONTENT_TYPE;
@@ -94,6 +95,7 @@ impl Server {
     }
 
     /// Answers a request for which [`is_call`] holds.
+    #[boxed]
     pub async fn respond(&self, host: Arc<dyn Host>, request: Request<Body>) -> Response<Body> {
         let answered = self.route(host, request).await;
         answered.unwrap_or_else(Status::into_http)

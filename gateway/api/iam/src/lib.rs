@@ -21,6 +21,7 @@ mod simulation;
 mod task;
 mod users;
 
+use cairn_boxed::boxed;
 use cairn_identity::iam::Account;
 use cairn_identity::iam::documents::{GroupDocument, RoleDocument, UserDocument};
 use cairn_identity::{Identities, Origin, User};
@@ -157,6 +158,7 @@ pub fn is_read(name: &str) -> bool {
 ///
 /// # Errors
 /// Those of the operation.
+#[boxed]
 pub async fn run(
     identities: &Identities,
     region: &str,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_identity::{Credentials, User};
 use cairn_s3::form::Form;
 use cairn_s3::head::Head;
@@ -38,6 +39,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// As [`Authenticator::authenticate`].
+    #[boxed]
     pub async fn identify_caller(
         &self,
         head: &Head,
@@ -54,6 +56,7 @@ impl Authenticator {
     /// # Errors
     /// The errors of [`Verifier::verify`](cairn_s3::sigv4::Verifier::verify), `SlowDown` beyond a rate limit, and
     /// `ServiceUnavailable` if users cannot be read.
+    #[boxed]
     pub async fn authenticate(&self, head: &Head) -> Result<(Authenticated, Arc<User>), S3Error> {
         let now = Timestamp::from_millis(self.service.clock.wall());
         self.identify(self.verifier.claim(head, now)?).await
@@ -64,6 +67,7 @@ impl Authenticator {
     /// # Errors
     /// The errors of [`Verifier::claim_form`](cairn_s3::sigv4::Verifier::claim_form) and [`Claim::verify`], `SlowDown`
     /// beyond a rate limit, and `ServiceUnavailable` if users cannot be read.
+    #[boxed]
     pub async fn authenticate_form(
         &self,
         form: &Form,
@@ -77,6 +81,7 @@ impl Authenticator {
     /// # Errors
     /// The errors of [`Verifier::claim_call`](cairn_s3::sigv4::Verifier::claim_call) and [`Claim::verify`], and
     /// `ServiceUnavailable` if users cannot be read.
+    #[boxed]
     pub async fn authenticate_call(
         &self,
         head: &Head,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
+use cairn_boxed::boxed;
 use cairn_data::read_body::ReadBody;
 use cairn_identity::{Origin, Scope, User};
 use cairn_model::Sha256;
@@ -52,6 +53,7 @@ impl Caller {
     ///
     /// # Errors
     /// As [`Authenticator::authenticate`].
+    #[boxed]
     pub async fn signed(
         authenticator: &Authenticator,
         head: Head,
@@ -78,6 +80,7 @@ impl Caller {
     /// # Errors
     /// 401 for a token that is not valid, 403 for one without the scope, 429 beyond a rate limit, and 503 if users cannot
     /// be read.
+    #[boxed]
     pub async fn with_token(
         authenticator: &Authenticator,
         parts: request::Parts,
@@ -114,6 +117,7 @@ impl Caller {
     ///
     /// # Errors
     /// As [`Caller::signed`] and [`Caller::with_token`].
+    #[boxed]
     pub async fn admit(
         authenticator: &Authenticator,
         parts: request::Parts,
@@ -164,11 +168,12 @@ impl Caller {
     /// # Errors
     /// `XAmzContentSHA256Mismatch`, `SlowDown` if there is no memory for the body, and the errors of
     /// [`Incoming::frame`].
-    pub async fn document(
-        &self,
+    #[boxed]
+    pub async fn document<'c>(
+        &'c self,
         body: Body,
         longest: u64,
-    ) -> Result<Option<(Bytes, Reservation<'_>)>, S3Error> {
+    ) -> Result<Option<(Bytes, Reservation<'c>)>, S3Error> {
         let announced = self.head.content_length()?;
         if announced.is_some_and(|length| length > longest) {
             return Ok(None);

@@ -1,5 +1,6 @@
 //! How much the change log keeps.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_STAMPS;
 use cairn_model::limits;
@@ -36,6 +37,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn change_log(&self) -> Result<ChangeLogInfo, S3Error> {
         let limits = self.read_cluster().await?.change_log.unwrap_or_default();
         let log = self.read_status().await?.change_log.unwrap_or_default();
@@ -53,6 +55,7 @@ impl ClusterControl<'_> {
     /// # Errors
     /// `InvalidArgument` for limits that are too high, `NotImplemented` below feature level 8, and
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn keep_changes(&self, keep: KeepChanges) -> Result<ChangeLogInfo, S3Error> {
         let cluster = self.read_cluster().await?;
         let what = "Limits of the change log";

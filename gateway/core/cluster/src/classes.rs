@@ -1,5 +1,6 @@
 //! The codings of storage classes.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::Coding;
@@ -27,6 +28,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// `InvalidStorageClass`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn check_class(&self, name: &str) -> Result<(), S3Error> {
         if rank(name).is_some() {
             return Ok(());
@@ -43,6 +45,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn class_codings(&self) -> Result<Vec<ClassCoding>, S3Error> {
         let cluster = self.read_cluster().await?;
         let read = |class: wire::StorageClass| {
@@ -59,6 +62,7 @@ impl ClusterControl<'_> {
     /// # Errors
     /// `InvalidStorageClass`, `InvalidArgument` for a coding that does not fit the cluster, `NotImplemented` below the
     /// feature level of such classes, `ServiceUnavailable`.
+    #[boxed]
     pub async fn set_class_coding(
         &self,
         name: &str,

@@ -3,6 +3,7 @@
 //! After a jump of more than an hour, nothing is deleted because of its age until the new time is accepted.
 //! The cause can be a wrong clock, or servers that were down for so long.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::{S3Error, Timestamp};
 use cairn_wire::metadata as wire;
@@ -40,6 +41,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn cluster_clock(&self) -> Result<ClockInfo, S3Error> {
         let cluster = self.read_cluster().await?;
         Ok(ClockInfo::new(&cluster, &self.read_status().await?))
@@ -49,6 +51,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn accept_clock(&self) -> Result<ClockInfo, S3Error> {
         let session = self.enter().await?;
         let command = Command::AcceptClock(wire::AcceptClock::default());

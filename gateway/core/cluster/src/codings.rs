@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_POOLS;
 use cairn_model::{Coding, DiskId, NodeId};
@@ -68,6 +69,7 @@ impl ClusterControl<'_> {
     /// # Errors
     /// `InvalidArgument` that says why the disks do not allow it, `InvalidStorageClass`, `NotImplemented` below the
     /// feature level of pools, `ServiceUnavailable`.
+    #[boxed]
     pub async fn change_coding(&self, change: &CodingChange) -> Result<PlannedCoding, S3Error> {
         let plan = self.plan_coding(change).await?;
         let cluster = self.read_cluster().await?;
@@ -141,6 +143,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// An obstacle, `NotImplemented` below the feature level of pools, `ServiceUnavailable`.
+    #[boxed]
     pub async fn set_disk_kind(
         &self,
         disk: DiskId,

@@ -3,6 +3,7 @@
 //! The members and their partitions come from the state machine. The state of nodes and disks is what the nodes
 //! reported last to one metadata replica.
 
+use cairn_boxed::boxed;
 use cairn_objects::S3Error;
 use cairn_placement::Survival;
 use cairn_wire::metadata as wire;
@@ -133,6 +134,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn cluster_info(&self) -> Result<ClusterInfo, S3Error> {
         let cluster = self.read_cluster().await?;
         // A leader that has just started waits for the reports of the nodes before it gives this answer.

@@ -1,6 +1,7 @@
 //! Removes disks and nodes from the cluster.
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_model::DiskId;
 use cairn_wire::metadata as wire;
@@ -25,6 +26,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// An [`Obstacle`], `ServiceUnavailable`.
+    #[boxed]
     pub async fn leave_disk(
         &self,
         disk: DiskId,
@@ -44,6 +46,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// An [`Obstacle`], `ServiceUnavailable`.
+    #[boxed]
     pub async fn keep_disk(&self, disk: DiskId) -> Result<ClusterInfo, ClusterError> {
         self.mark_disk(disk, false, true).await
     }
@@ -72,6 +75,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// An [`Obstacle`], `ServiceUnavailable`.
+    #[boxed]
     pub async fn remove_disk(&self, disk: DiskId) -> Result<ClusterInfo, ClusterError> {
         let command = Command::RemoveDisk(wire::RemoveDisk {
             disk: Bytes::copy_from_slice(&disk.0),
@@ -87,6 +91,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// An [`Obstacle`], `ServiceUnavailable`.
+    #[boxed]
     pub async fn remove_node(&self, node: u64) -> Result<ClusterInfo, ClusterError> {
         let cluster = self.read_cluster().await?;
         if is_last_with_metadata(&cluster, node) {

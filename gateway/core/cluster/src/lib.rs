@@ -31,6 +31,7 @@ mod tuning;
 
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_data::session::{Entered, Sessions};
 use cairn_data::{DataPath, error};
 use cairn_objects::S3Error;
@@ -68,6 +69,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn read_cluster(&self) -> Result<wire::ClusterAnswer, S3Error> {
         let answer = self.path.metadata.cluster(wire::GetCluster {}).await;
         answer.map_err(error::of_query)
@@ -77,6 +79,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn read_status(&self) -> Result<wire::StatusAnswer, S3Error> {
         let answer = self.path.metadata.status(wire::GetStatus {}).await;
         answer.map_err(error::of_query)

@@ -1,5 +1,6 @@
 //! The state of repair and balancing, with the sentences that the command line and the console show.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::QueryError;
 use cairn_model::limits;
@@ -68,6 +69,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn read_repair(&self) -> Result<Option<wire::RepairAnswer>, S3Error> {
         match self.path.metadata.repair(wire::GetRepair {}).await {
             Ok(answer) => Ok(Some(answer)),
@@ -80,6 +82,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// `NotImplemented` if the leader runs an older release, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn repair_info(&self) -> Result<RepairInfo, S3Error> {
         self.cluster_info().await?.repair.ok_or_else(|| {
             S3Error::not_implemented(

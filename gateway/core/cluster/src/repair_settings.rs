@@ -1,5 +1,6 @@
 //! Changes the pace of the repair, when it begins, and which nodes are in maintenance.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::limits;
@@ -59,6 +60,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// `InvalidArgument`, `NotImplemented` below feature level 12, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn change_repair(&self, change: RepairChange) -> Result<RepairInfo, S3Error> {
         let command = Command::PutRepairSettings(change.command()?);
         let views = &self.path.views;
@@ -73,6 +75,7 @@ impl ClusterControl<'_> {
     ///
     /// # Errors
     /// An [`Obstacle`], `InvalidArgument`, `NotImplemented` below feature level 12, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn announce_maintenance(
         &self,
         node: u64,

@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_compression::{CompressedChunk, FrameEncoder, FrameError, FrameVerifier};
 use cairn_model::frame_index::FrameIndex;
 use cairn_model::{Coding, DomainId, limits};
@@ -45,6 +46,7 @@ impl PlainChunks {
     ///
     /// # Errors
     /// See [`QueryError`].
+    #[boxed]
     pub async fn after(
         path: &Arc<DataPath>,
         domain: DomainId,
@@ -93,6 +95,7 @@ impl From<FrameError> for RecodeError {
 ///
 /// # Errors
 /// See [`RecodeError`]. It is also an error if the chunk was replaced or deleted meanwhile.
+#[boxed]
 pub async fn compress(
     path: &Arc<DataPath>,
     session: &Entered,

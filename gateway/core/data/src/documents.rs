@@ -9,6 +9,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::format_version::LEVEL_OF_RECEIPTS;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -79,6 +80,7 @@ impl DocumentStore {
         }
     }
 
+    #[boxed]
     async fn row(&self, name: &str) -> Result<wire::ReaderAnswer, S3Error> {
         let query = wire::GetReader {
             name: name.to_owned(),

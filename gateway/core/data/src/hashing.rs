@@ -16,6 +16,7 @@
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_digest::{Addition, Chain, Rounds, add_both, has_both, md5, sha256};
 use cairn_model::limits;
 use cairn_objects::digest::Hashes;
@@ -93,12 +94,14 @@ impl Hashing {
     }
 
     /// Adds the next bytes of a body to its hashes. Waits while too many are in the queue.
+    #[boxed]
     pub async fn push(&self, hashes: &mut BodyHashes, bytes: &Bytes) {
         self.push_stored(Some(hashes), None, bytes, None).await;
     }
 
     /// Adds the next bytes of a body to its hashes, and their stored form to the SHA-256 of the chunk. Waits while too
     /// many are in the queue. `own_sha256` stands in for a SHA-256 that the hashes lack.
+    #[boxed]
     pub(crate) async fn push_stored(
         &self,
         hashes: Option<&mut BodyHashes>,
@@ -167,6 +170,7 @@ pub struct BodyHashes {
 impl BodyHashes {
     /// Returns the hashes of the whole body. If the threads have ended, they are hashes of no bytes, and the body cannot
     /// be verified.
+    #[boxed]
     pub async fn finish(self) -> Hashes {
         let mut hashes = Hashes {
             md5: None,

@@ -20,6 +20,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::{ChunkId, DomainId, Sha256, segments};
 use cairn_wire::metadata as wire;
 
@@ -313,6 +314,7 @@ impl Layout {
 ///
 /// # Errors
 /// See [`Layout::next`].
+#[boxed]
 pub async fn find_part(
     pages: &Pages,
     list: &wire::PartPages,
@@ -337,6 +339,7 @@ pub async fn find_part(
 ///
 /// # Errors
 /// See [`Layout::next`].
+#[boxed]
 pub async fn part_at(
     pages: &Pages,
     list: &wire::PartPages,
@@ -362,6 +365,7 @@ pub async fn part_at(
 ///
 /// # Errors
 /// See [`Layout::next`].
+#[boxed]
 pub async fn parts_after(
     pages: &Pages,
     list: &wire::PartPages,

@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::{Incarnation, limits};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::content::Place;
@@ -28,6 +29,7 @@ const PAGE_BYTES_MAX: usize = (limits::ENTRY_LEN_MAX - 8 * limits::KIB) as usize
 ///
 /// # Errors
 /// See [`CommitError`]. Nothing has been published.
+#[boxed]
 pub async fn content(
     session: &Entered,
     stamp: Incarnation,
@@ -103,6 +105,7 @@ pub enum ReferError {
 ///
 /// # Errors
 /// See [`ReferError`].
+#[boxed]
 pub async fn refer(
     session: &Entered,
     stamp: Incarnation,
@@ -206,6 +209,7 @@ impl Referred {
     ///
     /// # Errors
     /// See [`CommitError`]. Nothing has been published.
+    #[boxed]
     pub async fn finish(
         mut self,
         session: &Entered,

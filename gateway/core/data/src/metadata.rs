@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_boxed::boxed;
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_rpc::{MetadataError, MetadataService, trace};
 use cairn_wire::metadata as wire;
@@ -181,12 +182,14 @@ impl Metadata {
     }
 
     /// Returns whether the metadata answers a query within `patience`. The query is sent once.
+    #[boxed]
     pub async fn answers_within(&self, patience: Duration) -> bool {
         let query = Query::GetSessions(wire::GetSessions {});
         self.ask_once(query, patience).await.is_some()
     }
 
     /// Sends a query once. Returns `None` if it is not answered within `patience`.
+    #[boxed]
     pub async fn ask_once(&self, query: Query, patience: Duration) -> Option<Answer> {
         let query = wire::Query { query: Some(query) };
         self.query(query, patience).await.ok()?.answer
@@ -198,6 +201,7 @@ macro_rules! queries {
     ($($(#[$doc:meta])* $name:ident($query:ident) -> $answer:ident: $returned:ty;)*) => {
         impl Metadata {
             $($(#[$doc])*
+            #[boxed]
             pub async fn $name(&self, query: wire::$query) -> Result<$returned, QueryError> {
                 match self.ask(Query::$query(query)).await? {
                     Answer::$answer(answer) => Ok(answer),

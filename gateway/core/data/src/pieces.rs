@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::Sha256;
 
 use crate::layout::{Layout, Run};
@@ -30,6 +31,7 @@ pub enum Piece {
 ///
 /// # Errors
 /// The manifest cannot be read.
+#[boxed]
 pub async fn first(mut layout: Layout, limit: usize) -> Result<Vec<Piece>, QueryError> {
     let mut pieces = Vec::new();
     while pieces.len() < limit
@@ -57,6 +59,7 @@ pub async fn first(mut layout: Layout, limit: usize) -> Result<Vec<Piece>, Query
 ///
 /// # Errors
 /// The manifest cannot be read.
+#[boxed]
 pub async fn remove_contained(
     mut layout: Layout,
     limit: usize,

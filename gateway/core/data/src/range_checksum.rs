@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
+use cairn_boxed::boxed;
 use cairn_digest::Crc64;
 use cairn_model::ChunkId;
 use cairn_world::lock;
@@ -45,6 +46,7 @@ impl KnownCuts {
 ///
 /// # Errors
 /// See [`ReadError`].
+#[boxed]
 pub async fn crc64nvme(
     path: &Arc<DataPath>,
     session: &Entered,

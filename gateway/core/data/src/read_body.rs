@@ -15,6 +15,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_rpc::trace;
 use futures_util::Stream;
@@ -142,6 +143,7 @@ impl ReadBody {
     ///
     /// # Errors
     /// See [`ReadError`].
+    #[boxed]
     pub async fn open(
         path: &Arc<DataPath>,
         mut reader: Reader,

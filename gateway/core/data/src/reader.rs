@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_digest::Crc64;
 use cairn_keys::DataKey;
 use cairn_model::{ChunkId, DomainId, Incarnation, limits};
@@ -175,6 +176,7 @@ impl Reader {
     ///
     /// # Errors
     /// See [`ReadError`]. After an error the client must not receive further bytes.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<Vec<Bytes>>, ReadError> {
         if self.session.age() >= self.leave_at || buggify("read-moves-on") {
             self.leave_session().await;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
@@ -40,6 +41,7 @@ pub async fn put(
 ///
 /// # Errors
 /// As [`put`].
+#[boxed]
 pub async fn delete(sessions: &Arc<Sessions>, name: &str, known: &Bytes) -> Result<(), S3Error> {
     let command = wire::PutReader {
         name: name.to_owned(),

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_compression::FrameVerifier;
 use cairn_model::{DomainId, segments};
 use cairn_wire::metadata as wire;
@@ -34,6 +35,7 @@ impl Chunks {
     ///
     /// # Errors
     /// See [`QueryError`].
+    #[boxed]
     pub async fn after(
         path: &Arc<DataPath>,
         domain: DomainId,
@@ -128,6 +130,7 @@ pub enum RecodeError {
 ///
 /// # Errors
 /// See [`RecodeError`].
+#[boxed]
 pub async fn write(
     path: &Arc<DataPath>,
     session: &Entered,

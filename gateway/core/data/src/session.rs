@@ -21,6 +21,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{Incarnation, SessionId, limits};
@@ -198,7 +199,12 @@ impl Entered {
         &self,
         command: impl Into<Arc<Command>>,
     ) -> Result<wire::Reply, CommitError> {
-        let outcome = self.wait_for(command.into(), tuning::RESOLVE_PATIENCE);
+        self.propose_shared(command.into()).await
+    }
+
+    #[boxed]
+    async fn propose_shared(&self, command: Arc<Command>) -> Result<wire::Reply, CommitError> {
+        let outcome = self.wait_for(command, tuning::RESOLVE_PATIENCE);
         tokio::select! {
             biased;
             outcome = outcome => outcome,
@@ -211,6 +217,7 @@ impl Entered {
     ///
     /// # Errors
     /// See [`CommitError`].
+    #[boxed]
     pub async fn persist(&self, command: Command) -> Result<wire::Reply, CommitError> {
         self.wait_for(command.into(), tuning::RESOLVE_ATTEMPTS)
             .await
@@ -408,6 +415,7 @@ impl Sessions {
     ///
     /// # Errors
     /// `Unavailable` if no session could be begun. Nothing has been done for the request.
+    #[boxed]
     pub async fn enter(self: &Arc<Self>) -> Result<Entered, CommitError> {
         match Lease::current() {
             Some(entered) if !planted(Bug::JobOutsideLease) => Ok(entered),
@@ -420,6 +428,7 @@ impl Sessions {
     ///
     /// # Errors
     /// As [`Sessions::enter`].
+    #[boxed]
     pub async fn enter_newest(self: &Arc<Self>) -> Result<Entered, CommitError> {
         if let Some(entered) = self.enter_current() {
             return Ok(entered);
@@ -504,6 +513,7 @@ impl Sessions {
     }
 
     /// Replaces, keeps alive and ends sessions for as long as the future is polled.
+    #[boxed]
     pub async fn keep(&self) {
         loop {
             let tick = self.clock.sleep(tuning::KEEP_ALIVE);
@@ -537,6 +547,7 @@ impl Sessions {
     }
 
     /// Accepts no further requests, and ends every session as soon as its last guard is dropped.
+    #[boxed]
     pub async fn close(&self) {
         {
             let mut held = self.held();
@@ -558,6 +569,7 @@ impl Sessions {
     }
 
     /// Ends the retired sessions that have no guards.
+    #[boxed]
     pub async fn end_idle(&self) {
         let _one_at_a_time = self.ending.lock().await;
         loop {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, RwLock};
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::{Coding, DiskId, NodeId};
 use cairn_objects::S3Error;
 use cairn_objects::lifecycle::Day;
@@ -317,11 +318,11 @@ impl Views {
     ///
     /// # Errors
     /// See [`View::read`].
+    #[boxed]
     pub async fn get(&self) -> Result<Arc<View>, QueryError> {
         match self.cached() {
             Some(view) => Ok(view),
-            // Boxed, because few requests read the view, and all would reserve the memory for it.
-            None => Box::pin(self.newer_than(None)).await,
+            None => self.newer_than(None).await,
         }
     }
 
@@ -329,6 +330,7 @@ impl Views {
     ///
     /// # Errors
     /// See [`View::read`].
+    #[boxed]
     pub async fn newer_than(&self, stale: Option<&Arc<View>>) -> Result<Arc<View>, QueryError> {
         let _one_at_a_time = self.reading.lock().await;
         if let Some(view) = self.cached()
@@ -347,6 +349,7 @@ impl Views {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn has_level(&self, level: u32) -> Result<bool, S3Error> {
         let mut view = self.get().await.map_err(error::of_query)?;
         if view.feature_level < level {
@@ -361,6 +364,7 @@ impl Views {
     ///
     /// # Errors
     /// `NotImplemented` that names the level, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn require_level(
         &self,
         level: u32,
@@ -378,6 +382,7 @@ impl Views {
     }
 
     /// Refreshes the view regularly for as long as the future is polled.
+    #[boxed]
     pub async fn keep(&self) {
         loop {
             self.clock.sleep(tuning::VIEW_REFRESH).await;

@@ -27,6 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use cairn_boxed::boxed;
 use cairn_model::{Coding, DomainId, Sha256, limits};
 use cairn_objects::S3Error;
 use cairn_rpc::trace;
@@ -465,6 +466,7 @@ impl BodyTask {
     }
 
     /// Begins a chunk of `length` bytes of the body, and ends the one before it.
+    #[boxed]
     async fn open_chunk(&mut self, length: u64, hash: bool) -> Result<(), FeedError> {
         if self.intake.has_chunk() {
             let digests = self.intake.end_chunk(None)?;
@@ -591,6 +593,7 @@ struct Chunks {
 }
 
 impl Chunks {
+    #[boxed]
     async fn write(mut self, mut waiting: mpsc::Receiver<Work>) -> Result<Sealed, WriteError> {
         let mut open: Option<ChunkWriter> = None;
         while let Some(work) = waiting.recv().await {
@@ -617,6 +620,7 @@ impl Chunks {
         })
     }
 
+    #[boxed]
     async fn open(&mut self, length: u64) -> Result<ChunkWriter, WriteError> {
         if self.session.age() >= self.leave_at || buggify("upload-moves-on") {
             self.leave_session().await?;
@@ -634,6 +638,7 @@ impl Chunks {
 
     /// Moves the upload to a newer session between two chunks, when all chunks of the old session are sealed. If that
     /// fails for now, the upload stays in the old session.
+    #[boxed]
     async fn leave_session(&mut self) -> Result<(), WriteError> {
         let Some(bucket) = self.destination.bucket else {
             return Ok(());
@@ -672,6 +677,7 @@ impl Chunks {
 
     /// Seals a chunk in the background, so that the body does not wait for the flush of the disks. The number of such
     /// chunks is limited.
+    #[boxed]
     async fn seal(&mut self, chunk: ChunkWriter, digests: ChunkDigests) -> Result<(), WriteError> {
         while self.sealing.len() >= tuning::SEALING_CHUNKS {
             if let Some(sealed) = self.sealing.join_next().await {

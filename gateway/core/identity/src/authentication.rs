@@ -36,7 +36,7 @@ impl Identities {
     ) -> Result<(T, Arc<User>), S3Error> {
         let access_key = credentials.access_key;
         if let Some(token) = credentials.session_token {
-            let user = Box::pin(self.session_user(access_key, token)).await?;
+            let user = self.session_user(access_key, token).await?;
             return Ok((with_secret_of(Some(&user), &verify)?, user));
         }
         if let Some(user) = self.cached_user(access_key) {
@@ -50,8 +50,7 @@ impl Identities {
                 }
             }
         }
-        // Boxed, because few requests read the user, and all would reserve the memory for it.
-        let user = Box::pin(self.read_user(access_key)).await?;
+        let user = self.read_user(access_key).await?;
         let verified = with_secret_of(user.as_deref(), &verify)?;
         let user = user.ok_or_else(|| S3Error::new(Code::InternalError))?;
         self.note_use(access_key, &user);

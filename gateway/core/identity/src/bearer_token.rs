@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use cairn_boxed::boxed;
 use cairn_digest::hmac_sha256;
 use cairn_model::limits::{ACCESS_KEY_LEN, TOKEN_SECS_MAX};
 use cairn_objects::{Code, S3Error, SecretKey, Timestamp};
@@ -97,6 +98,7 @@ impl Identities {
     ///
     /// # Errors
     /// `InvalidToken`, `ExpiredToken`; `ServiceUnavailable` if users cannot be read.
+    #[boxed]
     pub async fn authenticate_token(&self, text: &str) -> Result<(Arc<User>, Scopes), S3Error> {
         let token = Token::parse(text).ok_or_else(|| S3Error::new(Code::InvalidToken))?;
         let now = Timestamp::from_millis(self.clock.wall());

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use cairn_boxed::boxed;
 use cairn_objects::{Owner, S3Error};
 
 use crate::Identities;
@@ -38,6 +39,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn display_names(
         &self,
         caller: &User,

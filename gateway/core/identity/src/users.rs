@@ -6,6 +6,7 @@ mod secrets;
 
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::{DomainId, typed};
 use cairn_objects::{S3Error, SecretKey, Timestamp};
@@ -99,6 +100,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn read_user(&self, access_key: &str) -> Result<Option<Arc<User>>, S3Error> {
         let begun = self.clock.monotonic();
         let query = wire::GetUser {

@@ -18,6 +18,7 @@ mod recheck;
 
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_identity::{Conditions, Origin, User, owner_of};
 use cairn_model::DomainId;
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error, Timestamp};
@@ -155,6 +156,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchBucket`, `AccessDenied` and `ServiceUnavailable`.
+    #[boxed]
     pub async fn authorize(&self, request: &Request<'_>) -> Result<BucketAccess, S3Error> {
         if let Some(alias) = request.bucket.snapshot() {
             // Boxed, because requests rarely take this path and would all reserve the memory for it.
@@ -170,6 +172,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::authorize`].
+    #[boxed]
     pub async fn authorize_write(&self, request: &Request<'_>) -> Result<BucketAccess, S3Error> {
         let cached = self.cached_bucket(request.bucket).await?;
         if cached.is_some() {
@@ -267,6 +270,7 @@ impl Service {
     ///
     /// # Errors
     /// `AccessDenied` and `ServiceUnavailable`.
+    #[boxed]
     pub async fn check(
         &self,
         access: &BucketAccess,
@@ -298,6 +302,7 @@ impl Service {
     ///
     /// # Errors
     /// `AccessDenied` and `ServiceUnavailable`.
+    #[boxed]
     pub async fn check_any(&self, access: &BucketAccess, actions: &[&str]) -> Result<(), S3Error> {
         let has_acls = self.has_acls(access.settings()).await?;
         let facts = self.facts(access, None, ObjectState::NotRead);
@@ -333,6 +338,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn allows(
         &self,
         access: &BucketAccess,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::origin::{self, Cause};
 use cairn_identity::owner_of;
 use cairn_model::format_version::LEVEL_OF_ACCESS_LOGS;
@@ -69,6 +70,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn logged_bucket(&self, name: &BucketName) -> Result<Option<LoggedBucket>, S3Error> {
         let name = &name.without_snapshot();
         // The decision on the access to the bucket has just read its settings.
@@ -152,6 +154,7 @@ impl Service {
     /// # Errors
     /// `NoSuchBucket`, `AccessDenied` and `InvalidTargetBucketForLogging` if the target does not let the logs in any
     /// more, and those of the write.
+    #[boxed]
     pub async fn write_log(
         &self,
         logged: &LoggedBucket,

@@ -7,6 +7,7 @@
 
 mod text;
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::read_body::ReadBody;
 use cairn_data::writer::Source;
@@ -157,6 +158,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::put_annotation`], without those of a body.
+    #[boxed]
     pub async fn delete_annotation(
         &self,
         access: &BucketAccess,
@@ -183,6 +185,7 @@ impl Service {
     /// # Errors
     /// Those of [`Service::owned_row`] and of KMS keys; `NoSuchAnnotation`; `NotImplemented` below the feature level of
     /// annotations; `ServiceUnavailable`.
+    #[boxed]
     pub async fn get_annotation(
         &self,
         access: &BucketAccess,
@@ -220,6 +223,7 @@ impl Service {
     /// # Errors
     /// Those of [`Service::owned_row`]; `NotImplemented` below the feature level of annotations;
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn list_annotations(
         &self,
         access: &BucketAccess,

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::Metadata;
 use cairn_objects::{Code, S3Error};
@@ -45,6 +46,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn begin_backup(&self) -> Result<Backup, S3Error> {
         let query = wire::GetBackup {
             id: self.entropy.next_u64(),
@@ -57,6 +59,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`, also if the checkpoint was closed, or the cluster makes none yet.
+    #[boxed]
     pub async fn read_checkpoint(&self, range: CheckpointRange) -> Result<Backup, S3Error> {
         let query = wire::GetBackup {
             id: range.id.unwrap_or_else(|| self.entropy.next_u64()),
@@ -88,6 +91,7 @@ impl Backup {
     ///
     /// # Errors
     /// `ServiceUnavailable` with the reason. The backup cannot be continued then.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<Bytes>, S3Error> {
         let wanted = usize::try_from(self.end - self.query.offset).unwrap_or(usize::MAX);
         if wanted == 0 {

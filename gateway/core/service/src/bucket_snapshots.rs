@@ -2,6 +2,7 @@
 //!
 //! Clients see a bucket without versioning that cannot be changed. Policies see the real bucket and the actions for versions.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::bucket_snapshot::BucketSnapshotAlias;
 use cairn_model::format_version::LEVEL_OF_BUCKET_SNAPSHOTS;
@@ -75,6 +76,7 @@ impl Service {
     ///
     /// # Errors
     /// `NotImplemented` below the feature level of snapshots, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn bucket_snapshots(
         &self,
         bucket: &str,
@@ -96,6 +98,7 @@ impl Service {
     ///
     /// # Errors
     /// `NotImplemented`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn require_bucket_snapshots(&self) -> Result<(), S3Error> {
         self.path
             .views
@@ -138,6 +141,7 @@ impl Service {
     ///
     /// # Errors
     /// `AccessDenied`, `NoSuchBucket`, and `ServiceUnavailable`, also while it arrives from another site.
+    #[boxed]
     pub async fn snapshot_id(
         &self,
         access: &BucketAccess,
@@ -169,6 +173,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchBucket` if it was deleted since, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn diff_snapshot(
         &self,
         query: wire::DiffBucketSnapshot,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::session::Entered;
@@ -63,6 +64,7 @@ impl Service {
 
 /// Commits a command that changes a version. One that changes annotations is sent again while the metadata
 /// copies those that the version shares with another one.
+#[boxed]
 pub(crate) async fn propose(session: &Entered, mut command: Command) -> Result<(), CommitError> {
     // If the version is copied in the meantime, it shares its annotations again.
     let entries = 2 * limits::ANNOTATIONS_MAX as usize / limits::ANNOTATIONS_PER_ENTRY;

@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::{RowVersion, limits};
 use cairn_objects::S3Error;
@@ -171,6 +172,7 @@ impl Service {
     /// # Errors
     /// `NotImplemented` while the cluster is below the feature level of versions, and
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn bucket_changes(
         &self,
         access: &BucketAccess,
@@ -184,6 +186,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::bucket_changes`].
+    #[boxed]
     pub async fn all_changes(&self, start: Start) -> Result<ChangeReader, S3Error> {
         self.begin_changes(0, start).await
     }
@@ -203,6 +206,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn end_of_changes(&self) -> Result<Bytes, S3Error> {
         let answer = self.path.metadata.changes(wire::GetChanges::default());
         Ok(answer.await.map_err(error::of_query)?.position)
@@ -212,6 +216,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn read_changes(
         &self,
         reader: &mut ChangeReader,
@@ -242,6 +247,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable` if older changes cannot be read.
+    #[boxed]
     pub async fn next_changes(
         &self,
         reader: &mut ChangeReader,

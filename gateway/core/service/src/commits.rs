@@ -13,6 +13,7 @@ mod prepare;
 mod source;
 mod token;
 
+use cairn_boxed::boxed;
 use cairn_data::metadata::CommitError;
 use cairn_data::{error, origin};
 use cairn_model::format_version::LEVEL_OF_ATOMIC_CHANGES;
@@ -65,6 +66,7 @@ impl Service {
     /// # Errors
     /// Those of the corresponding requests of S3; `InvalidRequest` and `EntityTooLarge` for the limits of a commit;
     /// `IdempotencyParameterMismatch`; `NotImplemented` below the feature level of atomic changes.
+    #[boxed]
     pub async fn commit_operations(
         &self,
         access: &BucketAccess,
@@ -175,6 +177,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn earlier_commit(
         &self,
         access: &BucketAccess,

@@ -25,6 +25,7 @@ mod wrapping;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::stored_form::StoredForm;
 use cairn_identity::cache::Cache;
@@ -72,6 +73,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn allows_customer_keys_over_http(&self) -> Result<bool, S3Error> {
         let view = self.path.views.get().await.map_err(error::of_query)?;
         Ok(view.customer_keys_over_http)

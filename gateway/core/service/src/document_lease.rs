@@ -7,6 +7,7 @@
 //! [`cairn_data::takeover`] says when another process may take it.
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_data::takeover::TakeoverWatch;
 use cairn_objects::{Code, S3Error};
@@ -56,6 +57,7 @@ impl DocumentLease {
     ///
     /// # Errors
     /// `ServiceUnavailable`, and `InternalError` for a row that this build cannot read.
+    #[boxed]
     pub async fn position(&mut self, service: &Service) -> Result<Option<Bytes>, S3Error> {
         let Some(stored) = service.documents.read(&self.stored.name).await? else {
             self.stored.revision = Bytes::new();
@@ -84,6 +86,7 @@ impl DocumentLease {
     ///
     /// # Errors
     /// `ServiceUnavailable`, and `InternalError` if the outcome is unknown.
+    #[boxed]
     pub async fn renew(&mut self, service: &Service, position: &Bytes) -> Result<bool, S3Error> {
         let own = self.own.clone();
         self.store(service, position, &own).await
@@ -93,6 +96,7 @@ impl DocumentLease {
     ///
     /// # Errors
     /// As [`DocumentLease::renew`].
+    #[boxed]
     pub async fn release(&mut self, service: &Service, position: &Bytes) -> Result<(), S3Error> {
         self.store(service, position, "").await.map(|_| ())
     }

@@ -1,5 +1,6 @@
 //! Up to which time this site has the changes of all others. Rules that delete judge by this time.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::planted::{Bug, planted};
 use cairn_objects::{Code, S3Error, Timestamp};
@@ -81,6 +82,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn peer_contact(&self, member: u32) -> Result<PeerContact, S3Error> {
         Ok(self
             .documents
@@ -93,6 +95,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn is_site_away(&self, member: u32) -> Result<bool, S3Error> {
         let times = self.peer_contact(member).await?;
         Ok(times.contact_ms.saturating_add(SILENT_MS) < self.clock.wall())
@@ -102,6 +105,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn heard_sites(
         &self,
         answer: &wire::ConfiguredAnswer,
@@ -122,6 +126,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn lifecycle_delay(&self) -> Result<Option<u64>, S3Error> {
         let no_buckets = wire::ListConfigured {
             kind: 0,

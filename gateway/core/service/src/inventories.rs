@@ -1,5 +1,6 @@
 //! The inventories of buckets: their configurations. `cairn_jobs` writes the reports.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_identity::owner_of;
 use cairn_model::format_version::LEVEL_OF_JOBS;
@@ -42,6 +43,7 @@ impl Service {
     /// # Errors
     /// `InvalidS3DestinationBucket` if the target does not exist or does not let the reports in; `TooManyConfigurations`;
     /// `NotImplemented` below the feature level of jobs; `NoSuchBucket`, `OperationAborted`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn put_inventory(
         &self,
         access: &BucketAccess,
@@ -87,6 +89,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchConfiguration`, `NoSuchBucket`, `OperationAborted`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn delete_inventory(&self, access: &BucketAccess, id: &str) -> Result<(), S3Error> {
         let delete = |all: &mut Vec<Inventory>| {
             let count = all.len();
@@ -134,6 +137,7 @@ impl Service {
     /// # Errors
     /// `InvalidS3DestinationBucket` if the target does not exist, belongs to another account than the configuration says,
     /// or does not let the reports in; `ServiceUnavailable`.
+    #[boxed]
     pub async fn inventory_access(
         &self,
         source: &wire::Bucket,

@@ -4,6 +4,7 @@ mod past;
 mod versions;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::digest::{Algorithm, ChecksumType};
 use cairn_objects::{Code, S3Error, Timestamp};
@@ -107,6 +108,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`, and `InvalidArgument` for a time that the bucket does not know.
+    #[boxed]
     pub async fn list_objects(
         &self,
         access: &BucketAccess,

@@ -3,6 +3,7 @@
 //! The state machine checks every deletion and every change of a lock. This module checks what a client
 //! asks for, and which callers may ask for it.
 
+use cairn_boxed::boxed;
 use cairn_objects::lock::{DefaultRetention, ObjectLock, Retention};
 use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
@@ -33,6 +34,7 @@ impl Service {
     /// # Errors
     /// `InvalidBucketState` unless versioning is enabled, `NotImplemented` below the feature level of
     /// versions, `NoSuchBucket`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn put_lock_configuration(
         &self,
         access: &BucketAccess,
@@ -59,6 +61,7 @@ impl Service {
     ///
     /// # Errors
     /// Those of [`Service::owned_row`], and `InvalidRequest` for a bucket without object lock.
+    #[boxed]
     pub async fn object_lock(
         &self,
         access: &BucketAccess,
@@ -76,6 +79,7 @@ impl Service {
     /// # Errors
     /// Those of [`Service::amend`]; `InvalidArgument` for an end in the past; `InvalidRequest` for a
     /// bucket without object lock.
+    #[boxed]
     pub async fn put_retention(
         &self,
         access: &BucketAccess,
@@ -102,6 +106,7 @@ impl Service {
     ///
     /// # Errors
     /// Those of [`Service::amend`], and `InvalidRequest` for a bucket without object lock.
+    #[boxed]
     pub async fn put_legal_hold(
         &self,
         access: &BucketAccess,
@@ -123,6 +128,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn may_bypass_governance(
         &self,
         access: &BucketAccess,

@@ -19,6 +19,7 @@ pub use notices::{KnownBuckets, Notice, NoticePage};
 /// The name that [`DocumentLease`](crate::document_lease::DocumentLease) has in release 0.1.0.
 pub type Reader = crate::document_lease::DocumentLease;
 
+use cairn_boxed::boxed;
 use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_objects::S3Error;
 
@@ -37,6 +38,7 @@ impl Service {
     ///
     /// # Errors
     /// `NotImplemented` with the reason, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn require_notifications(&self) -> Result<(), S3Error> {
         let refused = "PutBucketNotificationConfiguration";
         self.require_versions("Event notifications", refused).await

@@ -21,6 +21,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Debug, Display};
 
 use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_objects::settings::ImportSource;
 use cairn_objects::{Code, ObjectKey, S3Error, Timestamp};
 use cairn_wire::listing::{Listed, ObjectList};
@@ -165,6 +166,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::fetch_missing`].
+    #[boxed]
     pub(crate) async fn fetch_replaced(
         &self,
         access: &BucketAccess,

@@ -10,6 +10,7 @@
 //! The first line that holds decides. Nothing of this is written into the row of a source.
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_digest::Sha256;
@@ -189,6 +190,7 @@ impl Service {
     ///
     /// # Errors
     /// `NotImplemented` with the reason, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn require_replication(&self, refused: &str) -> Result<(), S3Error> {
         let views = &self.path.views;
         let required = views.require_level(LEVEL_OF_REPLICATION, "Replication rules", refused);
@@ -199,6 +201,7 @@ impl Service {
     ///
     /// # Errors
     /// `InvalidRequest` without versioning, `NoSuchBucket`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn put_replication(
         &self,
         access: &BucketAccess,
@@ -248,6 +251,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn awaits_replication(
         &self,
         bucket: &wire::Bucket,
@@ -302,6 +306,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn replication_status(
         &self,
         access: &BucketAccess,
@@ -319,6 +324,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn listed_replication_status(
         &self,
         bucket: &wire::Bucket,

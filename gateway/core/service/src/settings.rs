@@ -11,6 +11,7 @@ use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_identity::tuning::CACHED_ROWS;
 use cairn_model::format_version::{
@@ -150,6 +151,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchBucket` if the bucket was deleted in the meantime, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn settings(&self, bucket: &wire::Bucket) -> Result<Arc<BucketSettings>, S3Error> {
         let name = bucket.name.as_str();
         if bucket.settings.is_empty() {
@@ -169,6 +171,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn settings_of(
         &self,
         name: &BucketName,
@@ -215,6 +218,7 @@ impl Service {
     ///
     /// # Errors
     /// The error that S3 has for a missing setting, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn setting(&self, access: &BucketAccess, kind: Kind) -> Result<Setting, S3Error> {
         if let Some(setting) = access.settings().get(kind)
             && !is_deleted(&setting)
@@ -255,6 +259,7 @@ impl Service {
     /// `NotImplemented` while the cluster is below the feature level of settings;
     /// `InvalidBucketAclWithObjectOwnership`, `MalformedPolicy`, `InvalidTargetBucketForLogging`, `AccessDenied`,
     /// `NoSuchBucket`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn put_setting(
         &self,
         access: &BucketAccess,
@@ -309,6 +314,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchBucket`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn delete_setting(&self, access: &BucketAccess, kind: Kind) -> Result<(), S3Error> {
         // A bucket that stores no controls has those of the cluster, so their deletion is stored.
         if kind == Kind::OwnershipControls && self.has_settings().await? {
@@ -365,6 +371,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Views::require_level`](cairn_data::view::Views::require_level).
+    #[boxed]
     pub async fn require_versions(&self, what: &str, refused: &str) -> Result<(), S3Error> {
         self.path
             .views
@@ -376,6 +383,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Views::require_level`](cairn_data::view::Views::require_level).
+    #[boxed]
     pub(crate) async fn require_annotations(&self, refused: &str) -> Result<(), S3Error> {
         let what = "Annotations of objects";
         self.path

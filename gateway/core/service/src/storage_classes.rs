@@ -3,6 +3,7 @@
 //! An object keeps the class that its writer names, or that is the default of its bucket. `STANDARD` is not
 //! stored.
 
+use cairn_boxed::boxed;
 use cairn_objects::settings::DefaultStorageClass;
 use cairn_objects::storage_class::STANDARD;
 use cairn_objects::{ObjectKey, S3Error};
@@ -32,6 +33,7 @@ impl Service {
     ///
     /// # Errors
     /// Those of [`Service::object_version`].
+    #[boxed]
     pub async fn storage_class(
         &self,
         access: &BucketAccess,
@@ -47,6 +49,7 @@ impl Service {
     ///
     /// # Errors
     /// `InvalidStorageClass` for a class that does not exist, and `ServiceUnavailable`.
+    #[boxed]
     pub(crate) async fn class_of_new(
         &self,
         access: &BucketAccess,

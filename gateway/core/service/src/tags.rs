@@ -1,5 +1,6 @@
 //! Reads and replaces the tags of objects.
 
+use cairn_boxed::boxed;
 use cairn_objects::{ObjectTags, S3Error, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
@@ -13,6 +14,7 @@ impl Service {
     ///
     /// # Errors
     /// Those of [`Service::owned_row`].
+    #[boxed]
     pub async fn object_tags(
         &self,
         access: &BucketAccess,
@@ -27,6 +29,7 @@ impl Service {
     ///
     /// # Errors
     /// Those of [`Service::amend`].
+    #[boxed]
     pub async fn put_object_tags(
         &self,
         access: &BucketAccess,

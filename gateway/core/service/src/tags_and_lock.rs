@@ -1,5 +1,6 @@
 //! The tags and the lock that a write gives to an object. Each needs a permission of its own.
 
+use cairn_boxed::boxed;
 use cairn_objects::object_headers::ObjectHeaders;
 use cairn_objects::{BucketName, ObjectKey, ObjectLock, ObjectTags, S3Error};
 
@@ -29,6 +30,7 @@ impl Service {
     /// `AccessDenied`; `InvalidArgument` for a retention that has ended; `InvalidRequest` for a lock in a
     /// bucket without object lock; `NotImplemented` below the feature level of versions;
     /// `ServiceUnavailable`.
+    #[boxed]
     pub(crate) async fn check_additions(
         &self,
         access: &BucketAccess,

@@ -6,6 +6,7 @@
 use std::cmp::Reverse;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::format_version::LEVEL_OF_VERSIONS;
@@ -136,6 +137,7 @@ impl Service {
     /// # Errors
     /// `NotImplemented` while the cluster is below the feature level of versions, and
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn bucket_usage(&self, access: &BucketAccess) -> Result<Usage, S3Error> {
         self.require_usage().await?;
         self.usage_of(access.bucket()).await
@@ -151,6 +153,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchAccount`, and as [`Service::bucket_usage`].
+    #[boxed]
     pub async fn account_usage(&self, account: &str) -> Result<Usage, UsageError> {
         self.require_usage().await?;
         let answer = self.path.metadata.usage(of_account(account)).await;
@@ -165,6 +168,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::bucket_usage`].
+    #[boxed]
     pub async fn list_usage(&self, holders: Holders, after: &str) -> Result<UsagePage, S3Error> {
         self.require_usage().await?;
         let query = wire::ListUsage {
@@ -189,6 +193,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::bucket_usage`].
+    #[boxed]
     pub async fn largest(&self, holders: Holders, most: usize) -> Result<Vec<Usage>, S3Error> {
         let (mut largest, mut after) = (Vec::new(), String::new());
         loop {
@@ -209,6 +214,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchAccount`, `NoSuchBucket`, and as [`Service::bucket_usage`].
+    #[boxed]
     pub async fn set_quota(&self, holder: Holder<'_>, quota: Quota) -> Result<Usage, UsageError> {
         self.require_usage().await?;
         let quota = Some(wire::Quota {
@@ -257,6 +263,7 @@ impl Service {
     ///
     /// # Errors
     /// `QuotaExceeded`.
+    #[boxed]
     pub(crate) async fn check_quotas(
         &self,
         access: &BucketAccess,
@@ -272,6 +279,7 @@ impl Service {
 
     /// Refuses a new chunk that would exceed the quota of an account. `replaces` is the object that it is meant for.
     /// Returns by how much the quota may be exceeded until that object has replaced its older version.
+    #[boxed]
     pub(crate) async fn check_new_chunk(
         &self,
         account: &str,

@@ -1,5 +1,6 @@
 //! Creates the bucket of a fork. A job copies the objects into it.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_policy::Resource;
@@ -36,6 +37,7 @@ impl BucketSnapshots<'_> {
         submitted
     }
 
+    #[boxed]
     async fn create_target(&self, to: &BucketName) -> Result<u64, S3Error> {
         let origin = self.access.origin();
         self.service.identities.check_own(

@@ -1,5 +1,6 @@
 //! The snapshots of one bucket.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_identity::Origin;
@@ -25,6 +26,7 @@ pub struct BucketSnapshots<'a> {
 
 impl<'a> BucketSnapshots<'a> {
     /// Finds a bucket. `expected_owner` is the account that must own it, if the client names one.
+    #[boxed]
     pub async fn open(
         service: &'a Service,
         origin: &Origin,
@@ -60,6 +62,7 @@ impl<'a> BucketSnapshots<'a> {
     }
 
     /// Returns all snapshots, the oldest first.
+    #[boxed]
     pub async fn list(&self) -> Result<Vec<ListedBucketSnapshot>, S3Error> {
         self.check(&["s3:ListBucketVersions"]).await?;
         self.read("").await
@@ -86,6 +89,7 @@ impl<'a> BucketSnapshots<'a> {
     ///
     /// # Errors
     /// `InvalidBucketName`, `BucketAlreadyOwnedByYou`, and `InvalidBucketState` with the reason.
+    #[boxed]
     pub async fn create(&self, name: &str) -> Result<ListedBucketSnapshot, S3Error> {
         self.check(&[CREATE_SNAPSHOT]).await?;
         self.commit_creation(name, false).await?;
@@ -111,6 +115,7 @@ impl<'a> BucketSnapshots<'a> {
     }
 
     /// Deletes a snapshot. Its versions stay in the bucket.
+    #[boxed]
     pub async fn delete(&self, name: &str) -> Result<(), S3Error> {
         self.check(&[DELETE_SNAPSHOT]).await?;
         self.commit_deletion(self.find(name).await?).await
@@ -141,6 +146,7 @@ impl<'a> BucketSnapshots<'a> {
 
     /// Returns the next objects that differ between a snapshot and another one, or the present. An object that was
     /// written again with the same content does not differ.
+    #[boxed]
     pub async fn diff(
         &self,
         from: &str,
@@ -189,6 +195,7 @@ fn explain(refused: CommitError) -> S3Error {
 
 /// Adds the aliases of a bucket's snapshots to a page of buckets, if the prefix names the bucket, as `photos--` does.
 /// Other listings lack them, so that a program which copies all buckets does not copy each snapshot.
+#[boxed]
 pub async fn list_aliases(
     service: &Service,
     origin: &Origin,

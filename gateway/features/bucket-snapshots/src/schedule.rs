@@ -5,6 +5,7 @@
 
 use std::ops::RangeInclusive;
 
+use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_identity::Origin;
 use cairn_model::limits::BUCKET_SNAPSHOTS_MAX;
@@ -63,6 +64,7 @@ impl BucketSnapshots<'_> {
     }
 
     /// Returns the schedule, if the bucket has one.
+    #[boxed]
     pub async fn schedule(&self) -> Result<Option<BucketSnapshotSchedule>, S3Error> {
         self.check(&["s3:ListBucketVersions"]).await?;
         let stored = self.service.documents.read(&self.document_name()).await?;
@@ -73,6 +75,7 @@ impl BucketSnapshots<'_> {
     ///
     /// # Errors
     /// `InvalidArgument`, and those of [`BucketSnapshots::create`].
+    #[boxed]
     pub async fn put_schedule(
         &self,
         every_seconds: u64,
@@ -109,6 +112,7 @@ impl BucketSnapshots<'_> {
     ///
     /// # Errors
     /// `OperationAborted` if the schedule changes at the same moment.
+    #[boxed]
     pub async fn delete_schedule(&self) -> Result<(), S3Error> {
         self.check(&[CREATE_SNAPSHOT, DELETE_SNAPSHOT]).await?;
         let documents = &self.service.documents;
@@ -162,6 +166,7 @@ pub struct StoredSchedule(StoredDocument<BucketSnapshotSchedule>);
 
 impl StoredSchedule {
     /// Returns the schedules that were not carried out in this period, in the order of [`StoredSchedule::name`].
+    #[boxed]
     pub async fn due(service: &Service) -> Result<Vec<Self>, S3Error> {
         let now_ms = service.clock.wall();
         let all = service
@@ -194,6 +199,7 @@ impl StoredSchedule {
     ///
     /// # Errors
     /// Those of [`BucketSnapshots::create`].
+    #[boxed]
     pub async fn carry_out(&mut self, service: &Service, origin: &Origin) -> Result<(), S3Error> {
         let snapshots = match BucketSnapshots::open(service, origin, self.bucket(), None).await {
             Ok(snapshots) if snapshots.document_name() == self.name() => snapshots,

@@ -1,6 +1,7 @@
 //! Adds to listed objects the headers and the tags that the caller may read.
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_CATALOG;
 use cairn_model::limits::CATALOG_DESCRIBED_MAX;
@@ -46,6 +47,7 @@ impl Catalog {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn details(
         &self,
         access: &BucketAccess,

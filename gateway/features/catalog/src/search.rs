@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_identity::Origin;
 use cairn_model::format_version::LEVEL_OF_CATALOG;
@@ -37,6 +38,7 @@ impl Catalog {
     /// # Errors
     /// `AccessDenied`, `NoSuchBucket`, `SlowDown`, `ServiceUnavailable`; `InvalidArgument` for a time that the bucket
     /// does not know; `NotImplemented` below the feature level of the catalog.
+    #[boxed]
     pub async fn search(&self, origin: &Origin, request: &SearchRequest) -> Result<Value, S3Error> {
         let views = &self.service.path.views;
         views

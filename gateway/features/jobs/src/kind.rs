@@ -4,6 +4,7 @@ use std::fmt::Debug;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_identity::Origin;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::Service;
@@ -176,6 +177,7 @@ impl Work<'_> {
 
     /// Pauses as the share of the job demands, and returns whether the step has time for more. A step asks this after
     /// each piece of work that took more than a few milliseconds.
+    #[boxed]
     pub async fn goes_on(&self) -> bool {
         self.goes_on_within(100).await
     }

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::origin::{self, Cause};
@@ -124,6 +125,7 @@ impl Jobs {
     ///
     /// # Errors
     /// `Invalid`, `NameTaken`, `TooMany`; `AccessDenied` without `s3:CreateJob`, and those of [`Kind::prepare`].
+    #[boxed]
     pub async fn submit(&self, origin: &Origin, new: NewJob) -> Result<JobInfo, JobError> {
         self.require_jobs().await?;
         let submitter = Submitter::of(origin)?;
@@ -242,6 +244,7 @@ impl Jobs {
     ///
     /// # Errors
     /// `AccessDenied` without `s3:ListJobs`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn list(&self, origin: &Origin) -> Result<Vec<JobInfo>, JobError> {
         self.check_job(origin, "s3:ListJobs", "*")?;
         let mut jobs = if self.service.path.views.has_level(LEVEL_OF_JOBS).await? {
@@ -268,6 +271,7 @@ impl Jobs {
     ///
     /// # Errors
     /// `NoSuchJob`; `AccessDenied` without `s3:DescribeJob`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn describe(&self, origin: &Origin, name: &str) -> Result<JobInfo, JobError> {
         if system::is_system(name) && origin.user.is_operator() {
             let jobs = self.list(origin).await?;
@@ -282,6 +286,7 @@ impl Jobs {
     ///
     /// # Errors
     /// As [`Jobs::describe`].
+    #[boxed]
     pub async fn report(&self, origin: &Origin, name: &str) -> Result<Bytes, JobError> {
         let (job, _) = self.visible_job(origin, "s3:DescribeJob", name).await?;
         let progress: Progress = progress::read(&job.progress)?;
@@ -292,6 +297,7 @@ impl Jobs {
     ///
     /// # Errors
     /// `NoSuchJob`, `NotNow`; `AccessDenied` without `s3:UpdateJobStatus`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn steer(
         &self,
         origin: &Origin,

@@ -17,6 +17,7 @@ mod metrics;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_objects::settings::Notification;
 use cairn_objects::{Code, S3Error};
 use cairn_remote::notifications::{NotificationTarget, Outlet, outlet};
@@ -107,6 +108,7 @@ impl Notifications {
     }
 
     /// Delivers events until [`Notifications::stop`] is called.
+    #[boxed]
     pub async fn keep(&self, service: &Service) {
         if self.channels.is_empty() {
             return;
@@ -117,6 +119,7 @@ impl Notifications {
     }
 
     /// Stores the positions of all deliveries and ends them.
+    #[boxed]
     pub async fn stop(&self) {
         self.stop.send_replace(true);
         drop(self.running.lock().await);
@@ -163,6 +166,7 @@ impl Notifications {
     ///
     /// # Errors
     /// `InvalidArgument` with the ARN and the reason, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn check(
         &self,
         service: &Service,

@@ -1,6 +1,7 @@
 //! Reads the rows of jobs.
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_identity::Origin;
 use cairn_model::limits;
@@ -68,6 +69,7 @@ pub async fn names_of_kind(service: &Service, kind: &str) -> Result<Vec<String>,
 ///
 /// # Errors
 /// `AccessDenied` if its submitter does not exist any more, and `ServiceUnavailable`.
+#[boxed]
 pub async fn unfinished(service: &Service, name: &str) -> Result<Option<UnfinishedJob>, S3Error> {
     let is_over = |job: &wire::Job| matches!(job.state(), JobState::Done | JobState::Cancelled);
     let Some(job) = one(service, name).await?.filter(|job| !is_over(job)) else {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::session::Lease;
@@ -99,6 +100,7 @@ impl Jobs {
     }
 
     /// Works on the jobs of the cluster until [`Jobs::stop`] is called.
+    #[boxed]
     pub async fn keep(&self) {
         let _running = self.running.lock().await;
         let mut stop = self.stop.subscribe();
@@ -111,6 +113,7 @@ impl Jobs {
     }
 
     /// Leaves all jobs. Other gateways can take them as soon as the sessions of this one have ended.
+    #[boxed]
     pub async fn stop(&self) {
         self.stop.send_replace(true);
         drop(self.running.lock().await);
@@ -174,6 +177,7 @@ impl Jobs {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn require(&self, kind: &str) -> Result<(), S3Error> {
         self.create_job(kind).await.map_err(error::of_commit)?;
         self.news.notify_one();

@@ -1,5 +1,6 @@
 //! The requests that begin, change and end a log.
 
+use cairn_boxed::boxed;
 use cairn_model::limits::{
     RECEIPT_BUCKETS_MAX, RECEIPT_BUCKETS_OF_ACCOUNT_MAX, RECEIPT_ERASURES_MAX,
     RECEIPT_EVERY_SECS_MAX, RECEIPT_KEEP_DAYS_MAX,
@@ -91,6 +92,7 @@ impl Receipts {
     ///
     /// # Errors
     /// Invalid settings, a target that cannot store the log, and a log that is just ending.
+    #[boxed]
     pub async fn enable(
         &self,
         subject: &Subject,
@@ -169,6 +171,7 @@ impl Receipts {
     ///
     /// # Errors
     /// There is no log.
+    #[boxed]
     pub async fn disable(&self, subject: &Subject) -> Result<Report, ReceiptError> {
         let end = |row: &mut LogRow| {
             row.phase = match row.phase {
@@ -185,6 +188,7 @@ impl Receipts {
     ///
     /// # Errors
     /// There is no log, the key is invalid, or too many keys wait.
+    #[boxed]
     pub async fn erase(&self, subject: &Subject, erase: &Erase) -> Result<Report, ReceiptError> {
         let key = erasure::fingerprint(ObjectKey::parse(erase.key.clone())?.as_str());
         let add = |row: &mut LogRow| {

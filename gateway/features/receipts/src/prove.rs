@@ -1,5 +1,6 @@
 //! Answers requests for receipts. Any gateway can, because it needs only the row and the files.
 
+use cairn_boxed::boxed;
 use cairn_model::RowVersion;
 use cairn_objects::{Code, ObjectKey, S3Error, VersionId};
 use cairn_service::objects::Version;
@@ -114,6 +115,7 @@ impl Receipts {
     }
 
     /// Finds the position at which a version was written. It is its ID, unless it has none.
+    #[boxed]
     async fn search_of(
         &self,
         subject: &Subject,
@@ -152,6 +154,7 @@ impl Receipts {
         Ok(Some(PublishedLog { folder, checkpoint }))
     }
 
+    #[boxed]
     async fn find_entry(
         &self,
         row: &LogRow,
@@ -198,6 +201,7 @@ impl Receipts {
         Ok(page.more || !page.changes.is_empty())
     }
 
+    #[boxed]
     async fn find_extension(
         &self,
         row: &LogRow,

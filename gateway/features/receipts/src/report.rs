@@ -1,5 +1,6 @@
 //! The state of logs, as the JSON API shows it.
 
+use cairn_boxed::boxed;
 use cairn_service::Service;
 use serde::{Deserialize, Serialize};
 
@@ -102,6 +103,7 @@ impl Receipts {
     ///
     /// # Errors
     /// There are none, or the metadata cannot be read.
+    #[boxed]
     pub async fn report(&self, subject: &Subject) -> Result<Report, ReceiptError> {
         let stored = StoredRow::of(&self.service, subject.log_subject()).await?;
         of(&self.service, stored.row()).await
@@ -111,6 +113,7 @@ impl Receipts {
     ///
     /// # Errors
     /// The metadata cannot be read.
+    #[boxed]
     pub async fn report_all(&self) -> Result<Vec<Report>, ReceiptError> {
         let mut reports = Vec::new();
         for stored in StoredRow::all(&self.service).await? {

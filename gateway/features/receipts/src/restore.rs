@@ -1,6 +1,7 @@
 //! After a restore from a backup, the old log may have signed entries that the cluster no longer knows. Its key must
 //! never sign again. A new log begins, and names the newest head of the old one that anybody provides.
 
+use cairn_boxed::boxed;
 use cairn_model::planted::{Bug, planted};
 use cairn_tlog::conflict::Statement;
 use cairn_tlog::witness::origin_hash;
@@ -67,6 +68,7 @@ impl Receipts {
     ///
     /// # Errors
     /// The log was not restored, or has not signed the checkpoint.
+    #[boxed]
     pub async fn resume(&self, subject: &Subject, resume: &Resume) -> Result<Report, ReceiptError> {
         let service = self.service.as_ref();
         let given = resume

@@ -3,6 +3,7 @@
 //! A restore turns these rows back, and the witness could then sign a second history. A key therefore signs only in the
 //! generation in which it was drawn.
 
+use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_data::session::Lease;
 use cairn_model::limits::WITNESSED_LOGS_MAX;
@@ -138,6 +139,7 @@ impl Witness<'_> {
     ///
     /// # Errors
     /// The metadata cannot be read.
+    #[boxed]
     pub async fn report(&self) -> Result<WitnessReport, ReceiptError> {
         let key = self.key(read_generation(self.service).await?).await?;
         let rows = self.logs().await?;
@@ -155,6 +157,7 @@ impl Witness<'_> {
     ///
     /// # Errors
     /// A key cannot have this name.
+    #[boxed]
     pub async fn enable(&self, new: &NewWitness) -> Result<WitnessReport, ReceiptError> {
         crate::require_level(self.service, "becoming a witness").await?;
         let row = KeyRow {
@@ -179,6 +182,7 @@ impl Witness<'_> {
     ///
     /// # Errors
     /// The key is invalid, or the witness knows too many logs.
+    #[boxed]
     pub async fn trust(&self, trust: &Trust) -> Result<WitnessedLog, ReceiptError> {
         let key = Verifier::parse(&trust.key, Purpose::Log).map_err(ReceiptError::of_request)?;
         crate::require_level(self.service, "adding a log to the witness").await?;
@@ -210,6 +214,7 @@ impl Witness<'_> {
     ///
     /// # Errors
     /// The metadata cannot be read.
+    #[boxed]
     pub async fn checkpoint(&self, hash: &str) -> Result<Option<String>, ReceiptError> {
         if !is_origin_hash(hash) {
             return Ok(None);
@@ -222,6 +227,7 @@ impl Witness<'_> {
     ///
     /// # Errors
     /// `ServiceUnavailable`, also without a key that may sign.
+    #[boxed]
     pub async fn cosign(&self, request: &[u8]) -> Result<Result<String, Refusal>, ReceiptError> {
         let submission = match Submission::parse(request) {
             Ok(submission) => submission,

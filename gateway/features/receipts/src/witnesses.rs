@@ -5,6 +5,7 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_model::limits::READER_LEN_MAX;
 use cairn_remote::witnesses::{WitnessNetwork, check_url};
@@ -104,6 +105,7 @@ impl Receipts {
     ///
     /// # Errors
     /// The metadata cannot be read.
+    #[boxed]
     pub async fn witnesses(&self) -> Result<Witnesses, ReceiptError> {
         Ok(self.stored_witnesses().await?.document)
     }
@@ -112,6 +114,7 @@ impl Receipts {
     ///
     /// # Errors
     /// What is wrong with the policy.
+    #[boxed]
     pub async fn choose_witnesses(&self, chosen: &Witnesses) -> Result<Witnesses, ReceiptError> {
         let chosen = chosen.checked()?;
         crate::require_level(&self.service, "choosing witnesses").await?;

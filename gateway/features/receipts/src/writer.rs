@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_objects::{BucketName, Code, S3Error, Timestamp};
 use cairn_telemetry::{Counter, Gauge, Registry};
 use cairn_tlog::tile::Tile;
@@ -143,6 +144,7 @@ impl Receipts {
     ///
     /// # Errors
     /// `ServiceUnavailable`. What concerns one log is noted in its row.
+    #[boxed]
     pub async fn write(&self) -> Result<Option<u64>, S3Error> {
         self.round()
             .await

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_s3::client::{self, StoredVersion};
 use cairn_s3::sigv4::{Credentials, SecretKey};
 use cairn_s3::{Code, S3Error, Timestamp};
@@ -182,6 +183,7 @@ impl Store {
     /// # Errors
     /// `ServiceUnavailable` if the store cannot answer now; `InvalidArgument` for an address that the server does not
     /// connect to; `NoSuchKey`, `AccessDenied`, `NotImplemented` and `InvalidRequest` as the store has refused the request.
+    #[boxed]
     pub async fn ask(&self, ask: Ask<'_>) -> Result<Response<Incoming>, S3Error> {
         let response = self.answer(ask).await?;
         if response.status().is_success() {
@@ -195,6 +197,7 @@ impl Store {
     ///
     /// # Errors
     /// `ServiceUnavailable`, `InvalidArgument`.
+    #[boxed]
     pub async fn answer(&self, ask: Ask<'_>) -> Result<Response<Incoming>, S3Error> {
         let answered = tokio::select! {
             answered = self.client.send_repeatable(|| self.request(ask)) => answered,
@@ -223,6 +226,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::ask`].
+    #[boxed]
     pub async fn document(&self, ask: Ask<'_>) -> Result<Bytes, S3Error> {
         let response = self.ask(ask).await?;
         self.body(response).await
@@ -232,6 +236,7 @@ impl Store {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn body(&self, response: Response<Incoming>) -> Result<Bytes, S3Error> {
         let body = Limited::new(response.into_body(), DOCUMENT_LEN_MAX).collect();
         let read = tokio::select! {
@@ -246,6 +251,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::ask`].
+    #[boxed]
     pub async fn setting(&self, bucket: &str, parameter: &str) -> Result<Option<Bytes>, S3Error> {
         let query = [(parameter, "")];
         let read = self.document(Ask {
@@ -266,6 +272,7 @@ impl Store {
     ///
     /// # Errors
     /// `AccessDenied` if the key may not read quotas, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn quota(&self, bucket: &str) -> Result<Option<u64>, S3Error> {
         // The path of MinIO's administration. No other store has such an object.
         let query = [("bucket", bucket)];
@@ -294,6 +301,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::ask`], but `NoSuchVersion` if the object does not exist, and `InvalidRange` if it has no such part.
+    #[boxed]
     pub async fn object(
         &self,
         bucket: &str,
@@ -326,6 +334,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::ask`].
+    #[boxed]
     pub async fn check(&self, bucket: &str) -> Result<(), S3Error> {
         let listed = self.document(Ask {
             bucket,
@@ -439,6 +448,7 @@ pub fn of_version(error: S3Error) -> S3Error {
 }
 
 /// Returns the error for a request that the store has refused.
+#[boxed]
 pub async fn refusal(response: Response<Incoming>) -> S3Error {
     let status = response.status();
     let body = Limited::new(response.into_body(), ERROR_LEN_MAX).collect();

@@ -7,6 +7,7 @@ use std::future::ready;
 use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_rpc::sites::{SiteTunnel, TunnelOpener, Unreachable};
 use cairn_world::Entropy as _;
@@ -86,6 +87,7 @@ fn likely_cause(status: StatusCode) -> &'static str {
 }
 
 /// Makes a tunnel of a connection after the handshake of a WebSocket.
+#[boxed]
 pub async fn tunnel(socket: Upgraded, role: Role) -> SiteTunnel {
     let message_max = Some(limits::SITE_TUNNEL_MESSAGE_LEN_MAX.into());
     let config = WebSocketConfig::default()

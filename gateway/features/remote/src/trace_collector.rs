@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_rpc::trace::{Batch, Kind, Recorder, Span, Value};
 use cairn_wire::traces as wire;
 use cairn_world::Clock;
@@ -148,6 +149,7 @@ impl TraceExporter {
 
     /// Sends the spans regularly, for as long as the future is polled. Spans are lost if the collector does not take
     /// them within a few seconds.
+    #[boxed]
     pub async fn keep(&self) {
         loop {
             self.clock.sleep(EVERY).await;
@@ -165,6 +167,7 @@ impl TraceExporter {
     ///
     /// # Errors
     /// Why the collector did not take them.
+    #[boxed]
     pub async fn send(&self) -> Result<(), String> {
         self.send_with(&[]).await
     }

@@ -28,6 +28,7 @@ use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::key_service::KeyService;
 use cairn_digest::hmac_sha256;
 use cairn_keys::DataKey;
@@ -97,6 +98,7 @@ impl Vault {
     }
 
     /// Renews the token for as long as the future is polled. Otherwise it would end while no object is encrypted.
+    #[boxed]
     pub async fn keep(&self) {
         loop {
             let renewed = async {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_digest::Md5;
 use cairn_model::limits::KEY_LEN_MAX;
 use cairn_objects::digest::Algorithm;
@@ -200,6 +201,7 @@ impl Replicator {
     /// # Errors
     /// `InvalidRequest` that names the rule and what has failed. `AccessDenied` if the caller may not read the objects or
     /// use the destination. `NotImplemented` below the feature level of replication, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn put_rules(
         &self,
         gateway: &Arc<dyn Loopback>,

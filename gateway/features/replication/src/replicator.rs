@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_identity::User;
 use cairn_model::format_version::LEVEL_OF_REPLICATION;
 use cairn_objects::settings::DestinationBucket;
@@ -84,6 +85,7 @@ impl Replicator {
     }
 
     /// Replicates and updates the metrics until [`Replicator::stop`] is called.
+    #[boxed]
     pub async fn keep(self: &Arc<Self>, gateway: Arc<dyn Loopback>, registry: &Registry) {
         let _running = self.running.lock().await;
         let runner = Arc::new(GatewayRunner {
@@ -109,6 +111,7 @@ impl Replicator {
     }
 
     /// Stores the positions of this gateway and releases its destinations.
+    #[boxed]
     pub async fn stop(&self) {
         self.stop.send_replace(true);
         drop(self.running.lock().await);

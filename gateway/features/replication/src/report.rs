@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_REPLICATION;
 use cairn_model::limits;
@@ -185,6 +186,7 @@ impl Replicator {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn report_all(&self) -> Result<Vec<RuleReport>, S3Error> {
         let all = self.destinations().await?.into_iter();
         let mut buckets: Vec<u64> = all
@@ -220,6 +222,7 @@ impl Replicator {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn report(&self, bucket: u64) -> Result<Vec<RuleReport>, S3Error> {
         let mut reports = Vec::new();
         for snapshot in self.named(bucket).await? {
@@ -305,6 +308,7 @@ impl Replicator {
     ///
     /// # Errors
     /// `InvalidArgument` for any other text, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn failures(&self, bucket: u64, after: Option<&str>) -> Result<FailurePage, S3Error> {
         let FailureToken {
             destination,
@@ -360,6 +364,7 @@ impl Replicator {
     ///
     /// # Errors
     /// `ReplicationConfigurationNotFoundError` for a bucket without rules, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn ask(&self, bucket: u64, ask: Ask) -> Result<(), S3Error> {
         if self.named(bucket).await?.is_empty() {
             return Err(S3Error::new(Code::ReplicationConfigurationNotFoundError));

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::format_version::LEVEL_OF_FAILOVER;
@@ -229,6 +230,7 @@ impl Replicator {
     ///
     /// # Errors
     /// `NotImplemented` below the feature level of replication, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn targets(&self) -> Result<Vec<TargetInfo>, S3Error> {
         self.target_rows(false)
             .await?
@@ -242,6 +244,7 @@ impl Replicator {
     ///
     /// # Errors
     /// `Invalid` with what is wrong, and as [`Replicator::targets`].
+    #[boxed]
     pub async fn put_target(&self, mut new: NewTarget) -> Result<TargetInfo, TargetError> {
         self.service.require_replication("adding targets").await?;
         if new.info.shared {
@@ -291,6 +294,7 @@ impl Replicator {
     ///
     /// # Errors
     /// `NoSuchTarget`, `InUse`, and as [`Replicator::targets`].
+    #[boxed]
     pub async fn remove_target(&self, name: &str) -> Result<(), TargetError> {
         self.service.require_replication("removing targets").await?;
         check_name(name).map_err(|_| TargetError::NoSuchTarget)?;
@@ -340,6 +344,7 @@ impl Replicator {
     ///
     /// # Errors
     /// As [`Replicator::targets`].
+    #[boxed]
     pub async fn marked_keys(&self) -> Result<Vec<MarkedKey>, S3Error> {
         let key = |row: wire::User| MarkedKey {
             access_key: row.access_key,
@@ -360,6 +365,7 @@ impl Replicator {
     ///
     /// # Errors
     /// `NoSuchKey`, `Invalid` for a name that no target can have, and as [`Replicator::targets`].
+    #[boxed]
     pub async fn mark_key(
         &self,
         access_key: &str,

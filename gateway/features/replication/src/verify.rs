@@ -9,6 +9,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::RowVersion;
@@ -173,6 +174,7 @@ impl Replicator {
     /// # Errors
     /// `ReplicationConfigurationNotFoundError` for a bucket without rules, `InvalidArgument` for another destination or
     /// token, and `ServiceUnavailable` with the reason.
+    #[boxed]
     pub async fn verify(
         &self,
         bucket: u64,
@@ -210,6 +212,7 @@ impl Replicator {
     ///
     /// # Errors
     /// As [`Replicator::verify`].
+    #[boxed]
     pub async fn repair(&self, bucket: u64, arn: Option<&str>) -> Result<(), S3Error> {
         for _ in 0..tuning::REPAIR_ATTEMPTS {
             let snapshot = self.destination(bucket, arn).await?;

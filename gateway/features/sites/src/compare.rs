@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_objects::VersionId;
 use cairn_rpc::sites::SiteAddress;
 use cairn_wire::metadata::{
@@ -136,6 +137,7 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`SiteError`].
+    #[boxed]
     pub async fn digest(&self, bucket: &Bucket) -> Result<Digest, SiteError> {
         self.require_members().await?;
         if bucket.is_local {
@@ -156,6 +158,7 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`SiteError`].
+    #[boxed]
     pub async fn compare(
         &self,
         bucket: &Bucket,

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::{Timestamp, VersionId};
 use cairn_wire::metadata::entry::Command;
@@ -146,6 +147,7 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`SiteError`].
+    #[boxed]
     pub async fn options(
         &self,
         bucket: &Bucket,
@@ -187,6 +189,7 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`SiteError`].
+    #[boxed]
     pub async fn conflicts(
         &self,
         bucket: &Bucket,

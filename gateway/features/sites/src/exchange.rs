@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_SITES;
 use cairn_objects::{Code, S3Error};
@@ -111,6 +112,7 @@ impl Exchange {
 
     /// Answers other sites, pulls from them and updates the metrics, for as long as the future is polled. The work has tasks
     /// of its own, so that it does not delay the keep-alives of sessions.
+    #[boxed]
     pub async fn keep(self: &Arc<Self>, registry: &Registry) {
         let Some(network) = self.network.get() else {
             return self.watch_state().await;
@@ -134,6 +136,7 @@ impl Exchange {
     }
 
     /// Stops pulling, and lets another gateway take over.
+    #[boxed]
     pub async fn stop(&self) {
         self.stop.send_replace(true);
         drop(self.running.lock().await);
@@ -227,6 +230,7 @@ impl Exchange {
     }
 
     /// Answers the site at the other end of a tunnel, until the tunnel ends.
+    #[boxed]
     pub async fn serve_tunnel(self: &Arc<Self>, tunnel: SiteTunnel) {
         // The caller tries again, and may then reach a gateway that has its metadata.
         let Ok(own) = self.key().await else { return };

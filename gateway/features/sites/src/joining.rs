@@ -11,6 +11,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_identity::tuning::CACHED_FOR;
 use cairn_model::format_version::{LEVEL_OF_SITE_ROUTES, LEVEL_OF_UNITED_STORES};
 use cairn_model::limits;
@@ -80,6 +81,7 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`SiteError`].
+    #[boxed]
     pub async fn check_join(&self, joining: &Joining) -> Result<JoinCheck, SiteError> {
         let mut candidacy = self.candidacy(joining).await?;
         self.examine_sponsor(&mut candidacy).await?;
@@ -94,6 +96,7 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`SiteError`]. The request can be repeated with the same token.
+    #[boxed]
     pub async fn join(&self, joining: Joining) -> Result<(), SiteError> {
         if joining.after.is_some() {
             return Err(SiteError::Invalid(

@@ -1,5 +1,6 @@
 //! Makes a site an ordinary store, after it has exchanged the last changes and told the others.
 
+use cairn_boxed::boxed;
 use cairn_model::TimedVersion;
 use cairn_model::format_version::LEVEL_OF_UNITED_STORES;
 use cairn_model::planted::{Bug, planted};
@@ -46,6 +47,7 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`SiteError`].
+    #[boxed]
     pub async fn leave(&self, request: LeaveRequest) -> Result<SiteDeparture, SiteError> {
         let members = self.require_members().await?;
         let views = &self.service.path.views;

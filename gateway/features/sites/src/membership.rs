@@ -1,6 +1,7 @@
 //! Makes a cluster the first site, and changes and removes members.
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::format_version::LEVEL_OF_SITES;
@@ -152,6 +153,7 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`SiteError`].
+    #[boxed]
     pub async fn token(&self, site: NewSite) -> Result<String, SiteError> {
         self.require_support().await?;
         let local_buckets = self.local_buckets_of(&site).await?;
@@ -215,6 +217,7 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`SiteError`].
+    #[boxed]
     pub async fn remove(&self, name: &str) -> Result<(), SiteError> {
         let member = self.require_members().await?.named(name)?.member;
         self.change_sites(Change::Remove(member)).await
@@ -224,6 +227,7 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`SiteError`].
+    #[boxed]
     pub async fn relocate(&self, name: &str, site: NewSite) -> Result<(), SiteError> {
         if site.name.is_some() {
             return Err(SiteError::Invalid("a site keeps its name".to_owned()));
@@ -263,6 +267,7 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`SiteError`].
+    #[boxed]
     pub async fn limit(&self, bandwidth: &Bandwidth) -> Result<(), SiteError> {
         self.service
             .path

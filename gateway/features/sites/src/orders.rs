@@ -1,5 +1,6 @@
 //! The orders that make two sites repair each other. A site stores its last one for each peer, and sends it with every batch.
 
+use cairn_boxed::boxed;
 use cairn_objects::{BucketName, S3Error};
 use cairn_service::Service;
 use cairn_wire::sites::RepairOrder;
@@ -71,6 +72,7 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`SiteError`].
+    #[boxed]
     pub async fn repair(&self, site: &str, request: RepairRequest) -> Result<(), SiteError> {
         let most = tuning::REPAIR_BUCKETS_MAX;
         if request.buckets.len() > most {

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_SITES;
 use cairn_objects::{Code, S3Error};
@@ -35,6 +36,7 @@ impl Exchange {
     ///
     /// # Errors
     /// The metadata cannot be reached.
+    #[boxed]
     pub async fn state(&self) -> Result<State, S3Error> {
         let path = &self.service.path;
         let mut progress = SiteProgress::default();
@@ -74,6 +76,7 @@ impl Exchange {
     /// # Errors
     /// `ServiceUnavailable` while the site is joining, and for a write after its removal. A removed site can still be read,
     /// because it may have versions that it never sent.
+    #[boxed]
     pub async fn require_open(&self, is_write: bool) -> Result<(), S3Error> {
         if !self.may_be_closed.load(Ordering::Relaxed) {
             return Ok(());

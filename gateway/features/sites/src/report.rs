@@ -1,5 +1,6 @@
 //! What operators see of the sites. Any gateway can tell it, also while all lines are down.
 
+use cairn_boxed::boxed;
 use cairn_objects::Timestamp;
 use cairn_wire::metadata::{SharedMember, SiteBacklog};
 use cairn_wire::sites::RepairOrder;
@@ -184,6 +185,7 @@ impl Exchange {
     ///
     /// # Errors
     /// The metadata cannot be reached.
+    #[boxed]
     pub async fn report(&self) -> Result<Report, SiteError> {
         let service = &self.service;
         let bandwidth = documents::read(service, documents::BANDWIDTH).await?;

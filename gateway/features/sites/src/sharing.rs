@@ -1,5 +1,6 @@
 //! Which buckets a site shares, and what its new buckets are like.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::format_version::LEVEL_OF_BUCKET_SHARING;
@@ -138,6 +139,7 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`SiteError`].
+    #[boxed]
     pub async fn change_defaults(&self, change: DefaultsChange) -> Result<(), SiteError> {
         let before = self.require_members().await?.new_buckets();
         self.change_sharing(Change::Defaults(BucketDefaults {
@@ -151,6 +153,7 @@ impl Exchange {
     ///
     /// # Errors
     /// See [`SiteError`].
+    #[boxed]
     pub async fn share(&self, request: &ShareRequest) -> Result<(), SiteError> {
         let mut all = self.require_members().await?.local_buckets().into_iter();
         let bucket = match (

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::Trace;
@@ -112,6 +113,7 @@ impl ServerCall {
     ///
     /// # Errors
     /// If the next frame does not belong to this call, or the caller has disconnected.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<Bytes>, Abort> {
         Ok(self.next_frame().await?.map(|frame| frame.payload()))
     }
@@ -120,6 +122,7 @@ impl ServerCall {
     ///
     /// # Errors
     /// [`Abort::Gone`].
+    #[boxed]
     pub async fn send(&mut self, payload: Bytes) -> Result<(), Abort> {
         self.send_pieces(vec![payload]).await
     }

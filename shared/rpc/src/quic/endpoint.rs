@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_model::{NodeId, limits};
 use cairn_wire::metadata::BuildName;
 use cairn_world::{Clock, Entropy};
@@ -130,6 +131,7 @@ impl Endpoint {
     }
 
     /// Closes all connections and waits a short time for the peers to acknowledge this.
+    #[boxed]
     pub async fn close(&self) {
         self.stop();
         let deadline = Deadline::after(&self.local.clock, tuning::CLOSE_TIMEOUT);

@@ -21,6 +21,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use cairn_boxed::boxed;
 use cairn_model::format_version;
 use cairn_wire::control::{Control, Join, Joined, NotAdmitted, control::Body};
 use cairn_wire::frame::FrameType;
@@ -67,6 +68,7 @@ pub enum JoinError {
 ///
 /// # Errors
 /// See [`JoinError`].
+#[boxed]
 pub async fn join(
     address: &str,
     token: &JoinToken,

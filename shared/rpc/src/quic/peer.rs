@@ -12,6 +12,7 @@ use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use cairn_boxed::boxed;
 use cairn_model::{NodeId, limits};
 use cairn_wire::control::{Control, Heartbeat, control::Body};
 use cairn_wire::frame::FrameType;
@@ -111,6 +112,7 @@ impl RemotePeer {
     ///
     /// # Errors
     /// See [`CallError`]. The whole call ends within `timeout`.
+    #[boxed]
     pub async fn call(
         &self,
         kind: FrameType,
@@ -127,6 +129,7 @@ impl RemotePeer {
     ///
     /// # Errors
     /// See [`RemotePeer::call`].
+    #[boxed]
     pub async fn heartbeat(&self, number: u64, timeout: Duration) -> Result<Duration, CallError> {
         self.report(number, Vec::new(), timeout).await
     }
@@ -136,6 +139,7 @@ impl RemotePeer {
     ///
     /// # Errors
     /// See [`RemotePeer::call`].
+    #[boxed]
     pub async fn report(
         &self,
         number: u64,

@@ -9,6 +9,7 @@
 
 use std::sync::{Arc, Mutex};
 
+use cairn_boxed::boxed;
 use cairn_model::planted::{Bug, planted};
 use cairn_world::lock;
 use tokio::sync::watch;
@@ -71,6 +72,7 @@ impl Lease {
 
     /// Waits until the gateway sends none of the commands any more. A command whose answer was lost is repeated in the
     /// background, and could otherwise take effect after the end of the job.
+    #[boxed]
     pub async fn settled(&self) {
         if planted(Bug::JobLeavesCommands) {
             return;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error, SecretKey};
@@ -182,6 +183,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn present_user(&self, account: &str, user: &str) -> Result<Option<User>, S3Error> {
         let query = wire::ListUsers { sealed: true };
         let roots = self.metadata.users(query).await;
@@ -286,6 +288,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn role(&self, account: &str, name: &str) -> Result<Option<Role>, S3Error> {
         match self.account(account).await? {
             Some(known) => known.directory.role(name),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::format_version::LEVEL_OF_ACCESS_CONTROL;
@@ -142,7 +143,7 @@ impl Identities {
             let mut known = self.account(id).await?;
             if known.as_ref().is_some_and(|known| known.has_namesakes) {
                 // A site that accepts no writes must still answer reads.
-                if let Err(error) = Box::pin(self.rename_namesakes(id)).await {
+                if let Err(error) = self.rename_namesakes(id).await {
                     tracing::warn!(account = id, ?error, "two records still have one name");
                 }
                 known = self.account(id).await?;
@@ -181,6 +182,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn rename_namesakes(&self, account: &str) -> Result<(), IamError> {
         while let Some(known) = self.account(account).await?
             && known.has_namesakes
@@ -200,6 +202,7 @@ impl Identities {
 
     /// Returns the other account whose root user a request is about. An administrator of policies names such a user
     /// by the ID of its account, and can only manage its policies.
+    #[boxed]
     async fn managed_account(
         &self,
         origin: &Origin,
@@ -224,6 +227,7 @@ impl Identities {
     }
 
     /// Returns the records of an account, or `None` if there is no such account.
+    #[boxed]
     pub(crate) async fn account(&self, id: &str) -> Result<Option<Arc<Known>>, S3Error> {
         if let Some(known) = self.recall(id).await? {
             return Ok(known);
@@ -251,6 +255,7 @@ impl Identities {
 
     /// Gives the users of a site the access keys that have rows. The result is not kept for the revision, because that stays
     /// the same when another site deletes a key.
+    #[boxed]
     async fn with_stored_keys(&self, id: &str, known: Arc<Known>) -> Result<Arc<Known>, S3Error> {
         let mut keys = Vec::new();
         let mut keys_after = Some(String::new());
@@ -340,6 +345,7 @@ impl Identities {
     }
 
     /// Stores the changes of an operation. Returns whether they were based on the current records.
+    #[boxed]
     async fn store_changes(
         &self,
         id: &str,
@@ -454,6 +460,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn key_used_ms(&self, access_key: &str) -> Result<u64, S3Error> {
         let row = self.key_row(access_key).await?;
         Ok(row.map_or(0, |row| row.used_ms))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::format_version::LEVEL_OF_ACCESS_CONTROL;
@@ -75,6 +76,7 @@ impl Identities {
     ///
     /// # Errors
     /// `NoSuchAccount`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn rate_limits(
         &self,
         account: &str,
@@ -88,6 +90,7 @@ impl Identities {
     ///
     /// # Errors
     /// See [`LimitError`].
+    #[boxed]
     pub async fn set_rate_limit(
         &self,
         account: &str,

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::S3Error;
@@ -173,6 +174,7 @@ impl Identities {
 
     /// Keeps the number of gateways current while limits are in use, for as long as the future is
     /// polled.
+    #[boxed]
     pub async fn keep_limits(&self) {
         loop {
             self.clock.sleep(tuning::GATEWAYS_EVERY).await;

@@ -10,6 +10,7 @@
 
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_keys::{open_console_session, seal_console_session};
 use cairn_objects::{Code, S3Error, SecretKey, Timestamp};
 use prost::Message as _;
@@ -109,6 +110,7 @@ impl Identities {
     /// - `InvalidAccessKeyId`, and `SignatureDoesNotMatch` for another secret key.
     /// - `InvalidToken`, `ExpiredToken`.
     /// - `ServiceUnavailable`.
+    #[boxed]
     pub async fn begin_console_session(
         &self,
         access_key: &str,
@@ -152,6 +154,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn console_cookie(&self, session: &ConsoleSession) -> Result<String, S3Error> {
         let master = self.master_key().await?;
         let content = Content {
@@ -171,6 +174,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn console_session(&self, cookie: &str) -> Result<Option<ConsoleSession>, S3Error> {
         let Some((id, sealed)) = cookie.split_once('.') else {
             return Ok(None);

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use cairn_boxed::boxed;
 use cairn_model::format_version::LEVEL_OF_UNITED_STORES;
 use cairn_objects::S3Error;
 use serde::{Deserialize, Serialize};
@@ -29,6 +30,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn retire_numbers(&self, numbers: Vec<String>) -> Result<(), S3Error> {
         let mut old: OldNumbers = self.documents.read_or_default(DOCUMENT).await?.document;
         old.numbers.extend(numbers);

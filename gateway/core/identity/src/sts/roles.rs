@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_policy::{Account, Caller, Place, Policy};
@@ -68,6 +69,7 @@ impl Identities {
     /// # Errors
     /// `AccessDenied`, also if there is no such role, `ValidationError`, `MalformedPolicyDocument`,
     /// `PackedPolicyTooLarge`.
+    #[boxed]
     pub async fn assume_role(
         &self,
         origin: &Origin,
@@ -124,12 +126,14 @@ impl Identities {
     ///
     /// # Errors
     /// `ValidationError` if this is not the ARN of a role, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn longest_role_session(&self, arn: &str) -> Result<Option<u64>, StsError> {
         let found = self.find_role(arn).await?;
         Ok(found.map(|found| found.role.document.max_session_secs.into()))
     }
 
     /// Finds the role with an ARN.
+    #[boxed]
     pub(super) async fn find_role(&self, arn: &str) -> Result<Option<FoundRole>, StsError> {
         let invalid = || StsError::validation("RoleArn must be the ARN of a role.");
         let (account, name) = split_arn(arn).ok_or_else(invalid)?;
@@ -168,6 +172,7 @@ impl Identities {
     }
 
     /// Starts a session of a role.
+    #[boxed]
     pub(super) async fn start(
         &self,
         found: FoundRole,

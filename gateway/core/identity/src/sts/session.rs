@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_digest::Sha256;
 use cairn_model::limits::ACCOUNT_NUMBER_MIN;
 use cairn_objects::{Code, S3Error, SecretKey, Timestamp};
@@ -149,6 +150,7 @@ impl Identities {
     ///   its access key or the role no longer exists.
     /// - `ExpiredToken`.
     /// - `ServiceUnavailable` if users cannot be read.
+    #[boxed]
     pub async fn session_user(&self, access_key: &str, token: &str) -> Result<Arc<User>, S3Error> {
         let begun = self.clock.monotonic();
         let now = Timestamp::from_millis(self.clock.wall());
@@ -226,6 +228,7 @@ impl Identities {
     }
 
     /// Returns the user that asked for a session, if its access key is still active and has the same secret key.
+    #[boxed]
     pub(super) async fn issuer(&self, issuer: &Issuer) -> Result<Option<User>, S3Error> {
         // The access key may have been deleted, and created again for another user.
         let is_same = |user: &Arc<User>| Issuer::of(user) == *issuer;

@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
 
@@ -58,6 +59,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`, and `InternalError` if the outcome is unknown.
+    #[boxed]
     pub async fn end_console_session(&self, session: &ConsoleSession) -> Result<(), S3Error> {
         let (document, short) = places(&session.id);
         for _ in 0..ATTEMPTS {

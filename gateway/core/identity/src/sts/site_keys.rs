@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_keys::{DataKey, MasterKey, open_encryption_key, open_session, seal_encryption_key};
 use cairn_model::format_version::LEVEL_OF_FAILOVER;
@@ -83,6 +84,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn export_credential_key(
         &self,
         own: u32,
@@ -101,6 +103,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`, and `InternalError` if it cannot be decrypted.
+    #[boxed]
     pub async fn import_credential_key(
         &self,
         peer: u32,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_keys::MasterKey;
 use cairn_objects::S3Error;
 use cairn_policy::Resource;
@@ -47,6 +48,7 @@ impl Identities {
     ///
     /// # Errors
     /// `AccessDenied` for temporary credentials, and `ValidationError`.
+    #[boxed]
     pub async fn get_session_token(
         &self,
         origin: &Origin,
@@ -66,6 +68,7 @@ impl Identities {
     ///
     /// # Errors
     /// `AccessDenied`, `ValidationError`, `MalformedPolicyDocument`, `PackedPolicyTooLarge`.
+    #[boxed]
     pub async fn get_federation_token(
         &self,
         origin: &Origin,

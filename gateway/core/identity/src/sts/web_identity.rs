@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_objects::Timestamp;
 use cairn_policy::Caller;
 use serde_json::Value;
@@ -95,6 +96,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ValidationError` if this is not the ARN of a role, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn provider_thumbprints(
         &self,
         role: &str,

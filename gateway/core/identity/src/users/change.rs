@@ -1,5 +1,6 @@
 //! Lists, creates, changes and removes users.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::limits;
@@ -146,6 +147,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn list_users(&self) -> Result<Vec<UserInfo>, S3Error> {
         let users = self.read_users().await?;
         Ok(users.into_iter().map(UserInfo::from).collect())
@@ -155,6 +157,7 @@ impl Identities {
     ///
     /// # Errors
     /// `Invalid`, `AccessKeyTaken`, `HasOtherKeys`.
+    #[boxed]
     pub async fn put_user(&self, new: NewUser) -> Result<UserInfo, UserError> {
         new.check()?;
         let replace_keys = new.replace_keys;
@@ -206,6 +209,7 @@ impl Identities {
     ///
     /// # Errors
     /// `Invalid` for the root user of the cluster and for the users of accounts, `NoSuchUser`.
+    #[boxed]
     pub async fn remove_user(&self, access_key: &str) -> Result<(), UserError> {
         let found = self.key_row(access_key).await?;
         if found.as_ref().is_some_and(|row| !row.user.is_empty()) {
@@ -230,6 +234,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn read_users(&self) -> Result<Vec<wire::User>, S3Error> {
         let answer = self.metadata.users(wire::ListUsers { sealed: true }).await;
         Ok(answer.map_err(error::of_query)?.users)

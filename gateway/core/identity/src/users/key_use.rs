@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard};
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_ACCESS_CONTROL;
 use cairn_model::limits;
@@ -41,6 +42,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`. The uses are then noted again with the next requests.
+    #[boxed]
     pub async fn record_uses(&self) -> Result<(), S3Error> {
         let access_keys: Vec<String> = std::mem::take(&mut *self.key_uses.all())
             .into_iter()
@@ -55,6 +57,7 @@ impl Identities {
     }
 
     /// Stores the uses of access keys regularly, for as long as the future is polled.
+    #[boxed]
     pub async fn keep_uses(&self) {
         loop {
             self.clock.sleep(tuning::KEY_USES_EVERY).await;

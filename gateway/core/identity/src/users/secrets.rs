@@ -6,6 +6,7 @@ use std::sync::RwLock;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_keys::{MasterKey, open_user, seal_user};
 use cairn_model::format_version::LEVEL_OF_SEALED_SECRETS;
@@ -47,6 +48,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn master_key(&self) -> Result<MasterKey, S3Error> {
         match self.master_key.get() {
             Some(key) => Ok(key),
@@ -59,6 +61,7 @@ impl Identities {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn read_master_key(&self) -> Result<MasterKey, S3Error> {
         let answer = self.metadata.master_key(wire::GetMasterKey {}).await;
         let key = MasterKey::from_bytes(&answer.map_err(error::of_query)?.key);
@@ -69,6 +72,7 @@ impl Identities {
 
     /// Returns whether the gateway can check signatures. It cannot if secret keys are encrypted and none of the metadata
     /// nodes that it reaches has the master key.
+    #[boxed]
     pub async fn checks_signatures(&self, patience: Duration) -> bool {
         if self.master_key.get().is_some() {
             return true;
@@ -100,7 +104,7 @@ impl Identities {
             if open_user(&key, &mut opened).is_ok() {
                 return Ok(opened);
             }
-            let key = Box::pin(self.read_master_key()).await?;
+            let key = self.read_master_key().await?;
             open_user(&key, &mut user).map_err(|error| {
                 tracing::error!(access_key = user.access_key, %error, "this user cannot sign in");
                 S3Error::new(Code::InternalError)
@@ -113,6 +117,7 @@ impl Identities {
     ///
     /// # Errors
     /// `NotImplemented` while the cluster stores secret keys in clear text, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn seal_foreign(&self, access_key: &str, secret_key: &str) -> Result<Bytes, S3Error> {
         let sealed = self.seal(wire::User {
             secret_key: secret_key.to_owned(),
@@ -130,6 +135,7 @@ impl Identities {
     ///
     /// # Errors
     /// `InternalError` if it belongs to another access key, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn open_foreign(
         &self,
         access_key: &str,

@@ -7,6 +7,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use cairn_boxed::boxed;
 use cairn_data::origin::Principal;
 use cairn_identity::{Identity, Origin, User, owner_of, require};
 use cairn_model::DomainId;
@@ -133,6 +134,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchBucket`, also for a bucket of another account, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn access_for_receipts(
         &self,
         target: &BucketName,

@@ -6,6 +6,7 @@
 //! | `BucketOwnerPreferred` | the owner of the bucket with `bucket-owner-full-control`, otherwise the writer |
 //! | `ObjectWriter` | the writer |
 
+use cairn_boxed::boxed;
 use cairn_objects::settings::OwnershipControls;
 use cairn_objects::{ObjectKey, S3Error};
 use cairn_policy::{Acl, CannedAcl, Grantee, RequestedAcl};
@@ -31,6 +32,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::requested_list`].
+    #[boxed]
     pub(crate) async fn new_object(
         &self,
         access: &BucketAccess,

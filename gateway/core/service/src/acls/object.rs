@@ -1,5 +1,6 @@
 //! Reads and replaces the access control lists of objects.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_policy::{Acl, CannedAcl, RequestedAcl};
@@ -30,6 +31,7 @@ impl Service {
     ///
     /// # Errors
     /// Those of [`Service::object`], and `AccessDenied`.
+    #[boxed]
     pub async fn object_acl(
         &self,
         access: &BucketAccess,
@@ -48,6 +50,7 @@ impl Service {
     /// # Errors
     /// Those of [`Service::object_acl`], `AccessControlListNotSupported`, and the errors of an invalid
     /// list.
+    #[boxed]
     pub async fn put_object_acl(
         &self,
         access: &BucketAccess,
@@ -86,6 +89,7 @@ impl Service {
     ///
     /// # Errors
     /// `AccessDenied`, and those of [`Service::object`] if the caller may know that there is no such object.
+    #[boxed]
     pub(crate) async fn owned_row(
         &self,
         access: &BucketAccess,

@@ -4,6 +4,7 @@
 //! and list and abort the uploads that it has begun. The owner is in a row that other requests do not
 //! need, so it is read only if it can make a difference.
 
+use cairn_boxed::boxed;
 use cairn_objects::{Code, ObjectKey, S3Error};
 
 use crate::access::{ObjectState, Request};
@@ -24,6 +25,7 @@ impl Service {
     ///
     /// # Errors
     /// `denied`, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn authorize_own(
         &self,
         request: &Request<'_>,
@@ -48,6 +50,7 @@ impl Service {
     ///
     /// # Errors
     /// `denied`, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn check_own_object(
         &self,
         access: &BucketAccess,

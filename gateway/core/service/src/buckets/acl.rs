@@ -1,5 +1,6 @@
 //! Reads and replaces the access control lists of buckets.
 
+use cairn_boxed::boxed;
 use cairn_objects::S3Error;
 use cairn_objects::settings::{Kind, Setting};
 use cairn_policy::{Acl, CannedAcl, RequestedAcl};
@@ -12,6 +13,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn bucket_acl(&self, access: &BucketAccess) -> Result<Acl, S3Error> {
         let bucket = access.bucket();
         Ok(if self.has_acls(access.settings()).await? {
@@ -26,6 +28,7 @@ impl Service {
     /// # Errors
     /// `AccessControlListNotSupported`, `AccessDenied` for a public list that the bucket blocks, the errors
     /// of an invalid list, `NoSuchBucket`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn put_bucket_acl(
         &self,
         access: &BucketAccess,
@@ -48,6 +51,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn is_public(&self, access: &BucketAccess) -> Result<bool, S3Error> {
         let settings = access.settings();
         let has_public_list =

@@ -1,5 +1,6 @@
 //! Creates a bucket.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_identity::Origin;
@@ -72,6 +73,7 @@ impl Service {
     /// - `AccessDenied` for a list or an object ownership that the caller may not set.
     /// - `NotImplemented` and `UnsupportedArgument` for settings that the cluster does not support yet.
     /// - `OperationAborted` and `ServiceUnavailable`.
+    #[boxed]
     pub async fn create_bucket(
         &self,
         origin: &Origin,

@@ -1,5 +1,6 @@
 //! Deletes a bucket.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -13,6 +14,7 @@ impl Service {
     ///
     /// # Errors
     /// `BucketNotEmpty`, `NoSuchBucket` and `ServiceUnavailable`.
+    #[boxed]
     pub async fn delete_bucket(&self, access: &BucketAccess) -> Result<(), S3Error> {
         let bucket = access.bucket();
         let name = bucket.name.as_str();

@@ -1,5 +1,6 @@
 //! Looks up buckets by name.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::{BucketName, Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -11,6 +12,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn bucket(&self, name: &BucketName) -> Result<Option<wire::Bucket>, S3Error> {
         self.read_bucket(name.as_str()).await
     }
@@ -42,6 +44,7 @@ impl Service {
     /// Corrects the error of a write that [`Service::authorize_write`] allowed, because the cached
     /// row of its bucket may have been outdated. `NoSuchBucket` remains only if the bucket does not
     /// exist now. Otherwise the error becomes `ServiceUnavailable`, and the client can try again.
+    #[boxed]
     pub(crate) async fn refused(&self, access: &BucketAccess, refused: S3Error) -> S3Error {
         if refused.code() != Code::NoSuchBucket {
             return refused;

@@ -1,5 +1,6 @@
 //! Lists the buckets of a user.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_identity::User;
 use cairn_model::limits::LIST_BUCKETS_MAX;
@@ -46,6 +47,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn list_buckets(
         &self,
         user: &User,

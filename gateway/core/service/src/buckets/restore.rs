@@ -13,6 +13,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::bucket_snapshot::BucketSnapshotAlias;
@@ -103,6 +104,7 @@ impl Service {
     /// # Errors
     /// `InvalidArgument` for a time that the bucket does not know, `NotImplemented` below the feature
     /// level of versions, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn restore_bucket(
         &self,
         access: &BucketAccess,
@@ -126,6 +128,7 @@ impl Service {
     ///
     /// # Errors
     /// Those of [`Service::diff_snapshot`].
+    #[boxed]
     pub async fn restore_snapshot(
         &self,
         access: &BucketAccess,
@@ -186,6 +189,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::restore_bucket`], and `AccessDenied`.
+    #[boxed]
     pub async fn restore(
         &self,
         access: &BucketAccess,
@@ -355,6 +359,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn bring_back(
         &self,
         bucket: &str,

@@ -1,5 +1,6 @@
 //! Changes some of the tags of a bucket.
 
+use cairn_boxed::boxed;
 use cairn_model::format_version::LEVEL_OF_BUCKET_SETTINGS;
 use cairn_objects::S3Error;
 use cairn_objects::settings::{Setting, Tag, Tagging};
@@ -22,6 +23,7 @@ impl Service {
     /// # Errors
     /// `BadRequest` for too many tags, `InvalidTag`, `NotImplemented` below the feature level of settings,
     /// `NoSuchBucket`, `OperationAborted`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn add_bucket_tags(&self, access: &BucketAccess, new: &[Tag]) -> Result<(), S3Error> {
         let change = |mut tags: Vec<Tag>| {
             for tag in new {
@@ -39,6 +41,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::add_bucket_tags`].
+    #[boxed]
     pub async fn remove_bucket_tags(
         &self,
         access: &BucketAccess,

@@ -1,5 +1,6 @@
 //! Enables and suspends the versioning of a bucket.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_objects::{Code, S3Error};
@@ -20,6 +21,7 @@ impl Service {
     /// - `ServiceUnavailable` with the reason while the objects are being counted.
     /// - `InvalidBucketState` if object lock, a replication rule or being a site prevents the suspension.
     /// - `NoSuchBucket`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn put_versioning(
         &self,
         access: &BucketAccess,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cairn_boxed::boxed;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::error;
 use cairn_data::read_body::ReadBody;
@@ -44,6 +45,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchChunk`, `NoSuchRange`, `PreconditionFailed`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn get_chunk(
         &self,
         user: &User,
@@ -70,6 +72,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::get_chunk`].
+    #[boxed]
     pub async fn head_chunk(
         &self,
         user: &User,

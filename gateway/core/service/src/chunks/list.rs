@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::layout::Layout;
 use cairn_data::pieces::{self, Piece};
@@ -111,6 +112,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchBucket`, `AccessDenied`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn remove_contained(
         &self,
         request: &Request<'_>,
@@ -150,6 +152,7 @@ impl Service {
     /// # Errors
     /// `NoSuchBucket`; `AccessDenied`, also for the bucket of another account, whose chunks the user cannot read;
     /// `InvalidArgument` for an offset beyond the object; `ServiceUnavailable`.
+    #[boxed]
     pub async fn list_chunks(
         &self,
         request: &Request<'_>,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::session::Entered;
 use cairn_identity::User;
@@ -21,6 +22,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn missing_chunks(
         &self,
         user: &User,
@@ -33,6 +35,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn missing_chunks_for(
         &self,
         user: &User,
@@ -65,6 +68,7 @@ impl Service {
 }
 
 /// Leases chunks and removes them from `missing`. A chunk that cannot be leased any more stays in `missing`.
+#[boxed]
 async fn lease(
     session: &Entered,
     terms: LeaseTerms<'_>,

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::content_digest::DigestFormat;
 use cairn_data::metadata::CommitError;
 use cairn_data::writer::{Stored, Written};
@@ -51,6 +52,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchBucket`, `AccessDenied`, `ServiceUnavailable`, and `InvalidRequest` if new objects are encrypted.
+    #[boxed]
     pub async fn authorize_object_of_chunks(
         &self,
         request: &Request<'_>,
@@ -72,6 +74,7 @@ impl Service {
     /// # Errors
     /// `Missing`, `WrongLength`; `NoSuchBucket`, `PreconditionFailed`, `NoSuchKey` where a condition asks for an
     /// object; `ServiceUnavailable`.
+    #[boxed]
     pub async fn put_object_of_chunks(
         &self,
         OwnBucket(access): &OwnBucket,
@@ -122,6 +125,7 @@ impl Service {
     /// # Errors
     /// `Missing`, `WrongLength`; `NoSuchUpload`, `EntityTooLarge`, `ServiceUnavailable`; `InvalidRequest` for an upload that
     /// is encrypted, or has a checksum that cannot be combined from those of the chunks.
+    #[boxed]
     pub async fn put_part_of_chunks(
         &self,
         OwnBucket(access): &OwnBucket,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use cairn_boxed::boxed;
 use cairn_data::session::Entered;
 use cairn_data::{Frames, error, writer};
 use cairn_identity::User;
@@ -96,6 +97,7 @@ impl Service {
     }
 
     /// Returns the row of a fit chunk with this length. Its bytes need not be written again.
+    #[boxed]
     async fn fit_chunk(
         &self,
         domain: DomainId,
@@ -132,6 +134,7 @@ impl Service {
 /// # Errors
 /// `ServiceUnavailable` if the chunk was released or found damaged while the body arrived. The client must send the
 /// body again.
+#[boxed]
 async fn renew_lease(
     session: &Entered,
     terms: LeaseTerms<'_>,

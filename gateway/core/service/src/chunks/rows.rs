@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::session::Entered;
 use cairn_data::view::View;
@@ -113,6 +114,7 @@ pub(super) struct LeaseTerms<'a> {
 ///
 /// # Errors
 /// `QuotaExceeded`, `ServiceUnavailable`, `InternalError`.
+#[boxed]
 pub(super) async fn lease(
     session: &Entered,
     terms: LeaseTerms<'_>,

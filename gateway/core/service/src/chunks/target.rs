@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_identity::{Identity, User};
 use cairn_model::format_version::LEVEL_OF_TARGET_LEASES;
@@ -66,6 +67,7 @@ impl Service {
     ///
     /// # Errors
     /// `QuotaExceeded`, and as [`Service::authorize_object_of_chunks`].
+    #[boxed]
     pub async fn authorize_target(
         &self,
         request: &Request<'_>,
@@ -92,6 +94,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn remove_leased(
         &self,
         holder: &LeaseHolder,
@@ -108,6 +111,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn end_leases(&self, holder: &LeaseHolder, chunks: &[Sha256]) -> Result<(), S3Error> {
         for group in chunks.chunks(limits::LEASES_PER_ENTRY) {
             self.end_some_leases(holder, group).await?;
@@ -119,6 +123,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn end_all_leases(&self, holder: &LeaseHolder) -> Result<(), S3Error> {
         while self.end_some_leases(holder, &[]).await? == limits::LEASES_PER_ENTRY as u64 {}
         Ok(())

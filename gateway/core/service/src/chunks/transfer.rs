@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::reader::Reader;
 use cairn_data::session::Entered;
@@ -45,6 +46,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn has_stored_chunk(&self, chunk: ChunkId) -> Result<bool, S3Error> {
         let view = self.path.views.get().await.map_err(error::of_query)?;
         Ok(self
@@ -57,6 +59,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchKey` if there is no such chunk or range, and the errors of reads.
+    #[boxed]
     pub async fn read_stored_chunk(
         &self,
         chunk: ChunkId,
@@ -85,6 +88,7 @@ impl Service {
     ///
     /// # Errors
     /// `BadDigest` if the pieces have another hash, and the errors of writes.
+    #[boxed]
     pub async fn write_received_chunk(
         &self,
         session: &Entered,

@@ -14,6 +14,7 @@
 //! Between two KMS keys, only the data key is encrypted again. A copy of an encrypted object is always encrypted. From
 //! another domain, the bytes are read and written again, too, and so are the annotations.
 
+use cairn_boxed::boxed;
 use cairn_data::session::Entered;
 use cairn_data::{error, writer};
 use cairn_keys::DataKey;
@@ -77,6 +78,7 @@ impl Service {
     ///   missing, wrong or surplus key of the client.
     /// - For the copy: `InvalidStorageClass`, `PreconditionFailed`, `NoSuchKey`, `SlowDown`, `InsufficientStorage`,
     ///   `ServiceUnavailable`, and the errors of its encryption.
+    #[boxed]
     pub async fn copy_object(
         &self,
         access: &BucketAccess,

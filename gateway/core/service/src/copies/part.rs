@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 
+use cairn_boxed::boxed;
 use cairn_data::content_digest::DigestFormat;
 use cairn_data::manifest::{self, ReferError, Referred};
 use cairn_data::session::Entered;
@@ -63,6 +64,7 @@ impl Service {
     ///   `InvalidArgument` if it does not contain the range.
     /// - For the part: `NoSuchUpload`, `SlowDown`, `InsufficientStorage`, `ServiceUnavailable`, and the errors of the
     ///   encryption of the upload.
+    #[boxed]
     pub async fn upload_part_copy(
         &self,
         access: &BucketAccess,

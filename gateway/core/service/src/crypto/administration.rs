@@ -1,5 +1,6 @@
 //! Creates and changes KMS keys for an administrator.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_model::format_version::LEVEL_OF_ENCRYPTION;
@@ -116,6 +117,7 @@ impl Service {
     ///
     /// # Errors
     /// `NotImplemented` below the feature level of encryption, `ServiceUnavailable`.
+    #[boxed]
     pub async fn list_keys(&self) -> Result<Vec<KeyInfo>, S3Error> {
         self.require_keys().await?;
         let mut all: Vec<KeyInfo> = Vec::new();
@@ -139,6 +141,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchKey`.
+    #[boxed]
     pub async fn show_key(&self, id: &str) -> Result<KeyInfo, KeyError> {
         self.require_keys().await?;
         let row = self.read_managed_key(id).await?;
@@ -149,6 +152,7 @@ impl Service {
     ///
     /// # Errors
     /// `Invalid`, `Exists`.
+    #[boxed]
     pub async fn create_key(&self, id: &str) -> Result<KeyInfo, KeyError> {
         if !is_key_id(id) {
             let most = limits::ENCRYPTION_KEY_ID_LEN_MAX;
@@ -179,6 +183,7 @@ impl Service {
     ///
     /// # Errors
     /// `Invalid`, `NoSuchKey`, `NotEnabled`.
+    #[boxed]
     pub async fn change_key(&self, id: &str, change: KeyChange) -> Result<KeyInfo, KeyError> {
         self.require_keys().await?;
         if id == DEFAULT_KEY && matches!(change, KeyChange::Disable | KeyChange::Delete(_)) {

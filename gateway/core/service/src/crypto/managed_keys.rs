@@ -181,7 +181,7 @@ impl Service {
             return Ok(key);
         }
         // The cluster may have another master key than before.
-        let master = Box::pin(self.identities.read_master_key()).await?;
+        let master = self.identities.read_master_key().await?;
         let opened = open_encryption_key(&master, id, version.number, &version.sealed);
         opened.map_err(|error| {
             tracing::error!(key = id, %error, "the master key does not decrypt this KMS key");

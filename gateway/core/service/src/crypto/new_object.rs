@@ -2,6 +2,7 @@
 //!
 //! The request decides first, then the bucket, then the option of the server.
 
+use cairn_boxed::boxed;
 use cairn_identity::owner_of;
 use cairn_keys::DataKey;
 use cairn_model::format_version::LEVEL_OF_ENCRYPTION;
@@ -51,6 +52,7 @@ impl Service {
     ///
     /// # Errors
     /// `AccessDenied`, `NotImplemented` below the feature level of encryption, and the errors of the key service.
+    #[boxed]
     pub(crate) async fn new_encryption(
         &self,
         access: &BucketAccess,

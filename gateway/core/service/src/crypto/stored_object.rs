@@ -1,5 +1,6 @@
 //! Decrypts the keys of stored objects.
 
+use cairn_boxed::boxed;
 use cairn_keys::DataKey;
 use cairn_objects::encryption::{
     CustomerKey, EncryptionContext, ShownEncryption, wrong_customer_key,
@@ -83,6 +84,7 @@ impl Service {
     ///
     /// # Errors
     /// As those of reading the object. An object with SSE-C cannot be decrypted without its client.
+    #[boxed]
     pub async fn object_key(
         &self,
         access: &BucketAccess,
@@ -97,6 +99,7 @@ impl Service {
     /// # Errors
     /// `InvalidRequest` for a missing, wrong or surplus key of the client, `AccessDenied` if the caller may not use the
     /// KMS key, and the errors of the key service.
+    #[boxed]
     pub(crate) async fn open_encryption(
         &self,
         access: &BucketAccess,

@@ -3,6 +3,7 @@
 //! Only the encrypted form of the data key changes. The body, the version, the time of the last change and the ETag stay
 //! as they are.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::encryption::{KmsRequest, RequestedEncryption};
 use cairn_objects::{Code, S3Error};
@@ -24,6 +25,7 @@ impl Service {
     /// Those of [`Service::object_tags`]; `InvalidRequest` for an object without encryption or with SSE-C; `AccessDenied`
     /// for a locked version, or if the caller may not use one of the two KMS keys; the errors of the key service;
     /// `OperationAborted`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn update_encryption(
         &self,
         access: &BucketAccess,

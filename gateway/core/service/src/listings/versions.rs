@@ -2,6 +2,7 @@
 //! bucket without versions has one version of each object, the null version.
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::RowVersion;
 use cairn_model::format_version::LEVEL_OF_VERSIONS;
@@ -120,6 +121,7 @@ impl Service {
     ///
     /// # Errors
     /// `InvalidArgument` for an invalid version id, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn list_object_versions(
         &self,
         access: &BucketAccess,

@@ -1,5 +1,6 @@
 //! Reads the attributes of an object and of its parts.
 
+use cairn_boxed::boxed;
 use cairn_data::{error, layout};
 use cairn_objects::digest::{Checksum, ObjectChecksum};
 use cairn_objects::encryption::CustomerKey;
@@ -77,6 +78,7 @@ impl Service {
     ///
     /// # Errors
     /// Those of [`Service::object_version`], and `InvalidRequest` for a missing, wrong or surplus key of the client.
+    #[boxed]
     pub async fn object_attributes(
         &self,
         access: &BucketAccess,

@@ -5,6 +5,7 @@
 //! | a key | `DeleteObjects` | deletes the object, or hides it behind a delete marker |
 //! | a key and a version id | `DeleteVersions` | deletes the version for good |
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_data::session::Entered;
@@ -98,6 +99,7 @@ impl Service {
     /// # Errors
     /// `InvalidArgument` for an invalid version id; `AccessDenied` for a locked version; `NoSuchBucket`,
     /// `NoSuchKey`, `PreconditionFailed`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn delete_object(
         &self,
         access: &BucketAccess,
@@ -176,6 +178,7 @@ impl Service {
     /// # Errors
     /// `InvalidRequest` for a bucket without versions, where the object would be deleted for good; `PreconditionFailed`,
     /// `NoSuchKey` if a condition requires an object; `NoSuchBucket`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn import_delete_marker(
         &self,
         access: &BucketAccess,
@@ -205,6 +208,7 @@ impl Service {
     ///
     /// # Errors
     /// `AccessDenied`, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn check_deletion(
         &self,
         access: &BucketAccess,
@@ -234,6 +238,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`, if nothing was deleted.
+    #[boxed]
     pub async fn delete_objects(
         &self,
         access: &BucketAccess,

@@ -10,6 +10,7 @@
 //! from the headers of the error.
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::session::Entered;
 use cairn_model::bucket_snapshot::GONE_MS;
@@ -155,6 +156,7 @@ impl Service {
     /// # Errors
     /// `NoSuchBucket`, `AccessDenied`, `ServiceUnavailable`; `InvalidArgument` for a time that the
     /// bucket does not know; `InternalError` for a request without a key, which is a bug.
+    #[boxed]
     pub async fn find_object(
         &self,
         request: &Request<'_>,
@@ -192,6 +194,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::find_object`].
+    #[boxed]
     pub async fn query_object(
         &self,
         request: &Request<'_>,
@@ -275,6 +278,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn find_unchecked(
         &self,
         access: &BucketAccess,
@@ -347,6 +351,7 @@ impl Service {
     ///
     /// # Errors
     /// `InvalidArgument` for an invalid version id, and those of [`Service::object_version`].
+    #[boxed]
     pub async fn object(
         &self,
         access: &BucketAccess,
@@ -361,6 +366,7 @@ impl Service {
     ///
     /// # Errors
     /// Those of [`Service::present`].
+    #[boxed]
     pub async fn object_version(
         &self,
         access: &BucketAccess,
@@ -406,6 +412,7 @@ impl Service {
     ///
     /// # Errors
     /// `InvalidArgument` for a time that the bucket does not know, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn version_row(
         &self,
         access: &BucketAccess,
@@ -422,6 +429,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn committed(
         &self,
         access: &BucketAccess,

@@ -1,5 +1,6 @@
 //! Reads an object, or only its description.
 
+use cairn_boxed::boxed;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::read_body::ReadBody;
 use cairn_data::reader::Reader;
@@ -73,6 +74,7 @@ impl Service {
     /// `NoSuchKey`, `NoSuchVersion`, `MethodNotAllowed` for a delete marker, `PreconditionFailed`,
     /// `InvalidRange`, `InvalidPartNumber`, `ServiceUnavailable`; `InvalidRequest` for a missing, wrong or surplus key
     /// of the client, and the errors of KMS keys.
+    #[boxed]
     pub async fn get_object(
         &self,
         access: &BucketAccess,
@@ -116,6 +118,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::get_object`].
+    #[boxed]
     pub async fn head_object(
         &self,
         access: &BucketAccess,

@@ -1,5 +1,6 @@
 //! Writes an object.
 
+use cairn_boxed::boxed;
 use cairn_data::content_digest::DigestFormat;
 use cairn_data::session::Entered;
 use cairn_data::writer::{self, Source, Written};
@@ -238,6 +239,7 @@ impl Service {
     }
 
     /// Writes the row of an object after its bytes.
+    #[boxed]
     pub(crate) async fn commit(
         &self,
         access: &BucketAccess,

@@ -1,6 +1,7 @@
 //! Writes objects that the gateway makes itself, such as reports.
 
 use bytes::{Bytes, BytesMut};
+use cairn_boxed::boxed;
 use cairn_data::writer::Source;
 use cairn_model::Sha256;
 use cairn_objects::digest::{Algorithm, Digests, Expect, Verified};
@@ -49,6 +50,7 @@ impl Service {
     ///
     /// # Errors
     /// Those of [`Service::put_object`].
+    #[boxed]
     pub async fn put_text(
         &self,
         access: &BucketAccess,
@@ -64,6 +66,7 @@ impl Service {
     ///
     /// # Errors
     /// Those of [`Service::put_object`].
+    #[boxed]
     pub async fn put_made(
         &self,
         access: &BucketAccess,

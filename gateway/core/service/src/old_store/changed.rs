@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_objects::{ObjectKey, ObjectLock, ObjectTags, S3Error, Timestamp, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
@@ -65,6 +66,7 @@ impl Service {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn imported_version(
         &self,
         access: &BucketAccess,
@@ -141,6 +143,7 @@ impl Service {
     }
 
     /// Returns the time of the oldest change in the log. Everything that happened later is in it.
+    #[boxed]
     async fn oldest_change(&self) -> Result<Timestamp, S3Error> {
         let mut all = self.all_changes(Start::Oldest).await?;
         let page = self.read_changes(&mut all, 1).await?;

@@ -1,5 +1,6 @@
 //! Aborts a multipart upload.
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::{ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
@@ -14,6 +15,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchUpload`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn abort_multipart_upload(
         &self,
         access: &BucketAccess,

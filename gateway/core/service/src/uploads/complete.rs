@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::metadata::CommitError;
 use cairn_objects::conditions::WriteConditions;
@@ -92,6 +93,7 @@ impl Service {
     /// `BadDigest` if the object is not the expected one. `PreconditionFailed`, `NoSuchKey` if a
     /// condition requires an object. `OperationAborted` if parts are being replaced all the time.
     /// `ServiceUnavailable`. `on_transfer` is called if the parts have to be read, which can take long.
+    #[boxed]
     pub async fn complete_multipart_upload(
         &self,
         access: &BucketAccess,

@@ -1,6 +1,7 @@
 //! Creates a multipart upload.
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::digest::{ChecksumType, MultipartChecksum};
 use cairn_objects::encryption::{RequestedEncryption, ShownEncryption};
@@ -47,6 +48,7 @@ impl Service {
     /// # Errors
     /// The errors of the access control list, the tags, the lock, the storage class and the encryption, `NoSuchBucket`,
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn create_multipart_upload(
         &self,
         access: &BucketAccess,

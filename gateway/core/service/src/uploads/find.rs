@@ -1,6 +1,7 @@
 //! Finds an upload by its key and id.
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_objects::digest::{Algorithm, MultipartChecksum};
@@ -74,6 +75,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchUpload`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn find_upload(
         &self,
         access: &BucketAccess,

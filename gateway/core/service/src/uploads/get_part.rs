@@ -8,6 +8,7 @@
 
 use std::ops::Range;
 
+use cairn_boxed::boxed;
 use cairn_data::read_body::ReadBody;
 use cairn_data::reader::Reader;
 use cairn_data::session::Entered;
@@ -81,6 +82,7 @@ impl Service {
     /// `InvalidRequest` for an object whose parts were uploaded with gaps between their numbers, and with SSE-C;
     /// the errors of KMS keys;
     /// `NotImplemented` for an open upload while metadata nodes run an older release.
+    #[boxed]
     pub async fn get_part(
         &self,
         access: &BucketAccess,

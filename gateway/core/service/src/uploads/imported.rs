@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_objects::encryption::ShownEncryption;
@@ -44,6 +45,7 @@ impl Service {
     ///
     /// # Errors
     /// As [`Service::create_multipart_upload`].
+    #[boxed]
     pub async fn begin_imported_upload(
         &self,
         access: &BucketAccess,

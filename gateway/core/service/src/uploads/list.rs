@@ -1,6 +1,7 @@
 //! Lists the multipart uploads of a bucket, page by page.
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_objects::digest::MultipartChecksum;
 use cairn_objects::settings::OwnershipControls;
@@ -74,6 +75,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchUpload` if `after_upload` is not an upload id, `ServiceUnavailable`.
+    #[boxed]
     pub async fn list_multipart_uploads(
         &self,
         access: &BucketAccess,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::digest::{Algorithm, Checksum, MultipartChecksum};
@@ -75,6 +76,7 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchUpload`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn list_parts(
         &self,
         access: &BucketAccess,

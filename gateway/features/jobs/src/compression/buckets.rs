@@ -1,5 +1,6 @@
 //! Which buckets are compressed. Each has a shared document, so that every site decides about its own disks.
 
+use cairn_boxed::boxed;
 use cairn_data::documents::StoredDocument;
 use cairn_data::error;
 use cairn_model::format_version::LEVEL_OF_COMPRESSION;
@@ -146,6 +147,7 @@ impl Jobs {
     ///
     /// # Errors
     /// `NoSuchBucket`, `ServiceUnavailable`.
+    #[boxed]
     pub async fn compression(&self, bucket: &BucketName) -> Result<BucketCompression, S3Error> {
         let name = document_of(self.bucket_id(bucket).await?);
         let row = self.service.documents.read::<BucketState>(&name).await?;
@@ -162,6 +164,7 @@ impl Jobs {
     ///
     /// # Errors
     /// `NotImplemented` below the feature level of compression, and as [`Jobs::compression`].
+    #[boxed]
     pub async fn set_compression(&self, bucket: &BucketName, is_on: bool) -> Result<(), S3Error> {
         let service = &self.service;
         let id = self.bucket_id(bucket).await?;

@@ -1,5 +1,6 @@
 //! What compression and deduplication save in the whole store. It follows from counters, so no object is read.
 
+use cairn_boxed::boxed;
 use cairn_model::format_version::LEVEL_OF_COMPRESSION;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error};
@@ -35,6 +36,7 @@ impl Jobs {
     ///
     /// # Errors
     /// `NotImplemented` below the feature level of compression, and `ServiceUnavailable`.
+    #[boxed]
     pub async fn savings(&self) -> Result<SpaceSavings, S3Error> {
         let service = &self.service;
         let views = &service.path.views;

@@ -1,5 +1,6 @@
 //! Lists the buckets of another store, so that all of them can be imported.
 
+use cairn_boxed::boxed;
 use cairn_remote::s3::{Address, Ask, Store};
 use cairn_s3::S3Error;
 use cairn_s3::sigv4::SecretKey;
@@ -25,6 +26,7 @@ impl Import {
     ///
     /// # Errors
     /// As [`Store::ask`].
+    #[boxed]
     pub async fn buckets(&self, other: &OtherStore) -> Result<Vec<String>, S3Error> {
         let thumbprints = other.thumbprints.iter().map(|text| thumbprint(text));
         let thumbprints: Vec<String> = thumbprints.collect::<Result<_, _>>()?;

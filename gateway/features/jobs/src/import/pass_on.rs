@@ -1,5 +1,6 @@
 //! Reads of long objects that are not imported yet: the answer of the other store is passed on.
 
+use cairn_boxed::boxed;
 use cairn_remote::body::Incoming;
 use cairn_remote::s3::{AnswerBody, Ask, refusal};
 use cairn_s3::head::FromHead as _;
@@ -33,6 +34,7 @@ impl Import {
     ///
     /// # Errors
     /// `NoSuchKey`, `PreconditionFailed`, `InvalidRange`, and those of the other store.
+    #[boxed]
     pub async fn read(
         &self,
         service: &Service,

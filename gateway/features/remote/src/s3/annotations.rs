@@ -1,5 +1,6 @@
 //! The annotations of objects. Only AWS and Cairn have them.
 
+use cairn_boxed::boxed;
 use cairn_s3::S3Error;
 use cairn_s3::client::{StoredAnnotation, StoredVersion, parse_annotations};
 use http::StatusCode;
@@ -12,6 +13,7 @@ impl Store {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn annotations(
         &self,
         bucket: &str,

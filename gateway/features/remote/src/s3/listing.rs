@@ -1,5 +1,6 @@
 //! Listings of the other store, in the order of S3.
 
+use cairn_boxed::boxed;
 use cairn_model::limits::LISTING_ROUNDS_MAX;
 use cairn_s3::client::{Page, StoredVersion, parse_page};
 use cairn_s3::{Code, S3Error, Timestamp};
@@ -29,6 +30,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::ask`].
+    #[boxed]
     pub async fn list(
         &self,
         bucket: &str,

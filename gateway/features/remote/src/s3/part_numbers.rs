@@ -9,6 +9,7 @@
 //! MinIO keeps the numbers of the upload, but answers a request for part 10 of the parts 10, 20 and 30 with the bytes
 //! of the last one. Only ranges of bytes are reliable there.
 
+use cairn_boxed::boxed;
 use cairn_model::limits::PARTS_MAX;
 use cairn_s3::client::{StoredVersion, part_lengths};
 use cairn_s3::{Code, S3Error};
@@ -75,6 +76,7 @@ impl Store {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn parts(
         &self,
         bucket: &str,
@@ -152,6 +154,7 @@ impl Store {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn search_parts(
         &self,
         bucket: &str,

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use cairn_boxed::boxed;
 use cairn_model::limits::{IMPORTED_VERSIONS_MAX, LIST_KEYS_MAX};
 use cairn_s3::client::{Marker, Page, StoredVersion, parse_page};
 use cairn_s3::{Code, S3Error};
@@ -34,6 +35,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::ask`], and `InvalidRequest` for a key with too many versions.
+    #[boxed]
     pub async fn list_versions(
         &self,
         bucket: &str,

@@ -7,6 +7,7 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_s3::{Timestamp, client};
 use futures_util::TryStreamExt as _;
 use futures_util::stream::BoxStream;
@@ -161,6 +162,7 @@ impl Store {
     ///
     /// # Errors
     /// The reason why there is no answer. The store may have carried out the request.
+    #[boxed]
     pub async fn call(&self, call: Call) -> Result<Answer, String> {
         let (mut head, payload) = call.into_request(&self.authority, &self.base)?.into_parts();
         let body = match &payload {

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use cairn_boxed::boxed;
 use cairn_model::limits;
 use cairn_world::{Clock, lock};
 use futures_util::task::AtomicWaker;
@@ -186,6 +187,7 @@ pub(super) async fn connect(
 ///
 /// # Errors
 /// TLS cannot use the key.
+#[boxed]
 pub async fn serve_tunnel(
     tunnel: SiteTunnel,
     own: &NodeKey,
