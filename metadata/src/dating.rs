@@ -6,11 +6,9 @@
 
 use std::time::Duration;
 
-use cairn_model::RowVersion;
 use cairn_model::limits::{CLOCK_FOLLOWED_MAX_MS, CLOCK_JUMP_MAX_MS, SITE_CLOCK_AHEAD_MS_MAX};
-use cairn_wire::commands::{self, Sender};
-use cairn_wire::metadata::entry::Command;
-use cairn_wire::metadata::{ClockStatus, MergeDelta};
+use cairn_wire::commands::TimeNeed;
+use cairn_wire::metadata::ClockStatus;
 use cairn_world::WallMillis;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -20,71 +18,6 @@ const UNCONFIRMED_MAX_MS: u64 = 30 * DAY_MS;
 /// The largest difference that a synchronised clock settles without an operator. A larger one suggests that the earlier
 /// dates were wrong, and then objects are younger than they seem.
 const SETTLED_MAX_MS: u64 = 7 * DAY_MS;
-
-/// What the time means to a command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TimeNeed {
-    /// Nothing: it is background work.
-    Any,
-    /// It orders the change, but nothing is lost by an old time. The start and the operator need these commands.
-    Wanted,
-    /// A deletion or the end of a lock is counted from it.
-    Right,
-    /// It deletes by age, and is no reason to follow a doubtful clock.
-    Settled,
-    /// The command makes the clock the time of the store.
-    Accepted,
-    /// It brings the changes of another site, which confirm a doubtful clock only up to their own time.
-    ConfirmedUpTo(WallMillis),
-}
-
-impl TimeNeed {
-    pub(crate) fn of(command: &Command) -> Self {
-        match command {
-            Command::AcceptClock(_) => Self::Accepted,
-            Command::ApplyLifecycle(_) => Self::Settled,
-            Command::MergeDelta(merge) => Self::ConfirmedUpTo(time_of_sender(merge)),
-            // These prepare a merge. If a lease ends early, its chunk is fetched again.
-            Command::PutLeases(leases) if leases.for_site => Self::Any,
-            Command::StagePage(page) if page.bucket == 0 => Self::Any,
-            Command::PutObject(_)
-            | Command::CopyObject(_)
-            | Command::Commit(_)
-            | Command::CreateUpload(_)
-            | Command::PutPart(_)
-            | Command::CompleteUpload(_)
-            | Command::DeleteObjects(_)
-            | Command::DeleteVersions(_)
-            | Command::PutAnnotation(_)
-            | Command::PutLeases(_)
-            | Command::ChangeEncryptionKey(_) => Self::Right,
-            Command::BeginSession(_)
-            | Command::EndSession(_)
-            | Command::PinRead(_)
-            | Command::RecordKeyUse(_)
-            | Command::PutSettings(_)
-            | Command::PutReader(_)
-            | Command::SubmitJob(_)
-            | Command::StepJob(_)
-            | Command::StepReplication(_)
-            | Command::RecodeChunk(_) => Self::Any,
-            other => match commands::properties(other).sender {
-                Sender::Leader | Sender::Node => Self::Any,
-                Sender::Gateway | Sender::Voter => Self::Wanted,
-            },
-        }
-    }
-}
-
-/// The time of the newest change that the sender of a delta had.
-fn time_of_sender(merge: &MergeDelta) -> WallMillis {
-    let heads = merge.delta.iter().filter_map(|delta| delta.head.as_ref());
-    heads
-        .flat_map(|head| head.vector.chunks(RowVersion::LEN))
-        .filter_map(|stamp| Some(RowVersion::from_bytes(stamp)?.timed()?.time_ms))
-        .max()
-        .unwrap_or_default()
-}
 
 /// The clocks and the time of the store at one moment.
 #[derive(Clone, Copy, Debug)]
@@ -186,7 +119,7 @@ impl ClockWatch {
                 StampDecision::Propose(time_ms.min(self.last.wall_ms).max(self.steady_ms))
             }
             TimeNeed::Settled if self.waits() => StampDecision::Refuse(self.notice()),
-            TimeNeed::Any | TimeNeed::Settled => StampDecision::Propose(self.steady_ms),
+            TimeNeed::Background | TimeNeed::Settled => StampDecision::Propose(self.steady_ms),
             TimeNeed::Accepted | TimeNeed::Right | TimeNeed::Wanted => {
                 self.has_dated |= need == TimeNeed::Right;
                 StampDecision::Propose(self.last.wall_ms)

@@ -8,6 +8,7 @@ use cairn_model::format_version::LEVEL_OF_SEALED_SECRETS;
 use cairn_rpc::MetadataError;
 use cairn_state::keyspace::master_key::MasterKeyRow;
 use cairn_state::query;
+use cairn_wire::commands::{self, AccountCommand};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{MasterKeyAnswer, User};
 use tokio::sync::RwLockReadGuard;
@@ -36,11 +37,11 @@ fn store_error(error: impl std::fmt::Display) -> MetadataError {
 }
 
 fn has_secret_in_clear_text(command: &Command) -> bool {
-    match command {
-        Command::PutUser(put) => {
+    match commands::account_command(command) {
+        Some(AccountCommand::PutUser(put)) => {
             (put.user.as_ref()).is_some_and(|user| !user.secret_key.is_empty())
         }
-        _ => false,
+        Some(AccountCommand::RemoveUser(_) | AccountCommand::ChangeAccount(_)) | None => false,
     }
 }
 

@@ -32,7 +32,7 @@ use prost::Message as _;
 
 use crate::backup::Backups;
 use crate::builds::RunningBuilds;
-use crate::dating::{ClockWatch, StampDecision, TimeNeed};
+use crate::dating::{ClockWatch, StampDecision};
 use crate::journal::LogPosition;
 use crate::keys::Keys;
 use crate::planner::repair_state::RepairNotes;
@@ -433,11 +433,12 @@ impl MetadataService for Metadata {
         {
             return Err(MetadataError::Full);
         }
-        let begins = match &command {
-            Command::BeginSession(begin) => Some(begin.level),
-            _ => None,
+        let begins = if let Command::BeginSession(begin) = &command {
+            Some(begin.level)
+        } else {
+            None
         };
-        let stamp_ms = match self.stamp(TimeNeed::of(&command)).await? {
+        let stamp_ms = match self.stamp(commands::time_need(&command)).await? {
             StampDecision::Propose(stamp_ms) => stamp_ms,
             // The entry only fetches the first reply, and this stamp leaves the time alone.
             StampDecision::Refuse(_) if self.is_carried_out(session, operation) => 0,

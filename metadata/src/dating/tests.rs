@@ -56,14 +56,19 @@ fn a_clock_that_is_ahead_for_a_while_leaves_no_trace() {
         now.monotonic += Duration::from_millis(2 * HOUR_MS);
         now.wall_ms += 2 * HOUR_MS;
     });
-    assert_eq!(watch.decide(TimeNeed::Any), Propose(STORE + 2 * HOUR_MS));
+    assert_eq!(
+        watch.decide(TimeNeed::Background),
+        Propose(STORE + 2 * HOUR_MS)
+    );
     change(&mut watch, |now| now.wall_ms -= 200 * DAY_MS);
     assert_eq!(watch.status(), ClockStatus::default());
 }
 
 #[test]
 fn changes_of_another_site_confirm_a_clock_only_up_to_their_own_time() {
-    use cairn_wire::metadata::{SiteDelta, SiteHead};
+    use cairn_model::RowVersion;
+    use cairn_wire::metadata::entry::Command;
+    use cairn_wire::metadata::{MergeDelta, SiteDelta, SiteHead};
 
     let merge = |time_ms| {
         let newest = RowVersion::from(cairn_model::TimedVersion::last_of(time_ms));
@@ -75,7 +80,7 @@ fn changes_of_another_site_confirm_a_clock_only_up_to_their_own_time() {
             head: Some(head),
             ..SiteDelta::default()
         };
-        TimeNeed::of(&Command::MergeDelta(MergeDelta { delta: Some(delta) }))
+        cairn_wire::commands::time_need(&Command::MergeDelta(MergeDelta { delta: Some(delta) }))
     };
     let mut watch = start(MORNING, false);
     assert_eq!(watch.decide(merge(STORE - 5)), Propose(STORE));

@@ -4,11 +4,12 @@ use cairn_model::limits;
 use cairn_rpc::MetadataError;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::cluster::CountersKey;
+use cairn_wire::commands::TimeNeed;
 use cairn_wire::metadata::ClockStatus;
 use cairn_world::{WallMillis, lock};
 
 use super::Metadata;
-use crate::dating::{ClockWatch, StampDecision, TimeNeed, TimeReading};
+use crate::dating::{ClockWatch, StampDecision, TimeReading};
 
 impl Metadata {
     /// Decides about the stamp of a new entry.

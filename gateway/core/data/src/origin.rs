@@ -10,6 +10,7 @@ use cairn_digest::Salts;
 use cairn_model::{RowVersion, limits};
 use cairn_rpc::trace;
 use cairn_telemetry::RequestId;
+use cairn_wire::commands;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use cairn_world::{Entropy, lock};
@@ -152,47 +153,7 @@ impl Origins {
 
 /// Returns the field for the origin, if the command has one.
 fn field(command: &mut Command) -> Option<&mut Option<wire::Origin>> {
-    Some(match command {
-        Command::CreateBucket(command) => &mut command.origin,
-        Command::DeleteBucket(command) => &mut command.origin,
-        Command::PutBucketSetting(command) => &mut command.origin,
-        Command::DeleteBucketSetting(command) => &mut command.origin,
-        Command::PutVersioning(command) => &mut command.origin,
-        Command::PutLockConfiguration(command) => &mut command.origin,
-        Command::PutObject(command) => &mut command.origin,
-        Command::CopyObject(command) => &mut command.origin,
-        Command::Commit(command) => &mut command.origin,
-        Command::CompleteUpload(command) => &mut command.origin,
-        Command::PutObjectAcl(command) => &mut command.origin,
-        Command::PutObjectTags(command) => &mut command.origin,
-        Command::PutObjectLock(command) => &mut command.origin,
-        Command::PutObjectEncryption(command) => &mut command.origin,
-        Command::PutAnnotation(command) => &mut command.origin,
-        Command::DeleteAnnotation(command) => &mut command.origin,
-        Command::DeleteObjects(command) => &mut command.origin,
-        Command::DeleteVersions(command) => &mut command.origin,
-        Command::ApplyLifecycle(command) => &mut command.origin,
-        Command::PutUser(command) => &mut command.origin,
-        Command::RemoveUser(command) => &mut command.origin,
-        Command::ChangeAccount(command) => &mut command.origin,
-        Command::ChangeEncryptionKey(command) => &mut command.origin,
-        Command::PutQuota(command) => &mut command.origin,
-        Command::PutSettings(command) => &mut command.origin,
-        Command::PutRepairSettings(command) => &mut command.origin,
-        Command::AnnounceMaintenance(command) => &mut command.origin,
-        Command::PutStorageClass(command) => &mut command.origin,
-        Command::SetCoding(command) => &mut command.origin,
-        Command::PutDiskKinds(command) => &mut command.origin,
-        Command::AcceptClock(command) => &mut command.origin,
-        Command::PutTarget(command) => &mut command.origin,
-        Command::ChangeSites(command) => &mut command.origin,
-        Command::PutSiteOptions(command) => &mut command.origin,
-        Command::CreateBucketSnapshot(command) => &mut command.origin,
-        Command::DeleteBucketSnapshot(command) => &mut command.origin,
-        Command::MarkReplicating(command) => &mut command.origin,
-        Command::PutReplication(command) => &mut command.origin,
-        _ => return None,
-    })
+    commands::common_fields(command).origin
 }
 
 #[cfg(test)]

@@ -26,6 +26,7 @@ use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{Incarnation, SessionId, limits};
 use cairn_rpc::{MetadataError, trace};
+use cairn_wire::commands;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
@@ -313,9 +314,9 @@ impl Entered {
         respond(Err(CommitError::Unknown));
     }
 
-    async fn send(&self, operation: u64, command: Command) -> Result<wire::Reply, CommitError> {
+    async fn send(&self, operation: u64, mut command: Command) -> Result<wire::Reply, CommitError> {
         // The state machine also answers these with `SessionEnded` if the session that they move from has ended.
-        let moves = matches!(command, Command::PinRead(_) | Command::AdoptStaged(_));
+        let moves = commands::common_fields(&mut command).from.is_some();
         let sent = self
             .sessions
             .metadata

@@ -117,9 +117,10 @@ impl Repair {
         for (place, subject) in subjects.iter().enumerate() {
             let good = good.remove(&place).unwrap_or_default();
             for command in subject.settle(&good) {
-                match command {
-                    Command::RecordRepairs(record) => records.push(record),
-                    other => clears.push(other),
+                if let Command::RecordRepairs(record) = command {
+                    records.push(record);
+                } else {
+                    clears.push(command);
                 }
             }
             if let Some(shard) = lost.get(&place) {

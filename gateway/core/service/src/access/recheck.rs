@@ -13,6 +13,7 @@ use cairn_data::session::Entered;
 use cairn_objects::encryption::RequestedEncryption;
 use cairn_objects::{Code, ObjectKey, S3Error};
 use cairn_policy::RequestedAcl;
+use cairn_wire::commands;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
@@ -94,11 +95,8 @@ impl Service {
 }
 
 fn naming(mut command: Command, revision: Option<Bytes>) -> Command {
-    match &mut command {
-        Command::PutObject(put) => put.settings = revision,
-        Command::DeleteObjects(delete) => delete.settings = revision,
-        Command::DeleteVersions(delete) => delete.settings = revision,
-        _ => {}
+    if let Some(settings) = commands::common_fields(&mut command).settings {
+        *settings = revision;
     }
     command
 }

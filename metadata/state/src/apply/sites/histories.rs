@@ -3,6 +3,7 @@
 use cairn_model::limits;
 use cairn_sites::parts::{self, PartValues};
 use cairn_sites::{MergedRow, PartHistory, PartStamps, PartedRow, SiteVectors};
+use cairn_wire::commands::{self, AccountCommand};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{self as wire, RestrictionKind, SiteRestriction};
 use prost::Message as _;
@@ -39,8 +40,12 @@ pub(in crate::apply) fn before(
 
 fn changed_by(txn: &Transaction<'_>, command: &Command) -> Result<Vec<HistoryKey>, Stop> {
     let mut keys = Vec::new();
+    let Some(command) = commands::account_command(command) else {
+        return Ok(keys);
+    };
     match command {
-        Command::PutUser(wire::PutUser {
+        AccountCommand::PutUser(wire::PutUser { user: None, .. }) => {}
+        AccountCommand::PutUser(wire::PutUser {
             user: Some(user), ..
         }) => {
             keys.push(HistoryKey::Account(user.id.clone()));
@@ -48,12 +53,12 @@ fn changed_by(txn: &Transaction<'_>, command: &Command) -> Result<Vec<HistoryKey
             let account = txn.get(&AccountKey(user.id.clone()))?;
             keys.extend(account.map(|row| HistoryKey::AccessKey(row.access_key)));
         }
-        Command::RemoveUser(command) => {
+        AccountCommand::RemoveUser(command) => {
             keys.push(HistoryKey::AccessKey(command.access_key.clone()));
             let user = txn.get(&UserKey(command.access_key.clone()))?;
             keys.extend(user.map(|row| HistoryKey::Account(row.id)));
         }
-        Command::ChangeAccount(command) => {
+        AccountCommand::ChangeAccount(command) => {
             let written = command.keys.iter().map(|key| &key.access_key);
             let access_keys = written.chain(&command.removed_keys).cloned();
             keys.extend(access_keys.map(HistoryKey::AccessKey));
@@ -65,7 +70,6 @@ fn changed_by(txn: &Transaction<'_>, command: &Command) -> Result<Vec<HistoryKey
                 }))
             }));
         }
-        _ => {}
     }
     Ok(keys)
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::{NodeId, limits};
-use cairn_wire::commands::{self, Sender};
+use cairn_wire::commands::{self, NodeCommand, Sender};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Question;
 use cairn_wire::metadata::request::Call as RequestCall;
@@ -162,12 +162,11 @@ fn needs_level(requested: &RequestCall) -> bool {
 /// Whether the command only changes what belongs to `node`, or only requests a check of data that
 /// the node found damaged.
 fn is_about(command: &Command, node: NodeId) -> bool {
-    match command {
-        Command::MoveNode(moved) => moved.node == node.0,
-        Command::AddDisks(added) => added.disks.iter().all(|disk| disk.node == node.0),
-        Command::MarkSuspect(_) => true,
-        _ => false,
-    }
+    commands::node_command(command).is_some_and(|command| match command {
+        NodeCommand::MoveNode(moved) => moved.node == node.0,
+        NodeCommand::AddDisks(added) => added.disks.iter().all(|disk| disk.node == node.0),
+        NodeCommand::MarkSuspect(_) => true,
+    })
 }
 
 #[async_trait]

@@ -1,0 +1,74 @@
+//! What the time means to the commands for which it depends on the fields.
+
+use cairn_model::RowVersion;
+
+use super::TimeNeed;
+use crate::metadata::change_encryption_key::Change as KeyChange;
+use crate::metadata::change_sites::Change;
+use crate::metadata::{
+    ChangeEncryptionKey, ChangeSites, CreateBucketSnapshot, MergeDelta, PutLeases, StagePage,
+};
+
+/// A delta confirms the clock up to the newest change that its sender had.
+pub(super) fn merge(merge: &MergeDelta) -> TimeNeed {
+    let heads = merge.delta.iter().filter_map(|delta| delta.head.as_ref());
+    let newest_ms = heads
+        .flat_map(|head| head.vector.chunks(RowVersion::LEN))
+        .filter_map(|stamp| Some(RowVersion::from_bytes(stamp)?.timed()?.time_ms))
+        .max();
+    TimeNeed::ConfirmedUpTo(newest_ms.unwrap_or_default())
+}
+
+/// Leases for a site prepare a merge. If such a lease ends early, its chunk is fetched again.
+pub(super) fn leases(put: &PutLeases) -> TimeNeed {
+    if put.for_site {
+        TimeNeed::Background
+    } else {
+        TimeNeed::Right
+    }
+}
+
+/// A page without a bucket prepares a merge.
+pub(super) fn page(page: &StagePage) -> TimeNeed {
+    if page.bucket == 0 {
+        TimeNeed::Background
+    } else {
+        TimeNeed::Wanted
+    }
+}
+
+pub(super) fn snapshot(create: &CreateBucketSnapshot) -> TimeNeed {
+    if create.scheduled {
+        TimeNeed::Background
+    } else {
+        TimeNeed::Wanted
+    }
+}
+
+/// The leader deletes a key once the store's time has reached the scheduled date.
+pub(super) fn key(command: &ChangeEncryptionKey) -> TimeNeed {
+    match command.change {
+        Some(KeyChange::Delete(_)) => TimeNeed::Background,
+        Some(KeyChange::Add(_) | KeyChange::Set(_) | KeyChange::DeleteAfterMs(_)) | None => {
+            TimeNeed::Right
+        }
+    }
+}
+
+pub(super) fn sites(command: &ChangeSites) -> TimeNeed {
+    match command.change {
+        Some(Change::Checked(_)) => TimeNeed::Background,
+        Some(
+            Change::Begin(_)
+            | Change::Add(_)
+            | Change::Remove(_)
+            | Change::Relocate(_)
+            | Change::Share(_)
+            | Change::Defaults(_)
+            | Change::Rejoin(_)
+            | Change::Leave(_)
+            | Change::Renumber(_),
+        )
+        | None => TimeNeed::Wanted,
+    }
+}
