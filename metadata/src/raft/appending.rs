@@ -4,7 +4,7 @@
 //! means less: this member still follows the leader, and has the entry that the heartbeat names. Linearizable reads
 //! of the leader wait for this answer. So this module checks the two conditions itself and does not wait for the disk.
 
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use std::pin::pin;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -78,6 +78,7 @@ impl RaftHost {
         // The request is handled in a task of its own, because the caller may give up before openraft has handled it.
         tokio::spawn(async move {
             let _place = place;
+            let previous = request.prev_log_id;
             let mut appended = pin!(raft.append_entries(request));
             let claimed = async {
                 match claim {
@@ -92,7 +93,7 @@ impl RaftHost {
                     let _ = answer.send(response);
                 }
                 true = claimed => {
-                    let _ = answer.send(Ok(AppendEntriesResponse::Success));
+                    let _ = answer.send(Ok(Ok(previous)));
                     // openraft still holds the request in memory, so it counts as waiting.
                     let _ = appended.await;
                 }

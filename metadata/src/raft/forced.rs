@@ -130,7 +130,7 @@ fn entries_behind(
     let nodes = BTreeMap::from([(alone.id, node)]);
     let membership = Membership::new(vec![BTreeSet::from([alone.id])], nodes)
         .map_err(|_| ForceError::Refused("the membership is invalid"))?;
-    let entry = |behind, payload: EntryPayload<EntryBytes, u64, BasicNode>| {
+    let entry = |behind, payload: EntryPayload<EntryBytes, Membership<u64, BasicNode>>| {
         entry_out(&RaftEntry {
             log_id: log_id(place(behind)),
             payload,

@@ -271,6 +271,9 @@ impl RaftHost {
             Err(RaftError::APIError(RaftInitializeError::NotInMembers(error))) => {
                 Err(InitializeError::Members(error.to_string()))
             }
+            Err(RaftError::APIError(RaftInitializeError::InvalidMembership(error))) => {
+                Err(InitializeError::Members(error.to_string()))
+            }
             Err(RaftError::Fatal(_)) => Err(InitializeError::Stopped),
         }
     }
@@ -599,9 +602,8 @@ fn config(settings: &RaftSettings) -> Result<Config, OpenError> {
         // A leader that no majority answers stops its heartbeats for this long from time to time. Otherwise a follower
         // that still gets them would never vote for another leader, though a majority may reach each other.
         quorum_loss_probe_interval: Some(2 * millis(settings.election.1)),
-        // After a restart a leader must not continue its old term. It may have lost the unsynced end of its log, and
-        // would use the same log ids twice. It also does not know what it had committed, and would answer reads from an
-        // old state.
+        // A restarted leader would campaign at once and without a pre-vote, and so depose the leader that was elected
+        // while it was down.
         enable_leader_restore: Some(false),
         // The housekeeper builds the snapshots and purges the log.
         snapshot_policy: SnapshotPolicy::Never,

@@ -9,7 +9,8 @@ use cairn_model::limits;
 use cairn_world::buggify;
 use crc_fast::{CrcAlgorithm, Digest};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 use prost::Message;
 
@@ -155,31 +156,34 @@ const PARTIAL: u32 = 2;
 const CONFLICT: u32 = 3;
 const HIGHER_VOTE: u32 = 4;
 
-pub(super) fn write_appended(response: &AppendEntriesResponse<TypeConfig>) -> Appended {
-    let (kind, upto, vote) = match response {
-        AppendEntriesResponse::Success => (SUCCESS, None, None),
-        AppendEntriesResponse::PartialSuccess(upto) => (PARTIAL, write_log_id(upto.as_ref()), None),
-        AppendEntriesResponse::Conflict => (CONFLICT, None, None),
-        AppendEntriesResponse::HigherVote(vote) => (HIGHER_VOTE, None, Some(write_vote(vote))),
+/// A follower accepts all entries of a request or none, so a success names no entry. The hint of a conflict is not sent.
+pub(super) fn write_appended(result: &AppendResult<TypeConfig>) -> Appended {
+    let (kind, vote) = match result {
+        Ok(_) => (SUCCESS, None),
+        Err(AppendError::Conflict { .. }) => (CONFLICT, None),
+        Err(AppendError::HigherVote(vote)) => (HIGHER_VOTE, Some(write_vote(vote))),
     };
     Appended {
         kind,
-        upto,
         vote,
         ..Appended::default()
     }
 }
 
+/// Reads the answer to a request whose entries follow `previous` and end with `last`.
 pub(super) fn read_appended(
     message: &Appended,
-) -> Result<AppendEntriesResponse<TypeConfig>, Malformed> {
+    previous: Option<RaftLogId>,
+    last: Option<RaftLogId>,
+) -> Result<AppendResult<TypeConfig>, Malformed> {
     match message.kind {
-        SUCCESS => Ok(AppendEntriesResponse::Success),
-        PARTIAL => Ok(AppendEntriesResponse::PartialSuccess(read_log_id(
-            message.upto.as_ref(),
-        ))),
-        CONFLICT => Ok(AppendEntriesResponse::Conflict),
-        HIGHER_VOTE => Ok(AppendEntriesResponse::HigherVote(read_vote(message.vote)?)),
+        SUCCESS => Ok(Ok(last)),
+        PARTIAL => Ok(Ok(read_log_id(message.upto.as_ref()))),
+        CONFLICT => {
+            let log_id = previous.ok_or(Malformed("a conflict before the first entry"))?;
+            Ok(Err(AppendError::Conflict { log_id, hint: None }))
+        }
+        HIGHER_VOTE => Ok(Err(AppendError::HigherVote(read_vote(message.vote)?))),
         _ => Err(Malformed("an answer of no known kind")),
     }
 }
@@ -188,21 +192,26 @@ pub(super) fn write_ballot(request: &VoteRequest<TypeConfig>) -> Ballot {
     Ballot {
         vote: Some(write_vote(&request.vote)),
         last: write_log_id(request.last_log_id.as_ref()),
-        transfer: request.leadership_transfer,
+        transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
-/// Reads the request of the candidate `from`, which must ask for itself.
+/// Reads the request of the candidate `from`, which must ask for itself. `own` is the vote of the receiver.
+///
+/// openraft lets a transfer override only the lease of the leader that asked for it, to protect reads that rely on
+/// leases. The message does not name that leader, and every read is confirmed by a quorum. So a transfer overrides the
+/// lease of any leader.
 pub(super) fn read_ballot(
     message: &Ballot,
     from: u64,
+    own: RaftVote,
 ) -> Result<VoteRequest<TypeConfig>, Malformed> {
     let vote = read_vote(message.vote)?;
     if vote.committed || vote.leader_id.node_id != from {
         return Err(Malformed("a candidate's message from another"));
     }
     let mut request = VoteRequest::new(vote, read_log_id(message.last.as_ref()));
-    request.leadership_transfer = message.transfer;
+    request.leadership_transfer_from = message.transfer.then_some(own);
     Ok(request)
 }
 

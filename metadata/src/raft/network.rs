@@ -6,7 +6,7 @@ use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable}
 use openraft::network::RPCOption;
 use openraft::network::v2::RaftNetworkV2;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{BasicNode, OptionalSend, RaftNetworkFactory};
@@ -86,14 +86,14 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let (message, cut) = messages::write_append(&request);
         let has_entries = !request.entries.is_empty();
         if has_entries {
             self.peers.note_offer(self.target.id);
         }
         let answer = self.ask(Call::Append(message)).await;
-        let response = match answer.map_err(unreachable)? {
+        match answer.map_err(unreachable)? {
             Answer::Appended(message) => {
                 let (peers, now) = (&self.peers, self.peers.clock.monotonic());
                 peers.room.note(self.target.id, message.lack, now);
@@ -101,16 +101,12 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 if has_entries {
                     peers.offered.note(self.target.id, None, now);
                 }
-                messages::read_appended(&message).map_err(unreachable)?
+                let last = cut.or(request.last_log_id());
+                let result = messages::read_appended(&message, request.prev_log_id, last);
+                Ok(result.map_err(unreachable)?)
             }
-            _ => return Err(unreachable("another answer than asked").into()),
-        };
-        Ok(match (response, cut) {
-            (AppendEntriesResponse::Success, Some(last)) => {
-                AppendEntriesResponse::PartialSuccess(Some(last))
-            }
-            (response, _) => response,
-        })
+            _ => Err(unreachable("another answer than asked").into()),
+        }
     }
 
     async fn vote(

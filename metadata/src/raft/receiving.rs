@@ -72,7 +72,7 @@ impl RaftHost {
                 let response = self
                     .inner
                     .raft
-                    .vote(messages::read_ballot(&message, from)?)
+                    .vote(messages::read_ballot(&message, from, self.vote())?)
                     .await;
                 Ok(Answer::Ballot(messages::write_ballot_answer(
                     &response.map_err(failed)?,
@@ -82,7 +82,7 @@ impl RaftHost {
                 let response = self
                     .inner
                     .raft
-                    .pre_vote(messages::read_ballot(&message, from)?)
+                    .pre_vote(messages::read_ballot(&message, from, self.vote())?)
                     .await;
                 Ok(Answer::Ballot(messages::write_ballot_answer(
                     &response.map_err(failed)?,

@@ -129,42 +129,58 @@ fn invalid_requests_are_refused() {
     assert_eq!(refused(7, &bad), "an entry that is too long");
 }
 
+fn partial_success(upto: u64) -> Appended {
+    Appended {
+        kind: PARTIAL,
+        upto: write_log_id(Some(&at(upto))),
+        ..Appended::default()
+    }
+}
+
 #[test]
 fn answers_are_read_back() {
-    for response in [
-        AppendEntriesResponse::Success,
-        AppendEntriesResponse::PartialSuccess(Some(at(5))),
-        AppendEntriesResponse::PartialSuccess(None),
-        AppendEntriesResponse::Conflict,
-        AppendEntriesResponse::HigherVote(a_vote(9, 1, true)),
+    let (previous, last) = (at(4), at(6));
+    let conflict = AppendError::Conflict {
+        log_id: previous,
+        hint: None,
+    };
+    let conflict_message = write_appended(&Err(conflict.clone()));
+    assert!(read_appended(&conflict_message, None, Some(last)).is_err());
+    for result in [
+        Ok(Some(last)),
+        Err(conflict),
+        Err(AppendError::HigherVote(a_vote(9, 1, true))),
     ] {
-        let bytes = write_answer(Answer::Appended(write_appended(&response)));
+        let bytes = write_answer(Answer::Appended(write_appended(&result)));
         let Answer::Appended(read) = read_answer(bytes).unwrap() else {
             panic!("another answer");
         };
-        assert_eq!(read_appended(&read).unwrap(), response);
+        assert_eq!(read_appended(&read, Some(previous), Some(last)), Ok(result));
     }
+    let partial = read_appended(&partial_success(5), Some(previous), Some(last));
+    assert_eq!(partial, Ok(Ok(Some(at(5)))));
     let response = VoteResponse::new(a_vote(4, 2, false), Some(at(8)), true);
     let bytes = write_answer(Answer::Ballot(write_ballot_answer(&response)));
     let Answer::Ballot(read) = read_answer(bytes).unwrap() else {
         panic!("another answer");
     };
     assert_eq!(read_ballot_answer(&read).unwrap(), response);
-    assert!(read_appended(&Appended::default()).is_err());
+    assert!(read_appended(&Appended::default(), None, None).is_err());
     assert!(read_answer(Bytes::new()).is_err());
 }
 
 #[test]
 fn a_candidate_can_only_ask_for_itself() {
     let mut request = VoteRequest::new(a_vote(4, 7, false), Some(at(8)));
-    request.leadership_transfer = true;
+    let own = a_vote(3, 1, true);
+    request.leadership_transfer_from = Some(own);
     let Call::Vote(message) = through_bytes(Call::Vote(write_ballot(&request))) else {
         panic!("another call");
     };
-    assert_eq!(read_ballot(&message, 7).unwrap(), request);
-    assert!(read_ballot(&message, 6).is_err());
+    assert_eq!(read_ballot(&message, 7, own).unwrap(), request);
+    assert!(read_ballot(&message, 6, own).is_err());
     let elected = VoteRequest::new(a_vote(4, 7, true), None);
-    assert!(read_ballot(&write_ballot(&elected), 7).is_err());
+    assert!(read_ballot(&write_ballot(&elected), 7, own).is_err());
 }
 
 fn piece(offset: u64, data: &[u8]) -> SnapshotPiece {
@@ -234,7 +250,9 @@ proptest! {
 fn understand(call: Call, from: u64) {
     match call {
         Call::Append(message) => drop(read_append(message, from)),
-        Call::Vote(message) | Call::PreVote(message) => drop(read_ballot(&message, from)),
+        Call::Vote(message) | Call::PreVote(message) => {
+            drop(read_ballot(&message, from, a_vote(3, 1, true)))
+        }
         Call::Piece(message) => drop(read_piece(message, from)),
         Call::Transfer(message) => drop(read_transfer(&message, from)),
         Call::MasterKey(message) => drop(read_leader(message.vote, from)),

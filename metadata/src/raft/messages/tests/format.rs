@@ -8,7 +8,7 @@ const ENVELOPE: &str = "0a100909090909090909090909090909090910071802";
 fn calls() -> Vec<(Call, &'static str)> {
     let append = write_append(&request(Some(9), vec![proposal(10, 2)])).0;
     let mut candidate = VoteRequest::new(a_vote(4, 7, false), Some(at(8)));
-    candidate.leadership_transfer = true;
+    candidate.leadership_transfer_from = Some(a_vote(3, 1, true));
     let transfer = TransferLeaderRequest::new(a_vote(3, 7, true), 2, Some(at(8)));
     vec![
         (
@@ -47,13 +47,12 @@ fn calls() -> Vec<(Call, &'static str)> {
 }
 
 fn answers() -> Vec<(Answer, &'static str)> {
-    let higher = AppendEntriesResponse::HigherVote(a_vote(9, 1, true));
+    let higher = Err(AppendError::HigherVote(a_vote(9, 1, true)));
     let higher = Appended {
         lack: 2,
         level: 3,
         ..write_appended(&higher)
     };
-    let partial = AppendEntriesResponse::PartialSuccess(Some(at(5)));
     let ballot = VoteResponse::new(a_vote(4, 2, false), Some(at(8)), true);
     let snapshot = SnapshotAnswer {
         vote: Some(write_vote(&a_vote(3, 7, true))),
@@ -71,7 +70,7 @@ fn answers() -> Vec<(Answer, &'static str)> {
     vec![
         (Answer::Appended(higher), "0a0e08041a0608091001180120022803"),
         (
-            Answer::Appended(write_appended(&partial)),
+            Answer::Appended(partial_success(5)),
             "0a0a08021206080310071805",
         ),
         (
