@@ -22,7 +22,6 @@
 //! | [`proposals`], [`reads`] | propose entries, confirm linearizable reads |
 //! | [`housekeeping`] | syncs the store, builds snapshots, purges the log |
 //! | [`checkpoints`], [`scrubbing`] | say when a checkpoint is due, verify and repair tables |
-//! | [`install_gate`] | lets a received snapshot into openraft while nothing else waits there |
 //! | [`conflicts`] | drops log entries that a received snapshot contradicts |
 //! | [`network`], [`transport`] | call other members |
 //! | [`receiving`], [`appending`] | answer their calls |
@@ -47,7 +46,6 @@ mod gateways;
 mod generations;
 mod host;
 mod housekeeping;
-mod install_gate;
 mod last_time;
 mod levels;
 mod log_storage;

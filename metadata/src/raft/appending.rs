@@ -7,13 +7,29 @@
 use openraft::raft::AppendEntriesRequest;
 use std::pin::pin;
 use std::sync::Arc;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 
 use super::host::RaftHost;
 use super::messages::{self, Answer};
 use super::receiving::{Refusal, failed};
+use super::settings::{APPENDS_WAITING, HEARTBEATS_WAITING};
 use super::types::{Raft, RaftLogId, RaftVote, TypeConfig, position, vote_in};
 use crate::journal::Journal;
+
+/// Limits the requests that wait for the disk. A permit is held until openraft has answered.
+pub(super) struct WaitingRequests {
+    appends: Arc<Semaphore>,
+    heartbeats: Arc<Semaphore>,
+}
+
+impl Default for WaitingRequests {
+    fn default() -> Self {
+        Self {
+            appends: Arc::new(Semaphore::new(APPENDS_WAITING)),
+            heartbeats: Arc::new(Semaphore::new(HEARTBEATS_WAITING)),
+        }
+    }
+}
 
 /// What a positive answer to a heartbeat means.
 struct Claim {
@@ -67,8 +83,8 @@ impl RaftHost {
     ) -> Result<Answer, Refusal> {
         let claim = Claim::of(&request);
         let places = match claim {
-            Some(_) => &self.inner.stores.gate.heartbeats,
-            None => &self.inner.stores.gate.appends,
+            Some(_) => &self.inner.waiting.heartbeats,
+            None => &self.inner.waiting.appends,
         };
         let place = Arc::clone(places).try_acquire_owned();
         let place =

@@ -148,7 +148,6 @@ impl RaftStateMachine<TypeConfig> for Applier {
         _meta: &SnapshotMetaOf,
         snapshot: SnapshotHandle,
     ) -> Result<(), io::Error> {
-        self.stores.gate.reopen();
         let stores = self.stores.clone();
         blocking(self.stores.inline, move || stores.install(&snapshot)).await?;
         lock(&self.machine)

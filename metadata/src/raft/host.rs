@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 use super::StateMachine;
 use super::agreement::Comparer;
+use super::appending::WaitingRequests;
 use super::applier::{Applier, blocking};
 use super::clocks::{Clocks, watch_clocks};
 use super::conflicts;
@@ -47,6 +48,7 @@ pub(super) struct Inner {
     pub(super) settings: RaftSettings,
     pub(super) reads: Reads,
     pub(super) transfers: Transfers,
+    pub(super) waiting: WaitingRequests,
     pub(super) peers: Arc<Peers>,
     /// The master key of this process. The host only passes it between members.
     pub(super) keys: OnceLock<Arc<Keys>>,
@@ -175,6 +177,7 @@ impl RaftHost {
             settings,
             reads,
             transfers: Transfers::default(),
+            waiting: WaitingRequests::default(),
             peers,
             keys: OnceLock::new(),
             clocks: Clocks::default(),

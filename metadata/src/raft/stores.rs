@@ -12,7 +12,6 @@ use tokio::sync::Notify;
 use super::checkpoints;
 use super::commit::{self, Commit, Effect};
 use super::generations::Generations;
-use super::install_gate::InstallGate;
 use super::rebuild;
 use super::rows::{self, Progress, Proof, StateHash};
 use super::settings::RaftSettings;
@@ -55,7 +54,6 @@ pub(super) struct Stores {
     prebuilt: Mutex<Option<SnapshotHandle>>,
     /// Locked while a checkpoint is built, so that later ones have later tables.
     building: Mutex<()>,
-    pub(super) gate: InstallGate,
     /// Signals that the store could not be read for the first time.
     pub(super) doubted: Arc<Notify>,
     node_id: u64,
@@ -98,7 +96,6 @@ impl Stores {
             shelf,
             expected: AtomicU64::new(0),
             building: Mutex::default(),
-            gate: InstallGate::default(),
             doubted: Arc::default(),
             node_id: settings.node_id,
             allows_checkpoints: settings.allows_checkpoints,

@@ -211,9 +211,6 @@ async fn install(
     let handle = blocking(stores.inline, finish).await;
     let snapshot = raft_snapshot(handle.map_err(|error| failed(&error))?);
     let snapshot = snapshot.map_err(|error| failed(&error))?;
-    let response = stores
-        .gate
-        .pass(raft.install_full_snapshot(vote, snapshot))
-        .await;
+    let response = raft.install_full_snapshot(vote, snapshot).await;
     Ok(response.map_err(|error| failed(&error))?.vote)
 }
