@@ -52,6 +52,7 @@ mod deletions;
 mod disk_removal;
 mod disk_states;
 mod encryption_keys;
+mod errors;
 mod garbage;
 mod generation;
 mod imports;
@@ -84,7 +85,7 @@ mod usage;
 mod users;
 mod versions;
 
-pub use cairn_reads::ApplyError;
+pub use errors::ApplyError;
 pub use uploads::parts_digest;
 
 pub(crate) use transaction::Transaction;

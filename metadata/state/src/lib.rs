@@ -11,11 +11,11 @@
 //! crate reads no clock, draws no random numbers, and iterates over ordered maps only.
 
 pub mod apply;
+pub mod audit;
 pub mod query;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use cairn_audit as audit;
 pub use cairn_keyspace as keyspace;

@@ -5,11 +5,6 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use cairn_model::limits;
-use cairn_reads::{
-    Rows, annotations, bucket, bucket_snapshots as snapshots, catalog, changes, chunk_pages,
-    cluster, commit_tokens, garbage, jobs, listing, objects, page_size, past, recodings,
-    replication, second, store_names, uploads, usage, users, version_list, versions,
-};
 use cairn_store::View;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::query::Query as Asked;
@@ -28,14 +23,52 @@ use crate::keyspace::missing::RepairKey;
 use crate::keyspace::session::SessionKey;
 use crate::keyspace::user::AccountKey;
 
+mod annotations;
+pub(crate) mod bucket_snapshots;
+mod catalog;
+mod changes;
+mod chunk_pages;
+mod cluster;
+mod commit_tokens;
+mod cursor;
 mod due;
 mod encryption_keys;
+mod garbage;
+mod jobs;
+mod listing;
+mod moment;
+mod objects;
+mod past;
+mod recodings;
+mod replication;
+pub(crate) mod retention;
+mod rows;
 mod sites;
+mod store_names;
+mod uploads;
+mod usage;
+mod users;
+mod version_list;
+mod version_rows;
+mod versions;
 mod waiting;
 
-pub use cairn_reads::QueryError;
+use bucket_snapshots as snapshots;
+pub(crate) use rows::Rows;
+use rows::{bucket, is_empty, page_size, second};
 pub use sites::site_work;
 pub use usage::Uncounted;
+
+/// Why a query has no answer.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum QueryError {
+    /// The query is malformed, which is a bug of its sender.
+    #[error("malformed query: {0}")]
+    Malformed(&'static str),
+    /// The store failed, or a row cannot be used.
+    #[error(transparent)]
+    Store(#[from] ApplyError),
+}
 
 /// Answers one query from one view.
 ///

@@ -4,10 +4,10 @@
 
 use std::ops::Bound;
 
+use crate::query::bucket_snapshots::{BucketSnapshotBorders, VersionSource};
 use cairn_model::bucket_snapshot::BucketSnapshotAlias;
 use cairn_model::limits::{BUCKET_SNAPSHOTS_MAX, BUCKET_SNAPSHOTS_NAMED_MAX};
 use cairn_model::planted::{Bug, planted};
-use cairn_reads::bucket_snapshots::{BucketSnapshotBorders, VersionSource};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{
     Bucket, BucketSnapshot, ChangeEvent, ChangeRecord, CreateBucketSnapshot, DeleteBucketSnapshot,

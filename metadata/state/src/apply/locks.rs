@@ -5,9 +5,9 @@
 //!
 //! See <https://docs.aws.amazon.com/AmazonS3/latest/userguide/object-lock.html>
 
+use crate::query::retention::{retentions, stored_retention};
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
-use cairn_reads::retention::{retentions, stored_retention};
 use cairn_wire::metadata::{
     Attributes, Bucket, BucketPart, ChangeEvent, DefaultRetention, ObjectLock,
     PutLockConfiguration, PutObjectLock, Refusal, Reply, Retention, RetentionMode, Versioning,

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use crate::query::bucket_snapshots::BucketSnapshotBorders;
 use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_STAMPS;
 use cairn_model::{RowVersion, TimedVersion};
-use cairn_reads::bucket_snapshots::BucketSnapshotBorders;
 use cairn_store::{Batch, Change, View, prefix_end};
 
 use super::ApplyError;

@@ -11,9 +11,9 @@
 
 use std::ops::{Bound, ControlFlow};
 
+use crate::query::bucket_snapshots;
 use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
-use cairn_reads::bucket_snapshots;
 use cairn_store::{Row, StoreError, prefix_end};
 use cairn_wire::metadata::{
     ConfiguredAnswer, DueAnswer, DueCondition, DueCursor, DueVersion, FindDue, ListConfigured,

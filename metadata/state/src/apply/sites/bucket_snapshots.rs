@@ -1,10 +1,10 @@
 //! The snapshots of buckets as sites share them. A snapshot can only become incomplete and then deleted, so a merge keeps
 //! the row that has come further.
 
+use crate::query::bucket_snapshots::has_arrived;
 use bytes::Bytes;
 use cairn_model::RowVersion;
 use cairn_model::format_version::LEVEL_OF_BUCKET_SNAPSHOTS;
-use cairn_reads::bucket_snapshots::has_arrived;
 use cairn_sites::Stamp;
 use cairn_wire::metadata::{
     Bucket, BucketSharing, BucketSnapshot, ChangeEvent, ChangeRecord, Refusal,

@@ -3,7 +3,7 @@
 //! Each is merged with a tombstone that is made up, and that does not stay. So a wrong conclusion can never delete a version,
 //! a user or a key at another site.
 
-use cairn_reads::retention::retentions;
+use crate::query::retention::retentions;
 use cairn_sites::settings::{ACL, LIFECYCLE, POLICY, SHARED_REPLICATION, stricter};
 use cairn_sites::{Head, Mode, PartedRow, Row as _, Stamp, Vector};
 use cairn_wire::metadata::{HeldRow, SharedVersion, Stamps};

@@ -2,9 +2,9 @@
 
 use std::ops::Bound;
 
+use crate::query::bucket_snapshots::has_arrived;
 use bytes::Bytes;
 use cairn_model::limits;
-use cairn_reads::bucket_snapshots::has_arrived;
 use cairn_sites::{Stamp, Vector};
 use cairn_store::prefix_end;
 use cairn_wire::metadata::{Origin, Refusal, Reply, SiteProgress};

@@ -1,7 +1,7 @@
 //! Converts between the row of a version and the form in which `cairn_sites` merges it.
 
+use crate::query::retention::{retention, stored_retention};
 use cairn_model::RowVersion;
-use cairn_reads::retention::{retention, stored_retention};
 use cairn_sites::{Attribute, Lock, Stamp, Stamped, Version};
 use cairn_wire::metadata::{Attributes, ObjectLock, Stamps};
 
