@@ -11,7 +11,7 @@ use cairn_model::{NodeId, limits};
 use cairn_wire::metadata::{BuildName, NodeBuild};
 use cairn_world::lock;
 
-use crate::status::millis;
+use cairn_maintenance::pace::millis;
 
 #[derive(Debug)]
 struct LastHeartbeat {

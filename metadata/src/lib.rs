@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!  service    MetadataService: gives entries their time stamps, commits them, answers queries
-//!   |-- planner   the background work of the leader: pure decisions, and tasks that carry them out
+//!   |-- planner   runs the tasks of [`cairn_maintenance`], and those about voters and the master key
 //!   `-- raft      runs openraft over the journal, the store and the snapshots
 //!        `-- mirror   keeps the files of a server's metadata on several disks
 //! ```
@@ -13,7 +13,6 @@
 mod backup;
 mod builds;
 mod dating;
-mod disk_health;
 pub mod keys;
 mod older_gateways;
 pub mod planner;

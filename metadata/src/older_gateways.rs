@@ -2,6 +2,7 @@
 //! get no answers.
 
 use async_trait::async_trait;
+use cairn_maintenance::replica::Replica as _;
 use cairn_model::NodeId;
 use cairn_model::format_version::outdated_gateway;
 use cairn_rpc::MetadataError;
@@ -17,7 +18,7 @@ impl OlderGateways for Metadata {
     }
 
     async fn check_gateway(&self, level: u32) -> Result<(), MetadataError> {
-        let view = self.linearizable_view(None).await?;
+        let view = self.linearizable_view().await?;
         let cluster = query::cluster_row(view.as_ref());
         let cluster = cluster.map_err(|error| MetadataError::Unavailable(error.to_string()))?;
         let cluster = cluster.unwrap_or_default();

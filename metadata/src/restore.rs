@@ -7,12 +7,12 @@
 
 use std::sync::Arc;
 
+use cairn_maintenance::level::draw_site;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{BumpGeneration, Entry};
 use cairn_world::{Disk, Entropy};
 use prost::Message as _;
 
-use crate::planner::level::draw_site;
 use crate::raft::{ForceError, LogPosition, Member, RaftSettings, become_only_voter, begin_after};
 use crate::service::GROUP;
 use crate::snapshot::{Incoming, Shelf, SnapshotError};

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_keys::MasterKey;
+use cairn_maintenance::replica::Replica as _;
 use cairn_model::format_version::LEVEL_OF_SEALED_SECRETS;
 use cairn_rpc::MetadataError;
 use cairn_state::keyspace::master_key::MasterKeyRow;
@@ -108,7 +109,7 @@ impl Metadata {
 
     /// Reads what the metadata knows about the master key with a linearizable read.
     pub(crate) async fn master_key_row(&self) -> Result<Option<MasterKeyRow>, MetadataError> {
-        let view = self.linearizable_view(None).await?;
+        let view = self.linearizable_view().await?;
         query::master_key_row(view.as_ref()).map_err(store_error)
     }
 
@@ -117,7 +118,7 @@ impl Metadata {
         &self,
         limit: usize,
     ) -> Result<Vec<User>, MetadataError> {
-        let view = self.linearizable_view(None).await?;
+        let view = self.linearizable_view().await?;
         query::users_in_clear_text(view.as_ref(), limit).map_err(store_error)
     }
 
@@ -147,7 +148,7 @@ impl Metadata {
             return Ok(None);
         }
         let guard = self.clear_text.read().await;
-        let view = self.linearizable_view(None).await?;
+        let view = self.linearizable_view().await?;
         let cluster = query::cluster_row(view.as_ref()).map_err(store_error)?;
         match cluster {
             Some(cluster) if cluster.has_level(LEVEL_OF_SEALED_SECRETS) => {

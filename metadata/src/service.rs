@@ -1,21 +1,24 @@
 //! The metadata service of one replica. It proposes entries with their time stamps, and answers queries with
 //! linearizable reads.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_digest::Salts;
+use cairn_maintenance::level::Level;
+use cairn_maintenance::repair::RepairReplica as _;
+use cairn_maintenance::repair_state::RepairNotes;
+use cairn_maintenance::replica::{UNEXPECTED_ANSWER, query_error};
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::planted::{Bug, planted};
-use cairn_model::{DiskId, NodeId, limits};
+use cairn_model::{NodeId, limits};
 use cairn_rpc::quic::HeartbeatSink;
 use cairn_rpc::{MetadataError, MetadataService};
 use cairn_state::apply;
 use cairn_state::keyspace::KeyKind as _;
-use cairn_state::keyspace::cluster::{ClusterRow, LAYOUT};
-use cairn_state::keyspace::session::{OutcomeKey, SessionKey};
+use cairn_state::keyspace::cluster::LAYOUT;
+use cairn_state::keyspace::session::OutcomeKey;
 use cairn_state::query::{self, QueryError};
 use cairn_store::View;
 use cairn_wire::commands;
@@ -23,9 +26,8 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    Answer, BuildName, ChunkPage, ClusterAnswer, DiskStatus, Entry, GetChunkRows, GetCluster,
-    GetMembers, GetSessions, MarkStatus, MembersAnswer, Query, RaftStatus, Refusal, Reply,
-    SessionsAnswer, StatusAnswer,
+    Answer, BuildName, DiskStatus, Entry, GetMembers, MarkStatus, MembersAnswer, Query, RaftStatus,
+    Refusal, Reply, StatusAnswer,
 };
 use cairn_world::{Clock, buggify, is_shortage, lock};
 use prost::Message as _;
@@ -35,21 +37,17 @@ use crate::builds::RunningBuilds;
 use crate::dating::{ClockWatch, StampDecision};
 use crate::journal::LogPosition;
 use crate::keys::Keys;
-use crate::planner::repair_state::RepairNotes;
 use crate::raft::{
     Applied, ApplyError, Committed, ProposeError, RaftHost, RaftMetrics, ReadError, Room,
     StateMachine,
 };
 use crate::sessions::Sessions;
-use crate::status::{ReportedRoom, Reports};
+use crate::status::Reports;
 
 mod checks;
 mod repair;
+mod replica;
 mod stamps;
-
-/// The error for an answer that does not belong to the query.
-pub(crate) const UNEXPECTED_ANSWER: MetadataError =
-    MetadataError::Refused("another answer than asked");
 
 /// The id of the Raft group. There is only one so far.
 pub(crate) const GROUP: u32 = 1;
@@ -172,8 +170,12 @@ impl Metadata {
         &self.host
     }
 
-    pub(crate) fn clock(&self) -> &Arc<dyn Clock> {
-        &self.clock
+    /// Raises the feature level as far as all processes allow, for a start that cannot wait for the planner.
+    ///
+    /// # Errors
+    /// The metadata service failed.
+    pub async fn raise_level(&self) -> Result<(), MetadataError> {
+        Level::new(self.clock.monotonic()).raise(self).await
     }
 
     /// Notes the status that `node` has reported for its disks.
@@ -218,44 +220,11 @@ impl Metadata {
         *lock(&self.audited)
     }
 
-    /// Notes the result of a metadata audit.
-    pub(crate) fn note_audit(&self, status: MarkStatus) {
-        *lock(&self.audited) = Some(status);
-    }
-
-    /// The disks that may have lost shards, each with the `doubt` that its node has reported. After another crash the
-    /// disk has another number.
-    pub(crate) fn doubts(&self) -> BTreeMap<DiskId, u64> {
-        self.reports.doubts()
-    }
-
-    /// The room of the disks that have reported it to this replica lately.
-    pub(crate) fn reported_rooms(&self) -> BTreeMap<Bytes, ReportedRoom> {
-        self.reports.rooms(self.clock.monotonic())
-    }
-
-    /// The fence of each disk, as last reported to this replica.
-    pub(crate) fn fences(&self) -> BTreeMap<DiskId, u32> {
-        self.reports.fences()
-    }
-
     /// The nodes and disks, as far as this replica has applied them. A voter needs them before there is a leader to
     /// ask. `None` if they cannot be read.
     #[must_use]
     pub fn members_applied(&self) -> Option<MembersAnswer> {
         members_in(self.host.stale_view().as_ref())
-    }
-
-    /// The cluster row, as far as this replica has applied it. `None` before the cluster is created.
-    pub(crate) fn cluster_applied(&self) -> Result<Option<ClusterRow>, MetadataError> {
-        let row = query::cluster_row(self.host.stale_view().as_ref());
-        row.map_err(|error| MetadataError::Unavailable(error.to_string()))
-    }
-
-    /// Answers a query with a linearizable read, for tasks of the leader.
-    pub(crate) async fn ask(&self, asked: Asked) -> Result<Kind, MetadataError> {
-        let answer = self.query(Query { query: Some(asked) }).await?.answer;
-        answer.ok_or(MetadataError::Refused("an empty answer"))
     }
 
     /// Reads the nodes and disks with a linearizable read.
@@ -266,58 +235,6 @@ impl Metadata {
         }
     }
 
-    /// Reads the cluster row and the partition table with a linearizable read.
-    pub(crate) async fn cluster(&self) -> Result<ClusterAnswer, MetadataError> {
-        match self.ask(Asked::GetCluster(GetCluster {})).await? {
-            Kind::Cluster(cluster) => Ok(cluster),
-            _ => Err(UNEXPECTED_ANSWER),
-        }
-    }
-
-    /// Reads the open sessions and the number of the last one with a linearizable read.
-    pub(crate) async fn sessions(&self) -> Result<SessionsAnswer, MetadataError> {
-        match self.ask(Asked::GetSessions(GetSessions {})).await? {
-            Kind::Sessions(sessions) => Ok(sessions),
-            _ => Err(UNEXPECTED_ANSWER),
-        }
-    }
-
-    /// Reads the next page of all chunk rows, which begins after the key `after`, with a linearizable read.
-    pub(crate) async fn chunk_page(&self, after: Bytes) -> Result<ChunkPage, MetadataError> {
-        let asked = GetChunkRows {
-            limit: limits::CHUNK_PAGE_MAX,
-            after,
-            ..GetChunkRows::default()
-        };
-        match self.ask(Asked::GetChunkRows(asked)).await? {
-            Kind::ChunkPage(page) => Ok(page),
-            _ => Err(UNEXPECTED_ANSWER),
-        }
-    }
-
-    /// Returns the open sessions that have been silent for too long.
-    pub(crate) fn silent(&self, sessions: &SessionsAnswer) -> Vec<u64> {
-        self.calls.silent(sessions, self.clock.monotonic())
-    }
-
-    /// Returns the lowest feature level that the gateway of an open session knows, and the session.
-    pub(crate) fn oldest_gateway(&self, open: &[u64]) -> Option<(u32, u64)> {
-        self.calls.oldest_gateway(open)
-    }
-
-    /// The name of the gateway that has begun a session, for the log. Empty if the row cannot be read.
-    pub(crate) fn gateway_of(&self, session: u64) -> String {
-        let row = self.host.stale_view().get(&SessionKey(session).encode());
-        let row = row.ok().flatten();
-        let row = row.and_then(|value| SessionKey::decode_row(&value).ok());
-        row.map(|row| row.gateway).unwrap_or_default()
-    }
-
-    /// Forgets all calls of sessions. A new leader calls this, so that every session has its full time again.
-    pub(crate) fn forget_calls(&self) {
-        self.calls.forget();
-    }
-
     fn not_leader(&self) -> MetadataError {
         let metrics = self.host.metrics();
         MetadataError::NotLeader {
@@ -326,10 +243,7 @@ impl Metadata {
     }
 
     /// A view with everything that was acknowledged before the query.
-    pub(crate) async fn linearizable_view(
-        &self,
-        asked: Option<&Asked>,
-    ) -> Result<Box<dyn View>, MetadataError> {
+    async fn view_for(&self, asked: Option<&Asked>) -> Result<Box<dyn View>, MetadataError> {
         if reads_stale(asked) {
             return Ok(self.host.stale_view());
         }
@@ -386,13 +300,6 @@ fn propose_error(error: ProposeError) -> MetadataError {
         ProposeError::Unavailable => MetadataError::Unavailable("no quorum".into()),
         ProposeError::Unknown => MetadataError::Unknown,
         ProposeError::Stopped => MetadataError::Unavailable("the replica has stopped".into()),
-    }
-}
-
-fn query_error(error: QueryError) -> MetadataError {
-    match error {
-        QueryError::Malformed(what) => MetadataError::Refused(what),
-        QueryError::Store(error) => MetadataError::Unavailable(error.to_string()),
     }
 }
 
@@ -486,7 +393,7 @@ impl MetadataService for Metadata {
             let answer = Some(Kind::MasterKey(self.master_key()?));
             return Ok(Answer { answer });
         }
-        let view = self.linearizable_view(query.query.as_ref()).await?;
+        let view = self.view_for(query.query.as_ref()).await?;
         if let Some(Asked::GetBackup(query)) = query.query {
             // The snapshot is written after this read, so it has everything that was acknowledged before the query.
             drop(view);

@@ -13,9 +13,11 @@ use cairn_model::{DiskId, limits};
 use cairn_wire::metadata::{Disk, DiskKind, DiskStatus, NodeStatus, StatusAnswer};
 use cairn_world::lock;
 
-use crate::disk_health::{HealthMap, HeardDisks};
-use crate::planner::placement::disk_id;
 use crate::raft::{Member, Members};
+use cairn_maintenance::disk_health::{HealthMap, HeardDisks};
+use cairn_maintenance::pace::millis;
+use cairn_maintenance::placement::disk_id;
+use cairn_maintenance::replica::ReportedRoom;
 
 /// How long a report is kept.
 const REPORT_KEPT: Duration = Duration::from_secs(24 * 3_600);
@@ -27,13 +29,6 @@ const GRACE: Duration = Duration::from_millis(limits::NODE_SILENT_MS);
 struct Report {
     at: Duration,
     disks: Vec<DiskStatus>,
-}
-
-/// What a disk has reported of its room, in bytes.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ReportedRoom {
-    pub(crate) usable: u64,
-    pub(crate) used: u64,
 }
 
 /// The last report of every node.
@@ -173,10 +168,6 @@ fn add_unreported(nodes: &mut Vec<NodeStatus>, disks: &[Disk], waited: Duration)
             None => {}
         }
     }
-}
-
-pub(crate) fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

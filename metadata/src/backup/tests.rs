@@ -10,7 +10,7 @@ use cairn_world::Disk;
 use cairn_world::sim::{SimDisk, SimEntropy};
 
 use super::*;
-use crate::planner::metadata_audit::tests::{OneStore, World, world};
+use crate::planner::audit_tests::{OneStore, World, world};
 use crate::raft::network::NoPeers;
 use crate::raft::{Member, RaftSettings};
 use crate::restore::{Unpacking, restore};

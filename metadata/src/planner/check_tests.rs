@@ -4,7 +4,14 @@
 mod rig;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use cairn_maintenance::check_ledger::STORE_AFTER;
+use cairn_maintenance::disk_walk::{PAUSE, RANGE};
+use cairn_maintenance::find_orphans::{self, FindOrphans};
+use cairn_maintenance::leader_task::LeaderTask;
+use cairn_maintenance::recheck_disks::RecheckDisks;
+use cairn_maintenance::unfreeze_deletion::UnfreezeDeletion;
 use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_CHECK_POSITIONS, LEVEL_OF_GROWTH};
 use cairn_model::{ChunkId, Incarnation, limits};
 use cairn_state::keyspace::check::CheckKey;
@@ -13,9 +20,6 @@ use cairn_state::keyspace::missing::RepairKey;
 use cairn_state::testing::{State, begin, end};
 use cairn_wire::metadata::CheckKind;
 
-use super::check_ledger::STORE_AFTER;
-use super::disk_walk::{PAUSE, RANGE};
-use super::*;
 use rig::CheckRig;
 
 /// The chunks for the counts of rows.
@@ -49,15 +53,15 @@ async fn finish(task: &mut impl LeaderTask) {
 
 impl CheckRig {
     fn recheck(&self) -> RecheckDisks {
-        RecheckDisks::new(Arc::clone(&self.metadata), self.routes())
+        RecheckDisks::new(self.metadata.clone(), self.routes())
     }
 
     fn unfreeze(&self) -> UnfreezeDeletion {
-        UnfreezeDeletion::new(Arc::clone(&self.metadata), self.routes())
+        UnfreezeDeletion::new(self.metadata.clone(), self.routes())
     }
 
     fn orphans(&self) -> FindOrphans {
-        FindOrphans::new(Arc::clone(&self.metadata), self.routes(), Arc::default())
+        FindOrphans::new(self.metadata.clone(), self.routes(), Arc::default())
     }
 
     /// Takes shards from a disk: the first, the last, and those around the ends of the first ranges.

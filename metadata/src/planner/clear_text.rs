@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_keys::CheckValue;
+use cairn_maintenance::pace::rest;
+use cairn_maintenance::replica::Replica as _;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::user::UserKey;
 use cairn_state::query;
@@ -16,7 +18,6 @@ use cairn_wire::metadata::{Entry, SealSecrets};
 use prost::Message as _;
 use tokio::sync::watch;
 
-use super::pace::rest;
 use crate::service::{GROUP, Metadata};
 
 /// How often the member looks whether its files have to be replaced.

@@ -6,7 +6,8 @@
 //! | a member is removed, or loses its vote | the leader, and a majority of the voters that remain |
 //! | another voter is to lead | this voter |
 
-use super::leader_task::StepError;
+use cairn_maintenance::leader_task::StepError;
+
 use super::voters::Step;
 use crate::keys::HeldKey;
 use crate::raft::{LeaderVote, Member, Members};

@@ -13,6 +13,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_keys::seal_user;
+use cairn_maintenance::leader_task::{LeaderTask, StepError};
+use cairn_maintenance::replica::Replica as _;
 use cairn_model::limits;
 use cairn_rpc::MetadataService as _;
 use cairn_state::keyspace::master_key::MasterKeyRow;
@@ -20,7 +22,6 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Refusal, SealSecrets, SealedSecret, UseMasterKey, User};
 
 use super::key_copies;
-use super::leader_task::{LeaderTask, StepError};
 use crate::keys::{HeldKey, Keys};
 use crate::raft::{LeaderVote, Member};
 use crate::service::Metadata;

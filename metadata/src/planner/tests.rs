@@ -2,9 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_maintenance::DISK_TIMEOUT;
+use cairn_maintenance::find_orphans::EVERY;
+use cairn_maintenance::maintenance::{AVOID_HANGING, PAGE};
+use cairn_maintenance::repair::RepairReplica as _;
+use cairn_maintenance::replica::Replica as _;
 use cairn_model::{ChunkId, DiskId, DomainId, Incarnation, NodeId, SessionId, Sha256, limits};
 use cairn_rpc::{
     DiskRoute, MetadataService as _, ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader,
@@ -18,9 +24,7 @@ use cairn_wire::metadata::{DiskStatus, GetGarbage, JudgeOrphans, Orphan, Refusal
 use cairn_world::Clock as _;
 
 use super::*;
-use crate::planner::find_orphans::EVERY;
-use crate::planner::maintenance::{AVOID_HANGING, PAGE};
-use crate::planner::metadata_audit::tests::{PausedClock, World, world};
+use crate::planner::audit_tests::{PausedClock, World, world};
 
 /// How long a disk takes to answer with one page of its inventory.
 const ANSWER: Duration = Duration::from_secs(5);
@@ -205,8 +209,8 @@ async fn two_searches_for_orphans_are_never_closer_than_ten_minutes() {
     let world = world(true).await;
     let node = Node::new(&world, Answers::Deleted);
     let disks: Vec<u8> = (1..=20).collect();
-    let orphans = node.planner(&world, &disks).find_orphans();
-    let orphans = Runner::new(Arc::clone(&world.metadata), orphans);
+    let orphans = node.planner(&world, &disks).tasks.find_orphans();
+    let orphans = Runner::new(world.metadata.clone(), orphans);
     tokio::time::advance(Duration::from_secs(24 * 3_600)).await;
     let (stop, stopping) = watch::channel(false);
     let running = tokio::spawn(orphans.run(stopping));
@@ -323,7 +327,7 @@ async fn a_disk_that_failed_is_not_searched_for_orphans() {
     condemn(&world, 1, &[9]).await;
     rounds(&mut planner).await;
     assert_eq!(condemned(&world).await, 0, "no delete waits for it");
-    planner.find_orphans().search().await.unwrap();
+    planner.tasks.find_orphans().search().await.unwrap();
     assert_eq!((node.reads_of(8).len(), node.reads_of(9).len()), (1, 0));
 }
 
@@ -342,7 +346,7 @@ async fn a_disk_that_failed_is_searched_for_orphans_as_soon_as_it_works_again() 
             ..DiskStatus::default()
         };
         world.metadata.note_status(NodeId(9), vec![status]);
-        planner.find_orphans().search().await.unwrap();
+        planner.tasks.find_orphans().search().await.unwrap();
         assert_eq!(node.reads_of(9).len(), usize::from(ready));
     }
 }

@@ -15,12 +15,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairn_maintenance::leader_task::{LeaderTask, Runner, StepError};
 use cairn_model::limits;
 use cairn_wire::metadata::{Node, Role};
 use tokio::sync::watch;
 
 use super::key_copies;
-use super::leader_task::{LeaderTask, Runner, StepError};
 use crate::raft::{Member, Members, MembershipError};
 use crate::service::Metadata;
 

@@ -1,27 +1,26 @@
 //! What a replica knows about repair: for the leader's task, and for the answers to `GetRepair` and `PlanCoding`.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use cairn_model::DiskId;
 use cairn_rpc::MetadataError;
-use cairn_state::apply::ApplyError;
 use cairn_state::keyspace::chunk_index::ChunkTotal;
 use cairn_state::query;
 use cairn_store::View;
 use cairn_wire::jobs::CODING_CHANGE;
-use cairn_wire::metadata::{ClusterAnswer, CodingPlan, Disk, DiskKind, PlanCoding, RepairAnswer};
+use cairn_wire::metadata::{ClusterAnswer, CodingPlan, Disk, PlanCoding, RepairAnswer};
 use cairn_world::lock;
 
 use super::Metadata;
-use crate::disk_health::{DiskHealth, HealthMap};
-use crate::planner::coding_plan::PlanFacts;
-use crate::planner::placement;
-use crate::planner::repair::RepairReplica;
-use crate::planner::repair_state::{RepairFacts, RepairNotes};
 use crate::raft::Room;
+use cairn_maintenance::coding_plan::PlanFacts;
+use cairn_maintenance::disk_health::{DiskHealth, HealthMap};
+use cairn_maintenance::placement;
+use cairn_maintenance::repair::RepairReplica;
+use cairn_maintenance::repair_state::{RepairFacts, RepairNotes};
+use cairn_maintenance::replica::{Replica as _, read_rows};
 
 /// For how long after its start a replica holds the answer back for the first reports. Nodes send one every two seconds.
 const FIRST_REPORTS_WITHIN: Duration = Duration::from_millis(2_500);
@@ -48,7 +47,7 @@ impl Metadata {
                 least_spare_listed: query::least_spare_listed(view.as_ref())?,
             })
         };
-        let rows = self.read_rows(read).await?;
+        let rows = read_rows(self, read).await?;
         let health = self.proven_health(&rows.cluster.disks).await;
         let facts = RepairFacts {
             cluster: &rows.cluster,
@@ -89,9 +88,7 @@ impl Metadata {
         view: Box<dyn View>,
         asked: PlanCoding,
     ) -> Result<CodingPlan, MetadataError> {
-        let mut cluster = self
-            .read_rows(move || query::cluster(view.as_ref()))
-            .await?;
+        let mut cluster = read_rows(self, move || query::cluster(view.as_ref())).await?;
         // An operator changes the coding just after a start with new disks, which are weighed within seconds.
         let deadline = self.clock.monotonic() + FIRST_REPORTS_WITHIN;
         while !(cluster.is_indexed && placement::is_weighed(&cluster))
@@ -99,9 +96,7 @@ impl Metadata {
         {
             self.clock.sleep(FIRST_REPORTS_POLL).await;
             let view = self.host.stale_view();
-            cluster = self
-                .read_rows(move || query::cluster(view.as_ref()))
-                .await?;
+            cluster = read_rows(self, move || query::cluster(view.as_ref())).await?;
         }
         let facts = PlanFacts {
             health: self.proven_health(&cluster.disks).await,
@@ -109,12 +104,7 @@ impl Metadata {
             reported: self.reported_kinds(),
             cluster,
         };
-        self.read_rows(move || Ok(facts.answer(&asked))).await
-    }
-
-    /// The kinds of the disks, as last reported to this replica.
-    pub(crate) fn reported_kinds(&self) -> BTreeMap<DiskId, DiskKind> {
-        self.reports.kinds()
+        read_rows(self, move || Ok(facts.answer(&asked))).await
     }
 
     /// The state of the disks, in which those that have not reported yet are away. The planner gives them more time, but an
@@ -136,23 +126,13 @@ impl Metadata {
         }
         health
     }
-
-    pub(super) async fn read_rows<T: Send + 'static>(
-        &self,
-        read: impl FnOnce() -> Result<T, ApplyError> + Send + 'static,
-    ) -> Result<T, MetadataError> {
-        let read = move || read().map_err(std::io::Error::other);
-        let rows = self.host.blocking(read).await;
-        rows.map_err(|error| MetadataError::Unavailable(error.to_string()))
-    }
 }
 
 #[async_trait]
 impl RepairReplica for Metadata {
     async fn totals(&self) -> Result<Vec<ChunkTotal>, MetadataError> {
         let view = self.host.stale_view();
-        self.read_rows(move || query::chunk_totals(view.as_ref()))
-            .await
+        read_rows(self, move || query::chunk_totals(view.as_ref())).await
     }
 
     fn health(&self, disks: &[Disk]) -> HealthMap {

@@ -1,5 +1,6 @@
 //! Reads the clocks and the time of the store for the decisions of [`ClockWatch`].
 
+use cairn_maintenance::replica::LeaderClock;
 use cairn_model::limits;
 use cairn_rpc::MetadataError;
 use cairn_state::keyspace::KeyKind as _;
@@ -22,16 +23,20 @@ impl Metadata {
         let mut now = self.read_time(wall_ms);
         if now.store_ms != 0 && now.store_ms.abs_diff(wall_ms) > limits::CLOCK_JUMP_MAX_MS {
             // A new leader may not have applied the latest entries yet.
-            drop(Box::pin(self.linearizable_view(None)).await?);
+            drop(Box::pin(self.view_for(None)).await?);
             now = self.read_time(self.agreed_wall()?);
         }
         Ok(self.with_watch(now, |watch| watch.decide(need)))
     }
 
     /// Looks at the clock for the planner. Returns `None` while the other voters do not confirm it.
-    pub(crate) fn watch_clock(&self) -> Option<ClockWatch> {
+    pub(super) fn leader_clock(&self) -> Option<LeaderClock> {
         let now = self.read_time(self.agreed_wall().ok()?);
-        Some(self.with_watch(now, |watch| *watch))
+        Some(self.with_watch(now, |watch| LeaderClock {
+            steady_ms: watch.steady_ms(),
+            accepts_alone: watch.accepts_alone(),
+            status: watch.status(),
+        }))
     }
 
     /// The other voters have not confirmed this reading, so it is not remembered.

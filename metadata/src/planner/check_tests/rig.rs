@@ -7,6 +7,8 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use cairn_maintenance::inventory::{ChunkIncarnation, FIRST};
+use cairn_maintenance::replica::Replica as _;
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, NodeId, Sha256, limits};
 use cairn_rpc::{
     ChunkInspection, DiskRoute, MetadataService as _, Rebuild, Rebuilt, ShardCells, ShardDelete,
@@ -20,8 +22,7 @@ use cairn_wire::metadata::content::Place;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{BumpGeneration, DiskStatus, Extents, Refusal};
 
-use crate::planner::inventory::{ChunkIncarnation, FIRST};
-use crate::planner::metadata_audit::tests::world_on;
+use crate::planner::audit_tests::world_on;
 use crate::raft::StoreFactory;
 use crate::service::Metadata;
 

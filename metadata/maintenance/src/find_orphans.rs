@@ -1,0 +1,198 @@
+//! Finds orphans: shards on disks that no chunk row names.
+//!
+//! The task [walks](super::disk_walk) over all disks. [`super::orphans`] decides about the shards that the index lacks, by
+//! their rows, and the state machine checks each again before it condemns it. What a disk has in the ranges that are
+//! passed in its absence is left to the next search.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_model::DiskId;
+use cairn_rpc::{ShardFound, ShardRoutes};
+use cairn_wire::metadata::CheckKind;
+use cairn_wire::metadata::entry::Command;
+use cairn_world::buggify;
+
+use super::check_ledger::{self, CheckLedger};
+use super::disk_walk::{DiskWalk, PAUSE, WalkGoal, WalkStep};
+use super::garbage;
+use super::inventory::{self, ComparedRange};
+use super::leader_task::{LeaderTask, StepError};
+use super::orphans::{self, Suspects};
+use super::pace::AvoidedDisks;
+use crate::replica::Replica;
+
+const LOG_TARGET: &str = "cairn_metadata::planner::find_orphans";
+
+/// The shortest time between two searches, and from a start or the end of a freeze to the first one.
+pub const EVERY: Duration = Duration::from_secs(600);
+/// The longest time between two searches.
+const REST_MAX: Duration = Duration::from_secs(24 * 3_600);
+/// Between these, a search is followed by a second of rest for so many chunks and orphans.
+const CHUNKS_PER_SECOND: u64 = 10_000;
+
+/// The task that finds orphans.
+pub struct FindOrphans {
+    metadata: Arc<dyn Replica>,
+    disks: Arc<dyn ShardRoutes>,
+    /// Disks that delete nothing. Their orphans would be found again by every search.
+    failed: Arc<AvoidedDisks>,
+    silent: AvoidedDisks,
+    walk: DiskWalk,
+    ledger: CheckLedger,
+    /// The incarnations outside of the index that this search has met.
+    surplus: u64,
+    /// The newest session when orphans were last condemned. They are deleted after its end, and a search before that would
+    /// only condemn them again.
+    gate: u64,
+    due: Duration,
+}
+
+impl LeaderTask for FindOrphans {
+    const NAME: &'static str = "the search for orphans";
+    const POLL: Duration = Duration::from_millis(500);
+    const RETRY: Duration = Duration::from_secs(5);
+
+    fn start_over(&mut self) {
+        self.ledger.forget();
+    }
+
+    async fn step(&mut self) -> Result<Duration, StepError> {
+        let Some(row) = self
+            .metadata
+            .cluster_applied()?
+            .filter(|row| row.allows_deletion())
+        else {
+            self.due = self.metadata.clock().monotonic() + EVERY;
+            return Ok(Self::POLL);
+        };
+        self.ledger.load(row.generation).await?;
+        if !self.ledger.positions.is_empty() || buggify("orphans-early") || self.is_due().await? {
+            self.search().await?;
+        }
+        self.ledger.save().await?;
+        Ok(if self.ledger.positions.is_empty() {
+            Self::POLL
+        } else {
+            PAUSE
+        })
+    }
+}
+
+impl FindOrphans {
+    /// Creates the task.
+    pub fn new(
+        metadata: Arc<dyn Replica>,
+        disks: Arc<dyn ShardRoutes>,
+        failed: Arc<AvoidedDisks>,
+    ) -> Self {
+        Self {
+            walk: DiskWalk::new(&metadata, &disks, WalkGoal::Surplus),
+            ledger: CheckLedger::new(&metadata, CheckKind::Orphans),
+            due: metadata.clock().monotonic() + EVERY,
+            metadata,
+            disks,
+            failed,
+            silent: AvoidedDisks::default(),
+            surplus: 0,
+            gate: 0,
+        }
+    }
+
+    async fn is_due(&self) -> Result<bool, StepError> {
+        if self.metadata.clock().monotonic() < self.due {
+            return Ok(false);
+        }
+        let open = self.metadata.sessions().await?.open;
+        Ok(open.iter().all(|session| *session > self.gate))
+    }
+
+    /// Searches the next range, or the first one.
+    pub async fn search(&mut self) -> Result<(), StepError> {
+        let clock = Arc::clone(self.metadata.clock());
+        let mut disks: BTreeSet<DiskId> = self.disks.disks().into_iter().collect();
+        disks.retain(|disk| {
+            !self.has_failed(*disk) && !self.silent.contains(*disk, clock.monotonic())
+        });
+        let mut position = self
+            .ledger
+            .positions
+            .get(&None)
+            .cloned()
+            .unwrap_or_default();
+        let from = check_ledger::next_of(&position).unwrap_or(inventory::FIRST);
+        let WalkStep { range, failed } = self.walk.step(from, None, &disks).await?;
+        for (disk, error) in failed {
+            tracing::debug!(target: LOG_TARGET, %disk, %error, "the search for orphans goes on without this disk");
+            self.silent.avoid_after(disk, clock.monotonic(), &error);
+        }
+        if !range.surplus.is_empty() {
+            self.condemn(&range).await?;
+        }
+        self.surplus += range.surplus.len() as u64;
+        check_ledger::pass(&mut position, &range);
+        if range.next.is_some() {
+            self.ledger.positions.insert(None, position);
+            return Ok(());
+        }
+        self.ledger.positions.clear();
+        self.ledger.hurry();
+        let seen = position.chunks + std::mem::take(&mut self.surplus);
+        self.due = clock.monotonic()
+            + Duration::from_secs(seen / CHUNKS_PER_SECOND).clamp(EVERY, REST_MAX);
+        Ok(())
+    }
+
+    /// Whether a disk has failed and has not been reported as ready since. One that works again still has everything that
+    /// was deleted in the meantime.
+    fn has_failed(&self, disk: DiskId) -> bool {
+        self.failed
+            .contains(disk, self.metadata.clock().monotonic())
+            && !self
+                .metadata
+                .reported_rooms()
+                .contains_key(disk.0.as_slice())
+    }
+
+    /// Condemns the orphans in a range, by sessions and chunk rows that are read after it.
+    async fn condemn(&mut self, range: &ComparedRange) -> Result<(), StepError> {
+        let sessions = self.metadata.sessions().await?;
+        let rows = self.metadata.chunks(range.surplus_chunks()).await?;
+        let cluster = self.metadata.cluster().await?;
+        let found: Vec<ShardFound> = range
+            .surplus
+            .iter()
+            .filter_map(|(&(incarnation, chunk), places)| {
+                let (shard, _) = *places.first()?;
+                Some(ShardFound {
+                    chunk,
+                    incarnation,
+                    shard,
+                })
+            })
+            .collect();
+        let mut suspects = Suspects::new();
+        for (chunk, incarnation) in orphans::suspects(&found, &sessions, &rows) {
+            let usual = garbage::disks_of(&cluster, incarnation);
+            let places = range
+                .surplus
+                .get(&(incarnation, chunk))
+                .into_iter()
+                .flatten();
+            let others = places
+                .map(|(_, disk)| *disk)
+                .filter(|disk| !usual.contains(disk));
+            suspects.insert((chunk, incarnation), others.collect());
+        }
+        for verdict in orphans::verdicts(&suspects) {
+            tracing::info!(target: LOG_TARGET, writings = verdict.orphans.len(), "judging orphans");
+            self.metadata
+                .propose(0, 0, Command::JudgeOrphans(verdict))
+                .await?;
+            self.gate = sessions.last;
+            self.metadata.clock().sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,275 @@
+//! Short work that comes up all the time: the leader ends silent sessions, deletes garbage, ends leases,
+//! places the first partition table and raises the feature level.
+//!
+//! ```text
+//!  GetSessions ──> silent for 90 s ──────────> EndSession (expired)
+//!  GetGarbage  ──> ends aborts releases ─────> EndSession AbortUpload ReleasePage ForgetBucket
+//!              ──> deletable ────────────────> BeginDelete
+//!              ──> deleting ──> every disk ──> FinishDelete
+//!              ──> leases due ───────────────> ExpireLeases
+//!  GetCluster  ──> no table, enough disks ───> PlaceTable
+//!  members, gateways ──> all builds know more ──> RaiseLevel
+//! ```
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cairn_model::DiskId;
+use cairn_rpc::{MetadataError, ShardDelete, ShardError, ShardRoutes};
+use cairn_wire::metadata::answer::Answer as Kind;
+use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::query::Query as Asked;
+use cairn_wire::metadata::{
+    AcceptClock, Condemned, EndSession, FinishDelete, GarbageAnswer, GetGarbage,
+};
+use cairn_world::buggify;
+use futures_util::StreamExt as _;
+use futures_util::stream;
+
+use super::leader_task::{LeaderTask, StepError};
+use super::level::Level;
+use super::pace::{AvoidedDisks, within};
+use super::{DISK_TIMEOUT, garbage, leases, placement};
+use crate::replica::{LeaderClock, Replica, UNEXPECTED_ANSWER};
+
+const LOG_TARGET: &str = "cairn_metadata::planner::maintenance";
+
+/// Rows of each kind that one round asks for.
+pub const PAGE: u32 = 512;
+/// How long a disk that did not answer in time is avoided.
+pub const AVOID_HANGING: Duration = Duration::from_secs(30);
+/// How long no orphans are looked for on a disk that failed. It deletes nothing until its node restarts.
+const AVOID_FAILED: Duration = Duration::from_secs(24 * 3_600);
+/// Disks that delete at the same time.
+const CONCURRENT_DISKS: usize = 32;
+/// How often the log says that the clock jumped, until an operator accepts the jump.
+const JUMP_LOGGED_EVERY: Duration = Duration::from_secs(3_600);
+
+/// The maintenance task.
+pub(super) struct Maintenance {
+    metadata: Arc<dyn Replica>,
+    disks: Arc<dyn ShardRoutes>,
+    /// The first condemned row when the rows were last read from the front.
+    condemned_from: Bytes,
+    /// Where the next round continues after rows that wait for their disks; empty: at the front.
+    condemned_next: Bytes,
+    hanging: AvoidedDisks,
+    failed: Arc<AvoidedDisks>,
+    /// `None` once the first partition table exists.
+    unplaced: Option<placement::Quiet>,
+    level: Level,
+    /// When the log mentions the clock jump again.
+    jump_due: Duration,
+}
+
+impl LeaderTask for Maintenance {
+    const NAME: &'static str = "a background round";
+    const POLL: Duration = Duration::from_millis(500);
+    const SURVIVES_PAUSE: bool = true;
+
+    fn start_over(&mut self) {
+        self.metadata.forget_calls();
+        self.condemned_from.clear();
+        self.condemned_next.clear();
+    }
+
+    async fn step(&mut self) -> Result<Duration, StepError> {
+        let busy = self.round().await;
+        let next = match busy {
+            Ok(true) => Duration::ZERO,
+            Ok(false) => Self::POLL,
+            Err(error) => self.failed(error.into()),
+        };
+        if let Err(error) = self.place().await {
+            tracing::warn!(target: LOG_TARGET, %error, "the first table could not be placed, it will be tried again");
+        }
+        if let Err(error) = self.raise_level().await {
+            tracing::warn!(target: LOG_TARGET, %error, "the feature level could not be raised, it will be tried again");
+        }
+        Ok(next)
+    }
+}
+
+impl Maintenance {
+    pub(super) fn new(
+        metadata: Arc<dyn Replica>,
+        disks: Arc<dyn ShardRoutes>,
+        failed: Arc<AvoidedDisks>,
+    ) -> Self {
+        let now = metadata.clock().monotonic();
+        Self {
+            metadata,
+            disks,
+            condemned_from: Bytes::new(),
+            condemned_next: Bytes::new(),
+            hanging: AvoidedDisks::default(),
+            failed,
+            unplaced: Some(placement::Quiet::default()),
+            level: Level::new(now),
+            jump_due: Duration::ZERO,
+        }
+    }
+
+    /// Ends silent sessions and does one page of garbage work. Returns whether there was any.
+    pub(super) async fn round(&mut self) -> Result<bool, MetadataError> {
+        self.expire_sessions().await?;
+        let limit = if buggify("garbage-one-row") { 1 } else { PAGE };
+        let at_front = self.condemned_next.is_empty();
+        let from = if at_front {
+            self.condemned_from.clone()
+        } else {
+            self.condemned_next.clone()
+        };
+        let asked = Asked::GetGarbage(GetGarbage { limit, from });
+        let Kind::Garbage(mut work) = self.metadata.ask(asked).await? else {
+            return Err(UNEXPECTED_ANSWER);
+        };
+        if at_front {
+            self.condemned_from = std::mem::take(&mut work.first);
+        }
+        let next = garbage::next_page(&work, limit);
+        let mut commands = garbage::plan(&work);
+        if let Some(watch) = self.metadata.watch_clock() {
+            self.settle_clock(&watch).await?;
+            let now_ms = watch.steady_ms;
+            commands.extend(work.leases.and_then(|due| leases::plan(&due, now_ms)));
+        }
+        let mut busy = !commands.is_empty() || buggify("garbage-round-repeats");
+        for command in commands {
+            if buggify("garbage-round-cut-short") {
+                return Ok(true);
+            }
+            self.metadata.propose(0, 0, command).await?;
+        }
+        busy |= self.delete(work).await?;
+        self.condemned_next = next.into();
+        Ok(busy)
+    }
+
+    /// Accepts a synchronised clock after a pause, or tells operators from time to time what waits for them.
+    async fn settle_clock(&mut self, watch: &LeaderClock) -> Result<(), MetadataError> {
+        if watch.accepts_alone {
+            let command = Command::AcceptClock(AcceptClock::default());
+            self.metadata.propose(0, 0, command).await?;
+            tracing::info!(target: LOG_TARGET, "the clock is synchronised, so its time is accepted after the pause");
+            return Ok(());
+        }
+        let status = &watch.status;
+        let now = self.metadata.clock().monotonic();
+        if !status.suspended {
+            self.jump_due = Duration::ZERO;
+        } else if now >= self.jump_due {
+            self.jump_due = now + JUMP_LOGGED_EVERY;
+            tracing::error!(target: LOG_TARGET, "{}", status.notice);
+        }
+        Ok(())
+    }
+
+    /// Raises the feature level to the highest one that the builds of all members and gateways know.
+    pub(super) async fn raise_level(&mut self) -> Result<(), MetadataError> {
+        self.level.raise(self.metadata.as_ref()).await
+    }
+
+    /// Places the first partition table of a cluster that was created without disks, once enough disks
+    /// have joined.
+    async fn place(&mut self) -> Result<(), MetadataError> {
+        let Some(mut quiet) = self.unplaced.take() else {
+            return Ok(());
+        };
+        let cluster = match self.metadata.cluster().await {
+            Ok(cluster) if !cluster.partitions.is_empty() => return Ok(()),
+            cluster => cluster,
+        };
+        let now = self.metadata.clock().monotonic();
+        let table = cluster.map(|cluster| quiet.place(&cluster, now));
+        self.unplaced = Some(quiet);
+        if let Some(table) = table? {
+            let command = Command::PlaceTable(table);
+            let reply = self.metadata.propose(0, 0, command).await?;
+            tracing::info!(target: LOG_TARGET, refusal = ?reply.refusal(), "the first partition table is placed");
+        }
+        Ok(())
+    }
+
+    async fn expire_sessions(&self) -> Result<(), MetadataError> {
+        let sessions = self.metadata.sessions().await?;
+        for target in self.metadata.silent(&sessions) {
+            tracing::info!(target: LOG_TARGET, session = target, "session is silent, expiring it");
+            let command = Command::EndSession(EndSession {
+                target,
+                expired: true,
+            });
+            self.metadata.propose(0, 0, command).await?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the shards of committed deletes from every disk that may hold them, and then records
+    /// that they are gone. Returns whether any delete was finished.
+    async fn delete(&self, work: GarbageAnswer) -> Result<bool, MetadataError> {
+        if work.deleting.is_empty() {
+            return Ok(false);
+        }
+        let cluster = self.metadata.cluster().await?;
+        let generation = u16::try_from(cluster.generation).unwrap_or(0);
+        let deletes: Vec<Option<ShardDelete>> =
+            work.deleting.iter().map(garbage::shard_delete).collect();
+        let by_disk = garbage::by_disk(&cluster, &work.deleting).into_iter();
+        let calls = by_disk.map(|(disk, places)| {
+            let chosen = places.iter().filter_map(|place| deletes.get(*place));
+            let chosen: Vec<ShardDelete> = chosen.copied().flatten().collect();
+            async move { (self.delete_on(disk, generation, chosen).await, places) }
+        });
+        let outcomes = stream::iter(calls).buffer_unordered(CONCURRENT_DISKS);
+        let outcomes: Vec<(bool, Vec<usize>)> = outcomes.collect().await;
+        let waiting = outcomes.into_iter().filter(|(is_done, _)| !is_done);
+        let waiting: BTreeSet<usize> = waiting.flat_map(|(_, places)| places).collect();
+        let done = work.deleting.into_iter().enumerate();
+        let done = done.filter(|(place, _)| !waiting.contains(place));
+        let items: Vec<Condemned> = done
+            .map(|(_, item)| Condemned {
+                disks: Vec::new(),
+                ..item
+            })
+            .collect();
+        if items.is_empty() {
+            return Ok(false);
+        }
+        let command = Command::FinishDelete(FinishDelete { items });
+        self.metadata.propose(0, 0, command).await?;
+        Ok(true)
+    }
+
+    /// Deletes shards from one disk. Returns false if the deletes have to wait for the disk.
+    async fn delete_on(&self, disk: DiskId, generation: u16, deletes: Vec<ShardDelete>) -> bool {
+        let clock = self.metadata.clock().as_ref();
+        // Deletes do not wait for a disk that is away. The shards that it still has when it comes back are
+        // found as orphans.
+        let Some(shards) = (self.disks.shards(disk)).filter(|_| self.disks.is_reachable(disk))
+        else {
+            return true;
+        };
+        if self.hanging.contains(disk, clock.monotonic()) {
+            return false;
+        }
+        let call = shards.delete(disk, generation, &deletes);
+        match within(clock, DISK_TIMEOUT, call).await {
+            Some(Ok(()) | Err(ShardError::NotMine)) => true,
+            Some(Err(ShardError::Failed(_))) => {
+                self.failed.avoid(disk, clock.monotonic(), AVOID_FAILED);
+                true
+            }
+            Some(Err(error)) => {
+                tracing::warn!(target: LOG_TARGET, %disk, %error, "deletes wait for the disk");
+                false
+            }
+            None => {
+                tracing::warn!(target: LOG_TARGET, %disk, "deletes wait for the disk, which does not answer");
+                self.hanging.avoid(disk, clock.monotonic(), AVOID_HANGING);
+                false
+            }
+        }
+    }
+}

@@ -1,0 +1,302 @@
+//! Answers `GetRepair` from the rows, the heartbeats and what the repair task has noted. This module does no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use cairn_model::DiskId;
+use cairn_placement::{Move, PlacementError};
+use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
+use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Remedy, RepairAnswer};
+
+use super::absence::AbsenceFacts;
+use super::moves::{self, Progress};
+use super::orders::Seats;
+use super::passes::SlotCopied;
+use super::placement::{self, disk_id};
+use super::protection::{DataState, ProtectionFacts};
+use super::recoding_state::RecodingFacts;
+use super::repair_rate::{self, RateMeter};
+use super::slot_sizes::SlotSizes;
+use super::verified::VerifiedTotals;
+use crate::disk_health::HealthMap;
+
+/// How long a rebuild that failed is reported.
+const FAILURE_SHOWN: Duration = Duration::from_secs(30);
+/// The disks that the sentences about obstacles name, for each kind of obstacle.
+const DISKS_NAMED: usize = 8;
+
+/// The last rebuild that failed on a disk.
+#[derive(Clone, Debug)]
+pub(super) struct RebuildFailure {
+    pub(super) at: Duration,
+    pub(super) error: String,
+}
+
+/// What the repair task knows besides the rows. It is in the memory of the leader only.
+#[derive(Clone, Debug, Default)]
+pub struct RepairNotes {
+    pub(super) progress: Progress,
+    pub(super) meter: RateMeter,
+    /// Measures the recoding, which a gateway does.
+    pub(super) recoded: RateMeter,
+    /// The moves that have not begun.
+    pub(super) remaining: Vec<Move>,
+    pub(super) plan_error: Option<PlacementError>,
+    /// The disks that have no room for a slot that they should get.
+    pub(super) full: BTreeSet<DiskId>,
+    /// As in [`AbsenceFacts`].
+    pub(super) lacking: u64,
+    pub(super) failures: BTreeMap<DiskId, RebuildFailure>,
+    pub(super) verified: VerifiedTotals,
+}
+
+/// All that the state of the repair follows from.
+#[derive(Debug)]
+pub struct RepairFacts<'a> {
+    /// The cluster row and the partition table.
+    pub cluster: &'a ClusterAnswer,
+    /// Complete only if the cluster is indexed.
+    pub totals: &'a [ChunkTotal],
+    /// How many more shards the most endangered of the chunks with missing or suspect shards can lose.
+    pub least_spare_listed: Option<u8>,
+    /// The state of the disks.
+    pub health: &'a HealthMap,
+    /// The monotonic clock.
+    pub now: Duration,
+    /// The wall clock.
+    pub now_ms: u64,
+}
+
+impl RepairFacts<'_> {
+    /// Answers `GetRepair`.
+    pub fn answer(&self, mut notes: RepairNotes) -> RepairAnswer {
+        let cluster = self.cluster;
+        let announced = cluster.maintenance.iter().copied();
+        let mut answer = RepairAnswer {
+            counting: !cluster.is_indexed,
+            settings: Some(cluster.repair.unwrap_or_default()),
+            maintenance: announced.filter(|one| one.until_ms > self.now_ms).collect(),
+            moving_slots: count(cluster.moves.len()),
+            time_ms: self.now_ms,
+            paused: cluster.movement_paused,
+            ..RepairAnswer::default()
+        };
+        let Some(seats) = Seats::read(cluster, BTreeSet::new()) else {
+            return answer;
+        };
+        notes.progress.load(cluster, &seats);
+        // The notes may be a step behind the table.
+        notes.remaining.retain(|step| {
+            let slot = seats.slot(step.partition, step.slot);
+            slot.is_some_and(|slot| slot.write_disk() == step.from)
+        });
+        let absence = AbsenceFacts {
+            cluster,
+            seats: &seats,
+            health: self.health,
+            lacking: notes.lacking,
+            now_ms: self.now_ms,
+        };
+        answer.away = absence.away_disks();
+        let away = disks_of(&answer.away, |_| true);
+        let releases = cluster.releases.iter().filter_map(|one| disk_id(&one.disk));
+        answer.releasing_slots = count(releases.filter(|disk| !away.contains(disk)).count());
+        answer.planned_slots = count(notes.remaining.len());
+        answer.obstacles = self.obstacles(&seats, &away, &notes);
+        self.add_data(&seats, &away, &notes, &mut answer);
+        self.add_times(&notes, &mut answer);
+        answer
+    }
+
+    fn add_data(
+        &self,
+        seats: &Seats,
+        away: &BTreeSet<DiskId>,
+        notes: &RepairNotes,
+        answer: &mut RepairAnswer,
+    ) {
+        let moving = moves::under_way(self.cluster, seats).into_iter();
+        let copied = moving.map(|one| ((one.partition, one.slot), notes.progress.copied(&one)));
+        let sizes = SlotSizes::new(self.totals);
+        let facts = ProtectionFacts {
+            seats,
+            away,
+            emptying: &disks_of(&answer.away, |one| one.remedy() == Remedy::Emptying),
+            copied: &copied.collect(),
+            sizes: &sizes,
+        };
+        if answer.counting {
+            let by_table = facts.assess(&self.one_chunk_each()).least_spare;
+            let listed = self.least_spare_listed.map(i32::from);
+            answer.least_spare = by_table.into_iter().chain(listed).min();
+            return;
+        }
+        answer.chunk_bytes = self.totals.iter().map(|total| total.row.bytes).sum();
+        answer.saved_bytes = self.totals.iter().map(|total| total.row.saved_bytes).sum();
+        let totals = notes.verified.refine(self.totals);
+        let suspect = totals.iter().filter(|total| total.key.suspect);
+        let unverified: u64 = suspect.map(|total| total.row.chunks).sum();
+        if unverified > 0 {
+            answer.obstacles.push(format!("Damaged chunks that have not been verified yet may survive less than is shown: {unverified}."));
+        }
+        let state: DataState = facts.assess(&totals);
+        let planned = (notes.remaining.iter()).filter(|step| !away.contains(&step.from));
+        let planned: u64 = planned
+            .map(|step| sizes.of(step.partition, step.slot))
+            .sum();
+        answer.protection = state.protection;
+        answer.least_spare = state.least_spare;
+        answer.degraded_chunks = state.degraded_chunks;
+        answer.repair_bytes = state.repair_bytes;
+        answer.waiting_bytes = state.waiting_bytes;
+        answer.balance_bytes = state.balance_bytes + planned;
+        answer.least_spare_disks = state.least_spare_disks;
+        if !self.cluster.pools.is_empty() {
+            let recoding = RecodingFacts {
+                cluster: self.cluster,
+                protection: &facts,
+                health: self.health,
+            };
+            answer.recoding = Some(recoding.state(&totals, &mut answer.obstacles));
+        }
+    }
+
+    /// Totals that stand for unknown data: a chunk of the cluster's coding in every partition.
+    fn one_chunk_each(&self) -> Vec<ChunkTotal> {
+        let Some((coding, _)) = placement::class(self.cluster) else {
+            return Vec::new();
+        };
+        let (data, parity, ..) = coding.parts();
+        let total = |partition| ChunkTotal {
+            key: TotalKey {
+                pool: 0,
+                partition,
+                data,
+                parity,
+                missing: 0,
+                elsewhere: 0,
+                suspect: false,
+            },
+            row: TotalRow {
+                chunks: 1,
+                bytes: 0,
+                shard_bytes: 0,
+                saved_bytes: 0,
+            },
+        };
+        (0..count(self.cluster.partitions.len()))
+            .map(total)
+            .collect()
+    }
+
+    fn add_times(&self, notes: &RepairNotes, answer: &mut RepairAnswer) {
+        let settings = self.cluster.repair.unwrap_or_default();
+        let pausable =
+            answer.balance_bytes + answer.recoding.as_ref().map_or(0, |state| state.bytes);
+        let balance = if answer.paused { 0 } else { pausable };
+        let bytes = answer.repair_bytes + balance;
+        answer.limit = if answer.counting {
+            settings.rate
+        } else {
+            repair_rate::limit(&settings, bytes, answer.least_spare, self.now_ms)
+        };
+        if bytes > 0 || answer.counting {
+            answer.rate = notes.meter.rate(self.now) + notes.recoded.rate(self.now);
+        }
+        if let Some(recoding) = answer.recoding.as_mut().filter(|_| answer.limit != 0) {
+            // The moves come first, and the recoding gets what they leave of the limit.
+            let is_moving = answer.repair_bytes + answer.balance_bytes > 0;
+            let taken = if is_moving {
+                notes.meter.rate(self.now)
+            } else {
+                0
+            };
+            recoding.limit = answer.limit.saturating_sub(taken);
+            if recoding.limit < answer.limit / 4 {
+                recoding.room = 0;
+            }
+        }
+        if settings.rate != 0 {
+            // A step writes the bytes of a second at once, so a young measurement is too high.
+            answer.rate = answer.rate.min(settings.rate);
+        }
+        let rate = answer.rate;
+        let time_for = |bytes: u64| {
+            bytes
+                .saturating_mul(1_000)
+                .checked_div(rate)
+                .filter(|_| bytes > 0)
+        };
+        answer.repair_ends_in_ms = time_for(answer.repair_bytes);
+        if !answer.paused || pausable == 0 {
+            answer.all_ends_in_ms = time_for(bytes);
+        }
+        // Under the limit of a deadline the measured rate says nothing about what the disks can do.
+        let is_paced = answer.limit != 0 && rate >= answer.limit / 2;
+        let expected_ms = time_for(bytes).filter(|_| !is_paced).unwrap_or(0);
+        answer.misses_deadline = settings.deadline_ms != 0
+            && bytes + answer.waiting_bytes > 0
+            && self.now_ms.saturating_add(expected_ms) > settings.deadline_ms;
+    }
+
+    fn obstacles(
+        &self,
+        seats: &Seats,
+        away: &BTreeSet<DiskId>,
+        notes: &RepairNotes,
+    ) -> Vec<String> {
+        let mut all = Vec::new();
+        if let Some(error) = notes.plan_error {
+            all.push(format!("No slot can move: {error}. Add disks."));
+        }
+        for disk in notes.full.iter().take(DISKS_NAMED) {
+            all.push(format!("Disk {disk} has no room for the slots that it should get. Add disks, or delete objects."));
+        }
+        let moving = moves::under_way(self.cluster, seats);
+        let waiting = notes.remaining.iter().map(|step| step.to);
+        let targets: BTreeSet<DiskId> = moving.iter().map(|one| one.next).chain(waiting).collect();
+        let targets = targets
+            .intersection(away)
+            .filter(|disk| !seats.lost.contains(disk));
+        for disk in targets.take(DISKS_NAMED) {
+            all.push(format!(
+                "Slots wait for disk {disk}, which is away. Bring it back, or declare it lost."
+            ));
+        }
+        let has_work = !moving.is_empty() || self.least_spare_listed.is_some();
+        let is_recent =
+            |failure: &RebuildFailure| has_work && failure.at + FAILURE_SHOWN > self.now;
+        let failures = notes
+            .failures
+            .iter()
+            .filter(|(_, failure)| is_recent(failure));
+        for (disk, RebuildFailure { error, .. }) in failures.take(DISKS_NAMED) {
+            all.push(format!(
+                "A shard could not be rebuilt on disk {disk}, and will be tried again: {error}."
+            ));
+        }
+        let is_copied = |one| notes.progress.copied(one) == SlotCopied::All;
+        if !moving.is_empty() && moving.iter().all(is_copied) {
+            all.push("The moving slots are copied, and wait for the end of uploads that began before they moved.".to_owned());
+        }
+        if !notes.remaining.is_empty() && !placement::is_weighed(self.cluster) {
+            all.push("Nothing is balanced until every disk has reported its size.".to_owned());
+        }
+        if self.cluster.frozen_since != 0 {
+            all.push(
+                "Nothing is balanced or released until the check after the restore has ended."
+                    .to_owned(),
+            );
+        }
+        all
+    }
+}
+
+fn disks_of(away: &[AwayDisk], is_chosen: impl Fn(&&AwayDisk) -> bool) -> BTreeSet<DiskId> {
+    let chosen = away.iter().filter(is_chosen);
+    chosen.filter_map(|one| disk_id(&one.disk)).collect()
+}
+
+fn count(number: usize) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,117 @@
+//! Gives the background tasks what they need from this replica.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cairn_maintenance::check_ledger::CheckPositions;
+use cairn_maintenance::replica::{LeaderClock, Replica, ReportedRoom};
+use cairn_model::DiskId;
+use cairn_rpc::MetadataError;
+use cairn_state::keyspace::KeyKind as _;
+use cairn_state::keyspace::session::SessionKey;
+use cairn_store::{StoreError, View};
+use cairn_wire::metadata::{CheckKind, DiskKind, MarkStatus, SessionsAnswer};
+use cairn_world::{Clock, Entropy, lock};
+
+use super::Metadata;
+
+#[async_trait]
+impl Replica for Metadata {
+    fn clock(&self) -> &Arc<dyn Clock> {
+        &self.clock
+    }
+
+    fn entropy(&self) -> &dyn Entropy {
+        self.host.entropy()
+    }
+
+    fn leadership(&self) -> Option<u64> {
+        self.host.leadership()
+    }
+
+    fn stale_view(&self) -> Box<dyn View> {
+        self.host.stale_view()
+    }
+
+    fn saved_view(&self) -> Result<Box<dyn View>, StoreError> {
+        self.host.saved_view()
+    }
+
+    async fn linearizable_view(&self) -> Result<Box<dyn View>, MetadataError> {
+        self.view_for(None).await
+    }
+
+    async fn run_blocking(&self, work: Box<dyn FnOnce() + Send>) -> io::Result<()> {
+        let work = move || {
+            work();
+            Ok(())
+        };
+        self.host.blocking(work).await
+    }
+
+    fn watch_clock(&self) -> Option<LeaderClock> {
+        self.leader_clock()
+    }
+
+    fn own_level(&self) -> u32 {
+        self.host.level()
+    }
+
+    fn common_level(&self) -> (u32, u64) {
+        self.host.common_level()
+    }
+
+    fn oldest_gateway(&self, open: &[u64]) -> Option<(u32, u64)> {
+        self.calls.oldest_gateway(open)
+    }
+
+    fn gateway_of(&self, session: u64) -> String {
+        let row = self.host.stale_view().get(&SessionKey(session).encode());
+        let row = row.ok().flatten();
+        let row = row.and_then(|value| SessionKey::decode_row(&value).ok());
+        row.map(|row| row.gateway).unwrap_or_default()
+    }
+
+    fn silent(&self, sessions: &SessionsAnswer) -> Vec<u64> {
+        self.calls.silent(sessions, self.clock.monotonic())
+    }
+
+    fn forget_calls(&self) {
+        self.calls.forget();
+    }
+
+    fn doubts(&self) -> BTreeMap<DiskId, u64> {
+        self.reports.doubts()
+    }
+
+    fn reported_rooms(&self) -> BTreeMap<Bytes, ReportedRoom> {
+        self.reports.rooms(self.clock.monotonic())
+    }
+
+    fn fences(&self) -> BTreeMap<DiskId, u32> {
+        self.reports.fences()
+    }
+
+    fn reported_kinds(&self) -> BTreeMap<DiskId, DiskKind> {
+        self.reports.kinds()
+    }
+
+    fn ready_disks(&self) -> BTreeSet<DiskId> {
+        self.reports.ready()
+    }
+
+    fn note_audit(&self, status: MarkStatus) {
+        *lock(&self.audited) = Some(status);
+    }
+
+    fn note_positions(&self, kind: CheckKind, positions: Option<CheckPositions>) {
+        lock(&self.check_notes).positions.insert(kind, positions);
+    }
+
+    fn note_audited_rows(&self, rows: Option<u64>) {
+        lock(&self.check_notes).audited_rows = rows;
+    }
+}
