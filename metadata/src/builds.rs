@@ -53,6 +53,20 @@ impl RunningBuilds {
         }
     }
 
+    /// Whether the last heartbeat of a process named another version than that of this process, or none.
+    pub(crate) fn runs_other_release(&self, node: NodeId) -> bool {
+        let Some(own) = self.own.as_ref().and_then(|own| own.build.as_ref()) else {
+            return false;
+        };
+        let others = lock(&self.others);
+        let last = others.get(&node.0);
+        last.is_some_and(|last| {
+            last.build
+                .as_ref()
+                .is_none_or(|build| build.version != own.version)
+        })
+    }
+
     /// All known programs at `now` of the monotonic clock.
     pub(crate) fn list(&self, now: Duration) -> Vec<NodeBuild> {
         let others = lock(&self.others);
@@ -110,5 +124,19 @@ mod tests {
         let listed = builds.list(2 * SECOND);
         assert_eq!(listed.len(), limits::NODES_MAX);
         assert!(listed.iter().all(|entry| entry.silent_ms == 0));
+    }
+
+    #[test]
+    fn only_another_version_is_another_release() {
+        let name = |version: &str, commit: &str| BuildName {
+            version: version.to_owned(),
+            commit: commit.to_owned(),
+        };
+        let builds = RunningBuilds::new(NodeId(1), name("0.3.0", "a"));
+        builds.note(NodeId(2), Some(name("0.3.0", "b")), Duration::ZERO);
+        builds.note(NodeId(3), Some(name("0.2.0", "c")), Duration::ZERO);
+        builds.note(NodeId(4), None, Duration::ZERO);
+        let others = [1, 2, 3, 4].map(|node| builds.runs_other_release(NodeId(node)));
+        assert_eq!(others, [false, false, true, true]);
     }
 }

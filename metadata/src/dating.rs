@@ -3,6 +3,12 @@
 //! State-machine time never goes back, so one stamp of a wrong clock would date all later writes. A clock that is more
 //! than an hour ahead is therefore followed only when a client needs it. Until then the stamps continue the time of the
 //! store with the monotonic clock, and a clock that comes back leaves no trace.
+//!
+//! An idle leader writes nothing for [`IDLE_MAX_MS`], so that disks can spin down, and the time of the store falls behind.
+//! The state machine would take the next stamp for a jump. So the leader first moves the time forward in
+//! [steps](ClockWatch::steps_to) that are no jumps. A leader that has watched the idle time pass on its monotonic clock
+//! still notices a jump of an hour. After a start or an election nothing tells how long ago the last entry was written, so
+//! a clock that is at most the longest idle time further ahead is believed.
 
 use std::time::Duration;
 
@@ -13,6 +19,10 @@ use cairn_world::WallMillis;
 
 const HOUR_MS: u64 = 3_600_000;
 const DAY_MS: u64 = 24 * HOUR_MS;
+/// How far an idle leader lets the time of the store fall behind.
+const IDLE_MAX_MS: u64 = 6 * HOUR_MS + HOUR_MS / 2;
+/// The same while a voter runs another release, which may take a longer idle time for a jump once it leads.
+const IDLE_MAX_IN_UPGRADE_MS: u64 = CLOCK_JUMP_MAX_MS / 4;
 /// How far a write takes the store to a clock that nothing confirms.
 const UNCONFIRMED_MAX_MS: u64 = 30 * DAY_MS;
 /// The largest difference that a synchronised clock settles without an operator. A larger one suggests that the earlier
@@ -28,6 +38,13 @@ pub(crate) struct TimeReading {
     /// State-machine time, or 0 before the first entry.
     pub(crate) store_ms: WallMillis,
     pub(crate) is_suspended: bool,
+}
+
+/// Which releases the voters run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Releases {
+    Same,
+    Mixed,
 }
 
 /// What happens to a command.
@@ -67,20 +84,37 @@ impl ClockWatch {
             is_erratic: false,
             allows_ahead: false,
         };
-        watch.see(first);
+        watch.see_after(first, IDLE_MAX_MS);
         watch
     }
 
     /// Takes a new reading, to which the other methods then refer.
     pub(crate) fn see(&mut self, now: TimeReading) {
+        // The newest entry was written at some point since the last reading, possibly by another leader.
+        let is_written = now.store_ms > self.last.store_ms;
+        let idle_ms = if is_written {
+            self.passed_ms(now).min(IDLE_MAX_MS)
+        } else {
+            0
+        };
+        self.see_after(now, idle_ms);
+    }
+
+    fn passed_ms(&self, now: TimeReading) -> u64 {
         let passed = now.monotonic.as_millis();
         let passed = passed.saturating_sub(self.last.monotonic.as_millis());
-        let passed_ms = u64::try_from(passed).unwrap_or(u64::MAX);
+        u64::try_from(passed).unwrap_or(u64::MAX)
+    }
+
+    /// Takes a reading before which the store may have been idle for `idle_ms` without this replica watching.
+    fn see_after(&mut self, now: TimeReading, idle_ms: u64) {
+        let passed_ms = self.passed_ms(now);
         let has_jumped = |from_ms: u64| now.wall_ms.saturating_sub(from_ms) > CLOCK_JUMP_MAX_MS;
         let was_relied_on = self.has_dated || self.last.is_synchronised;
         self.is_erratic |= was_relied_on && has_jumped(self.last.wall_ms.saturating_add(passed_ms));
         self.steady_ms = self.steady_ms.saturating_add(passed_ms).max(now.store_ms);
-        if now.store_ms == 0 || !has_jumped(self.steady_ms) {
+        let latest_ms = self.steady_ms.max(now.store_ms.saturating_add(idle_ms));
+        if now.store_ms == 0 || !has_jumped(latest_ms) {
             self.steady_ms = now.wall_ms;
         }
         self.last = now;
@@ -96,10 +130,31 @@ impl ClockWatch {
         self.steady_ms
     }
 
+    /// Whether the store has been idle for so long that an entry has to carry its time forward.
+    pub(crate) fn needs_entry(&self, releases: Releases) -> bool {
+        let idle_max_ms = match releases {
+            Releases::Same => IDLE_MAX_MS,
+            Releases::Mixed => IDLE_MAX_IN_UPGRADE_MS,
+        };
+        self.last.store_ms != 0 && self.steady_ms.saturating_sub(self.last.store_ms) >= idle_max_ms
+    }
+
+    /// The stamps of the entries that must precede one with `stamp_ms`, so that idle time is no jump. A stamp that is a
+    /// jump gets none, because the state machine has to notice it.
+    pub(crate) fn steps_to(&self, stamp_ms: WallMillis) -> Vec<WallMillis> {
+        let store_ms = self.last.store_ms;
+        if store_ms == 0 || stamp_ms.saturating_sub(self.steady_ms) > CLOCK_JUMP_MAX_MS {
+            return Vec::new();
+        }
+        let steps = (1..).map(|step| store_ms.saturating_add(step * CLOCK_JUMP_MAX_MS));
+        steps.take_while(|step_ms| *step_ms < stamp_ms).collect()
+    }
+
     /// Returns whether `wall_ms` is a good stamp without a new reading, because all was well within a second of it.
     pub(crate) fn passes(&mut self, need: TimeNeed, wall_ms: WallMillis) -> bool {
         let is_recent = wall_ms.abs_diff(self.last.wall_ms) < 1_000;
-        let passes = is_recent && self.behind_ms() == 0 && !self.is_ahead();
+        let needs_steps = wall_ms.saturating_sub(self.last.store_ms) > CLOCK_JUMP_MAX_MS;
+        let passes = is_recent && !needs_steps && self.behind_ms() == 0 && !self.is_ahead();
         self.has_dated |= passes && need == TimeNeed::Right;
         passes
     }

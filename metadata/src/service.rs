@@ -114,6 +114,8 @@ pub struct Metadata {
     clock: Arc<dyn Clock>,
     /// `None` until this replica has led.
     clock_watch: Mutex<Option<ClockWatch>>,
+    /// Locked while entries bring the time of an idle store up to date.
+    passing_idle_time: tokio::sync::Mutex<()>,
     salts: Salts,
     calls: Sessions,
     reports: Reports,
@@ -148,6 +150,7 @@ impl Metadata {
             builds: RunningBuilds::default(),
             clock,
             clock_watch: Mutex::default(),
+            passing_idle_time: tokio::sync::Mutex::default(),
             calls: Sessions::default(),
             backups: Backups::default(),
             audited: Mutex::default(),
@@ -262,6 +265,17 @@ impl Metadata {
         matches!(self.host.stale_view().get(&outcome), Ok(Some(_)))
     }
 
+    fn entry(&self, stamp_ms: u64, session: u64, operation: u64, command: Command) -> Entry {
+        Entry {
+            group: GROUP,
+            stamp_ms,
+            session,
+            operation,
+            salt: Bytes::copy_from_slice(&self.salts.next::<{ limits::SALT_LEN }>()),
+            command: Some(command),
+        }
+    }
+
     fn note_calls(&self, sessions: &[u64], level: u32) {
         self.calls.note(sessions, level, self.clock.monotonic());
     }
@@ -352,14 +366,7 @@ impl MetadataService for Metadata {
             StampDecision::Refuse(why) => return Ok(not_dated(why)),
             StampDecision::Done => return Ok(Reply::default()),
         };
-        let entry = Entry {
-            group: GROUP,
-            stamp_ms,
-            session,
-            operation,
-            salt: Bytes::copy_from_slice(&self.salts.next::<{ limits::SALT_LEN }>()),
-            command: Some(command),
-        };
+        let entry = self.entry(stamp_ms, session, operation, command);
         if u64::try_from(entry.encoded_len()).unwrap_or(u64::MAX) > limits::ENTRY_LEN_MAX {
             return Err(MetadataError::TooLarge);
         }

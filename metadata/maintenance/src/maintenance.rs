@@ -6,7 +6,7 @@
 //!  GetGarbage  ──> ends aborts releases ─────> EndSession AbortUpload ReleasePage ForgetBucket
 //!              ──> deletable ────────────────> BeginDelete
 //!              ──> deleting ──> every disk ──> FinishDelete
-//!              ──> leases due ───────────────> ExpireLeases
+//!              ──> leases due, or long idle ─> ExpireLeases
 //!  GetCluster  ──> no table, enough disks ───> PlaceTable
 //!  members, gateways ──> all builds know more ──> RaiseLevel
 //! ```
@@ -22,7 +22,7 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    AcceptClock, Condemned, EndSession, FinishDelete, GarbageAnswer, GetGarbage,
+    AcceptClock, Condemned, EndSession, ExpireLeases, FinishDelete, GarbageAnswer, GetGarbage,
 };
 use cairn_world::buggify;
 use futures_util::StreamExt as _;
@@ -133,8 +133,14 @@ impl Maintenance {
         let mut commands = garbage::plan(&work);
         if let Some(watch) = self.metadata.watch_clock() {
             self.settle_clock(&watch).await?;
-            let now_ms = watch.steady_ms;
-            commands.extend(work.leases.and_then(|due| leases::plan(&due, now_ms)));
+            // While the clock is suspended, the command is refused but still carries the time.
+            let carries_time = watch
+                .needs_entry
+                .then_some(Command::ExpireLeases(ExpireLeases {}));
+            let ends_leases = work
+                .leases
+                .and_then(|due| leases::plan(&due, watch.steady_ms));
+            commands.extend(ends_leases.or(carries_time));
         }
         let mut busy = !commands.is_empty() || buggify("garbage-round-repeats");
         for command in commands {

@@ -47,6 +47,8 @@ pub struct ReportedRoom {
 pub struct LeaderClock {
     /// The stamp of background work.
     pub steady_ms: WallMillis,
+    /// Whether the store has been idle for so long that an entry has to carry its time forward.
+    pub needs_entry: bool,
     /// Whether the leader accepts a jump of the clock without an operator.
     pub accepts_alone: bool,
     /// What operators are told.

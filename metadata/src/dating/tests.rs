@@ -132,3 +132,62 @@ fn a_store_that_is_ahead_of_the_clock_unlocks_nothing() {
     assert!(watch.status().suspended && !watch.accepts_alone());
     assert!(is_refused(&mut start(STORE - 90 * DAY_MS, true)));
 }
+
+/// Lets time pass on both clocks.
+fn wait(watch: &mut ClockWatch, millis: u64) {
+    change(watch, |now| {
+        now.monotonic += Duration::from_millis(millis);
+        now.wall_ms += millis;
+    });
+}
+
+#[test]
+fn idle_time_is_passed_in_steps_and_a_jump_is_not() {
+    let mut watch = start(STORE, false);
+    wait(&mut watch, HOUR_MS);
+    assert!(watch.passes(TimeNeed::Right, STORE + HOUR_MS));
+    assert!(watch.steps_to(STORE + HOUR_MS).is_empty());
+    wait(&mut watch, HOUR_MS + 1);
+    let wall_ms = watch.last.wall_ms;
+    assert!(!watch.passes(TimeNeed::Right, wall_ms));
+    assert_eq!(
+        watch.steps_to(wall_ms),
+        [STORE + HOUR_MS, STORE + 2 * HOUR_MS]
+    );
+    change(&mut watch, |now| now.wall_ms += HOUR_MS + 1);
+    assert!(watch.status().suspended);
+    assert!(watch.steps_to(watch.last.wall_ms).is_empty());
+    assert_eq!(watch.steps_to(watch.steady_ms()).len(), 2);
+}
+
+#[test]
+fn an_idle_leader_writes_after_six_hours_and_sooner_during_an_upgrade() {
+    let mut watch = start(STORE, false);
+    assert!(!watch.needs_entry(Releases::Mixed));
+    wait(&mut watch, HOUR_MS / 4);
+    assert!(watch.needs_entry(Releases::Mixed));
+    wait(&mut watch, 6 * HOUR_MS);
+    assert!(!watch.needs_entry(Releases::Same));
+    wait(&mut watch, HOUR_MS / 4);
+    assert!(watch.needs_entry(Releases::Same));
+}
+
+#[test]
+fn a_voter_that_leads_for_the_first_time_allows_for_idle_time() {
+    let latest_ms = STORE + IDLE_MAX_MS + CLOCK_JUMP_MAX_MS;
+    assert_eq!(start(latest_ms, false).status(), ClockStatus::default());
+    assert!(start(latest_ms + 1, false).status().suspended);
+}
+
+#[test]
+fn a_voter_that_leads_again_allows_for_idle_time_after_the_entries_of_others() {
+    let mut watch = start(STORE, false);
+    change(&mut watch, |now| now.wall_ms += 3 * DAY_MS);
+    // Another leader has accepted the jump, and nothing was written for five hours.
+    change(&mut watch, |now| {
+        now.store_ms = now.wall_ms;
+        now.wall_ms += 5 * HOUR_MS;
+        now.monotonic += Duration::from_millis(5 * HOUR_MS);
+    });
+    assert_eq!(watch.status(), ClockStatus::default());
+}

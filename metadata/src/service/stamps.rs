@@ -1,19 +1,21 @@
 //! Reads the clocks and the time of the store for the decisions of [`ClockWatch`].
 
 use cairn_maintenance::replica::LeaderClock;
-use cairn_model::limits;
+use cairn_model::{NodeId, limits};
 use cairn_rpc::MetadataError;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::cluster::CountersKey;
 use cairn_wire::commands::TimeNeed;
-use cairn_wire::metadata::ClockStatus;
+use cairn_wire::metadata::entry::Command;
+use cairn_wire::metadata::{ClockStatus, ExpireLeases};
 use cairn_world::{WallMillis, lock};
+use prost::Message as _;
 
-use super::Metadata;
-use crate::dating::{ClockWatch, StampDecision, TimeReading};
+use super::{Metadata, propose_error};
+use crate::dating::{ClockWatch, Releases, StampDecision, TimeReading};
 
 impl Metadata {
-    /// Decides about the stamp of a new entry.
+    /// Decides about the stamp of a new entry, and brings the time of an idle store close to it.
     pub(super) async fn stamp(&self, need: TimeNeed) -> Result<StampDecision, MetadataError> {
         let wall_ms = self.agreed_wall()?;
         let passes = |watch: &mut ClockWatch| watch.passes(need, wall_ms);
@@ -26,17 +28,52 @@ impl Metadata {
             drop(Box::pin(self.view_for(None)).await?);
             now = self.read_time(self.agreed_wall()?);
         }
-        Ok(self.with_watch(now, |watch| watch.decide(need)))
+        let (decision, watch) = self.with_watch(now, |watch| (watch.decide(need), *watch));
+        if let StampDecision::Propose(stamp_ms) = decision {
+            let steps = watch.steps_to(stamp_ms);
+            if !steps.is_empty() {
+                Box::pin(self.pass_idle_time(steps)).await?;
+            }
+        }
+        Ok(decision)
+    }
+
+    /// Proposes an entry with each stamp. These entries only end the leases that are due by then.
+    async fn pass_idle_time(&self, steps: Vec<WallMillis>) -> Result<(), MetadataError> {
+        // The first of many concurrent commands does the work.
+        let _alone = self.passing_idle_time.lock().await;
+        for stamp_ms in steps {
+            if stamp_ms > self.read_time(stamp_ms).store_ms {
+                let command = Command::ExpireLeases(ExpireLeases {});
+                let entry = self.entry(stamp_ms, 0, 0, command).encode_to_vec();
+                self.host
+                    .propose(entry.into())
+                    .await
+                    .map_err(propose_error)?;
+            }
+        }
+        Ok(())
     }
 
     /// Looks at the clock for the planner. Returns `None` while the other voters do not confirm it.
     pub(super) fn leader_clock(&self) -> Option<LeaderClock> {
         let now = self.read_time(self.agreed_wall().ok()?);
+        let releases = self.releases();
         Some(self.with_watch(now, |watch| LeaderClock {
+            needs_entry: watch.needs_entry(releases),
             steady_ms: watch.steady_ms(),
             accepts_alone: watch.accepts_alone(),
             status: watch.status(),
         }))
+    }
+
+    fn releases(&self) -> Releases {
+        let mut voters = self.host.members().voters.into_iter();
+        if voters.any(|voter| self.builds.runs_other_release(NodeId(voter.id))) {
+            Releases::Mixed
+        } else {
+            Releases::Same
+        }
     }
 
     /// The other voters have not confirmed this reading, so it is not remembered.
