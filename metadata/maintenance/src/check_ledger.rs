@@ -119,10 +119,15 @@ impl CheckLedger {
         self.due = Some(Duration::ZERO);
     }
 
-    /// Shows the positions in the status, and stores them if it is time.
-    pub(super) async fn save(&mut self) -> Result<(), StepError> {
+    /// Shows the positions in the status.
+    pub(super) fn show(&self) {
         self.metadata
             .note_positions(self.kind, Some(self.positions.clone()));
+    }
+
+    /// Shows the positions in the status, and stores them if it is time.
+    pub(super) async fn save(&mut self) -> Result<(), StepError> {
+        self.show();
         if self.positions == self.stored {
             self.due = None;
             return Ok(());

@@ -3,6 +3,9 @@
 //! The task [walks](super::disk_walk) over all disks. [`super::orphans`] decides about the shards that the index lacks, by
 //! their rows, and the state machine checks each again before it condemns it. What a disk has in the ranges that are
 //! passed in its absence is left to the next search.
+//!
+//! A search stores its position only if a session has begun since the last complete search. Otherwise every search of a
+//! large store would write, and the disks of an idle store could not spin down.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -46,6 +49,8 @@ pub struct FindOrphans {
     /// The newest session when orphans were last condemned. They are deleted after its end, and a search before that would
     /// only condemn them again.
     gate: u64,
+    /// The newest session when the last search of this leadership ended.
+    searched: Option<u64>,
     due: Duration,
 }
 
@@ -56,6 +61,7 @@ impl LeaderTask for FindOrphans {
 
     fn start_over(&mut self) {
         self.ledger.forget();
+        self.searched = None;
     }
 
     async fn step(&mut self) -> Result<Duration, StepError> {
@@ -71,7 +77,11 @@ impl LeaderTask for FindOrphans {
         if !self.ledger.positions.is_empty() || buggify("orphans-early") || self.is_due().await? {
             self.search().await?;
         }
-        self.ledger.save().await?;
+        if self.repeats_search().await? {
+            self.ledger.show();
+        } else {
+            self.ledger.save().await?;
+        }
         Ok(if self.ledger.positions.is_empty() {
             Self::POLL
         } else {
@@ -97,6 +107,17 @@ impl FindOrphans {
             silent: AvoidedDisks::default(),
             surplus: 0,
             gate: 0,
+            searched: None,
+        }
+    }
+
+    /// Whether a search runs although no session has begun since the last one.
+    async fn repeats_search(&self) -> Result<bool, StepError> {
+        match self.searched {
+            Some(last) if !self.ledger.positions.is_empty() => {
+                Ok(self.metadata.sessions().await?.last == last)
+            }
+            Some(_) | None => Ok(false),
         }
     }
 
@@ -136,6 +157,7 @@ impl FindOrphans {
             self.ledger.positions.insert(None, position);
             return Ok(());
         }
+        self.searched = Some(self.metadata.sessions().await?.last);
         self.ledger.positions.clear();
         self.ledger.hurry();
         let seen = position.chunks + std::mem::take(&mut self.surplus);

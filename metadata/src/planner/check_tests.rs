@@ -277,6 +277,25 @@ async fn a_short_search_for_orphans_reads_only_the_index_and_writes_no_entry() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_long_search_for_orphans_stores_its_position_only_after_a_session() {
+    let rig = CheckRig::new(3 * RANGE, FEATURE_LEVEL).await;
+    let mut task = rig.orphans();
+    let last_index = || rig.metadata.host().metrics().last_index;
+    let mut search_writes = async || {
+        tokio::time::advance(find_orphans::EVERY).await;
+        let before = last_index();
+        steps(&mut task, 2).await;
+        assert!(rig.passed(CheckKind::Orphans).await > Some(RANGE));
+        finish(&mut task).await;
+        last_index() != before
+    };
+    assert!(search_writes().await);
+    assert!(!search_writes().await);
+    rig.propose(0, begin()).await;
+    assert!(search_writes().await);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_leader_goes_on_adopting_without_another_survey() {
     let rig = CheckRig::new(2 * RANGE + 1_000, FEATURE_LEVEL).await;
     let recoded = 3 * limits::SUCCESSORS_PER_ENTRY;

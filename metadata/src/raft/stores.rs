@@ -189,9 +189,12 @@ impl Stores {
             .markers
             .partition_point(|index| Some(*index) <= progress.index());
         let removed: Vec<u64> = current.markers.drain(..done).collect();
-        let mut batch = cairn_store::Batch::default();
-        rows::put_synced(&mut batch, &progress, &removed);
-        store.commit(&batch)?;
+        // The audit syncs the store every day, which must not make an idle store write.
+        if !removed.is_empty() || current.synced.index() != progress.index() {
+            let mut batch = cairn_store::Batch::default();
+            rows::put_synced(&mut batch, &progress, &removed);
+            store.commit(&batch)?;
+        }
         current.synced = progress;
         current.unsynced = current.unsynced.saturating_sub(unsynced);
         persisted
