@@ -2,8 +2,10 @@
 
 use async_trait::async_trait;
 use cairn_bucket_snapshots::{JOB_NAME, StoredSchedule};
-use cairn_jobs::{Failure, Kind, Step, Tally, Work};
+use cairn_jobs::{AfterRest, Failure, Kind, Step, Tally, Work};
 use cairn_s3::{S3Error, Timestamp};
+use cairn_service::Service;
+use serde_json::Value;
 
 /// Periods are whole minutes, so the job looks at the schedules when a minute begins.
 const MINUTE_MS: u64 = 60_000;
@@ -23,6 +25,13 @@ impl Kind for BucketSnapshotsJob {
 
     fn is_on_demand(&self) -> bool {
         true
+    }
+
+    async fn after_rest(&self, service: &Service, _cursor: &Value) -> Result<AfterRest, S3Error> {
+        // The pause ends when the next minute begins.
+        let pause_ms = MINUTE_MS - service.clock.wall() % MINUTE_MS;
+        let due = StoredSchedule::due(service).await?;
+        Ok(AfterRest::work_or_wait(!due.is_empty(), pause_ms))
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {

@@ -25,8 +25,9 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use super::{Failure, Kind, Step, Tally, Work};
+use super::{AfterRest, Failure, Kind, Step, Tally, Work};
 
 /// How long the job rests when nothing is left, in milliseconds. A change of a coding wakes it.
 const REST_MS: u64 = 60_000;
@@ -68,6 +69,25 @@ impl Kind for CodingChange {
 
     fn is_on_demand(&self) -> bool {
         true
+    }
+
+    async fn after_rest(&self, service: &Service, cursor: &Value) -> Result<AfterRest, S3Error> {
+        let cursor = Cursor::deserialize(cursor).unwrap_or_default();
+        let view = service.path.views.get().await.map_err(error::of_query)?;
+        let repair = service.path.metadata.repair(wire::GetRepair {}).await;
+        let state = repair
+            .map_err(error::of_query)?
+            .recoding
+            .unwrap_or_default();
+        let has_work = !cursor.is_complete
+            || cursor.changes != view.coding_changes
+            || !state.outdated.is_empty();
+        let pause_ms = if state.old_pools > 0 {
+            SHORT_REST_MS
+        } else {
+            REST_MS
+        };
+        Ok(AfterRest::work_or_wait(has_work, pause_ms))
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {

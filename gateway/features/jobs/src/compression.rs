@@ -18,15 +18,17 @@ use async_trait::async_trait;
 use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error, Timestamp};
+use cairn_service::Service;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 pub use self::buckets::{BucketCompression, CompressedBytes};
 use self::buckets::{BucketState, PassCursor};
 pub use self::savings::SpaceSavings;
 use self::versions::{DueVersion, VersionCompressor, VersionOffset};
-use super::{Kind, Step, Work};
+use super::{AfterRest, Kind, Step, Work};
 
 const NAME: &str = "compression";
 /// How long the job rests when nothing is due, in milliseconds.
@@ -57,6 +59,27 @@ impl Cursor {
             ..Self::default()
         }
     }
+
+    /// Returns whether a step would change the cursor or the state of a bucket.
+    async fn has_work(&self, service: &Service, delay_ms: u64) -> Result<bool, S3Error> {
+        let stored = buckets::list(service).await?;
+        if stored.is_empty() {
+            return Ok(!self.since.is_empty());
+        }
+        let needs_pass = |state: &BucketState| state.pass.is_some() || state.covers != self.since;
+        if self.since.is_empty() || stored.iter().any(|row| needs_pass(&row.document)) {
+            return Ok(true);
+        }
+        let query = wire::GetChanges {
+            after: hex::decode(&self.after).unwrap_or_default().into(),
+            bucket: 0,
+            limit: 1,
+        };
+        let page = service.path.metadata.changes(query).await;
+        let page = page.map_err(error::of_query)?;
+        let latest = service.clock.wall().saturating_sub(delay_ms);
+        Ok(page.gap || page.changes.iter().any(|change| change.time_ms <= latest))
+    }
 }
 
 #[async_trait]
@@ -75,6 +98,14 @@ impl Kind for Compression {
 
     fn share(&self) -> u32 {
         25
+    }
+
+    async fn after_rest(&self, service: &Service, cursor: &Value) -> Result<AfterRest, S3Error> {
+        let cursor = Cursor::deserialize(cursor).unwrap_or_default();
+        let view = service.path.views.get().await.map_err(error::of_query)?;
+        let delay_ms = view.day.millis() / 24;
+        let has_work = cursor.has_work(service, delay_ms).await?;
+        Ok(AfterRest::work_or_wait(has_work, REST_MS.min(delay_ms)))
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {

@@ -22,10 +22,11 @@ use cairn_service::Service;
 use cairn_service::settings::BucketSettings;
 use cairn_wire::metadata as wire;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use self::report::Report;
-use super::lifecycle::next_pass;
-use super::{Kind, Step, Tally, Work};
+use super::lifecycle::{next_pass, wait_for_next_pass};
+use super::{AfterRest, Kind, Step, Tally, Work};
 
 /// How often a step is tried before the report counts as failed.
 const TRIES: u32 = 5;
@@ -85,6 +86,29 @@ impl Kind for Inventories {
 
     fn share(&self) -> u32 {
         20
+    }
+
+    async fn after_rest(&self, service: &Service, cursor: &Value) -> Result<AfterRest, S3Error> {
+        let mut cursor = Cursor::deserialize(cursor).unwrap_or_default();
+        let day = service.path.views.get().await.map_err(error::of_query)?.day;
+        let mut page = configured(service, 0).await?;
+        // The time of an idle store lags. The pass brings it up to date, and decides by it alone.
+        cursor.began_ms = page.time_ms.max(service.clock.wall());
+        loop {
+            for bucket in &page.buckets {
+                let settings = service.settings(bucket).await?;
+                if cursor.next_due(&settings, day).is_some() {
+                    return Ok(AfterRest::Work);
+                }
+            }
+            if page.next == 0 {
+                return Ok(wait_for_next_pass(
+                    Timestamp::from_millis(cursor.began_ms),
+                    day,
+                ));
+            }
+            page = configured(service, page.next).await?;
+        }
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {

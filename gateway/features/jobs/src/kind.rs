@@ -1,6 +1,7 @@
 //! What a kind of job implements, and what its steps get to know.
 
 use std::fmt::Debug;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -60,6 +61,15 @@ pub trait Kind: Debug + Send + Sync {
         Err(S3Error::not_implemented("A second permanent job"))
     }
 
+    /// Decides whether a job whose rest has ended has work. Taking a job and ending its step both write to the metadata, so
+    /// a permanent job that only looks for work would keep the disks of an idle store awake. This method must only read.
+    ///
+    /// # Errors
+    /// Those of the service. The job is taken then, so that its step reports the error.
+    async fn after_rest(&self, _service: &Service, _cursor: &Value) -> Result<AfterRest, S3Error> {
+        Ok(AfterRest::Work)
+    }
+
     /// Does the next part of the work. Commands belong to the lease of the job if they are sent in a session from
     /// [`Service::enter`], as all methods of the service do, and in the same task.
     ///
@@ -80,6 +90,27 @@ pub trait Kind: Debug + Send + Sync {
         _specification: &Value,
     ) -> Result<(), S3Error> {
         Ok(())
+    }
+}
+
+/// What a job does when its rest has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AfterRest {
+    /// It does its next step.
+    Work,
+    /// It has nothing to do, and is asked again after this time. Its row stays as it is.
+    Wait(Duration),
+}
+
+impl AfterRest {
+    /// Works if there is work, and otherwise waits for `pause_ms`.
+    #[must_use]
+    pub fn work_or_wait(has_work: bool, pause_ms: u64) -> Self {
+        if has_work {
+            Self::Work
+        } else {
+            Self::Wait(Duration::from_millis(pause_ms))
+        }
     }
 }
 

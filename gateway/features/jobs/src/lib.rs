@@ -44,7 +44,7 @@ use std::sync::Arc;
 pub use compression::{BucketCompression, CompressedBytes, SpaceSavings};
 pub use import::{Compare, Import, ImportSettings, OtherStore, PassedOn};
 pub use info::{JobInfo, JobStatus};
-pub use kind::{Failure, Kind, Next, Prepared, Step, Submission, Tally, Work};
+pub use kind::{AfterRest, Failure, Kind, Next, Prepared, Step, Submission, Tally, Work};
 pub use manage::{JobError, NewJob, Steer};
 pub use notifications::Notifications;
 pub use progress::Destination;

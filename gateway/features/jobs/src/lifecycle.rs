@@ -16,13 +16,19 @@ mod conditions;
 mod cursor;
 mod pass;
 
+use std::time::Duration;
+
 use async_trait::async_trait;
+use cairn_data::error;
 use cairn_objects::lifecycle::Day;
 use cairn_objects::{S3Error, Timestamp};
+use cairn_service::Service;
+use serde::Deserialize as _;
+use serde_json::Value;
 
 use self::cursor::{Cursor, Pass};
-use self::pass::Walk;
-use super::{Kind, Step, Work};
+use self::pass::{Walk, configured};
+use super::{AfterRest, Kind, Step, Work};
 
 /// The time after midnight at which a pass begins. Clocks may differ a little.
 const AFTER_MIDNIGHT_MS: u64 = 60_000;
@@ -49,6 +55,29 @@ impl Kind for Lifecycle {
         10
     }
 
+    async fn after_rest(&self, service: &Service, cursor: &Value) -> Result<AfterRest, S3Error> {
+        let cursor = Cursor::deserialize(cursor).unwrap_or_default();
+        let day = service.path.views.get().await.map_err(error::of_query)?.day;
+        // The time of an idle store lags. The pass brings it up to date, and decides by it alone.
+        let mut page = configured(service, 0).await?;
+        let now = Timestamp::from_millis(page.time_ms.max(service.clock.wall()));
+        let mut pass = Pass::begin(&cursor, now, day);
+        loop {
+            if cursor.pass.is_some()
+                || page
+                    .buckets
+                    .iter()
+                    .any(|bucket| pass.concerns(&bucket.settings))
+            {
+                return Ok(AfterRest::Work);
+            }
+            if page.next == 0 {
+                return Ok(wait_for_next_pass(now, day));
+            }
+            page = configured(service, page.next).await?;
+        }
+    }
+
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
         // The cursor of another release is ignored, and a new pass begins.
         let mut cursor: Cursor = work.cursor().ok().flatten().unwrap_or_default();
@@ -71,6 +100,12 @@ impl Kind for Lifecycle {
         }
         Step::rest(&cursor.after(pass), until, walk.tally)
     }
+}
+
+/// Skips a pass that has nothing to do.
+pub(super) fn wait_for_next_pass(now: Timestamp, day: Day) -> AfterRest {
+    let pause_ms = next_pass(now, day).millis().saturating_sub(now.millis());
+    AfterRest::Wait(Duration::from_millis(pause_ms))
 }
 
 /// Returns when the next pass begins.

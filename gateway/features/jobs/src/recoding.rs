@@ -19,8 +19,9 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-use super::{Failure, Kind, Step, Tally, Work};
+use super::{AfterRest, Failure, Kind, Step, Tally, Work};
 
 /// How long the job rests when no version waits, in milliseconds.
 const REST_MS: u64 = 60_000;
@@ -53,6 +54,16 @@ impl Kind for Recoding {
 
     fn share(&self) -> u32 {
         25
+    }
+
+    async fn after_rest(&self, service: &Service, _cursor: &Value) -> Result<AfterRest, S3Error> {
+        let waiting = service
+            .path
+            .metadata
+            .recodings(wire::ListRecodings { limit: 1 })
+            .await;
+        let waiting = waiting.map_err(error::of_query)?.recodings;
+        Ok(AfterRest::work_or_wait(!waiting.is_empty(), REST_MS))
     }
 
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use cairn_boxed::boxed;
 use cairn_data::error;
@@ -20,7 +21,7 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::held::Held;
-use super::kind::Kind;
+use super::kind::{AfterRest, Kind};
 use super::metrics::Metrics;
 use super::progress::{self, Order, Progress};
 use super::report::Report;
@@ -40,6 +41,8 @@ pub struct Jobs {
     kinds: BTreeMap<&'static str, Known>,
     /// The names of the jobs, and whether each is permanent.
     active: Mutex<BTreeMap<String, bool>>,
+    /// When this gateway asks again whether a job has work, for the jobs that had none after their rest.
+    waiting: Mutex<BTreeMap<String, Duration>>,
     /// Notified when this gateway has submitted or resumed a job.
     pub(super) news: Notify,
     /// Becomes true when the gateway stops.
@@ -60,6 +63,7 @@ impl Jobs {
             service,
             kinds: super::kinds().into_iter().chain(kinds).map(known).collect(),
             active: Mutex::default(),
+            waiting: Mutex::default(),
             news: Notify::new(),
             stop: watch::Sender::new(false),
             running: tokio::sync::Mutex::default(),
@@ -152,11 +156,45 @@ impl Jobs {
             *has_permanent = true;
         }
         for job in rows::all(&self.service, true).await? {
-            if self.begin(&job, self.service.clock.wall()) && found.send(job).is_err() {
+            let now = self.service.clock.wall();
+            let has_rested = (1..=now).contains(&job.rests_until_ms);
+            if has_rested && !self.has_work(&job).await {
+                continue;
+            }
+            if self.begin(&job, now) && found.send(job).is_err() {
                 break;
             }
         }
         Ok(true)
+    }
+
+    /// Returns whether a job whose rest has ended should be taken.
+    async fn has_work(&self, job: &wire::Job) -> bool {
+        let now = self.service.clock.monotonic();
+        if lock(&self.waiting)
+            .get(&job.name)
+            .is_some_and(|until| now < *until)
+        {
+            return false;
+        }
+        let (Some(known), Ok(progress)) = (
+            self.kind(&job.kind),
+            progress::read::<Progress>(&job.progress),
+        ) else {
+            return true;
+        };
+        let after_rest = known.kind.after_rest(&self.service, &progress.cursor).await;
+        let mut waiting = lock(&self.waiting);
+        match after_rest {
+            Ok(AfterRest::Wait(pause)) => {
+                waiting.insert(job.name.clone(), now + pause);
+                false
+            }
+            Ok(AfterRest::Work) | Err(_) => {
+                waiting.remove(&job.name);
+                true
+            }
+        }
     }
 
     /// Creates the permanent jobs that do not exist yet.

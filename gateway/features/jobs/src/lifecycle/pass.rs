@@ -323,7 +323,10 @@ impl<'w> Walk<'w> {
 }
 
 /// Returns the next buckets with lifecycle rules.
-async fn configured(service: &Service, after: u64) -> Result<wire::ConfiguredAnswer, S3Error> {
+pub(super) async fn configured(
+    service: &Service,
+    after: u64,
+) -> Result<wire::ConfiguredAnswer, S3Error> {
     let query = wire::ListConfigured {
         kind: Kind::Lifecycle.number(),
         after,

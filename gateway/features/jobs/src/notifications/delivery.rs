@@ -36,6 +36,8 @@ pub(super) struct Delivery<'a> {
     position: Option<Bytes>,
     /// When the position was last read or stored.
     stored: Duration,
+    /// The position that was then stored or read.
+    stored_position: Bytes,
     /// The positions of events after `position` that the target has taken.
     taken: BTreeSet<Bytes>,
     /// How often the target has failed since the position last moved.
@@ -66,6 +68,7 @@ impl<'a> Delivery<'a> {
             reader: channel.reader(service),
             position: None,
             stored: Duration::ZERO,
+            stored_position: Bytes::new(),
             taken: BTreeSet::new(),
             failures: 0,
             buckets: KnownBuckets::default(),
@@ -120,7 +123,9 @@ impl<'a> Delivery<'a> {
             return self.find_position().await;
         };
         let page = self.page(&position).await?;
-        let is_stored = self.now().saturating_sub(self.stored) < tuning::NOTIFY_STORE_EVERY;
+        // In an idle store the position does not move, and storing it again would only wake the disks.
+        let is_stored = page.end == self.stored_position
+            || self.now().saturating_sub(self.stored) < tuning::NOTIFY_STORE_EVERY;
         if page.notices.is_empty() && !page.more && !page.gap && is_stored {
             self.position = Some(page.end);
             self.channel.metrics.lag.set(0);
@@ -144,6 +149,7 @@ impl<'a> Delivery<'a> {
     async fn find_position(&mut self) -> Result<Duration, S3Error> {
         self.position = self.reader.position(self.service).await?;
         self.stored = self.now();
+        self.stored_position = self.position.clone().unwrap_or_default();
         Ok(match self.position {
             Some(_) => Duration::ZERO,
             None => tuning::NOTIFY_STANDBY,
@@ -153,6 +159,7 @@ impl<'a> Delivery<'a> {
     /// Stores the position, and that this gateway reads. Returns whether it may go on.
     async fn renew(&mut self, position: &Bytes) -> Result<bool, S3Error> {
         self.stored = self.now();
+        self.stored_position = position.clone();
         self.reader.renew(self.service, position).await
     }
 
@@ -186,6 +193,7 @@ impl<'a> Delivery<'a> {
             }
         };
         self.reader.release(self.service, &position).await?;
+        self.stored_position = position;
         Ok(pause)
     }
 
