@@ -94,6 +94,16 @@ impl Machine {
         }
     }
 
+    /// Returns the number of batches that the stores have taken since they were last persisted.
+    pub(crate) fn unpersisted(&self) -> u64 {
+        let stores = self.generations.0.lock().unwrap();
+        stores
+            .values()
+            .chain([&self.index])
+            .map(MemoryStore::unpersisted)
+            .sum()
+    }
+
     /// Starts the node.
     pub(crate) async fn start(&self) -> Result<Node, String> {
         self.start_at(Arc::new(PausedClock::new())).await

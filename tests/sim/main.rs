@@ -7,7 +7,7 @@
 //!  next start: data on the disk ─> the same node ─> exactly the acknowledged writes
 //! ```
 //!
-//! Other tests simulate leases of a week, uploads of several hours, the loss of a disk, and the workload of
+//! Other tests simulate leases of a week, an idle store, uploads of several hours, the loss of a disk, and the workload of
 //! the simulated cluster on one node.
 //!
 //! All code is that of the product. Only the clock, the random numbers, the disk and the store engine are
@@ -22,6 +22,7 @@ mod clock;
 mod completed_again;
 mod crash;
 mod dates;
+mod idle;
 mod leases;
 mod machine;
 mod repair;

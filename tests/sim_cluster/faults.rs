@@ -449,7 +449,10 @@ impl Faults {
                 cluster.start_gateway(index);
             }
         }
-        let leapt = cluster.cluster().await?.clock_suspended;
+        // A new leader takes a jump of a few hours for idle time, and follows it without a suspension.
+        let row = cluster.cluster().await?;
+        let ahead_ms = row.time_ms.saturating_sub(cluster.time.unix_millis());
+        let leapt = row.clock_suspended || ahead_ms > cairn_model::limits::CLOCK_JUMP_MAX_MS;
         if leapt {
             let accept = Command::AcceptClock(AcceptClock::default());
             cluster.command(accept).await?;
