@@ -75,14 +75,14 @@ fn other_servers(
     (notifications, import)
 }
 
-/// Returns the kinds of jobs that `cairn_jobs` cannot create by itself.
+/// Returns the kinds of jobs of all features.
 fn kinds(import: &Arc<Import>, receipts: &Arc<Receipts>) -> Vec<Arc<dyn Kind>> {
-    vec![
-        import.clone(),
-        Arc::new(Compare::new(Arc::clone(import))),
-        Arc::new(ReceiptsJob(Arc::clone(receipts))),
-        Arc::new(BucketSnapshotsJob),
-    ]
+    let mut kinds = cairn_jobs::kinds();
+    kinds.push(import.clone());
+    kinds.push(Arc::new(Compare::new(Arc::clone(import))));
+    kinds.push(Arc::new(ReceiptsJob(Arc::clone(receipts))));
+    kinds.push(Arc::new(BucketSnapshotsJob));
+    kinds
 }
 
 /// Prepares the exchange, with the options that change what the shared settings of buckets do.

@@ -33,7 +33,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use self::objects::{Item, Objects};
-use super::kind::{Failure, Kind, Prepared, Step, Submission, Tally, Work};
+use super::{Failure, Kind, Prepared, Step, Submission, Tally, Work};
 
 /// The items on which a job works at the same time.
 const AT_ONCE: usize = 32;

@@ -24,7 +24,7 @@ use cairn_wire::metadata::ChangeEvent;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-pub use self::buckets::{BucketCompression, CompressedBytes};
+pub use self::buckets::{BucketCompression, CompressedBytes, CompressionControl};
 use self::buckets::{BucketState, PassCursor};
 pub use self::savings::SpaceSavings;
 use self::versions::{DueVersion, VersionCompressor, VersionOffset};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::{Path, State};
+use cairn_jobs::CompressionControl;
 use cairn_requests::json;
 use cairn_s3::BucketName;
 use http::{Request, Response, StatusCode};
@@ -22,7 +23,9 @@ struct Setting {
 }
 
 async fn describe(gateway: &AdminState, bucket: &BucketName) -> Result<Response<Body>, ApiError> {
-    let state = gateway.jobs.compression(bucket).await?;
+    let state = CompressionControl(&gateway.jobs)
+        .compression(bucket)
+        .await?;
     Ok(json::answer(StatusCode::OK, &json!(state)))
 }
 
@@ -46,7 +49,9 @@ pub(crate) async fn set(
     let Setting { enabled } =
         json::read(&document, "a setting of compression").map_err(ApiError::invalid)?;
     let bucket = BucketName::parse(&bucket)?;
-    gateway.jobs.set_compression(&bucket, enabled).await?;
+    CompressionControl(&gateway.jobs)
+        .set_compression(&bucket, enabled)
+        .await?;
     describe(&gateway, &bucket).await
 }
 
@@ -56,6 +61,6 @@ pub(crate) async fn savings(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    let savings = gateway.jobs.savings().await?;
+    let savings = CompressionControl(&gateway.jobs).savings().await?;
     Ok(json::answer(StatusCode::OK, &json!(savings)))
 }

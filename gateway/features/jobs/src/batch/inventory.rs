@@ -10,8 +10,8 @@ use flate2::read::MultiGzDecoder;
 
 use super::manifest::{self, Keys, Place};
 use super::objects::{Cursor, EMPTY, Item, ListObject, Page, invalid};
+use crate::Work;
 use crate::inventory::manifest::Manifest;
-use crate::kind::Work;
 
 /// The length of the text of a page. The file is read again for each page.
 const PART: usize = 8 << 20;

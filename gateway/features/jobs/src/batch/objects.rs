@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use super::manifest::{self, Columns, Evidence, Fault, Keys, Place};
 use super::{Batch, inventory};
-use crate::kind::Work;
+use crate::Work;
 
 /// The bytes of a list that are read at once.
 const PART: u64 = 1 << 20;

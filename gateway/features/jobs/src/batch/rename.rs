@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::objects::{Item, Objects, Versions, invalid};
 use super::{Batch, Operation, Outcome, Specified, passing_error};
-use crate::kind::{Tally, Work};
+use crate::{Tally, Work};
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

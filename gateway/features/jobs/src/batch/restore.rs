@@ -5,15 +5,12 @@ use cairn_identity::Origin;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::buckets::{RestoreBucket, Restored, RestoredPage};
 use cairn_service::{BucketAccess, Service};
-use cairn_wire::metadata::JobState;
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::objects::{Item, Objects, Versions};
 use super::{Batch, Operation, Outcome, Specified, step};
-use crate::kind::{Failure, Step, Tally, Work};
-use crate::progress::{self, Order};
-use crate::rows;
+use crate::{Failure, Step, Tally, Work};
 
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -90,19 +87,13 @@ impl Specification {
     /// Refuses a restoration while another one works on its objects. Each would keep the changes of the other.
     async fn check_alone(&self, service: &Service) -> Result<(), S3Error> {
         let own = &self.objects;
-        for job in rows::all(service, false).await? {
-            if job.kind != Self::NAME || !matches!(job.state(), JobState::Active | JobState::Paused)
-            {
-                continue;
-            }
-            let order: Order = progress::read(&job.specification)?;
-            if let Ok(Self { objects: other, .. }) = Self::deserialize(order.specification)
+        for (name, specification) in cairn_job_runner::open_of_kind(service, Self::NAME).await? {
+            if let Ok(Self { objects: other, .. }) = Self::deserialize(specification)
                 && other.bucket() == own.bucket()
                 && (other.prefix.starts_with(&own.prefix) || own.prefix.starts_with(&other.prefix))
             {
                 let message = format!(
-                    "the job {} still restores these objects: wait for it, or cancel it",
-                    job.name
+                    "the job {name} still restores these objects: wait for it, or cancel it"
                 );
                 return Err(S3Error::because(Code::OperationAborted, message));
             }

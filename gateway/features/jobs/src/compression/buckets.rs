@@ -10,8 +10,7 @@ use cairn_wire::metadata as wire;
 use serde::{Deserialize, Serialize};
 
 use super::versions::VersionOffset;
-use crate::progress::{self, Progress};
-use crate::{Jobs, rows};
+use crate::{JobStatus, Jobs};
 
 const PREFIX: &str = "compression/";
 /// How often a change is tried while the job writes the same document.
@@ -124,21 +123,27 @@ pub(super) async fn exists(service: &Service, state: &BucketState) -> Result<boo
 
 /// Returns why the job does not get on.
 pub(super) async fn problem(service: &Service) -> Result<Option<String>, S3Error> {
-    Ok(match rows::one(service, super::NAME).await? {
-        Some(job) if job.state() == wire::JobState::Paused => {
-            Some("The job `compression` is paused.".to_owned())
-        }
-        Some(job) => progress::read::<Progress>(&job.progress)?.problem,
-        None => {
-            Some("The job `compression` was not created. Turn compression on again.".to_owned())
-        }
-    })
+    Ok(
+        match cairn_job_runner::describe_unchecked(service, super::NAME).await? {
+            Some(job) if matches!(job.status, JobStatus::Pausing | JobStatus::Paused) => {
+                Some("The job `compression` is paused.".to_owned())
+            }
+            Some(job) => job.problem,
+            None => {
+                Some("The job `compression` was not created. Turn compression on again.".to_owned())
+            }
+        },
+    )
 }
 
-impl Jobs {
+/// Shows and changes which buckets are compressed.
+#[derive(Clone, Copy, Debug)]
+pub struct CompressionControl<'a>(pub &'a Jobs);
+
+impl CompressionControl<'_> {
     async fn bucket_id(&self, name: &BucketName) -> Result<u64, S3Error> {
         let missing = || S3Error::new(Code::NoSuchBucket).with("BucketName", name.as_str());
-        id_of(&self.service, name.as_str())
+        id_of(self.0.service(), name.as_str())
             .await?
             .ok_or_else(missing)
     }
@@ -150,9 +155,14 @@ impl Jobs {
     #[boxed]
     pub async fn compression(&self, bucket: &BucketName) -> Result<BucketCompression, S3Error> {
         let name = document_of(self.bucket_id(bucket).await?);
-        let row = self.service.documents.read::<BucketState>(&name).await?;
+        let row = self
+            .0
+            .service()
+            .documents
+            .read::<BucketState>(&name)
+            .await?;
         Ok(match row {
-            Some(row) => BucketCompression::new(row.document, problem(&self.service).await?),
+            Some(row) => BucketCompression::new(row.document, problem(self.0.service()).await?),
             None => BucketCompression {
                 bucket: bucket.as_str().to_owned(),
                 ..BucketCompression::default()
@@ -163,10 +173,10 @@ impl Jobs {
     /// Turns the compression of a bucket on or off. What is compressed stays so.
     ///
     /// # Errors
-    /// `NotImplemented` below the feature level of compression, and as [`Jobs::compression`].
+    /// `NotImplemented` below the feature level of compression, and as [`Self::compression`].
     #[boxed]
     pub async fn set_compression(&self, bucket: &BucketName, is_on: bool) -> Result<(), S3Error> {
-        let service = &self.service;
+        let service = self.0.service();
         let id = self.bucket_id(bucket).await?;
         if is_on {
             let views = &service.path.views;
@@ -186,7 +196,7 @@ impl Jobs {
         for _ in 0..ATTEMPTS {
             let row = service.documents.read_or_default(&document_of(id)).await?;
             match (is_on, row.revision.is_empty()) {
-                (true, false) => return self.require(super::NAME).await,
+                (true, false) => return self.0.require(super::NAME).await,
                 (false, true) => return Ok(()),
                 _ => store(service, row, wanted.clone()).await?,
             }

@@ -7,8 +7,7 @@ use cairn_objects::{Code, S3Error};
 use cairn_service::usage::{Holders, Usage};
 use serde::Serialize;
 
-use super::buckets::{self, BucketCompression};
-use crate::Jobs;
+use super::buckets::{self, BucketCompression, CompressionControl};
 
 /// The savings of a store. All lengths are without parity.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -31,14 +30,14 @@ fn least_in_chunks(usage: &Usage) -> u64 {
         .saturating_sub(usage.versions.saturating_mul(limits::INLINE_LEN_MAX))
 }
 
-impl Jobs {
+impl CompressionControl<'_> {
     /// Returns what compression and deduplication save.
     ///
     /// # Errors
     /// `NotImplemented` below the feature level of compression, and `ServiceUnavailable`.
     #[boxed]
     pub async fn savings(&self) -> Result<SpaceSavings, S3Error> {
-        let service = &self.service;
+        let service = self.0.service();
         let views = &service.path.views;
         views
             .require_level(

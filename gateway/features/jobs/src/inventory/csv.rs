@@ -2,12 +2,12 @@
 
 use std::io::Write as _;
 
+use cairn_job_runner::ENCODED;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use percent_encoding::utf8_percent_encode;
 
 use super::columns::Value;
-use crate::report::ENCODED;
 
 /// A file that is being written.
 pub(super) struct Csv {

@@ -20,7 +20,7 @@ use super::columns::{Column, Listed, Value};
 use super::csv::Csv;
 use super::manifest::{self, Manifest};
 use super::parquet::{self, Parquet};
-use crate::kind::{Failure, Tally, Work};
+use crate::{Failure, Tally, Work};
 
 /// The rows of a file.
 const ROWS: u64 = 200_000;

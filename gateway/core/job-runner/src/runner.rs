@@ -52,7 +52,7 @@ pub struct Jobs {
 }
 
 impl Jobs {
-    /// Prepares the jobs of a gateway and registers their metrics. `kinds` are added to those of this crate.
+    /// Prepares the jobs of a gateway and registers their metrics. It works only on jobs of these `kinds`.
     #[must_use]
     pub fn new(service: Arc<Service>, kinds: Vec<Arc<dyn Kind>>, registry: &Registry) -> Self {
         let known = |kind: Arc<dyn Kind>| {
@@ -61,13 +61,19 @@ impl Jobs {
         };
         Self {
             service,
-            kinds: super::kinds().into_iter().chain(kinds).map(known).collect(),
+            kinds: kinds.into_iter().map(known).collect(),
             active: Mutex::default(),
             waiting: Mutex::default(),
             news: Notify::new(),
             stop: watch::Sender::new(false),
             running: tokio::sync::Mutex::default(),
         }
+    }
+
+    /// Returns the object service that the jobs use.
+    #[must_use]
+    pub fn service(&self) -> &Service {
+        &self.service
     }
 
     pub(super) fn kind(&self, name: &str) -> Option<&Known> {

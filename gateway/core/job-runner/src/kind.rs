@@ -175,7 +175,7 @@ pub struct Work<'a> {
     /// How often this step has failed in a row.
     pub troubles: u32,
     /// The objects that earlier steps have counted as processed.
-    pub(super) counted: u64,
+    pub counted: u64,
     pub(super) specification: &'a Value,
     pub(super) cursor: &'a Value,
     pub(super) pace: Pace,
@@ -202,18 +202,19 @@ impl Work<'_> {
     ///
     /// # Errors
     /// `ServiceUnavailable`.
+    #[boxed]
     pub async fn data(&self, offset: u64) -> Result<Bytes, S3Error> {
         pages::read(self.service, self.name, pages::DATA, offset).await
     }
 
     /// Pauses as the share of the job demands, and returns whether the step has time for more. A step asks this after
     /// each piece of work that took more than a few milliseconds.
-    #[boxed]
     pub async fn goes_on(&self) -> bool {
         self.goes_on_within(100).await
     }
 
     /// Like [`Work::goes_on`], after work that the job does for at most `share` percent of the time.
+    #[boxed]
     pub async fn goes_on_within(&self, share: u32) -> bool {
         self.pace.goes_on(share, self.service.clock.as_ref()).await
     }

@@ -27,7 +27,7 @@ use super::progress::Destination;
 /// The first line of each report.
 const HEADER: &str = "bucket,key,version_id,code,message\n";
 /// The characters of a key that are encoded in lists and reports.
-pub(super) const ENCODED: AsciiSet = NON_ALPHANUMERIC
+pub const ENCODED: AsciiSet = NON_ALPHANUMERIC
     .remove(b'-')
     .remove(b'.')
     .remove(b'_')

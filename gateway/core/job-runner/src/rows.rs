@@ -11,6 +11,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::JobState;
 use serde_json::Value;
 
+use super::info::JobInfo;
 use super::progress::Order;
 use super::{pages, progress, submitter};
 
@@ -59,10 +60,40 @@ pub(super) async fn one(service: &Service, name: &str) -> Result<Option<wire::Jo
 ///
 /// # Errors
 /// `ServiceUnavailable`.
+#[boxed]
 pub async fn names_of_kind(service: &Service, kind: &str) -> Result<Vec<String>, S3Error> {
     let jobs = all(service, false).await?.into_iter();
     let found = jobs.filter(|job| job.kind == kind);
     Ok(found.map(|job| job.name).collect())
+}
+
+/// Returns the names and specifications of the jobs of a kind that are active or paused.
+///
+/// # Errors
+/// `ServiceUnavailable`, and `InvalidArgument` if a newer release has written one of them.
+#[boxed]
+pub async fn open_of_kind(service: &Service, kind: &str) -> Result<Vec<(String, Value)>, S3Error> {
+    let mut open = Vec::new();
+    for job in all(service, false).await? {
+        if job.kind == kind && matches!(job.state(), JobState::Active | JobState::Paused) {
+            let order: Order = progress::read(&job.specification)?;
+            open.push((job.name, order.specification));
+        }
+    }
+    Ok(open)
+}
+
+/// Describes a job for the feature that owns it, without checking a permission.
+///
+/// # Errors
+/// `ServiceUnavailable`, and `InvalidArgument` if a newer release has written the job.
+#[boxed]
+pub async fn describe_unchecked(service: &Service, name: &str) -> Result<Option<JobInfo>, S3Error> {
+    let Some(job) = one(service, name).await? else {
+        return Ok(None);
+    };
+    let order = progress::read(&job.specification)?;
+    JobInfo::new(job, order).map(Some)
 }
 
 /// Returns a job that is neither complete nor cancelled. One that has failed can be resumed.

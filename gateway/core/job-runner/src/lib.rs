@@ -1,0 +1,40 @@
+//! Jobs: long-running work that survives the loss of any process.
+//!
+//! ```text
+//!   submit ──> row: kind, specification, cursor, counts
+//!                ▲                │
+//!                │ a step         │ no gateway works on it: its session has ended, or there is none
+//!                └── Kind::step <─┴── Runner, one on each gateway
+//! ```
+//!
+//! The session of a gateway is its lease of a job. The metadata accepts a step only from the session that holds the
+//! job, and every command of a step is sent in that session. Another gateway can take the job over as soon as the
+//! session has ended, and from then on the metadata refuses whatever the first one still sends. So two gateways never
+//! work on a job at the same time, without a clock that they share.
+//!
+//! A step that was interrupted is repeated from the same cursor. [`Kind`] describes what a kind of job has to do.
+//!
+//! Each feature implements the kinds of its own jobs, and the gateway passes all of them to [`Jobs::new`].
+
+mod held;
+mod info;
+mod kind;
+mod manage;
+mod metrics;
+mod pace;
+mod pages;
+mod progress;
+mod report;
+mod rows;
+mod runner;
+mod submitter;
+mod system;
+mod tuning;
+
+pub use info::{JobInfo, JobStatus};
+pub use kind::{AfterRest, Failure, Kind, Next, Prepared, Step, Submission, Tally, Work};
+pub use manage::{JobError, NewJob, Steer};
+pub use progress::Destination;
+pub use report::ENCODED;
+pub use rows::{UnfinishedJob, describe_unchecked, names_of_kind, open_of_kind, unfinished};
+pub use runner::Jobs;

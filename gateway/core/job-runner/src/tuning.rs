@@ -1,0 +1,20 @@
+//! How often and how long jobs work.
+
+use std::time::Duration;
+
+/// How often a gateway looks for jobs that no other one works on.
+pub(crate) const JOBS_EVERY: Duration = Duration::from_secs(5);
+/// The same while the cluster has not reached the feature level of jobs.
+pub(crate) const JOBS_LEVEL_EVERY: Duration = Duration::from_secs(60);
+/// The submitted jobs that a gateway works on at the same time.
+pub(crate) const JOBS_AT_ONCE: usize = 4;
+/// How long a step of a job lasts. An interrupted step is repeated.
+pub(crate) const JOB_STEP: Duration = Duration::from_secs(2);
+/// How often a job moves to the newest session during a long step.
+pub(crate) const JOB_MOVES: Duration = Duration::from_secs(60);
+/// The pause after a step that has failed. It doubles up to [`JOB_PAUSE_MAX`].
+pub(crate) const JOB_PAUSE: Duration = Duration::from_secs(1);
+/// The longest pause after a step that has failed.
+pub(crate) const JOB_PAUSE_MAX: Duration = Duration::from_secs(60);
+/// How long a job acts with the permissions of its submitter before they are read again.
+pub(crate) const SUBMITTER_KNOWN: Duration = Duration::from_secs(5);
