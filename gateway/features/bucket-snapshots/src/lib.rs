@@ -4,9 +4,11 @@
 //! `NoSuchBucket` and `ServiceUnavailable`, and with `NotImplemented` below the feature level of snapshots.
 
 mod fork;
+mod job;
 mod manage;
 mod schedule;
 
+pub use job::BucketSnapshotsJob;
 pub use manage::{BucketSnapshots, list_aliases};
 pub use schedule::{BucketSnapshotSchedule, StoredSchedule};
 

@@ -1,17 +1,19 @@
 //! The permanent job that carries out the schedules of snapshots.
 
 use async_trait::async_trait;
-use cairn_bucket_snapshots::{JOB_NAME, StoredSchedule};
-use cairn_jobs::{AfterRest, Failure, Kind, Step, Tally, Work};
-use cairn_s3::{S3Error, Timestamp};
+use cairn_job_runner::{AfterRest, Failure, Kind, Step, Tally, Work};
+use cairn_objects::{S3Error, Timestamp};
 use cairn_service::Service;
 use serde_json::Value;
+
+use crate::{JOB_NAME, StoredSchedule};
 
 /// Periods are whole minutes, so the job looks at the schedules when a minute begins.
 const MINUTE_MS: u64 = 60_000;
 
+/// The kind of the job.
 #[derive(Debug)]
-pub(crate) struct BucketSnapshotsJob;
+pub struct BucketSnapshotsJob;
 
 #[async_trait]
 impl Kind for BucketSnapshotsJob {

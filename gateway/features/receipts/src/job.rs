@@ -3,21 +3,22 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use cairn_jobs::{Kind, Step, Tally, Work};
-use cairn_receipts::Receipts;
-use cairn_s3::{S3Error, Timestamp};
+use cairn_job_runner::{Kind, Step, Tally, Work};
+use cairn_objects::{S3Error, Timestamp};
+
+use crate::{JOB_NAME, Receipts};
 
 /// How long the job rests while no bucket has a log.
 const REST_MS: u64 = 5_000;
 
 /// The kind of the job.
 #[derive(Debug)]
-pub(crate) struct ReceiptsJob(pub(crate) Arc<Receipts>);
+pub struct ReceiptsJob(pub Arc<Receipts>);
 
 #[async_trait]
 impl Kind for ReceiptsJob {
     fn name(&self) -> &'static str {
-        cairn_receipts::JOB_NAME
+        JOB_NAME
     }
 
     fn is_permanent(&self) -> bool {
