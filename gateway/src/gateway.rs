@@ -355,7 +355,7 @@ impl Gateway {
                 Err(_) => metrics.no_status(),
             }
             let cluster = if answers {
-                service.cluster_info().await.ok()
+                service.cluster().cluster_info().await.ok()
             } else {
                 None
             };

@@ -209,9 +209,10 @@ async fn check_with_leader(inner: &AppState) -> (Judged, LeaderReport) {
 }
 
 async fn ask_leader(inner: &AppState) -> LeaderReport {
+    let cluster = inner.service.cluster();
     tokio::select! {
         biased;
-        Ok(state) = inner.service.read_repair() => {
+        Ok(state) = cluster.read_repair() => {
             // A leader that runs 0.1.0 has no such state.
             let state = state.unwrap_or_default();
             LeaderReport {

@@ -80,13 +80,13 @@ fn count_audit(job: &mut JobInfo, checks: &[wire::CheckProgress]) {
 impl Jobs {
     /// Describes the background work. `jobs` are the rows of all jobs.
     pub(super) async fn system_jobs(&self, jobs: &[wire::Job]) -> Result<Vec<JobInfo>, S3Error> {
-        let cluster = self.service.read_cluster().await?;
-        let status = self.service.read_status().await?;
+        let cluster = self.service.cluster().read_cluster().await?;
+        let status = self.service.cluster().read_status().await?;
         let moving = u64::try_from(cluster.moves.len()).unwrap_or(u64::MAX);
         let is_paused = jobs
             .iter()
             .any(|job| job.name == DATA_MOVEMENT && job.state() == JobState::Paused);
-        let counted = self.service.read_repair().await?;
+        let counted = self.service.cluster().read_repair().await?;
         let counted = counted.filter(|state| !state.counting);
         let work = status.work.unwrap_or_default();
         let mut movement = JobInfo::of_system(DATA_MOVEMENT, running(moving != 0));

@@ -42,7 +42,6 @@ pub mod buckets;
 mod change_version;
 pub mod changes;
 pub mod chunks;
-mod cluster_control;
 pub mod commits;
 pub mod copies;
 pub mod crypto;
@@ -73,6 +72,7 @@ pub mod usage;
 
 use std::sync::Arc;
 
+use cairn_cluster::ClusterControl;
 use cairn_data::documents::DocumentStore;
 use cairn_data::hashing::Hashing;
 use cairn_data::key_service::KeyService;
@@ -245,6 +245,15 @@ impl Service {
     #[must_use]
     pub fn transferred(&self) -> (u64, u64) {
         (self.traffic.received.get(), self.traffic.sent.get())
+    }
+
+    /// Returns the operations on the cluster itself: its nodes, disks, codings and repair.
+    #[must_use]
+    pub fn cluster(&self) -> ClusterControl<'_> {
+        ClusterControl {
+            path: &self.path,
+            sessions: &self.sessions,
+        }
     }
 
     /// Enters the current session. A read does this before it reads the row of the object. The data

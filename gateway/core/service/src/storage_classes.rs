@@ -57,7 +57,7 @@ impl Service {
     ) -> Result<String, S3Error> {
         match (named, &access.settings().default_class) {
             (Some(name), _) => {
-                self.check_class(name).await?;
+                self.cluster().check_class(name).await?;
                 Ok(stored(name))
             }
             (None, Some(default)) => Ok(stored(&default.class)),
@@ -75,6 +75,6 @@ impl Service {
     ) -> Result<(), S3Error> {
         self.require_lifecycle("Default storage classes", "setting one")
             .await?;
-        self.check_class(&default.class).await
+        self.cluster().check_class(&default.class).await
     }
 }

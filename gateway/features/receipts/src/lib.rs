@@ -121,7 +121,7 @@ async fn require_level(service: &Service, refused: &str) -> Result<(), ReceiptEr
 
 /// Returns the generation of the cluster, which rises with each restore.
 async fn read_generation(service: &Service) -> Result<u16, ReceiptError> {
-    let cluster = service.read_cluster().await?;
+    let cluster = service.cluster().read_cluster().await?;
     Ok(u16::try_from(cluster.generation).unwrap_or(u16::MAX))
 }
 

@@ -133,7 +133,7 @@ impl Receipts {
         closed: Option<&LogRow>,
     ) -> Result<LogRow, ReceiptError> {
         let service = self.service.as_ref();
-        let cluster = service.read_cluster().await?;
+        let cluster = service.cluster().read_cluster().await?;
         let generation = u16::try_from(cluster.generation).unwrap_or(u16::MAX);
         let log = LogRecord::new(service, generation, &target.name);
         let position = hex::encode(service.end_of_changes().await?);

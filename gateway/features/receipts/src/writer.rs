@@ -365,7 +365,7 @@ impl Receipts {
             return Ok(());
         }
         // The clock of a gateway can be wrong. That of the metadata stops at a jump until an operator accepts it.
-        let cluster = service.read_cluster().await?;
+        let cluster = service.cluster().read_cluster().await?;
         if cluster.clock_suspended {
             return Ok(());
         }

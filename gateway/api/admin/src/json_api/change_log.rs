@@ -28,7 +28,7 @@ pub(crate) async fn show(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    Ok(answer(gateway.service.change_log().await?))
+    Ok(answer(gateway.service.cluster().change_log().await?))
 }
 
 /// `PUT /v1/change-log`
@@ -43,7 +43,7 @@ pub(crate) async fn limit(
         changes: limits.keep_changes,
         seconds: limits.keep_seconds,
     };
-    Ok(answer(gateway.service.keep_changes(keep).await?))
+    Ok(answer(gateway.service.cluster().keep_changes(keep).await?))
 }
 
 fn answer(log: ChangeLogInfo) -> Response<Body> {

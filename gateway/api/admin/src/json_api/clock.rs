@@ -19,7 +19,7 @@ pub(crate) async fn show(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    Ok(answer(&gateway.service.cluster_clock().await?))
+    Ok(answer(&gateway.service.cluster().cluster_clock().await?))
 }
 
 /// `POST /v1/clock/accept`
@@ -30,7 +30,7 @@ pub(crate) async fn accept(
     if !admit(&gateway, request).await?.is_empty() {
         return Err(ApiError::invalid("this request takes no document"));
     }
-    Ok(answer(&gateway.service.accept_clock().await?))
+    Ok(answer(&gateway.service.cluster().accept_clock().await?))
 }
 
 fn answer(clock: &ClockInfo) -> Response<Body> {

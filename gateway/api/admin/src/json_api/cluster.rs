@@ -22,7 +22,7 @@ pub(crate) async fn show(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    Ok(answer(&gateway.service.cluster_info().await?))
+    Ok(answer(&gateway.service.cluster().cluster_info().await?))
 }
 
 /// Creates the response to a request that shows or changes the cluster.

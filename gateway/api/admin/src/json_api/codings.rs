@@ -36,7 +36,7 @@ pub(crate) async fn list(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    let cluster = gateway.service.read_cluster().await?;
+    let cluster = gateway.service.cluster().read_cluster().await?;
     let mut codings = Vec::new();
     let mut given_up = Vec::new();
     for pool in cluster.pool_set().all() {
@@ -77,7 +77,7 @@ pub(crate) async fn set(
         allows_no_parity: document.allow_no_parity,
         is_dry_run: document.dry_run,
     };
-    let planned = gateway.service.change_coding(&change).await?;
+    let planned = gateway.service.cluster().change_coding(&change).await?;
     let command = planned.plan.command.unwrap_or_default();
     let document = json!({
         "coding": render(&command.storage_class, command.coding, command.rule),

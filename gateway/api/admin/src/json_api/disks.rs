@@ -41,7 +41,11 @@ pub(crate) async fn set_kind(
     let document: KindDocument =
         json::read(&document, "the kind of a disk").map_err(ApiError::invalid)?;
     let kind = codings::kind(&document.kind, &[DiskKind::Ssd, DiskKind::Hdd])?;
-    let cluster = gateway.service.set_disk_kind(parse(&id)?, kind).await?;
+    let cluster = gateway
+        .service
+        .cluster()
+        .set_disk_kind(parse(&id)?, kind)
+        .await?;
     Ok(cluster::answer(&cluster))
 }
 
@@ -58,7 +62,11 @@ pub(crate) async fn leave(
         is_lost: lost,
         force,
     };
-    let cluster = gateway.service.leave_disk(parse(&id)?, leave).await?;
+    let cluster = gateway
+        .service
+        .cluster()
+        .leave_disk(parse(&id)?, leave)
+        .await?;
     Ok(cluster::answer(&cluster))
 }
 
@@ -69,7 +77,7 @@ pub(crate) async fn stay(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    let cluster = gateway.service.keep_disk(parse(&id)?).await?;
+    let cluster = gateway.service.cluster().keep_disk(parse(&id)?).await?;
     Ok(cluster::answer(&cluster))
 }
 
@@ -80,7 +88,7 @@ pub(crate) async fn remove(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    let cluster = gateway.service.remove_disk(parse(&id)?).await?;
+    let cluster = gateway.service.cluster().remove_disk(parse(&id)?).await?;
     Ok(cluster::answer(&cluster))
 }
 

@@ -17,7 +17,7 @@ pub(crate) async fn remove(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    let cluster = gateway.service.remove_node(parse(&id)?).await?;
+    let cluster = gateway.service.cluster().remove_node(parse(&id)?).await?;
     Ok(cluster::answer(&cluster))
 }
 

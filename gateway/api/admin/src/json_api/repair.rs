@@ -45,7 +45,7 @@ pub(crate) async fn show(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    Ok(answer(&gateway.service.repair_info().await?))
+    Ok(answer(&gateway.service.cluster().repair_info().await?))
 }
 
 /// `PUT /v1/repair`
@@ -61,7 +61,9 @@ pub(crate) async fn change(
         deadline: member("deadline", document.deadline, read_deadline)?,
         begin_after: member("begin_after", document.begin_after, read_wait)?,
     };
-    Ok(answer(&gateway.service.change_repair(change).await?))
+    Ok(answer(
+        &gateway.service.cluster().change_repair(change).await?,
+    ))
 }
 
 /// `PUT /v1/nodes/{id}/maintenance`
@@ -75,8 +77,8 @@ pub(crate) async fn begin_maintenance(
         json::read(&document, "a maintenance").map_err(ApiError::invalid)?;
     let seconds = typed::seconds(&document.duration.unwrap_or_default(), 1);
     let seconds = seconds.map_err(ApiError::invalid)?;
-    let service = &gateway.service;
-    let announced = service.announce_maintenance(nodes::parse(&id)?, Some(seconds));
+    let cluster = gateway.service.cluster();
+    let announced = cluster.announce_maintenance(nodes::parse(&id)?, Some(seconds));
     Ok(answer(&announced.await?))
 }
 
@@ -87,8 +89,8 @@ pub(crate) async fn end_maintenance(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    let service = &gateway.service;
-    let ended = service.announce_maintenance(nodes::parse(&id)?, None);
+    let cluster = gateway.service.cluster();
+    let ended = cluster.announce_maintenance(nodes::parse(&id)?, None);
     Ok(answer(&ended.await?))
 }
 

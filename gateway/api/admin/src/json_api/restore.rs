@@ -53,7 +53,7 @@ pub(crate) async fn restore(
     let to = as_of::parse_past(&to, now)?;
     let began = match began {
         Some(began) => as_of::parse(&began)?,
-        None => service.cluster_clock().await?.time,
+        None => service.cluster().cluster_clock().await?.time,
     };
     let bucket = BucketName::parse(&bucket)?;
     let access = AccessRequest {

@@ -33,7 +33,7 @@ pub(crate) async fn list(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    let classes = gateway.service.class_codings().await?;
+    let classes = gateway.service.cluster().class_codings().await?;
     let classes: Vec<Value> = classes.iter().map(render).collect();
     let classes = json!({ "storage_classes": classes });
     Ok(json::answer(StatusCode::OK, &classes))
@@ -51,7 +51,10 @@ pub(crate) async fn set(
     let coding = Coding::parse(&document.coding);
     let coding = coding.map_err(|error| ApiError::invalid(error.to_string()))?;
     let service = &gateway.service;
-    let class = service.set_class_coding(&name, Some(coding)).await?;
+    let class = service
+        .cluster()
+        .set_class_coding(&name, Some(coding))
+        .await?;
     Ok(json::answer(StatusCode::OK, &render(&class)))
 }
 
@@ -62,6 +65,10 @@ pub(crate) async fn reset(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    let class = gateway.service.set_class_coding(&name, None).await?;
+    let class = gateway
+        .service
+        .cluster()
+        .set_class_coding(&name, None)
+        .await?;
     Ok(json::answer(StatusCode::OK, &render(&class)))
 }

@@ -196,7 +196,7 @@ pub(super) async fn usage(ask: &Ask<'_>) -> Result<Reply, AdminError> {
 /// `GET info`
 pub(super) async fn show(ask: &Ask<'_>) -> Result<Reply, AdminError> {
     check_reader(ask)?;
-    let cluster = ask.service.cluster_info().await?;
+    let cluster = ask.service.cluster().cluster_info().await?;
     let totals = totals(ask, |usage| is_visible(ask, usage)).await?;
     Ok(Reply::Plain(render(
         &cluster,

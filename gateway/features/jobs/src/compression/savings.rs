@@ -57,7 +57,12 @@ impl CompressionControl<'_> {
             }
             next = page.next;
         }
-        let Some(chunks) = service.read_repair().await?.filter(|state| !state.counting) else {
+        let Some(chunks) = service
+            .cluster()
+            .read_repair()
+            .await?
+            .filter(|state| !state.counting)
+        else {
             let why = "The chunks are still being counted after an upgrade.";
             return Err(S3Error::because(Code::ServiceUnavailable, why));
         };
