@@ -8,7 +8,8 @@
 //! ([`mod@cairn_model::planted`]) and rare branches ([`mod@buggify`]). The interface to the network is in
 //! `cairn_rpc`, because the simulation replaces whole calls and not packets.
 //!
-//! The crate also has the functions with which all others take their locks, such as [`lock`].
+//! The crate also has the functions with which all others take their locks, such as [`lock`], and the rate limiter
+//! ([`token_bucket`]).
 
 pub mod aligned;
 mod alignment;
@@ -21,6 +22,7 @@ mod name;
 pub mod real;
 mod shortage;
 pub mod sim;
+pub mod token_bucket;
 
 pub use aligned::AlignedBuf;
 pub use buggify::buggify;

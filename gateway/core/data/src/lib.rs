@@ -43,7 +43,6 @@ mod rig;
 pub mod session;
 pub mod stored_form;
 pub mod takeover;
-pub mod token_bucket;
 mod traced_shards;
 pub mod tuning;
 pub mod view;
@@ -58,6 +57,7 @@ use cairn_rpc::{ShardError, ShardRoutes};
 use cairn_world::Clock;
 use tokio::sync::Semaphore;
 
+pub use cairn_world::token_bucket;
 pub use frames::Frames;
 
 use crate::hashing::Hashing;

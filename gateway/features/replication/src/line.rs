@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cairn_data::token_bucket::{TokenBucket, TokenRate};
 use cairn_identity::User;
 use cairn_remote::s3::{Answer, Call, Payload, Store};
+use cairn_world::token_bucket::{TokenBucket, TokenRate};
 use cairn_world::{Clock, lock};
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use tokio::sync::{Semaphore, SemaphorePermit};

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cairn_data::token_bucket::{TokenBucket, TokenRate};
 use cairn_model::limits;
+use cairn_world::token_bucket::{TokenBucket, TokenRate};
 use cairn_world::{Clock, lock};
 
 /// The shortest piece. Under a limit, a piece takes about a quarter of a second, so that a small object never waits long.

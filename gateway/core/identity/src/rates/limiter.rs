@@ -3,9 +3,9 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use cairn_data::token_bucket::{TokenBucket, TokenRate};
 use cairn_objects::{Code, S3Error};
 use cairn_world::lock;
+use cairn_world::token_bucket::{TokenBucket, TokenRate};
 
 use super::RateLimit;
 
