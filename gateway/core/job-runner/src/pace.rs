@@ -3,6 +3,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
+use cairn_world::token_bucket::Rate;
 use cairn_world::{Clock, lock};
 
 /// The pauses of a step, and its end.
@@ -48,7 +49,11 @@ impl Pace {
 
 /// Returns how long a job pauses that has worked for some time.
 fn pause(share: u32, worked: Duration) -> Duration {
-    worked * (100 - share) / share
+    let percent = Rate {
+        amount: share.into(),
+        period: worked,
+    };
+    percent.time_for(100).saturating_sub(worked)
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@
 use std::time::Duration;
 
 use cairn_world::WallMillis;
+use cairn_world::token_bucket::Rate;
 
 use crate::tuning::STEP_BYTES;
 use crate::volume::{ScrubRow, ScrubStage};
@@ -45,13 +46,15 @@ pub(super) fn pause(bytes: u64, left: u64, time_left: Duration, longest: Duratio
     if left == 0 {
         return Duration::ZERO;
     }
-    let needed = share(time_left, bytes, bytes.saturating_add(left));
-    needed.min(share(longest, bytes, STEP_BYTES))
-}
-
-fn share(time: Duration, part: u64, whole: u64) -> Duration {
-    let micros = time.as_micros().saturating_mul(part.into()) / u128::from(whole);
-    Duration::from_micros(u64::try_from(micros).unwrap_or(u64::MAX))
+    let needed = Rate {
+        amount: bytes.saturating_add(left),
+        period: time_left,
+    };
+    let slowest = Rate {
+        amount: STEP_BYTES,
+        period: longest,
+    };
+    needed.time_for(bytes).min(slowest.time_for(bytes))
 }
 
 #[cfg(test)]
