@@ -9,6 +9,7 @@
 //! once and in order, or learns that there is a gap.
 
 pub mod line;
+mod reader;
 mod tail;
 
 use std::fmt;
@@ -26,6 +27,7 @@ use cairn_wire::metadata::ChangeEvent;
 
 use crate::{BucketAccess, Service, notifications, tuning};
 
+pub use reader::{AfterGap, ChangeReader};
 pub(crate) use tail::Tail;
 
 /// The action that a reader of the changes of a bucket needs.
@@ -60,33 +62,6 @@ pub enum Start {
     End,
     /// After the change at this position.
     After(Position),
-}
-
-/// A reader of the change log.
-#[derive(Clone, Debug)]
-pub struct ChangeReader {
-    /// The ID of the bucket whose changes are read, or 0 for all changes.
-    bucket: u64,
-    /// The position after which the reader continues. It is empty for the beginning of the log.
-    position: Bytes,
-}
-
-impl ChangeReader {
-    /// Creates the reader of a bucket for work of the cluster itself, which needs no permission.
-    #[must_use]
-    pub fn of_bucket(bucket: u64, position: Bytes) -> Self {
-        Self { bucket, position }
-    }
-
-    /// Returns the position at which the reader continues.
-    #[must_use]
-    pub fn position(&self) -> Position {
-        Position(self.position.clone())
-    }
-
-    fn wants(&self, change: &wire::ChangeRecord) -> bool {
-        self.bucket == 0 || self.bucket == change.bucket
-    }
 }
 
 /// What a reader gets.
@@ -199,7 +174,7 @@ impl Service {
             Start::After(position) => position.0,
             Start::End => self.end_of_changes().await?,
         };
-        Ok(ChangeReader { bucket, position })
+        Ok(ChangeReader::of_bucket(bucket, position))
     }
 
     /// Returns the position of the newest change.
@@ -223,14 +198,8 @@ impl Service {
         limit: u32,
     ) -> Result<ChangePage, S3Error> {
         loop {
-            let query = wire::GetChanges {
-                after: reader.position.clone(),
-                bucket: reader.bucket,
-                limit,
-            };
-            let answer = self.path.metadata.changes(query).await;
+            let answer = reader.next_page(self, limit).await;
             let answer = answer.map_err(error::of_query)?;
-            reader.position = answer.position;
             let page = ChangePage {
                 changes: answer.changes.into_iter().map(Arc::new).collect(),
                 is_gap: answer.gap,
@@ -291,12 +260,8 @@ impl Service {
             self.clock.sleep(pause).await;
             *asked = self.clock.monotonic();
             let after = self.tail.end();
-            let query = wire::GetChanges {
-                after: after.clone(),
-                bucket: 0,
-                limit: limits::CHANGES_PER_ANSWER,
-            };
-            match self.path.metadata.changes(query).await {
+            let mut reader = ChangeReader::of_all(after.clone());
+            match reader.next_page(self, limits::CHANGES_PER_ANSWER).await {
                 Ok(answer) => {
                     if answer.more {
                         *asked = Duration::ZERO;

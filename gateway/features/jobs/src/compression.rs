@@ -19,6 +19,7 @@ use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::Service;
+use cairn_service::changes::ChangeReader;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
 use serde::{Deserialize, Serialize};
@@ -60,6 +61,10 @@ impl Cursor {
         }
     }
 
+    fn reader(&self) -> ChangeReader {
+        ChangeReader::of_all(hex::decode(&self.after).unwrap_or_default().into())
+    }
+
     /// Returns whether a step would change the cursor or the state of a bucket.
     async fn has_work(&self, service: &Service, delay_ms: u64) -> Result<bool, S3Error> {
         let stored = buckets::list(service).await?;
@@ -70,12 +75,7 @@ impl Cursor {
         if self.since.is_empty() || stored.iter().any(|row| needs_pass(&row.document)) {
             return Ok(true);
         }
-        let query = wire::GetChanges {
-            after: hex::decode(&self.after).unwrap_or_default().into(),
-            bucket: 0,
-            limit: 1,
-        };
-        let page = service.path.metadata.changes(query).await;
+        let page = self.reader().next_page(service, 1).await;
         let page = page.map_err(error::of_query)?;
         let latest = service.clock.wall().saturating_sub(delay_ms);
         Ok(page.gap || page.changes.iter().any(|change| change.time_ms <= latest))
@@ -180,17 +180,9 @@ impl Run<'_> {
         let service = self.work.service;
         let latest = service.clock.wall().saturating_sub(self.delay_ms);
         loop {
-            let query = wire::GetChanges {
-                after: hex::decode(&self.cursor.after).unwrap_or_default().into(),
-                bucket: 0,
-                limit: limits::CHANGES_PER_ANSWER,
-            };
-            let page = service
-                .path
-                .metadata
-                .changes(query)
-                .await
-                .map_err(error::of_query)?;
+            let mut reader = self.cursor.reader();
+            let page = reader.next_page(service, limits::CHANGES_PER_ANSWER).await;
+            let page = page.map_err(error::of_query)?;
             if page.gap {
                 self.cursor = Cursor::at(&page.position);
                 return Ok(false);

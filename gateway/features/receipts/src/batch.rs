@@ -5,13 +5,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use cairn_model::limits::CHANGES_PER_ANSWER;
 use cairn_service::Service;
-use cairn_wire::metadata::{ChangeEvent, ChangeRecord, GetChanges};
+use cairn_service::changes::{AfterGap, ChangeReader};
+use cairn_wire::metadata::{ChangeEvent, ChangeRecord};
 
 use crate::row::LogSubject;
 use crate::{ReceiptError, tuning};
-
-/// The bucket in a query that asks for all changes.
-const UNFILTERED: u64 = 0;
 
 /// A stretch of the change log.
 #[derive(Debug, Default)]
@@ -32,27 +30,19 @@ impl ChangeBatch {
         from: &Bytes,
         subjects: &[LogSubject],
     ) -> Result<Self, ReceiptError> {
-        let bucket = match subjects {
-            [LogSubject::Bucket(only)] => *only,
-            _ => UNFILTERED,
+        let reader = match subjects {
+            [LogSubject::Bucket(only)] => ChangeReader::of_bucket(*only, from.clone()),
+            _ => ChangeReader::of_all(from.clone()),
         };
-        let page_after = |after| {
-            service.path.metadata.changes(GetChanges {
-                after,
-                bucket,
-                limit: CHANGES_PER_ANSWER,
-            })
+        let mut reader = reader.after_gap(AfterGap::Oldest);
+        let mut page = reader.next_page(service, CHANGES_PER_ANSWER).await?;
+        let mut batch = Self {
+            is_gap: page.gap,
+            ..Self::default()
         };
-        let mut batch = Self::default();
-        let mut page = page_after(from.clone()).await?;
-        if page.gap {
-            // The log continues with the oldest change that is left.
-            batch.is_gap = true;
-            page = page_after(Bytes::new()).await?;
-        }
         for subject in subjects {
             let changes = batch.changes.entry(*subject).or_default();
-            if bucket != UNFILTERED && page.more {
+            if matches!(subjects, [LogSubject::Bucket(_)]) && page.more {
                 // Records are large, and growing would copy them several times.
                 changes.reserve(tuning::BATCH_CHANGES + CHANGES_PER_ANSWER as usize);
             }
@@ -69,7 +59,7 @@ impl ChangeBatch {
             if batch.is_complete || is_full {
                 break;
             }
-            page = page_after(batch.end.clone()).await?;
+            page = reader.next_page(service, CHANGES_PER_ANSWER).await?;
             if page.gap {
                 // The next batch begins with this gap.
                 break;

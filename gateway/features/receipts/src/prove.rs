@@ -3,6 +3,7 @@
 use cairn_boxed::boxed;
 use cairn_model::RowVersion;
 use cairn_objects::{Code, ObjectKey, S3Error, VersionId};
+use cairn_service::changes::ChangeReader;
 use cairn_service::objects::Version;
 use cairn_tlog::{Checkpoint, Files as _, LogCopy, Receipt, Wanted};
 
@@ -192,12 +193,8 @@ impl Receipts {
 
     /// Returns whether the bucket has changes that its log lacks.
     async fn is_behind(&self, row: &LogRow) -> Result<bool, ReceiptError> {
-        let query = cairn_wire::metadata::GetChanges {
-            after: row.position(),
-            bucket: row.subject.into(),
-            limit: 1,
-        };
-        let page = self.service.path.metadata.changes(query).await?;
+        let mut reader = ChangeReader::of_bucket(row.subject.into(), row.position());
+        let page = reader.next_page(&self.service, 1).await?;
         Ok(page.more || !page.changes.is_empty())
     }
 

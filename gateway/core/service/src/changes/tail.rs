@@ -168,10 +168,7 @@ mod tests {
 
     fn read(tail: &Tail, bucket: u64, after: u64, limit: u32) -> Option<(Vec<u64>, u64)> {
         let number = |position: &Bytes| u64::from_be_bytes(position[4..].try_into().unwrap());
-        let mut reader = ChangeReader {
-            bucket,
-            position: position(after),
-        };
+        let mut reader = ChangeReader::of_bucket(bucket, position(after));
         let changes = tail.read(&mut reader, limit)?;
         let numbers = changes.iter().map(|change| number(&change.position));
         Some((numbers.collect(), number(&reader.position)))

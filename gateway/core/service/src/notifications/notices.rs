@@ -15,6 +15,7 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::{ChangeEvent, ChangeRecord};
 
 use crate::Service;
+use crate::changes::ChangeReader;
 use crate::settings::BucketSettings;
 
 /// A change that a target is notified of.
@@ -94,12 +95,8 @@ impl Service {
         known: &mut KnownBuckets,
         is_target: &(dyn Fn(&str) -> bool + Send + Sync),
     ) -> Result<NoticePage, S3Error> {
-        let query = wire::GetChanges {
-            after: position.clone(),
-            bucket: 0,
-            limit: limits::CHANGES_PER_ANSWER,
-        };
-        let answer = self.path.metadata.changes(query).await;
+        let mut reader = ChangeReader::of_all(position.clone());
+        let answer = reader.next_page(self, limits::CHANGES_PER_ANSWER).await;
         let answer = answer.map_err(error::of_query)?;
         self.refresh(&answer.changes, known).await?;
         let mut page = NoticePage {
