@@ -10,6 +10,7 @@
 //!        │   uploads, copies, commits
 //!        ├── crypto                   the encryption of objects, and KMS keys
 //!        ├── changes                  the change log
+//!        ├── version_scan             all versions of a bucket, for background work
 //!        ├── notifications            the events that targets are notified of
 //!        ├── access_logs              the logs of requests that buckets get
 //!        ├── inventories              regular reports that list the objects of a bucket
@@ -69,6 +70,7 @@ pub mod testing;
 pub mod tuning;
 pub mod uploads;
 pub mod usage;
+pub mod version_scan;
 
 use std::sync::Arc;
 

@@ -20,6 +20,7 @@ use cairn_model::limits;
 use cairn_objects::{Code, S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_service::changes::ChangeReader;
+use cairn_service::version_scan::{ScanStart, VersionScan};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
 use serde::{Deserialize, Serialize};
@@ -240,17 +241,11 @@ impl Run<'_> {
     /// Compresses the next page of versions. Returns `None` after the last one.
     async fn continue_pass(&mut self, bucket: &BucketState) -> Result<Option<PassCursor>, S3Error> {
         let mut pass = bucket.pass.clone().unwrap_or_default();
-        let version = hex::decode(&pass.version)
-            .ok()
-            .filter(|version| !version.is_empty());
-        let query = wire::ListVersions {
-            bucket: bucket.id,
-            after_key: hex::decode(&pass.key).unwrap_or_default().into(),
-            after_version: version.map(Into::into),
-            limit: limits::LIST_KEYS_MAX,
-            ..wire::ListVersions::default()
-        };
-        let page = self.work.service.path.metadata.versions(query).await;
+        let key = hex::decode(&pass.key).unwrap_or_default();
+        let mut scan = VersionScan::new(bucket.id, ScanStart::stored(key.into(), &pass.version));
+        let page = scan
+            .next_page(self.work.service, limits::LIST_KEYS_MAX)
+            .await;
         let page = page.map_err(error::of_query)?;
         let due = page
             .versions
@@ -262,6 +257,7 @@ impl Run<'_> {
             pass.key = hex::encode(&last.key);
             pass.version = hex::encode(&last.version);
         }
-        Ok(Some(pass).filter(|_| page.truncated || done < due.len()))
+        let has_more = page.truncated || done < due.len();
+        Ok(has_more.then_some(pass))
     }
 }

@@ -16,6 +16,7 @@ use cairn_model::RowVersion;
 use cairn_model::limits::KEY_LEN_MAX;
 use cairn_objects::settings::DestinationBucket;
 use cairn_objects::{Code, S3Error};
+use cairn_service::version_scan::{ScanStart, VersionScan};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
@@ -80,23 +81,21 @@ impl VerifiedPage {
     }
 }
 
-/// Returns the query for the versions after a token, which consists of a version and its key.
-fn page_query(bucket: u64, after: Option<&str>) -> Result<wire::ListVersions, S3Error> {
-    let mut query = wire::ListVersions {
-        bucket,
-        limit: tuning::VERIFIED_PER_PAGE,
-        ..wire::ListVersions::default()
+/// Reads the token of a page, which consists of a version and its key.
+fn scan_start(after: Option<&str>) -> Result<ScanStart, S3Error> {
+    let Some(token) = after else {
+        return Ok(ScanStart::First);
     };
-    if let Some(token) = after {
-        let mut token = Bytes::from(hex::decode(token).unwrap_or_default());
-        if !(1..=KEY_LEN_MAX).contains(&token.len().saturating_sub(RowVersion::LEN)) {
-            let message = "after: this is not the `next` of a page of a verification";
-            return Err(S3Error::because(Code::InvalidArgument, message));
-        }
-        query.after_version = Some(token.split_to(RowVersion::LEN));
-        query.after_key = token;
+    let mut token = Bytes::from(hex::decode(token).unwrap_or_default());
+    if !(1..=KEY_LEN_MAX).contains(&token.len().saturating_sub(RowVersion::LEN)) {
+        let message = "after: this is not the `next` of a page of a verification";
+        return Err(S3Error::because(Code::InvalidArgument, message));
     }
-    Ok(query)
+    let version = token.split_to(RowVersion::LEN);
+    Ok(ScanStart::AfterVersion {
+        key: token,
+        version,
+    })
 }
 
 fn no_rules() -> S3Error {
@@ -181,7 +180,7 @@ impl Replicator {
         arn: Option<&str>,
         after: Option<&str>,
     ) -> Result<VerifiedPage, S3Error> {
-        let query = page_query(bucket, after)?;
+        let mut scan = VersionScan::new(bucket, scan_start(after)?);
         let destination = self.destination(bucket, arn).await?.row;
         let (source, rules) = rows::rules(&self.service, &destination)
             .await?
@@ -203,9 +202,12 @@ impl Replicator {
             },
             known: KnownVersions::default(),
         };
-        let listed = self.service.path.metadata.versions(query.clone()).await;
+        let after_key = scan.after_key();
+        let listed = scan
+            .next_page(&self.service, tuning::VERIFIED_PER_PAGE)
+            .await;
         let listed = listed.map_err(error::of_query)?;
-        compare_page(comparison, &query.after_key, &listed).await
+        compare_page(comparison, &after_key, &listed).await
     }
 
     /// Begins a pass that sends what a destination of the bucket with this ID lacks, unless one is under way.

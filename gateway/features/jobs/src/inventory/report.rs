@@ -11,6 +11,7 @@ use cairn_objects::settings::{Format, Inventory, InventoryConfiguration, Replica
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_service::objects::{PutObject, plain};
+use cairn_service::version_scan::{ScanStart, VersionScan};
 use cairn_wire::metadata as wire;
 use futures_util::future::try_join_all;
 use serde::{Deserialize, Serialize};
@@ -244,8 +245,10 @@ impl Report {
         file: &mut File,
     ) -> Result<u64, S3Error> {
         let mut rows = 0;
+        let mut scan = self.scan(target);
         while rows < ROWS && file.len() < LENGTH && !self.is_listed {
-            let page = self.next_page(target).await?;
+            let page = scan.next_page(target.service, limits::LIST_KEYS_MAX).await;
+            let page = page.map_err(error::of_query)?;
             let mut seen = match &self.place {
                 Some(place) if place.is_seen => place.key.clone(),
                 _ => String::new(),
@@ -291,20 +294,14 @@ impl Report {
         Ok(rows)
     }
 
-    async fn next_page(&self, target: &Target<'_>) -> Result<wire::VersionsAnswer, S3Error> {
-        let place = self.place.as_ref();
-        let version = place.map(|place| hex::decode(&place.version).unwrap_or_default());
-        let prefix = target.configuration.prefix().as_bytes();
-        let query = wire::ListVersions {
-            bucket: target.source.id,
-            prefix: Bytes::copy_from_slice(prefix),
-            delimiter: Bytes::new(),
-            after_key: place.map_or_else(Bytes::new, |place| place.key.clone().into()),
-            after_version: version.map(Bytes::from),
-            limit: limits::LIST_KEYS_MAX,
+    /// Resumes the scan after the last version that was read.
+    fn scan(&self, target: &Target<'_>) -> VersionScan {
+        let start = match &self.place {
+            Some(place) => ScanStart::stored(place.key.clone().into(), &place.version),
+            None => ScanStart::First,
         };
-        let answer = target.service.path.metadata.versions(query).await;
-        answer.map_err(error::of_query)
+        let prefix = Bytes::copy_from_slice(target.configuration.prefix().as_bytes());
+        VersionScan::new(target.source.id, start).with_prefix(prefix)
     }
 
     /// Returns whether a version was the newest one of its key at the time of the report, or `None` if it did not exist

@@ -7,7 +7,8 @@ use cairn_objects::VersionId;
 use cairn_remote::s3::Answer;
 use cairn_s3::client::StoredVersion;
 use cairn_service::replication::replica_of;
-use cairn_wire::metadata::{ListVersions, ListedVersion, Replica, ReplicaDetails};
+use cairn_service::version_scan::{ScanStart, VersionScan};
+use cairn_wire::metadata::{ListedVersion, Replica, ReplicaDetails};
 
 use super::KeyTask;
 use super::adopt::is_copy;
@@ -125,22 +126,16 @@ impl KeyTask<'_> {
 
     /// Returns whether the current object of the destination was replicated to the source before the marker was written.
     async fn is_original_below(&self, marker: &Bytes, current: &Answer) -> Result<bool, CopyFault> {
-        let query = ListVersions {
-            bucket: self.link.row.bucket,
-            prefix: self.order.key.clone(),
-            after_key: self.order.key.clone(),
-            after_version: Some(marker.clone()),
-            limit: VERSIONS_BELOW_MAX,
-            ..ListVersions::default()
+        let start = ScanStart::AfterVersion {
+            key: self.order.key.clone(),
+            version: marker.clone(),
         };
-        let mut below = self
-            .link
-            .service
-            .path
-            .metadata
-            .versions(query)
-            .await?
-            .versions;
+        let mut scan =
+            VersionScan::new(self.link.row.bucket, start).with_prefix(self.order.key.clone());
+        let page = scan
+            .next_page(&self.link.service, VERSIONS_BELOW_MAX)
+            .await?;
+        let mut below = page.versions;
         below.retain(|listed| listed.key == self.order.key);
         // With three stores, both sides can have the object from the third.
         let is_replica_there = current.header("x-amz-replication-status") == Some("REPLICA");

@@ -7,6 +7,7 @@ use cairn_model::limits::LIST_KEYS_MAX;
 use cairn_objects::settings::ReplicationRule;
 use cairn_service::BucketAccess;
 use cairn_service::objects::Found;
+use cairn_service::version_scan::{ScanStart, VersionScan};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
 use http::HeaderMap;
@@ -133,21 +134,12 @@ impl KeyTask<'_> {
     /// Lists the versions in the source that are newer than a position and may be sent.
     pub(super) async fn versions_after(&self, position: &Bytes) -> Result<Vec<Bytes>, CopyFault> {
         let key = &self.order.key;
-        let mut query = wire::ListVersions {
-            bucket: self.link.row.bucket,
-            prefix: key.clone(),
-            limit: FIRST_LISTING,
-            ..wire::ListVersions::default()
-        };
+        let mut scan =
+            VersionScan::new(self.link.row.bucket, ScanStart::First).with_prefix(key.clone());
+        let mut limit = FIRST_LISTING;
         let mut versions = Vec::new();
         loop {
-            let page = self
-                .link
-                .service
-                .path
-                .metadata
-                .versions(query.clone())
-                .await?;
+            let page = scan.next_page(&self.link.service, limit).await?;
             for listed in page.versions {
                 if listed.key != key || listed.version <= position {
                     return Ok(versions);
@@ -159,9 +151,7 @@ impl KeyTask<'_> {
             if !page.truncated {
                 return Ok(versions);
             }
-            query.after_key = page.next_key;
-            query.after_version = Some(page.next_version);
-            query.limit = LIST_KEYS_MAX;
+            limit = LIST_KEYS_MAX;
         }
     }
 

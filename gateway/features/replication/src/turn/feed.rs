@@ -102,14 +102,12 @@ impl DestinationTurn<'_> {
         {
             return Ok(());
         }
-        if let Some(query) = walk.next_page() {
-            let page = service.path.metadata.versions(query).await;
-            let rules = self.link.rules();
-            for key in walk.add_page(page.map_err(error::of_query)?, pass) {
-                match rules.rule_for_key(&self.link.row.arn, &key) {
-                    Some(_) => self.window.walk(&key),
-                    None => walk.finish(&key, pass),
-                }
+        let keys = walk.list_keys(service, pass).await;
+        let rules = self.link.rules();
+        for key in keys.map_err(error::of_query)? {
+            match rules.rule_for_key(&self.link.row.arn, &key) {
+                Some(_) => self.window.walk(&key),
+                None => walk.finish(&key, pass),
             }
         }
         if walk.is_done() {

@@ -3,8 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cairn_data::metadata::QueryError;
 use cairn_model::limits::LIST_KEYS_MAX;
-use cairn_wire::metadata::{ListVersions, VersionsAnswer};
+use cairn_service::Service;
+use cairn_service::version_scan::{ScanStart, VersionScan};
+use cairn_wire::metadata::VersionsAnswer;
 
 use crate::progress::BucketPass;
 use crate::tuning;
@@ -19,8 +22,8 @@ struct Listed {
 
 #[derive(Debug)]
 pub(super) struct PassCursor {
-    /// The query for the next page, unless the last one was read.
-    next: Option<ListVersions>,
+    /// `None` once the last page was read.
+    scan: Option<VersionScan>,
     /// A key whose versions may go on in the next page.
     begun: Option<(Bytes, Listed)>,
     open: BTreeMap<Bytes, Listed>,
@@ -29,27 +32,32 @@ pub(super) struct PassCursor {
 impl PassCursor {
     pub(super) fn new(bucket: u64, pass: &BucketPass) -> Self {
         Self {
-            next: Some(ListVersions {
+            scan: Some(VersionScan::new(
                 bucket,
-                after_key: pass.after.clone().into(),
-                limit: LIST_KEYS_MAX,
-                ..ListVersions::default()
-            }),
+                ScanStart::AfterKey(pass.after.clone().into()),
+            )),
             begun: None,
             open: BTreeMap::new(),
         }
     }
 
-    /// Returns the query for the next page, if there is room for it.
-    pub(super) fn next_page(&self) -> Option<ListVersions> {
-        if self.open.len() >= tuning::WALKED {
-            return None;
+    /// Reads the next page, if there is room for it. Returns the keys whose versions are all listed now.
+    pub(super) async fn list_keys(
+        &mut self,
+        service: &Service,
+        pass: &BucketPass,
+    ) -> Result<Vec<Bytes>, QueryError> {
+        match &mut self.scan {
+            Some(scan) if self.open.len() < tuning::WALKED => {
+                let page = scan.next_page(service, LIST_KEYS_MAX).await?;
+                Ok(self.add_page(page, pass))
+            }
+            Some(_) | None => Ok(Vec::new()),
         }
-        self.next.clone()
     }
 
     /// Adds a page. Returns the keys whose versions are all listed now.
-    pub(super) fn add_page(&mut self, page: VersionsAnswer, pass: &BucketPass) -> Vec<Bytes> {
+    fn add_page(&mut self, page: VersionsAnswer, pass: &BucketPass) -> Vec<Bytes> {
         let mut complete = Vec::new();
         for version in page.versions {
             complete.extend(self.begun.take_if(|(key, _)| *key != version.key));
@@ -60,12 +68,8 @@ impl PassCursor {
             }
         }
         if !page.truncated {
-            self.next = None;
+            self.scan = None;
             complete.extend(self.begun.take());
-        }
-        if let Some(query) = &mut self.next {
-            query.after_key = page.next_key;
-            query.after_version = Some(page.next_version);
         }
         let keys = complete.iter().map(|(key, _)| key.clone()).collect();
         self.open.extend(complete);
@@ -86,7 +90,7 @@ impl PassCursor {
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.next.is_none() && self.open.is_empty()
+        self.scan.is_none() && self.open.is_empty()
     }
 }
 
@@ -135,7 +139,7 @@ mod tests {
             (pass.after.as_str(), pass.versions, pass.bytes),
             ("b", 3, 30)
         );
-        assert!(!walk.is_done() && walk.next_page().is_none());
+        assert!(!walk.is_done() && walk.scan.is_none());
         walk.finish(&"c".into(), &mut pass);
         assert!(walk.is_done());
     }
