@@ -7,7 +7,6 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_compression::{CompressedChunk, FrameEncoder, FrameError, FrameVerifier};
 use cairn_model::frame_index::FrameIndex;
@@ -16,11 +15,11 @@ use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 
 use crate::chunk_reader::ChunkRow;
-use crate::chunk_writer::{ChunkDigests, ChunkSha256, ChunkWriter};
+use crate::chunk_writer::ChunkWriter;
 use crate::layout::{Layout, Run};
 use crate::metadata::QueryError;
 use crate::reader::Reader;
-use crate::recoding::RecodeError;
+use crate::recoding::{self, RecodeError};
 use crate::session::Entered;
 use crate::{DataPath, WriteError, tuning};
 
@@ -201,16 +200,8 @@ impl PlainChunk<'_> {
             writer.require_all_disks()?;
             writer.push(frame).await?;
         }
-        let digests = ChunkDigests {
-            sha256: ChunkSha256::Known(row.chunk.sha256),
-            crc64nvme: row.crc64nvme,
-        };
         Ok(wire::CompressChunk {
-            chunk: Some(wire::RecodedChunk {
-                domain: row.chunk.domain.0,
-                chunk: Some(writer.seal(digests).await?),
-                from: Bytes::copy_from_slice(&row.incarnation.to_bytes()),
-            }),
+            chunk: Some(recoding::seal(writer, row).await?),
             frame_ends: compressed.ends,
         })
     }

@@ -136,31 +136,35 @@ pub async fn write(
     session: &Entered,
     row: ChunkRow,
     class: &str,
-) -> Result<(wire::ExtentWrite, Bytes), RecodeError> {
-    let ChunkRow {
-        chunk,
-        incarnation,
-        length,
-        crc64nvme,
-        ..
-    } = row;
-    let writer = ChunkWriter::open_stored(path, session, chunk.domain, class, row.frames()).await?;
+) -> Result<wire::RecodedChunk, RecodeError> {
+    let domain = row.chunk.domain;
+    let writer = ChunkWriter::open_stored(path, session, domain, class, row.frames()).await?;
     let mut writer = writer.for_recoding()?;
     if row.is_compressed() {
-        copy_frames(ChunkReader::new(path, session, row), &mut writer).await?;
+        copy_frames(ChunkReader::new(path, session, row.clone()), &mut writer).await?;
     } else {
-        let mut reader = Reader::of_chunk(path, session.clone(), row, 0..length);
+        let mut reader = Reader::of_chunk(path, session.clone(), row.clone(), 0..row.length);
         while let Some(pieces) = reader.next().await? {
             writer.push(pieces.concat().into()).await?;
         }
     }
+    Ok(seal(writer, &row).await?)
+}
+
+/// Makes the new incarnation of a chunk durable, and describes it as the replacement of the one in `row`.
+pub(crate) async fn seal(
+    writer: ChunkWriter,
+    row: &ChunkRow,
+) -> Result<wire::RecodedChunk, WriteError> {
     let digests = ChunkDigests {
-        sha256: ChunkSha256::Known(chunk.sha256),
-        crc64nvme,
+        sha256: ChunkSha256::Known(row.chunk.sha256),
+        crc64nvme: row.crc64nvme,
     };
-    let extent = writer.seal(digests).await?;
-    let incarnation = Bytes::copy_from_slice(&incarnation.to_bytes());
-    Ok((extent, incarnation))
+    Ok(wire::RecodedChunk {
+        domain: row.chunk.domain.0,
+        chunk: Some(writer.seal(digests).await?),
+        from: Bytes::copy_from_slice(&row.incarnation.to_bytes()),
+    })
 }
 
 /// Copies a compressed chunk as it is stored, and compares its SHA-256.

@@ -218,6 +218,12 @@ impl Work<'_> {
     pub async fn goes_on_within(&self, share: u32) -> bool {
         self.pace.goes_on(share, self.service.clock.as_ref()).await
     }
+
+    /// Waits for a time that does not count as work, and returns whether the step has time for more.
+    #[boxed]
+    pub async fn goes_on_after(&self, wait: Duration) -> bool {
+        self.pace.wait(wait, self.service.clock.as_ref()).await
+    }
 }
 
 fn read<T: DeserializeOwned>(document: &Value, what: &str) -> Result<T, S3Error> {

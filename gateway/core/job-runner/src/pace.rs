@@ -42,6 +42,14 @@ impl Pace {
         now < self.end
     }
 
+    /// Waits for something else than the share. This time does not count as work. Returns whether the step has time for
+    /// more.
+    pub(super) async fn wait(&self, time: Duration, clock: &dyn Clock) -> bool {
+        clock.sleep(time).await;
+        *lock(&self.resumed) += time;
+        clock.monotonic() < self.end
+    }
+
     fn resumed(&self) -> Duration {
         *lock(&self.resumed)
     }

@@ -100,7 +100,7 @@ pub struct TestGateway {
     pub service: Arc<Service>,
     /// Its metadata.
     pub metadata: Arc<FakeMetadata>,
-    /// Its only disk.
+    /// Its disks.
     pub disks: FakeDisks,
     /// Its clock.
     pub clock: Arc<HandClock>,
@@ -123,6 +123,7 @@ impl TestGateway {
         let metadata = Arc::new(metadata);
         let clock = Arc::new(HandClock::new());
         let disks = FakeDisks::new(&clock);
+        let disk_count = u8::try_from(metadata.cluster().disks.len()).unwrap();
         let parts = Parts {
             region: "us-east-1".to_owned(),
             name: "gateway".to_owned(),
@@ -130,7 +131,7 @@ impl TestGateway {
             clock: clock.clone(),
             entropy: Arc::new(SimEntropy::new(seed)),
             metadata: metadata.clone(),
-            disks: disks.routes(1),
+            disks: disks.routes(disk_count),
             old_store: Arc::new(NoOldStore),
             memory: RequestMemory::default(),
             // A paused runtime would let time pass while it waits for a thread.

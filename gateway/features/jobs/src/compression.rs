@@ -121,7 +121,7 @@ impl Kind for Compression {
             delay_ms: view.day.millis() / 24,
             cursor: work.cursor().ok().flatten().unwrap_or_default(),
             buckets: states.collect(),
-            compressor: VersionCompressor::new(work),
+            compressor: VersionCompressor::new(work).await?,
         };
         if view.frozen_since != 0 && !stored.is_empty() {
             let why = "Nothing is compressed until the check after the restore has ended.";

@@ -11,6 +11,7 @@ mod inventory;
 mod lifecycle;
 mod notifications;
 mod recoding;
+mod rewriter;
 mod tuning;
 
 use std::sync::Arc;

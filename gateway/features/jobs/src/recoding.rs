@@ -6,22 +6,19 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cairn_data::chunk_reader::ChunkRow;
-use cairn_data::metadata::CommitError;
-use cairn_data::recoding::{self, Chunks, RecodeError};
-use cairn_data::session::Entered;
+use cairn_data::recoding::Chunks;
 use cairn_data::view::View;
 use cairn_data::{ReadError, error};
 use cairn_model::{DomainId, limits};
-use cairn_objects::{Code, S3Error, Timestamp, VersionId};
+use cairn_objects::{S3Error, Timestamp, VersionId};
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
-use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{AfterRest, Failure, Kind, Step, Tally, Work};
+use crate::rewriter::{ChunkRewriter, DueChunk, RewriteError, Transition};
 
 /// How long the job rests when no version waits, in milliseconds.
 const REST_MS: u64 = 60_000;
@@ -91,8 +88,9 @@ impl Kind for Recoding {
                 let until = service.clock.wall() + rest;
                 return Step::rest(&cursor, Timestamp::from_millis(until), tally);
             }
+            let rewriter = ChunkRewriter::with_leftover(work).await?;
             for version in &waiting {
-                if !recode(work, &view, version, &mut cursor, &mut tally).await? {
+                if !recode(service, &rewriter, &view, version, &mut cursor, &mut tally).await? {
                     return Step::onward(&cursor, tally);
                 }
             }
@@ -100,24 +98,15 @@ impl Kind for Recoding {
     }
 }
 
-/// What became of a chunk.
-enum Outcome {
-    Written,
-    /// Too few shards are left to read it.
-    Lost,
-    /// The version was deleted.
-    Deleted,
-}
-
 /// Processes a version from the cursor on. Returns `false` if the step is over.
 async fn recode(
-    work: &Work<'_>,
+    service: &Service,
+    rewriter: &ChunkRewriter<'_>,
     view: &View,
     version: &wire::Recoding,
     cursor: &mut Cursor,
     tally: &mut Tally,
 ) -> Result<bool, S3Error> {
-    let service = work.service;
     let id = hex::encode(&version.version);
     if cursor.version != id {
         *cursor = Cursor {
@@ -126,7 +115,7 @@ async fn recode(
         };
     }
     let mut next = version.object.as_ref().map(|_| cursor.offset);
-    while let (Some(offset), Some(object)) = (next, &version.object) {
+    'chunks: while let (Some(offset), Some(object)) = (next, &version.object) {
         cursor.offset = offset;
         let class = object.attributes.as_ref();
         let class = class.map_or("", |attributes| &attributes.storage_class);
@@ -137,66 +126,45 @@ async fn recode(
         let page = page.map_err(error::of_query)?;
         next = page.next;
         for (end, row) in page.others {
-            match write_again(service, &session, version, row, class).await? {
-                Outcome::Written => {}
-                Outcome::Lost => {
+            if rewriter.admit().await.is_none() {
+                return Ok(false);
+            }
+            let chunk = DueChunk::new(view, row, class);
+            match rewriter.transition(&session, version, &chunk).await {
+                Ok(Transition::Written) => {}
+                Ok(Transition::VersionDeleted) => break 'chunks,
+                Err(RewriteError::Lost) => {
                     tally.failures.push(lost(version));
-                    next = None;
-                    break;
+                    break 'chunks;
                 }
-                Outcome::Deleted => {
-                    next = None;
-                    break;
+                Err(error @ (RewriteError::Changed | RewriteError::Failed(_))) => {
+                    return Err(error.into());
                 }
             }
             cursor.offset = end;
-            if !work.goes_on().await {
+            if rewriter.is_far_ahead() {
+                // The pause outlasts the step, and the next step reads the remaining rows again.
+                drop(session);
+                rewriter.goes_on().await;
+                return Ok(false);
+            }
+            if !rewriter.goes_on().await {
                 return Ok(false);
             }
         }
     }
     tally.objects += 1;
     tally.bytes += version.object.as_ref().map_or(0, |object| object.length);
-    let session = service.enter().await?;
-    let done = session.propose(command(version, None, Bytes::new())).await;
-    done.map_err(error::of_commit)?;
-    Ok(work.goes_on().await)
-}
-
-/// Writes a chunk with the coding of a class, and commits it.
-async fn write_again(
-    service: &Service,
-    session: &Entered,
-    version: &wire::Recoding,
-    row: ChunkRow,
-    class: &str,
-) -> Result<Outcome, S3Error> {
-    let (chunk, from) = match recoding::write(&service.path, session, row, class).await {
-        Ok(written) => written,
-        Err(RecodeError::Read(ReadError::Lost)) => return Ok(Outcome::Lost),
-        Err(RecodeError::Read(other)) => return Err(error::of_read(other)),
-        Err(RecodeError::Write(other)) => return Err(error::of_write(other)),
-        Err(RecodeError::Changed) => return Err(S3Error::new(Code::ServiceUnavailable)),
-    };
-    match session.propose(command(version, Some(chunk), from)).await {
-        Ok(_) => Ok(Outcome::Written),
-        Err(CommitError::Refused { refusal, .. }) => match refusal {
-            Refusal::NoSuchKey | Refusal::NoSuchBucket => Ok(Outcome::Deleted),
-            // The chunk, or the coding of the class, has changed in the meantime.
-            _ => Err(S3Error::new(Code::ServiceUnavailable)),
-        },
-        Err(other) => Err(error::of_commit(other)),
-    }
-}
-
-fn command(version: &wire::Recoding, chunk: Option<wire::ExtentWrite>, from: Bytes) -> Command {
-    Command::RecodeChunk(wire::RecodeChunk {
+    let done = Command::RecodeChunk(wire::RecodeChunk {
         bucket: version.bucket,
         key: version.key.clone(),
         version: version.version.clone(),
-        chunk,
-        from,
-    })
+        chunk: None,
+        from: Bytes::new(),
+    });
+    let done = service.enter().await?.propose(done).await;
+    done.map_err(error::of_commit)?;
+    Ok(rewriter.goes_on().await)
 }
 
 /// Describes a version of which a chunk cannot be read. It keeps its coding until it is copied again.

@@ -40,7 +40,8 @@ async fn a_chunk_gets_another_coding() {
     let [(end, row)] = <[(u64, ChunkRow); 1]>::try_from(others("SAFE").await.others).unwrap();
     assert_eq!(end, 300_000);
     let (chunk, read) = (row.chunk, row.incarnation.to_bytes());
-    let (extent, from) = write(&rig.path, &session, row, "SAFE").await.unwrap();
+    let written = write(&rig.path, &session, row, "SAFE").await.unwrap();
+    let (extent, from) = (written.chunk.unwrap(), written.from);
     assert_eq!(from, read.as_slice());
     assert_ne!(extent.incarnation, from);
     assert_eq!(extent.sha256, chunk.sha256.0.as_slice());

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use cairn_data::chunk_reader::ChunkRow;
-use cairn_data::compression::{self, PlainChunks};
-use cairn_data::recoding::RecodeError;
+use cairn_data::compression::PlainChunks;
 use cairn_data::{ReadError, error};
 use cairn_model::{DomainId, limits};
-use cairn_objects::{Code, S3Error, VersionId};
+use cairn_objects::{S3Error, VersionId};
 use cairn_service::Service;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::ChangeEvent;
@@ -17,6 +16,7 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::buckets::{BucketState, CompressedBytes};
+use crate::rewriter::{ChunkRewriter, DueChunk, RewriteError};
 use crate::{Failure, Tally, Work};
 
 /// So many versions of up to `SHORT_LEN` share the waits for the disks. Each needs about 3 MiB of memory.
@@ -82,10 +82,15 @@ impl DueVersion {
         })
     }
 
-    async fn compress_from(&self, service: &Service, offset: u64) -> Outcome {
+    async fn compress_from(
+        &self,
+        service: &Service,
+        rewriter: &ChunkRewriter<'_>,
+        offset: u64,
+    ) -> Outcome {
         let mut outcome = Outcome::default();
         outcome.trouble = self
-            .try_to_compress(service, offset, &mut outcome)
+            .try_to_compress(service, rewriter, offset, &mut outcome)
             .await
             .err();
         outcome
@@ -94,6 +99,7 @@ impl DueVersion {
     async fn try_to_compress(
         &self,
         service: &Service,
+        rewriter: &ChunkRewriter<'_>,
         offset: u64,
         outcome: &mut Outcome,
     ) -> Result<(), S3Error> {
@@ -121,15 +127,15 @@ impl DueVersion {
         let view = path.views.get().await.map_err(error::of_query)?;
         for stored in &page.rows {
             let row = ChunkRow::read(stored).ok_or_else(|| error::of_read(ReadError::Lost))?;
-            match compression::compress(path, &session, &row, view.pools.leading_class(stored))
-                .await
-            {
+            let length = row.length;
+            let chunk = DueChunk::new(&view, row, view.pools.leading_class(stored));
+            match rewriter.compress(&session, &chunk).await {
                 Ok(Some(stored_len)) => {
-                    outcome.done.bytes_before += row.length;
+                    outcome.done.bytes_before += length;
                     outcome.done.bytes_after += stored_len;
                 }
                 Ok(None) => {}
-                Err(RecodeError::Changed) => {
+                Err(RewriteError::Changed) => {
                     path.views
                         .newer_than(Some(&view))
                         .await
@@ -138,15 +144,11 @@ impl DueVersion {
                     return Ok(());
                 }
                 // With a disk away, the chunk may be readable later.
-                Err(RecodeError::Read(ReadError::Lost)) if path.nodes.missing().is_empty() => {
+                Err(RewriteError::Lost) if path.nodes.missing().is_empty() => {
                     outcome.done.unreadable_chunks += 1;
                 }
-                // Any other code could end the job for good.
-                Err(other) => {
-                    return Err(S3Error::because(
-                        Code::ServiceUnavailable,
-                        other.to_string(),
-                    ));
+                Err(error @ (RewriteError::Lost | RewriteError::Failed(_))) => {
+                    return Err(error.into());
                 }
             }
         }
@@ -166,19 +168,21 @@ impl DueVersion {
 
 /// Compresses versions during one step, and counts what it has done.
 pub(super) struct VersionCompressor<'a> {
-    work: &'a Work<'a>,
+    service: &'a Service,
+    rewriter: ChunkRewriter<'a>,
     /// By the id of the bucket.
     pub(super) done: BTreeMap<u64, CompressedBytes>,
     pub(super) tally: Tally,
 }
 
 impl<'a> VersionCompressor<'a> {
-    pub(super) fn new(work: &'a Work<'a>) -> Self {
-        Self {
-            work,
+    pub(super) async fn new(work: &'a Work<'a>) -> Result<Self, S3Error> {
+        Ok(Self {
+            service: work.service,
+            rewriter: ChunkRewriter::with_leftover(work).await?,
             done: BTreeMap::new(),
             tally: Tally::default(),
-        }
+        })
     }
 
     /// Works on the entries of a page until the step is over, and returns how many of them are complete. `begun` has the
@@ -194,14 +198,16 @@ impl<'a> VersionCompressor<'a> {
             let Some(last) = batch.keys().next_back() else {
                 return Ok(page.len());
             };
+            if self.rewriter.admit().await.is_none() {
+                return Ok(complete);
+            }
             complete = last + 1;
             let before = std::mem::take(begun);
             let mut calls = Vec::new();
             for due in batch.values() {
                 let is_begun = before.version == hex::encode(&due.version);
-                calls.push(
-                    due.compress_from(self.work.service, if is_begun { before.offset } else { 0 }),
-                );
+                let offset = if is_begun { before.offset } else { 0 };
+                calls.push(due.compress_from(self.service, &self.rewriter, offset));
             }
             let mut trouble = None;
             for ((&at, due), outcome) in batch.iter().zip(join_all(calls).await) {
@@ -216,7 +222,7 @@ impl<'a> VersionCompressor<'a> {
             if let Some(error) = trouble {
                 return Err(error);
             }
-            if !self.work.goes_on().await {
+            if !self.rewriter.goes_on().await {
                 return Ok(complete);
             }
         }

@@ -55,7 +55,8 @@ async fn put_and_recode(rig: &Rig) -> ChunkRow {
         Default::default(),
     ));
     let session = rig.sessions.enter().await.unwrap();
-    let (extent, from) = write(&other, &session, only_row(rig), "").await.unwrap();
+    let written = write(&other, &session, only_row(rig), "").await.unwrap();
+    let (extent, from) = (written.chunk.unwrap(), written.from);
     let chunks = vec![wire::RecodedChunk {
         domain: rig.bucket.domain,
         chunk: Some(extent),
