@@ -16,6 +16,8 @@ use serde_json::Value;
 use super::pace::Pace;
 use super::pages;
 
+const LOG_TARGET: &str = "cairn_jobs::kind";
+
 /// A kind of long-running work, for example the deletion of many objects.
 ///
 /// A job consists of steps. Each begins at the cursor that the last one has returned, works for as long as
@@ -308,7 +310,7 @@ impl Step {
 
 fn write(document: &impl Serialize) -> Result<Value, S3Error> {
     serde_json::to_value(document).map_err(|error| {
-        tracing::error!(%error, "a document of a job cannot be stored");
+        tracing::error!(target: LOG_TARGET, %error, "a document of a job cannot be stored");
         S3Error::new(Code::InternalError)
     })
 }

@@ -15,6 +15,8 @@
 //! A step that was interrupted is repeated from the same cursor. [`Kind`] describes what a kind of job has to do.
 //!
 //! Each feature implements the kinds of its own jobs, and the gateway passes all of them to [`Jobs::new`].
+//!
+//! Log lines have targets below `cairn_jobs`, the name that operators use in `CAIRN_LOG`.
 
 mod held;
 mod info;

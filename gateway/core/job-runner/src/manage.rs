@@ -28,6 +28,8 @@ use super::progress::{self, Destination, Order, Progress};
 use super::submitter::Submitter;
 use super::{Jobs, pages, report, rows, submitter, system};
 
+const LOG_TARGET: &str = "cairn_jobs::manage";
+
 /// The letters of the random part of a name. None looks like another one.
 const LETTERS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 /// The length of the random part of a name.
@@ -388,7 +390,7 @@ pub(super) async fn clean_up(service: &Service, kind: &dyn Kind, name: &str, ord
         origin::follow(&cause, cleaned).await
     };
     if let Err(error) = cleaned.await {
-        tracing::warn!(job = name, %error, "a cancelled job has left something unfinished");
+        tracing::warn!(target: LOG_TARGET, job = name, %error, "a cancelled job has left something unfinished");
     }
 }
 

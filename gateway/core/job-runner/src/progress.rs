@@ -11,6 +11,8 @@ use serde_json::Value;
 use super::kind::{Next, Step, Tally};
 use super::submitter::Submitter;
 
+const LOG_TARGET: &str = "cairn_jobs::progress";
+
 /// How long the rates that a job shows look back.
 const RATE_WINDOW: Duration = Duration::from_secs(10);
 
@@ -140,7 +142,7 @@ pub(super) fn read<T: DeserializeOwned + Default>(document: &Bytes) -> Result<T,
 /// `InternalError` if it has no JSON form, which is a bug.
 pub(super) fn write(document: &impl Serialize) -> Result<Bytes, S3Error> {
     let written = serde_json::to_vec(document).map_err(|error| {
-        tracing::error!(%error, "a document of a job cannot be stored");
+        tracing::error!(target: LOG_TARGET, %error, "a document of a job cannot be stored");
         S3Error::new(Code::InternalError)
     });
     written.map(Bytes::from)

@@ -27,6 +27,8 @@ use super::progress::{self, Order, Progress};
 use super::report::Report;
 use super::{rows, tuning};
 
+const LOG_TARGET: &str = "cairn_jobs::runner";
+
 /// A kind of job that this gateway can work on.
 #[derive(Debug)]
 pub(super) struct Known {
@@ -137,7 +139,7 @@ impl Jobs {
                 Ok(true) => tuning::JOBS_EVERY,
                 Ok(false) => tuning::JOBS_LEVEL_EVERY,
                 Err(error) => {
-                    tracing::debug!(%error, "the jobs cannot be read now");
+                    tracing::debug!(target: LOG_TARGET, %error, "the jobs cannot be read now");
                     tuning::JOBS_EVERY
                 }
             };
@@ -268,7 +270,7 @@ impl Jobs {
                 // Another gateway was faster.
                 Ok(None) => {}
                 Err(error) => {
-                    tracing::warn!(job = job.name, %error, "a job could not be taken");
+                    tracing::warn!(target: LOG_TARGET, job = job.name, %error, "a job could not be taken");
                     self.service.clock.sleep(tuning::JOBS_EVERY).await;
                 }
             }
