@@ -27,6 +27,7 @@ use cairn_wire::metadata::{
     Chunk, ChunkPage, ClusterAnswer, Disk, GetCluster, GetRepair, MarkSuspect, PutRepairSettings,
     Query, Refusal,
 };
+use cairn_world::token_bucket::BatchLimiter;
 use cairn_world::{Clock, buggify, lock};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
@@ -34,7 +35,6 @@ use super::leader_task::{LeaderTask, StepError};
 use super::moves::{self, Progress};
 use super::orders::{Seats, Subject};
 use super::rebuilder::OrderSender;
-use super::repair_rate::RatePacer;
 use super::repair_state::RepairNotes;
 use super::verified::VerifiedChunks;
 use crate::disk_health::{DiskHealth, HealthMap};
@@ -84,7 +84,7 @@ pub(super) struct Repair {
     progress: Progress,
     table: TableState,
     copying: CopyState,
-    pacer: RatePacer,
+    pacer: BatchLimiter,
     /// The rate that the deadline needs, and when it is computed again.
     deadline_rate: u64,
     deadline_due: Duration,
@@ -133,7 +133,7 @@ impl Repair {
             progress: Progress::default(),
             table: TableState::default(),
             copying: CopyState::default(),
-            pacer: RatePacer::default(),
+            pacer: BatchLimiter::default(),
             deadline_rate: 0,
             deadline_due: Duration::ZERO,
             resting: BTreeMap::new(),

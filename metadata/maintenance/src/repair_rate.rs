@@ -8,8 +8,6 @@ use cairn_wire::metadata::RepairSettings;
 
 /// The time before a deadline in which nothing is held back. Moves wait about so long for sessions after their last shard.
 const DEADLINE_MARGIN_MS: u64 = 120_000;
-/// The work of how much time one step takes on under a limit.
-const BURST: Duration = Duration::from_secs(1);
 /// The time over which the rate is measured.
 const WINDOW: Duration = Duration::from_secs(60);
 /// No rate is reported for less time than this.
@@ -29,47 +27,6 @@ pub(super) fn limit(
     }
     let rate = u128::from(bytes) * 1_250 / u128::from(left_ms);
     u64::try_from(rate).map_or(0, |rate| rate.max(limits::REPAIR_RATE_MIN))
-}
-
-/// Spaces the steps of a repair so that they keep a limit.
-#[derive(Debug, Default)]
-pub(super) struct RatePacer {
-    limit: u64,
-    /// The bytes that have been written ahead of the limit. Below 0 there is some to catch up.
-    ahead: i128,
-    at: Duration,
-}
-
-impl RatePacer {
-    /// Lets the time until `now` pass, and applies `limit` from then on.
-    pub(super) fn update(&mut self, limit: u64, now: Duration) {
-        let passed = bytes_in(self.limit, now.saturating_sub(self.at));
-        self.ahead = (self.ahead - passed).max(-bytes_in(limit, BURST));
-        if limit == 0 {
-            self.ahead = 0;
-        }
-        self.limit = limit;
-        self.at = now;
-    }
-
-    /// The bytes that the next step may take on. `None` if it has to wait.
-    pub(super) fn budget(&self) -> Option<u64> {
-        if self.limit == 0 {
-            return Some(u64::MAX);
-        }
-        let burst = u64::try_from(bytes_in(self.limit, BURST)).unwrap_or(u64::MAX);
-        (self.ahead <= 0).then_some(burst)
-    }
-
-    /// Notes that `bytes` were written.
-    pub(super) fn spend(&mut self, bytes: u64) {
-        self.ahead += i128::from(bytes);
-    }
-}
-
-fn bytes_in(rate: u64, time: Duration) -> i128 {
-    let millis = i128::from(crate::pace::millis(time).min(u32::MAX.into()));
-    i128::from(rate) * millis / 1_000
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -116,34 +73,6 @@ mod tests {
     use super::*;
 
     const HOUR_MS: u64 = 3_600_000;
-
-    #[test]
-    fn a_limit_holds_whatever_the_size_of_the_shards() {
-        for shard in [1_000, 700_000, 16_000_000] {
-            let mut pacer = RatePacer::default();
-            let mut written = 0;
-            for tick in 0..2_000 {
-                pacer.update(1_000_000, Duration::from_millis(500 * tick));
-                if let Some(budget) = pacer.budget() {
-                    let bytes = budget.div_ceil(shard) * shard;
-                    pacer.spend(bytes);
-                    written += bytes;
-                }
-            }
-            assert!((980..=1_020).contains(&(written / 1_000_000)), "{written}");
-        }
-    }
-
-    #[test]
-    fn a_pause_is_not_caught_up_and_a_lifted_limit_owes_nothing() {
-        let mut pacer = RatePacer::default();
-        pacer.update(1_000_000, Duration::ZERO);
-        pacer.update(1_000_000, Duration::from_secs(3_600));
-        pacer.spend(2_000_000);
-        assert_eq!(pacer.budget(), None);
-        pacer.update(0, Duration::from_secs(3_600));
-        assert_eq!(pacer.budget(), Some(u64::MAX));
-    }
 
     #[test]
     fn a_deadline_paces_only_data_that_has_protection_left() {

@@ -29,11 +29,11 @@ use cairn_wire::metadata::{
     Successor,
 };
 use cairn_wire::pools::PoolCoding;
+use cairn_world::token_bucket::BatchLimiter;
 
 use super::check_ledger::{self, CheckLedger};
 use super::disk_walk::{DiskWalk, PAUSE, WalkGoal};
 use super::leader_task::{LeaderTask, StepError};
-use super::repair_rate::RatePacer;
 use super::{inventory, placement};
 use crate::replica::Replica;
 use candidates::FoundCandidate;
@@ -77,7 +77,7 @@ pub(super) struct SuccessorSearch {
     reached: CheckPosition,
     waiting: VecDeque<FoundCandidate>,
     survey: PoolSurvey,
-    pacer: RatePacer,
+    pacer: BatchLimiter,
     adopted: u64,
     /// Whether another search may adopt more.
     is_partial: bool,
@@ -99,7 +99,7 @@ impl SuccessorSearch {
             reached: CheckPosition::default(),
             waiting: VecDeque::new(),
             survey: PoolSurvey::default(),
-            pacer: RatePacer::default(),
+            pacer: BatchLimiter::default(),
             adopted: 0,
             is_partial: false,
         }
