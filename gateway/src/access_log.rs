@@ -20,7 +20,7 @@ use cairn_s3::{S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_service::access_logs::LoggedBucket;
 use cairn_telemetry::{Counter, Registry};
-use cairn_world::{Clock, lock};
+use cairn_world::{Clock, StepOutcome, lock};
 use tokio::sync::Notify;
 
 pub(crate) use self::lines::{Deletions, Lines};
@@ -111,13 +111,16 @@ impl AccessLogs {
 
     /// Writes objects for as long as the future is polled.
     pub(crate) async fn keep(&self, service: &Service) {
+        let status = service.tasks.task("access-logs");
         loop {
             tokio::select! {
                 () = self.grown.notified() => {}
                 () = self.clock.sleep(tuning::ACCESS_LOGS_LOOK) => {}
             }
             let now = self.clock.monotonic();
-            self.write(service, |text| text.due <= now).await;
+            if let Some(outcome) = self.write(service, |text| text.due <= now).await {
+                status.end(outcome);
+            }
         }
     }
 
@@ -133,12 +136,26 @@ impl AccessLogs {
         }
     }
 
-    async fn write(&self, service: &Service, is_due: impl Fn(&Text) -> bool) {
+    /// Writes the texts that are due. Returns `None` if there were none.
+    async fn write(
+        &self,
+        service: &Service,
+        is_due: impl Fn(&Text) -> bool,
+    ) -> Option<StepOutcome> {
         let _writing = self.writing.lock().await;
+        let mut outcome = None;
         for ((bucket, day), text) in self.take(is_due) {
             let event = Timestamp::from_millis(day * DAY_MS);
             let lines = text.lines.clone().into();
-            match service.write_log(&text.logged, event, lines).await {
+            let written = service.write_log(&text.logged, event, lines).await;
+            outcome = match &written {
+                Ok(()) => outcome.or(Some(StepOutcome::Idle)),
+                Err(error) => Some(StepOutcome::Failed(format!(
+                    "{}: {error}",
+                    text.logged.bucket().name
+                ))),
+            };
+            match written {
                 // The metadata or the disks may be back in a minute.
                 Err(error) if error.status() >= 500 => {
                     tracing::debug!(%error, "an access log cannot be written now");
@@ -150,6 +167,7 @@ impl AccessLogs {
             }
             self.waiting().length -= text.lines.len();
         }
+        outcome
     }
 
     /// Takes the texts that are due.

@@ -21,7 +21,7 @@ use std::time::Duration;
 use cairn_requests::trail::Trail;
 use cairn_s3::{Hosts, Timestamp};
 use cairn_telemetry::{Counter, Registry};
-use cairn_world::{Clock, lock};
+use cairn_world::{Clock, StepOutcome, TaskBoard, lock};
 use http::StatusCode;
 use tokio::sync::Notify;
 
@@ -109,13 +109,15 @@ impl Audit {
     }
 
     /// Writes lines for as long as the future is polled.
-    pub(crate) async fn keep(&self) {
+    pub(crate) async fn keep(&self, tasks: &TaskBoard) {
+        let status = tasks.task("audit-log");
         loop {
             tokio::select! {
                 () = self.added.notified() => {}
                 () = self.clock.sleep(tuning::AUDIT_EVERY) => {}
             }
-            self.write(self.clock.monotonic()).await;
+            status.begin();
+            status.end(self.write(self.clock.monotonic()).await);
         }
     }
 
@@ -125,7 +127,7 @@ impl Audit {
     }
 
     /// Writes the waiting lines, and those about refusals that were repeated until `now`.
-    async fn write(&self, now: Duration) {
+    async fn write(&self, now: Duration) -> StepOutcome {
         let (events, dropped) = {
             let mut waiting = self.waiting();
             let mut events = std::mem::take(&mut waiting.events);
@@ -138,7 +140,7 @@ impl Audit {
             ..Event::new(Kind::Dropped)
         });
         if events.is_empty() && notice.is_none() {
-            return;
+            return StepOutcome::Idle;
         }
         let count = events.len() as u64;
         let lines: String = notice.iter().chain(&events).map(Event::to_line).collect();
@@ -148,7 +150,7 @@ impl Audit {
             file.write_all(lines.as_bytes()).and_then(|()| file.flush())
         });
         let error = match writing.await {
-            Ok(Ok(())) => return,
+            Ok(Ok(())) => return StepOutcome::Idle,
             Ok(Err(error)) => error.to_string(),
             Err(error) => error.to_string(),
         };
@@ -160,6 +162,7 @@ impl Audit {
         }
         self.dropped.add(count);
         self.waiting().dropped += dropped + count;
+        StepOutcome::Failed(error)
     }
 }
 

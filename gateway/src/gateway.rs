@@ -33,7 +33,7 @@ use cairn_service::usage::Holders;
 use cairn_service::{Parts, Service};
 use cairn_telemetry::{Registry, RequestIds};
 use cairn_wire::metadata as wire;
-use cairn_world::{Clock, Entropy};
+use cairn_world::{Clock, Entropy, StepOutcome};
 use http::{Request, Response};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
@@ -272,11 +272,12 @@ impl Gateway {
     /// writes the audit log and the access logs of buckets, for as long as the future is polled.
     #[boxed]
     pub async fn keep(&self) {
+        let tasks = &self.inner.service.tasks;
         tokio::join!(
-            self.inner.service.sessions.keep(),
-            self.inner.service.path.views.keep(),
-            self.inner.service.identities.keep_uses(),
-            self.inner.service.identities.keep_limits(),
+            self.inner.service.sessions.keep(tasks),
+            self.inner.service.path.views.keep(tasks),
+            self.inner.service.identities.keep_uses(tasks),
+            self.inner.service.identities.keep_limits(tasks),
             self.keep_jobs(),
             self.keep_replication(),
             self.inner.exchange.keep(self.registry()),
@@ -306,13 +307,13 @@ impl Gateway {
 
     async fn keep_vault(&self) {
         if let Some(vault) = &self.inner.vault {
-            vault.keep().await;
+            vault.keep(&self.inner.service.tasks).await;
         }
     }
 
     async fn keep_audit_log(&self) {
         if let Some(audit) = self.inner.audit.get() {
-            audit.keep().await;
+            audit.keep(&self.inner.service.tasks).await;
         }
     }
 
@@ -338,10 +339,13 @@ impl Gateway {
             ..
         } = self.inner.as_ref();
         let metadata = &service.path.metadata;
+        let task = service.tasks.task("cluster-metrics");
         loop {
             let answers = metadata.answers_within(tuning::READY_PATIENCE).await;
             let mut owed = None;
-            match metadata.status(wire::GetStatus {}).await {
+            let status = metadata.status(wire::GetStatus {}).await;
+            task.end_with(&status);
+            match status {
                 Ok(mut status) => {
                     owed = status.work.as_ref().map(|work| work.owed);
                     // A leader that has lost its majority still reports itself as the leader.
@@ -374,15 +378,21 @@ impl Gateway {
             clock,
             ..
         } = self.inner.as_ref();
+        let task = service.tasks.task("usage-metrics");
         // A gateway that has just started may not reach the metadata yet.
         clock.sleep(tuning::STATUS_EVERY).await;
         loop {
+            let mut outcome = StepOutcome::Idle;
             for holders in [Holders::Buckets, Holders::Accounts] {
                 match service.largest(holders, tuning::USAGE_SERIES).await {
                     Ok(usages) => metrics.show_usage(holders, &usages),
-                    Err(error) => tracing::debug!(%error, "the usage cannot be read now"),
+                    Err(error) => {
+                        tracing::debug!(%error, "the usage cannot be read now");
+                        outcome = StepOutcome::Failed(error.to_string());
+                    }
                 }
             }
+            task.end(outcome);
             clock.sleep(tuning::USAGE_EVERY).await;
         }
     }

@@ -101,4 +101,6 @@ mod count_tests;
 #[cfg(test)]
 mod restore_tests;
 #[cfg(test)]
+mod task_tests;
+#[cfg(test)]
 mod tests;

@@ -29,7 +29,7 @@ use cairn_wire::metadata::{
     Answer, BuildName, DiskStatus, Entry, GetMembers, MarkStatus, MembersAnswer, Query, RaftStatus,
     Refusal, Reply, StatusAnswer,
 };
-use cairn_world::{Clock, buggify, is_shortage, lock};
+use cairn_world::{Clock, TaskBoard, buggify, is_shortage, lock};
 use prost::Message as _;
 
 use crate::backup::Backups;
@@ -122,6 +122,7 @@ pub struct Metadata {
     repair_notes: Arc<Mutex<RepairNotes>>,
     builds: RunningBuilds,
     backups: Backups,
+    tasks: TaskBoard,
     audited: Mutex<Option<MarkStatus>>,
     check_notes: Mutex<checks::CheckNotes>,
     /// The master key of this process.
@@ -148,6 +149,7 @@ impl Metadata {
             reports: Reports::new(clock.monotonic()),
             repair_notes: Arc::default(),
             builds: RunningBuilds::default(),
+            tasks: TaskBoard::new(Arc::clone(&clock)),
             clock,
             clock_watch: Mutex::default(),
             passing_idle_time: tokio::sync::Mutex::default(),
@@ -409,7 +411,9 @@ impl MetadataService for Metadata {
             return Ok(Answer { answer });
         }
         if let Some(Asked::GetRepair(_)) = query.query {
-            let answer = Some(Kind::Repair(self.repair_state(view).await?));
+            let mut state = self.repair_state(view).await?;
+            state.tasks = self.task_states();
+            let answer = Some(Kind::Repair(state));
             return Ok(Answer { answer });
         }
         if let Some(Asked::PlanCoding(asked)) = query.query {

@@ -23,6 +23,27 @@ struct Jobs {
     jobs: Vec<Job>,
 }
 
+#[derive(Debug, Deserialize)]
+struct SystemWork {
+    jobs: Vec<Job>,
+    /// Older servers do not report them.
+    tasks: Option<Vec<Task>>,
+}
+
+/// A background task, as the server describes it.
+#[derive(Debug, Deserialize)]
+struct Task {
+    name: String,
+    runs_on: String,
+    status: String,
+    done: u64,
+    total: Option<u64>,
+    unit: String,
+    failures: u64,
+    last_error: Option<String>,
+    last_error_time: Option<String>,
+}
+
 /// A job, as the server describes it.
 #[derive(Debug, Deserialize)]
 struct Job {
@@ -53,7 +74,8 @@ struct Job {
 pub(super) fn run(client: &Client, command: JobCommand) -> Result<(), Fatal> {
     match command {
         JobCommand::Submit(args) => submit(client, args.operation),
-        JobCommand::List => {
+        JobCommand::List { system: true } => list_system(client),
+        JobCommand::List { system: false } => {
             let Jobs { jobs } = read(&client.call("GET", "/v1/jobs", Vec::new())?)?;
             console::columns(&["name", "kind", "status", "progress"]);
             jobs.iter().map(Job::line).for_each(console::line);
@@ -72,6 +94,22 @@ pub(super) fn run(client: &Client, command: JobCommand) -> Result<(), Fatal> {
         JobCommand::Resume { name } => steer(client, &name, "/resume"),
         JobCommand::Cancel { name } => steer(client, &name, "/cancel"),
     }
+}
+
+fn list_system(client: &Client) -> Result<(), Fatal> {
+    let SystemWork { jobs, tasks } =
+        read(&client.call("GET", "/v1/jobs?system=true", Vec::new())?)?;
+    console::columns(&["name", "kind", "status", "progress"]);
+    // An older server ignores the parameter.
+    let own = jobs.iter().filter(|job| job.submitter.is_none());
+    own.map(Job::line).for_each(console::line);
+    match tasks {
+        Some(tasks) => tasks.iter().map(Task::line).for_each(console::line),
+        None => console::notice(
+            "The server runs an older release, which does not report its background tasks.",
+        ),
+    }
+    Ok(())
 }
 
 fn read<'a, T: Deserialize<'a>>(answer: &'a str) -> Result<T, Fatal> {
@@ -297,6 +335,33 @@ fn read_list(list: &str, keys: Option<Keys>) -> Result<Value, Fatal> {
     Ok(document)
 }
 
+impl Task {
+    fn line(&self) -> String {
+        let Self {
+            name,
+            runs_on,
+            status,
+            done,
+            unit,
+            ..
+        } = self;
+        let total = self
+            .total
+            .map(|total| format!(" of {total}"))
+            .unwrap_or_default();
+        let mut line = format!("{name}\t{runs_on}\t{status}\t{done}{total} {unit}");
+        if self.failures > 0 {
+            line.push_str(&format!("\t{} failures", self.failures));
+        }
+        match (&self.last_error, &self.last_error_time) {
+            (Some(error), Some(time)) => line.push_str(&format!("\tlast error at {time}: {error}")),
+            (Some(error), None) => line.push_str(&format!("\t{error}")),
+            (None, _) => {}
+        }
+        line
+    }
+}
+
 impl Job {
     /// Returns how far the job is.
     fn progress(&self) -> String {
@@ -390,6 +455,15 @@ mod tests {
             "bytes_per_second":35000.0,"reports":[]}"#;
         let job: Job = read(answer).unwrap();
         assert_eq!(job.progress(), "3 MiB to go, 35 kB/s, about 1m30s left");
+    }
+
+    #[test]
+    fn a_task_shows_its_progress_and_its_last_error() {
+        let answer = r#"{"name":"disk-check","runs_on":"leader","status":"running","done":4,"total":10,"unit":"chunks",
+            "failures":2,"last_error":"no quorum","last_error_time":"2030-01-31T12:00:00.000Z"}"#;
+        let task: Task = read(answer).unwrap();
+        let line = "disk-check\tleader\trunning\t4 of 10 chunks\t2 failures\tlast error at 2030-01-31T12:00:00.000Z: no quorum";
+        assert_eq!(task.line(), line);
     }
 
     #[test]

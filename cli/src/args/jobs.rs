@@ -9,7 +9,11 @@ pub(crate) enum JobCommand {
     /// Submit a job that works on many objects. It goes on until it is done, whatever process is lost
     Submit(Box<SubmitArgs>),
     /// List the jobs, the newest first
-    List,
+    List {
+        /// List the cluster's own jobs and all background tasks, with their progress and last error
+        #[arg(long)]
+        system: bool,
+    },
     /// Show a job
     Show {
         /// Name of the job

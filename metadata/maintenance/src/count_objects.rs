@@ -27,6 +27,7 @@ pub struct CountObjects {
 }
 
 impl LeaderTask for CountObjects {
+    const ID: &'static str = "object-count";
     const NAME: &'static str = "the counting of older objects";
     const POLL: Duration = Duration::from_secs(1);
     const RETRY: Duration = Duration::from_secs(5);

@@ -23,6 +23,7 @@ pub(super) struct DeleteKeys {
 }
 
 impl LeaderTask for DeleteKeys {
+    const ID: &'static str = "key-deletion";
     const NAME: &'static str = "the deletion of encryption keys";
     const POLL: Duration = Duration::from_secs(1);
 

@@ -34,6 +34,7 @@ impl TokenExpiry {
 }
 
 impl LeaderTask for TokenExpiry {
+    const ID: &'static str = "token-expiry";
     const NAME: &'static str = "the deletion of expired tokens";
     const POLL: Duration = Duration::from_secs(10);
 

@@ -55,6 +55,7 @@ pub struct FindOrphans {
 }
 
 impl LeaderTask for FindOrphans {
+    const ID: &'static str = "orphan-search";
     const NAME: &'static str = "the search for orphans";
     const POLL: Duration = Duration::from_millis(500);
     const RETRY: Duration = Duration::from_secs(5);
@@ -62,6 +63,10 @@ impl LeaderTask for FindOrphans {
     fn start_over(&mut self) {
         self.ledger.forget();
         self.searched = None;
+    }
+
+    fn obstacle(&self) -> Option<String> {
+        self.silent.obstacle(self.metadata.clock().monotonic())
     }
 
     async fn step(&mut self) -> Result<Duration, StepError> {

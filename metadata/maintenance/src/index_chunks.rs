@@ -16,6 +16,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 pub(super) struct IndexChunks(pub(super) Arc<dyn Replica>);
 
 impl LeaderTask for IndexChunks {
+    const ID: &'static str = "chunk-index";
     const NAME: &'static str = "the indexing of older chunks";
     const POLL: Duration = Duration::from_secs(1);
     const RETRY: Duration = Duration::from_secs(5);

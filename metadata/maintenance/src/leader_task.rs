@@ -1,8 +1,8 @@
 //! The loop that runs every background task of the metadata leader.
 //!
 //! A task implements [`LeaderTask`]: it does one step and says when the next one is due. The loop runs
-//! these steps for as long as this replica leads, starts the task over after an election, and logs what
-//! failed. To add a task, write a file with its steps and run it in [`super::MaintenanceTasks::run`].
+//! these steps for as long as this replica leads, starts the task over after an election, and reports their
+//! outcomes. To add a task, write a file with its steps and run it in [`super::MaintenanceTasks::run`].
 //!
 //! ```text
 //!  every POLL ──> leadership changed? start_over ──> does this replica lead, and is a step due? ──> step
@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use cairn_model::DiskId;
 use cairn_rpc::MetadataError;
+use cairn_world::{StepOutcome, TaskStatus};
 use tokio::sync::watch;
 
 use super::pace::rest;
@@ -26,6 +27,8 @@ const LOG_TARGET: &str = "cairn_metadata::planner::leader_task";
     reason = "the futures are only used with known task types"
 )]
 pub trait LeaderTask {
+    /// The name under which `cairn admin job list --system` shows the task.
+    const ID: &'static str;
     /// The name of the task in log lines, with its article.
     const NAME: &'static str;
     /// Longest pause of the loop. A task with nothing to do returns it from [`LeaderTask::step`].
@@ -44,6 +47,11 @@ pub trait LeaderTask {
     /// Does one step. Returns the time from its start to the next one; a time of at most
     /// [`LeaderTask::POLL`] is a pause after the step instead.
     async fn step(&mut self) -> Result<Duration, StepError>;
+
+    /// Returns why a part of the work has to wait although the last step has succeeded, such as for a single disk.
+    fn obstacle(&self) -> Option<String> {
+        None
+    }
 
     /// Logs the failure of a step. Returns the time to the next one.
     fn failed(&mut self, error: StepError) -> Duration {
@@ -82,6 +90,7 @@ impl From<std::io::Error> for StepError {
 pub struct Runner<T> {
     metadata: Arc<dyn Replica>,
     task: T,
+    status: TaskStatus,
     /// The term of the leadership that the task works for.
     term: Option<u64>,
     /// When the next step may begin.
@@ -92,6 +101,7 @@ impl<T: LeaderTask> Runner<T> {
     /// Creates the schedule of a task, whose first step is due at once.
     pub fn new(metadata: Arc<dyn Replica>, task: T) -> Self {
         Self {
+            status: metadata.tasks().task(T::ID),
             metadata,
             task,
             term: None,
@@ -117,13 +127,25 @@ impl<T: LeaderTask> Runner<T> {
         if term != self.term && !is_pause && !T::ON_EVERY_REPLICA {
             self.term = term;
             self.task.start_over();
+            self.status.reset();
         }
         if (term.is_none() && !T::ON_EVERY_REPLICA) || now < self.due {
             return T::POLL;
         }
+        self.status.begin();
         let next = match self.task.step().await {
-            Ok(next) => next,
-            Err(error) => self.task.failed(error),
+            Ok(next) => {
+                self.status.end(match self.task.obstacle() {
+                    Some(obstacle) => StepOutcome::Failed(obstacle),
+                    None if next < T::POLL => StepOutcome::MoreWork,
+                    None => StepOutcome::Idle,
+                });
+                next
+            }
+            Err(error) => {
+                self.status.end(StepOutcome::Failed(error.to_string()));
+                self.task.failed(error)
+            }
         };
         if next > T::POLL {
             self.due = now + next;

@@ -12,7 +12,7 @@
 //! ```
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -24,7 +24,7 @@ use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
     AcceptClock, Condemned, EndSession, ExpireLeases, FinishDelete, GarbageAnswer, GetGarbage,
 };
-use cairn_world::buggify;
+use cairn_world::{buggify, lock};
 use futures_util::StreamExt as _;
 use futures_util::stream;
 
@@ -62,9 +62,12 @@ pub(super) struct Maintenance {
     level: Level,
     /// When the log mentions the clock jump again.
     jump_due: Duration,
+    /// What has failed in the current step. Its parts do not depend on each other, so it goes on.
+    trouble: Mutex<Option<String>>,
 }
 
 impl LeaderTask for Maintenance {
+    const ID: &'static str = "garbage-collection";
     const NAME: &'static str = "a background round";
     const POLL: Duration = Duration::from_millis(500);
     const SURVIVES_PAUSE: bool = true;
@@ -75,18 +78,31 @@ impl LeaderTask for Maintenance {
         self.condemned_next.clear();
     }
 
+    fn obstacle(&self) -> Option<String> {
+        let now = self.metadata.clock().monotonic();
+        lock(&self.trouble)
+            .clone()
+            .or_else(|| self.hanging.obstacle(now))
+    }
+
     async fn step(&mut self) -> Result<Duration, StepError> {
+        *lock(&self.trouble) = None;
         let busy = self.round().await;
         let next = match busy {
             Ok(true) => Duration::ZERO,
             Ok(false) => Self::POLL,
-            Err(error) => self.failed(error.into()),
+            Err(error) => {
+                self.note_trouble(error.to_string());
+                self.failed(error.into())
+            }
         };
         if let Err(error) = self.place().await {
             tracing::warn!(target: LOG_TARGET, %error, "the first table could not be placed, it will be tried again");
+            self.note_trouble(format!("the first table could not be placed: {error}"));
         }
         if let Err(error) = self.raise_level().await {
             tracing::warn!(target: LOG_TARGET, %error, "the feature level could not be raised, it will be tried again");
+            self.note_trouble(format!("the feature level could not be raised: {error}"));
         }
         Ok(next)
     }
@@ -106,6 +122,7 @@ impl Maintenance {
             condemned_next: Bytes::new(),
             hanging: AvoidedDisks::default(),
             failed,
+            trouble: Mutex::default(),
             unplaced: Some(placement::Quiet::default()),
             level: Level::new(now),
             jump_due: Duration::ZERO,
@@ -248,6 +265,10 @@ impl Maintenance {
         Ok(true)
     }
 
+    fn note_trouble(&self, what: String) {
+        lock(&self.trouble).get_or_insert(what);
+    }
+
     /// Deletes shards from one disk. Returns false if the deletes have to wait for the disk.
     async fn delete_on(&self, disk: DiskId, generation: u16, deletes: Vec<ShardDelete>) -> bool {
         let clock = self.metadata.clock().as_ref();
@@ -269,6 +290,7 @@ impl Maintenance {
             }
             Some(Err(error)) => {
                 tracing::warn!(target: LOG_TARGET, %disk, %error, "deletes wait for the disk");
+                self.note_trouble(format!("deletes wait for disk {disk}: {error}"));
                 false
             }
             None => {

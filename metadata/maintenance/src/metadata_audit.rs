@@ -62,6 +62,7 @@ pub struct MetadataAudit {
 }
 
 impl LeaderTask for MetadataAudit {
+    const ID: &'static str = "audit-loop";
     const NAME: &'static str = "the metadata audit";
     const POLL: Duration = Duration::from_secs(1);
     const RETRY: Duration = FIRST;

@@ -67,6 +67,15 @@ impl AvoidedDisks {
         self.avoid(disk, now, time);
     }
 
+    /// Names a disk that is avoided at `now`, for operators.
+    pub(super) fn obstacle(&self, now: Duration) -> Option<String> {
+        let all = self.all();
+        let (disk, _) = all.iter().find(|(_, until)| **until > now)?;
+        Some(format!(
+            "disk {disk} fails or does not answer, and is tried again later"
+        ))
+    }
+
     /// Whether `disk` is avoided at `now`.
     pub(super) fn contains(&self, disk: DiskId, now: Duration) -> bool {
         self.all().get(&disk).is_some_and(|until| *until > now)

@@ -57,6 +57,7 @@ pub(super) struct PoolUpkeep {
 }
 
 impl LeaderTask for PoolUpkeep {
+    const ID: &'static str = "pool-upkeep";
     const NAME: &'static str = "the upkeep of the pools";
     const POLL: Duration = Duration::from_secs(1);
     const RETRY: Duration = Duration::from_secs(10);

@@ -54,12 +54,17 @@ pub struct RecheckDisks {
 }
 
 impl LeaderTask for RecheckDisks {
+    const ID: &'static str = "disk-check";
     const NAME: &'static str = "a check of disks in doubt";
     const POLL: Duration = Duration::from_secs(1);
     const RETRY: Duration = Duration::from_secs(5);
 
     fn start_over(&mut self) {
         self.ledger.forget();
+    }
+
+    fn obstacle(&self) -> Option<String> {
+        self.avoided.obstacle(self.metadata.clock().monotonic())
     }
 
     async fn step(&mut self) -> Result<Duration, StepError> {

@@ -61,6 +61,8 @@ struct Walk {
     /// Whether releases were proposed for the next page. It is read a second time then, and no more.
     is_repeated: bool,
     spared: BTreeSet<SlotId>,
+    /// Why the last page has to be tried again.
+    error: Option<String>,
 }
 
 /// The last complete walk of a disk.
@@ -84,12 +86,19 @@ pub(super) struct ReleaseSlots {
 }
 
 impl LeaderTask for ReleaseSlots {
+    const ID: &'static str = "slot-release";
     const NAME: &'static str = "the release of moved slots";
     const POLL: Duration = Duration::from_secs(1);
 
     fn start_over(&mut self) {
         self.walks.clear();
         self.walked.clear();
+    }
+
+    fn obstacle(&self) -> Option<String> {
+        self.walks
+            .iter()
+            .find_map(|(disk, walk)| Some(format!("disk {disk}: {}", walk.error.as_ref()?)))
     }
 
     async fn step(&mut self) -> Result<Duration, StepError> {
@@ -180,6 +189,7 @@ impl ReleaseSlots {
                     after: None,
                     is_repeated: false,
                     spared: BTreeSet::new(),
+                    error: None,
                 });
             }
         }
@@ -194,6 +204,7 @@ impl ReleaseSlots {
     ) -> Stepped {
         let generation = cluster.generation;
         let has_ended = self.release_page(generation, seats, disk, &mut walk).await;
+        walk.error = has_ended.as_ref().err().map(ToString::to_string);
         let has_ended = has_ended.unwrap_or_else(|error| {
             tracing::debug!(target: LOG_TARGET, %disk, %error, "a release has to wait");
             walk.resumes = self.clock.monotonic() + REST;

@@ -98,6 +98,7 @@ pub(super) struct Repair {
 }
 
 impl LeaderTask for Repair {
+    const ID: &'static str = "repair-loop";
     const NAME: &'static str = "a step of repair";
     const POLL: Duration = Duration::from_millis(500);
     const SURVIVES_PAUSE: bool = true;
@@ -110,6 +111,10 @@ impl LeaderTask for Repair {
         self.walked.clear();
         self.verified = VerifiedChunks::default();
         *lock(&self.notes) = RepairNotes::default();
+    }
+
+    fn obstacle(&self) -> Option<String> {
+        lock(&self.notes).recent_failure(self.clock.monotonic())
     }
 
     async fn step(&mut self) -> Result<Duration, StepError> {

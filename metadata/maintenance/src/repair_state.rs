@@ -50,6 +50,18 @@ pub struct RepairNotes {
     pub(super) verified: VerifiedTotals,
 }
 
+impl RepairNotes {
+    /// Describes a rebuild that has failed lately.
+    pub(super) fn recent_failure(&self, now: Duration) -> Option<String> {
+        let mut failures = self.failures.iter();
+        let (disk, failure) = failures.find(|(_, failure)| failure.at + FAILURE_SHOWN > now)?;
+        Some(format!(
+            "a shard could not be rebuilt on disk {disk}: {}",
+            failure.error
+        ))
+    }
+}
+
 /// All that the state of the repair follows from.
 #[derive(Debug)]
 pub struct RepairFacts<'a> {

@@ -22,7 +22,7 @@ use cairn_wire::metadata::{
     CheckKind, Chunk, ChunkKey, ChunkPage, ClockStatus, ClusterAnswer, DiskKind, GetChunkRows,
     GetChunks, GetCluster, GetSessions, MarkStatus, Query, SessionsAnswer,
 };
-use cairn_world::{Clock, Entropy, WallMillis};
+use cairn_world::{Clock, Entropy, TaskBoard, WallMillis};
 use tokio::sync::oneshot;
 
 use crate::check_ledger::CheckPositions;
@@ -63,6 +63,9 @@ pub trait Replica: RepairReplica {
 
     /// The source of random numbers.
     fn entropy(&self) -> &dyn Entropy;
+
+    /// The status of the background tasks of this replica.
+    fn tasks(&self) -> &TaskBoard;
 
     /// The term in which this replica believes that it leads.
     fn leadership(&self) -> Option<u64>;

@@ -18,6 +18,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 pub(super) struct SiteUpkeep(pub(super) Arc<dyn Replica>);
 
 impl LeaderTask for SiteUpkeep {
+    const ID: &'static str = "site-upkeep";
     const NAME: &'static str = "the upkeep of a site";
     const POLL: Duration = Duration::from_secs(1);
 

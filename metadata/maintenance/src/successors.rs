@@ -421,6 +421,7 @@ impl LateSuccessors {
 }
 
 impl LeaderTask for LateSuccessors {
+    const ID: &'static str = "successor-search";
     const NAME: &'static str = "the search for chunks that were recoded after the backup";
     const POLL: Duration = Duration::from_secs(1);
     const RETRY: Duration = Duration::from_secs(5);

@@ -22,6 +22,7 @@ pub(super) struct TrimChanges {
 }
 
 impl LeaderTask for TrimChanges {
+    const ID: &'static str = "change-log-trim";
     const NAME: &'static str = "the trimming of the change log";
     const POLL: Duration = Duration::from_secs(1);
 

@@ -54,6 +54,7 @@ pub struct UnfreezeDeletion {
 }
 
 impl LeaderTask for UnfreezeDeletion {
+    const ID: &'static str = "restore-check";
     const NAME: &'static str = "the check after a restore";
     const POLL: Duration = Duration::from_secs(1);
     const RETRY: Duration = Duration::from_secs(10);

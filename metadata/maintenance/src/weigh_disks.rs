@@ -49,6 +49,7 @@ impl WeighDisks {
 }
 
 impl LeaderTask for WeighDisks {
+    const ID: &'static str = "disk-weights";
     const NAME: &'static str = "the weighing of the disks";
     const POLL: Duration = Duration::from_millis(500);
 

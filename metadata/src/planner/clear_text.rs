@@ -65,7 +65,11 @@ async fn remove(metadata: &Metadata) -> Duration {
         "the files of this node are replaced, because they contain secret keys in clear text"
     );
     metadata.no_secrets_under_way().await;
-    match metadata.host().renew_files(UserKey::PREFIX, spare()).await {
+    let status = metadata.tasks().task("clear-text-removal");
+    status.begin();
+    let renewed = metadata.host().renew_files(UserKey::PREFIX, spare()).await;
+    status.end_with(&renewed);
+    match renewed {
         Ok(()) => {
             tracing::info!(
                 "no file of this node's metadata contains secret keys in clear text any more"

@@ -50,6 +50,7 @@ fn is_over(since: &mut Option<Duration>, now: Duration) -> bool {
 }
 
 impl LeaderTask for SecretKeys {
+    const ID: &'static str = "secret-key-encryption";
     const NAME: &'static str = "the encryption of secret keys";
     const POLL: Duration = Duration::from_secs(1);
     const RETRY: Duration = Duration::from_secs(5);

@@ -169,6 +169,7 @@ impl Voters {
 }
 
 impl LeaderTask for Voters {
+    const ID: &'static str = "voters";
     const NAME: &'static str = "a change of the metadata group";
     const POLL: Duration = Duration::from_millis(500);
 

@@ -1,4 +1,4 @@
-//! The progress of the leader's checks, for operators.
+//! The progress of the leader's checks and other tasks, for operators.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,9 @@ use cairn_maintenance::check_ledger::CheckPositions;
 use cairn_maintenance::repair::RepairReplica as _;
 use cairn_maintenance::replica::{Replica as _, read_positions};
 use cairn_model::DiskId;
-use cairn_wire::metadata::{CheckKind, CheckProgress};
+use cairn_wire::metadata::{CheckKind, CheckProgress, TaskState};
 use cairn_world::lock;
+use cairn_world::task_board::TaskRecord;
 
 use super::Metadata;
 
@@ -58,6 +59,27 @@ impl Metadata {
         self.positions(kind)
             .get(&None)
             .map(|position| position.chunks)
+    }
+
+    /// The background tasks of this replica.
+    pub(super) fn task_states(&self) -> Vec<TaskState> {
+        let state = |(name, record): (String, TaskRecord)| {
+            let (last_error_ms, last_error) = record
+                .last_error
+                .map(|error| (error.time, error.message))
+                .unwrap_or_default();
+            TaskState {
+                name,
+                running: record.is_running,
+                failing: record.is_failing,
+                steps: record.steps,
+                failures: record.failures,
+                last_step_ms: record.last_step.unwrap_or(0),
+                last_error_ms,
+                last_error,
+            }
+        };
+        self.tasks.list().into_iter().map(state).collect()
     }
 
     /// The checks that are under way.

@@ -14,7 +14,7 @@ use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::session::SessionKey;
 use cairn_store::{StoreError, View};
 use cairn_wire::metadata::{CheckKind, DiskKind, MarkStatus, SessionsAnswer};
-use cairn_world::{Clock, Entropy, lock};
+use cairn_world::{Clock, Entropy, TaskBoard, lock};
 
 use super::Metadata;
 
@@ -22,6 +22,10 @@ use super::Metadata;
 impl Replica for Metadata {
     fn clock(&self) -> &Arc<dyn Clock> {
         &self.clock
+    }
+
+    fn tasks(&self) -> &TaskBoard {
+        &self.tasks
     }
 
     fn entropy(&self) -> &dyn Entropy {

@@ -124,6 +124,8 @@ pub const REPAIR_BEGIN_AFTER_MS_MIN: u64 = 15_000;
 pub const REPAIR_BEGIN_AFTER_MS_DEFAULT: u64 = 3_600_000;
 /// The lowest rate of repair that an operator can choose, in bytes per second.
 pub const REPAIR_RATE_MIN: u64 = 100_000;
+/// The longest error of a background task that operators are shown, in bytes.
+pub const TASK_ERROR_LEN_MAX: usize = 500;
 /// The disks of a node are away if it has not reported for this many milliseconds.
 pub const NODE_SILENT_MS: u64 = 10_000;
 /// Chunks per page of the list of chunks with missing shards, and of the list of chunks in moving

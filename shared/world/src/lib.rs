@@ -8,8 +8,8 @@
 //! ([`mod@cairn_model::planted`]) and rare branches ([`mod@buggify`]). The interface to the network is in
 //! `cairn_rpc`, because the simulation replaces whole calls and not packets.
 //!
-//! The crate also has the functions with which all others take their locks, such as [`lock`], and the rate limiter
-//! ([`token_bucket`]).
+//! The crate also has the functions with which all others take their locks, such as [`lock`], the rate limiter
+//! ([`token_bucket`]), and the status of background tasks ([`task_board`]).
 
 pub mod aligned;
 mod alignment;
@@ -22,6 +22,7 @@ mod name;
 pub mod real;
 mod shortage;
 pub mod sim;
+pub mod task_board;
 pub mod token_bucket;
 
 pub use aligned::AlignedBuf;
@@ -31,3 +32,4 @@ pub use disk::{Access, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space};
 pub use entropy::Entropy;
 pub use locks::{ignore_poison, lock, read_lock, write_lock};
 pub use shortage::{SHORTAGE_PAUSE, is_shortage};
+pub use task_board::{StepOutcome, TaskBoard, TaskStatus};

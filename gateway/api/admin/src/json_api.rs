@@ -32,6 +32,7 @@ mod routes;
 mod sites;
 mod storage_classes;
 mod targets;
+mod tasks;
 mod usage;
 mod users;
 mod witness;

@@ -30,7 +30,7 @@ use cairn_wire::commands;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::Refusal;
 use cairn_wire::metadata::entry::Command;
-use cairn_world::{Clock, Entropy, buggify, lock};
+use cairn_world::{Clock, Entropy, TaskBoard, buggify, lock};
 use futures_util::FutureExt as _;
 use tokio::sync::{Notify, oneshot};
 
@@ -515,7 +515,8 @@ impl Sessions {
 
     /// Replaces, keeps alive and ends sessions for as long as the future is polled.
     #[boxed]
-    pub async fn keep(&self) {
+    pub async fn keep(&self, tasks: &TaskBoard) {
+        let status = tasks.task("sessions");
         loop {
             let tick = self.clock.sleep(tuning::KEEP_ALIVE);
             tokio::select! {
@@ -524,13 +525,17 @@ impl Sessions {
             }
             self.retire_stale(&mut self.held());
             self.end_idle().await;
-            self.send_keep_alives().await;
+            let sent = self.send_keep_alives().await;
+            status.end_with(&sent);
+            if let Err(error) = sent {
+                tracing::warn!(%error, "sessions could not be kept alive");
+            }
         }
     }
 
     /// Sends a keep-alive for all open sessions. Otherwise the leader would expire a session whose only upload is long
     /// and sends no commands.
-    async fn send_keep_alives(&self) {
+    async fn send_keep_alives(&self) -> Result<(), MetadataError> {
         let open: Vec<u64> = {
             let held = self.held();
             held.current
@@ -540,11 +545,9 @@ impl Sessions {
                 .collect()
         };
         if open.is_empty() {
-            return;
+            return Ok(());
         }
-        if let Err(error) = self.metadata.keep_alive(&open).await {
-            tracing::warn!(%error, "sessions could not be kept alive");
-        }
+        self.metadata.keep_alive(&open).await
     }
 
     /// Accepts no further requests, and ends every session as soon as its last guard is dropped.

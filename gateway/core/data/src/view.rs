@@ -16,7 +16,7 @@ use cairn_objects::storage_class::rank;
 use cairn_placement::{DomainLevel, PartitionRow, PartitionTable, PoolTables, ShardSpread, Slot};
 use cairn_wire::metadata as wire;
 use cairn_wire::pools::{PoolCoding, PoolSet, STANDARD};
-use cairn_world::{Clock, buggify, read_lock, write_lock};
+use cairn_world::{Clock, TaskBoard, buggify, read_lock, write_lock};
 
 use crate::metadata::{Metadata, QueryError};
 use crate::{error, tuning};
@@ -383,14 +383,17 @@ impl Views {
 
     /// Refreshes the view regularly for as long as the future is polled.
     #[boxed]
-    pub async fn keep(&self) {
+    pub async fn keep(&self, tasks: &TaskBoard) {
+        let status = tasks.task("cluster-view");
         loop {
             self.clock.sleep(tuning::VIEW_REFRESH).await;
             if buggify("view-late") {
                 self.clock.sleep(3 * tuning::VIEW_REFRESH).await;
             }
             let stale = self.cached();
-            if let Err(error) = self.newer_than(stale.as_ref()).await {
+            let refreshed = self.newer_than(stale.as_ref()).await;
+            status.end_with(&refreshed);
+            if let Err(error) = refreshed {
                 tracing::warn!(%error, "the cluster view could not be refreshed");
             }
         }

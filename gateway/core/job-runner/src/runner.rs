@@ -134,8 +134,11 @@ impl Jobs {
     /// Looks for jobs from time to time.
     async fn find_jobs(&self, found: &mpsc::UnboundedSender<wire::Job>) {
         let mut has_permanent = false;
+        let status = self.service.tasks.task("job-scheduler");
         loop {
-            let pause = match self.look_for_jobs(&mut has_permanent, found).await {
+            let looked = self.look_for_jobs(&mut has_permanent, found).await;
+            status.end_with(&looked);
+            let pause = match looked {
                 Ok(true) => tuning::JOBS_EVERY,
                 Ok(false) => tuning::JOBS_LEVEL_EVERY,
                 Err(error) => {

@@ -89,7 +89,7 @@ use cairn_objects::digest::EtagKind;
 use cairn_rpc::{MetadataService, ShardRoutes};
 use cairn_telemetry::{Counter, Registry};
 use cairn_wire::metadata as wire;
-use cairn_world::{Clock, Entropy};
+use cairn_world::{Clock, Entropy, TaskBoard};
 
 pub use access::BucketAccess;
 pub use cairn_cluster as cluster;
@@ -121,6 +121,8 @@ pub struct Service {
     pub shares: Shares,
     /// The clock for dates and timeouts.
     pub clock: Arc<dyn Clock>,
+    /// The status of the background tasks of this gateway.
+    pub tasks: TaskBoard,
     /// The counters of object bytes.
     traffic: Traffic,
     /// The keys that encrypt objects.
@@ -229,6 +231,7 @@ impl Service {
             sessions,
             identities,
             shares: Shares::new(parts.memory.documents),
+            tasks: TaskBoard::new(Arc::clone(&clock)),
             traffic: Traffic::new(registry),
             keys: KnownKeys::default(),
             vault: parts.vault,

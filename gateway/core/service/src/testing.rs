@@ -151,7 +151,7 @@ impl TestGateway {
     pub fn let_time_run(&self) -> JoinSet<()> {
         let mut tasks = JoinSet::new();
         let service = Arc::clone(&self.service);
-        tasks.spawn(async move { service.sessions.keep().await });
+        tasks.spawn(async move { service.sessions.keep(&service.tasks).await });
         let clock = Arc::clone(&self.clock);
         let metadata = Arc::clone(&self.metadata);
         tasks.spawn(async move {

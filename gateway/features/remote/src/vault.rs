@@ -35,7 +35,7 @@ use cairn_keys::DataKey;
 use cairn_model::kms_key::VAULT_PREFIX;
 use cairn_objects::encryption::EncryptionContext;
 use cairn_s3::{Code, S3Error};
-use cairn_world::{Clock, lock};
+use cairn_world::{Clock, TaskBoard, lock};
 use http::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -99,13 +99,16 @@ impl Vault {
 
     /// Renews the token for as long as the future is polled. Otherwise it would end while no object is encrypted.
     #[boxed]
-    pub async fn keep(&self) {
+    pub async fn keep(&self, tasks: &TaskBoard) {
+        let status = tasks.task("vault-login");
         loop {
             let renewed = async {
                 let now = self.clock.monotonic();
                 self.login.token(&self.client, now).await.map(drop)
             };
-            if let Err(why) = self.in_time(renewed).await {
+            let renewed = self.in_time(renewed).await;
+            status.end_with(&renewed);
+            if let Err(why) = renewed {
                 tracing::warn!(why, "the gateway is not logged in to Vault");
             }
             self.clock.sleep(tuning::VAULT_LOOK_EVERY).await;

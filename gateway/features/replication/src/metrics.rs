@@ -105,9 +105,12 @@ fn show(registry: &Registry, rules: &[RuleReport]) {
 /// Updates the metrics regularly.
 pub(crate) async fn run(replicator: &Replicator, registry: &Registry) {
     show(registry, &[]);
+    let status = replicator.service.tasks.task("replication-metrics");
     loop {
         replicator.service.clock.sleep(tuning::METRICS_EVERY).await;
-        match replicator.report_all().await {
+        let rules = replicator.report_all().await;
+        status.end_with(&rules);
+        match rules {
             Ok(rules) => show(registry, &rules),
             Err(error) => tracing::debug!(%error, "the numbers of replication cannot be read now"),
         }

@@ -197,10 +197,13 @@ impl GatewayRunner {
     async fn find(self: &Arc<Self>, followers: &mut JoinSet<()>) {
         let mut followed: BTreeMap<Bytes, AbortHandle> = BTreeMap::new();
         let mut news = self.replicator.news.subscribe();
+        let status = self.replicator.service.tasks.task("replication-scheduler");
         loop {
             while followers.try_join_next().is_some() {}
             followed.retain(|_, follower| !follower.is_finished());
-            match self.replicator.destinations().await {
+            let destinations = self.replicator.destinations().await;
+            status.end_with(&destinations);
+            match destinations {
                 Ok(all) => {
                     self.share_bandwidth(&all);
                     for row in all {

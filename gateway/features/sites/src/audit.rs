@@ -95,13 +95,16 @@ struct Auditor {
 /// Compares and repairs for as long as the future is polled.
 pub(crate) async fn run(line: Arc<PeerLine>) {
     let clock = &line.service().clock;
+    let status = line.service().tasks.task("site-comparison");
     let mut auditor = Auditor {
         next_look: clock.monotonic() + tuning::AUDIT_SOON,
         ..Auditor::default()
     };
     loop {
         clock.sleep(tuning::RENEW).await;
-        if let Err(error) = auditor.step(&line).await {
+        let compared = auditor.step(&line).await;
+        status.end_with(&compared);
+        if let Err(error) = compared {
             tracing::debug!(%error, "the sites cannot be compared now");
         }
     }

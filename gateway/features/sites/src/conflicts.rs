@@ -230,6 +230,7 @@ impl Exchange {
 /// new ones, and now and then, because clients end conflicts and change policies.
 pub(crate) async fn run(exchange: Arc<Exchange>) {
     let clock = &exchange.service.clock;
+    let status = exchange.service.tasks.task("site-conflicts");
     let mut seen = 0;
     let mut next_look = clock.monotonic();
     loop {
@@ -240,7 +241,9 @@ pub(crate) async fn run(exchange: Arc<Exchange>) {
         let found = members.answer.conflicts;
         let now = clock.monotonic();
         if found != seen || now >= next_look {
-            match decide(&exchange, &members).await {
+            let decided = decide(&exchange, &members).await;
+            status.end_with(&decided);
+            match decided {
                 Ok(()) => {
                     seen = found;
                     next_look = now + tuning::CONFLICTS_EVERY;

@@ -40,9 +40,12 @@ pub(crate) async fn run(exchange: Arc<Exchange>) {
     let service = &exchange.service;
     let mut holder = None;
     let mut needed_since = None;
+    let status = service.tasks.task("site-exchange");
     let working = async {
         loop {
-            if let Err(error) = step(&exchange, &mut lease, &mut holder, &mut needed_since).await {
+            let stepped = step(&exchange, &mut lease, &mut holder, &mut needed_since).await;
+            status.end_with(&stepped);
+            if let Err(error) = stepped {
                 tracing::debug!(%error, "the lines to other sites cannot be looked after now");
             }
             tokio::select! {

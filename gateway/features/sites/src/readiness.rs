@@ -93,8 +93,11 @@ impl Exchange {
 
     /// Notices what other gateways have done or learnt.
     pub(crate) async fn watch_state(&self) {
+        let status = self.service.tasks.task("site-state");
         loop {
-            if let Err(error) = self.state().await {
+            let state = self.state().await;
+            status.end_with(&state);
+            if let Err(error) = state {
                 tracing::debug!(%error, "the state of the site cannot be read now");
             }
             self.service.clock.sleep(tuning::RENEW).await;

@@ -340,6 +340,43 @@ async fn a_paused_job_waits_and_another_gateway_goes_on() {
 }
 
 #[tokio::test]
+async fn only_the_operator_sees_the_tasks_and_an_error_outlasts_its_outage() {
+    let site = Site::new(1, 0);
+    let service = site.gateway.inner.service.clone();
+    let refresh = tokio::spawn(async move { service.path.views.keep(&service.tasks).await });
+    let refresh_until = async |is_failing: bool| {
+        let tasks = &site.gateway.inner.service.tasks;
+        while !tasks
+            .list()
+            .iter()
+            .any(|(_, task)| task.steps > 0 && task.is_failing == is_failing)
+        {
+            site.clock.advance(std::time::Duration::from_secs(1));
+            tokio::task::yield_now().await;
+        }
+    };
+    site.metadata.set_down(true);
+    refresh_until(true).await;
+    site.metadata.set_down(false);
+    refresh_until(false).await;
+    refresh.abort();
+
+    let target = "/v1/jobs?system=true";
+    let got = site.call_as("root", Method::GET, target, &[], "").await;
+    let listed: Value = serde_json::from_str(&got.text()).unwrap();
+    let tasks = listed["tasks"].as_array().unwrap();
+    let view = tasks
+        .iter()
+        .find(|task| task["name"] == "cluster-view")
+        .unwrap();
+    assert_eq!(view["status"], "resting");
+    assert!(view["last_error"].is_string(), "{view}");
+    assert_eq!(site.call(Method::GET, target, "").await.status, 403);
+    let wrong = site.call_as("root", Method::GET, "/v1/jobs?system=yes", &[], "");
+    assert_eq!(wrong.await.status, 400);
+}
+
+#[tokio::test]
 async fn the_operator_sees_background_work_and_can_pause_the_movement_of_data() {
     let site = Site::new(1, 0);
     let call = async |method, target: &str| {

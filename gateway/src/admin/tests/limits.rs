@@ -119,8 +119,8 @@ async fn two_gateways_share_a_limit() {
     let set = limit(&site, "alice", r#"{"requests_per_second":20}"#).await;
     assert_eq!(set.status, 200);
     for gateway in [&site, &other] {
-        let service = gateway.gateway.clone();
-        tokio::spawn(async move { service.inner.service.identities.keep_limits().await });
+        let service = gateway.gateway.inner.service.clone();
+        tokio::spawn(async move { service.identities.keep_limits(&service.tasks).await });
         granted(gateway, "alice", 1).await;
     }
     let tick = async |by| {

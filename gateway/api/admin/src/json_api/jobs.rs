@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{Path, State};
 use bytes::Bytes;
-use cairn_identity::{Origin, Scope};
+use cairn_identity::{Origin, Scope, check_operator};
 use cairn_jobs::{Destination, JobError, JobInfo, NewJob, Steer};
 use cairn_model::limits;
 use cairn_requests::json;
@@ -15,7 +15,7 @@ use http::{HeaderValue, Request, Response, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::admit_in_scope;
+use super::{admit_in_scope, tasks};
 use crate::api_error::ApiError;
 use crate::state::AdminState;
 use crate::typed;
@@ -101,10 +101,23 @@ pub(crate) async fn list(
     State(gateway): State<Arc<AdminState>>,
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
+    let query = cairn_s3::Query::try_from(request.uri().query())?;
     let (_, origin) = admit(&gateway, request).await?;
-    let jobs = gateway.jobs.list(&origin).await?;
-    let jobs: Vec<Value> = jobs.iter().map(render).collect();
-    Ok(json::answer(StatusCode::OK, &json!({ "jobs": jobs })))
+    let listing = match query.get("system") {
+        None | Some("false") => {
+            let jobs = gateway.jobs.list(&origin).await?;
+            json!({ "jobs": jobs.iter().map(render).collect::<Vec<_>>() })
+        }
+        Some("true") => {
+            check_operator(&origin.user)?;
+            let mut jobs = gateway.jobs.list(&origin).await?;
+            jobs.retain(|job| job.submitter.is_none());
+            let jobs: Vec<Value> = jobs.iter().map(render).collect();
+            json!({ "jobs": jobs, "tasks": tasks::list(&gateway).await? })
+        }
+        Some(_) => return Err(ApiError::invalid("system: it must be true or false")),
+    };
+    Ok(json::answer(StatusCode::OK, &listing))
 }
 
 /// `POST /v1/jobs`

@@ -17,7 +17,8 @@ fn world() -> World {
     let sessions = Sessions::new(metadata, clock.clone(), &OsEntropy, "test".to_owned());
     let sessions = Arc::new(sessions);
     let keeper = Arc::clone(&sessions);
-    tokio::spawn(async move { keeper.keep().await });
+    let tasks = TaskBoard::new(clock.clone());
+    tokio::spawn(async move { keeper.keep(&tasks).await });
     World {
         fake,
         clock,

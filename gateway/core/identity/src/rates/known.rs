@@ -13,7 +13,7 @@ use cairn_data::error;
 use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
-use cairn_world::lock;
+use cairn_world::{TaskBoard, lock};
 
 use super::limiter::Limiter;
 use super::{RateLimit, RateLimits};
@@ -142,7 +142,8 @@ impl Identities {
         let stored = self.read_limits(&row.id).await?.unwrap_or_default();
         let is_counted = self.limits.gateways.number.load(Ordering::Relaxed) > 0;
         if !stored.limits.is_empty() && !is_counted {
-            self.count_gateways().await;
+            // `keep_limits` tries again, and reports a failure.
+            self.count_gateways().await.ok();
         }
         Ok(self.limits.put(row, stored))
     }
@@ -175,7 +176,8 @@ impl Identities {
     /// Keeps the number of gateways current while limits are in use, for as long as the future is
     /// polled.
     #[boxed]
-    pub async fn keep_limits(&self) {
+    pub async fn keep_limits(&self, tasks: &TaskBoard) {
+        let status = tasks.task("rate-limit-shares");
         loop {
             self.clock.sleep(tuning::GATEWAYS_EVERY).await;
             if self
@@ -184,20 +186,18 @@ impl Identities {
                 .is_needed
                 .swap(false, Ordering::Relaxed)
             {
-                self.count_gateways().await;
+                status.end_with(&self.count_gateways().await);
             }
         }
     }
 
     /// Reads the number of gateways. If that fails, the last number stays.
-    async fn count_gateways(&self) {
+    async fn count_gateways(&self) -> Result<(), S3Error> {
         // A gateway counts while it has an open session, so this one needs a session too.
-        let Ok(_session) = self.enter().await else {
-            return;
-        };
-        if let Ok(answer) = self.metadata.sessions(wire::GetSessions {}).await {
-            let number = answer.gateways.max(1);
-            self.limits.gateways.number.store(number, Ordering::Relaxed);
-        }
+        let _session = self.enter().await?;
+        let answer = self.metadata.sessions(wire::GetSessions {}).await;
+        let number = answer.map_err(error::of_query)?.gateways.max(1);
+        self.limits.gateways.number.store(number, Ordering::Relaxed);
+        Ok(())
     }
 }

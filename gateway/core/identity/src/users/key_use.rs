@@ -10,7 +10,7 @@ use cairn_model::limits;
 use cairn_objects::S3Error;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
-use cairn_world::lock;
+use cairn_world::{TaskBoard, lock};
 
 use super::User;
 use crate::{Identities, tuning};
@@ -58,10 +58,13 @@ impl Identities {
 
     /// Stores the uses of access keys regularly, for as long as the future is polled.
     #[boxed]
-    pub async fn keep_uses(&self) {
+    pub async fn keep_uses(&self, tasks: &TaskBoard) {
+        let status = tasks.task("access-key-use");
         loop {
             self.clock.sleep(tuning::KEY_USES_EVERY).await;
-            if let Err(error) = self.record_uses().await {
+            let recorded = self.record_uses().await;
+            status.end_with(&recorded);
+            if let Err(error) = recorded {
                 tracing::debug!(%error, "the use of access keys was not recorded");
             }
         }

@@ -19,7 +19,7 @@ use cairn_remote::notifications::LANES;
 use cairn_service::Service;
 use cairn_service::document_lease::DocumentLease;
 use cairn_service::notifications::{KnownBuckets, Notice, NoticePage};
-use cairn_world::{ignore_poison, lock};
+use cairn_world::{StepOutcome, TaskStatus, ignore_poison, lock};
 use futures_util::future::join_all;
 use tokio::sync::watch;
 
@@ -43,6 +43,9 @@ pub(super) struct Delivery<'a> {
     /// How often the target has failed since the position last moved.
     failures: u32,
     buckets: KnownBuckets,
+    status: TaskStatus,
+    /// Why the target has failed in the current turn.
+    refusal: Option<String>,
 }
 
 /// What became of a page.
@@ -72,6 +75,10 @@ impl<'a> Delivery<'a> {
             taken: BTreeSet::new(),
             failures: 0,
             buckets: KnownBuckets::default(),
+            status: service
+                .tasks
+                .task(&format!("notifications/{}", channel.target.name())),
+            refusal: None,
         }
     }
 
@@ -81,6 +88,10 @@ impl<'a> Delivery<'a> {
         tracing::info!(arn, "buckets can send notifications to this target");
         while !self.is_stopping() {
             let turn = self.turn().await;
+            match self.refusal.take() {
+                Some(why) => self.status.end(StepOutcome::Failed(why)),
+                None => self.status.end_with(&turn),
+            }
             let pause = turn.unwrap_or_else(|error| {
                 tracing::warn!(arn, %error, "notifications wait until the change log can be read");
                 tuning::NOTIFY_TROUBLE
@@ -174,9 +185,13 @@ impl<'a> Delivery<'a> {
             if page.gap {
                 self.note_gap();
             }
+            self.status.begin();
             let sent = self.send(&page, &mut position).await?;
             match sent {
-                Sent::All if page.more || !page.notices.is_empty() => busy = self.now(),
+                Sent::All if page.more || !page.notices.is_empty() => {
+                    self.status.end(StepOutcome::MoreWork);
+                    busy = self.now();
+                }
                 Sent::All if self.now().saturating_sub(busy) >= tuning::NOTIFY_LINGER => {
                     break tuning::NOTIFY_EVERY;
                 }
@@ -287,6 +302,7 @@ impl<'a> Delivery<'a> {
         let pause = tuning::NOTIFY_PAUSE.saturating_mul(1 << self.failures.min(16));
         let pause = pause.min(tuning::NOTIFY_PAUSE_MAX);
         self.failures = self.failures.saturating_add(1);
+        self.refusal = Some(why.to_owned());
         tracing::warn!(
             target_name = self.channel.target.name(),
             why,
