@@ -329,11 +329,7 @@ mod tests {
 
     #[test]
     fn nobody_there_is_certainly_unseen() {
-        let free = TcpListener::bind("127.0.0.1:0")
-            .unwrap()
-            .local_addr()
-            .unwrap()
-            .to_string();
+        let free = format!("127.0.0.1:{}", crate::ports::reserve().unwrap());
         let refused = Connection::open(&free, Duration::from_secs(1));
         assert!(matches!(refused, Err(HttpError::Connect(_))));
     }

@@ -20,6 +20,7 @@ pub mod client;
 pub mod clients;
 pub mod expectation;
 pub mod http;
+pub mod ports;
 pub mod report;
 pub mod runner;
 pub mod sigv4;

@@ -1,20 +1,18 @@
 //! Opens the data directories of the released build, reads everything and writes new data.
 
-use std::net::UdpSocket;
 use std::path::Path;
 use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, Signing};
 use cairn_tests::cluster::{self, Cluster};
 use cairn_tests::patience::eventually;
+use cairn_tests::rerun;
 use cairn_tests::secrets::files_with;
-use cairn_tests::server::{Server, Site, free_port};
+use cairn_tests::server::{Server, Site};
 
 use crate::contents::Contents;
 use crate::{release, versions};
 
-/// Time limit until the ports of the stored cluster are free.
-const PORT_PATIENCE: Duration = Duration::from_secs(300);
 /// Time limit until the files with secret keys in clear text are replaced. The session of a killed gateway delays the
 /// feature level for 90 seconds.
 const CLEAN_PATIENCE: Duration = Duration::from_secs(300);
@@ -140,8 +138,13 @@ fn must_become_clean(directory: &Path) {
     });
 }
 
+/// The nodes know each other by their ports, which lie in the range that Linux gives to any connection.
 #[test]
 fn a_cluster_of_six_nodes() {
+    rerun::in_own_network(open_cluster);
+}
+
+fn open_cluster() {
     let home = cluster::home();
     release::unpack("cluster.tar.gz", home.path());
     let directory = home.path().join("cl");
@@ -170,23 +173,12 @@ fn as_released(client: &Client) -> Client {
     client.with_credentials(release::ACCESS_KEY, release::SECRET_KEY)
 }
 
-/// Completes the stored command lines of the cluster. The gateways can use any port, but the nodes know each
-/// other by their ports.
+/// Completes the stored command lines of the cluster.
 fn prepare(directory: &Path) {
     let plan = directory.join("plan.json");
     let text = std::fs::read_to_string(&plan).expect("the plan of the cluster is readable");
     let binary = cairn_tests::binary::cairn().display().to_string();
     let text = text.replace("@CAIRN@", &binary);
-    let mut text = text.replace("@DIR@", &directory.display().to_string());
-    for gateway in ["127.0.0.1:39353", "127.0.0.1:45995"] {
-        assert!(text.contains(gateway), "{text}");
-        text = text.replace(gateway, &format!("127.0.0.1:{}", free_port()));
-    }
+    let text = text.replace("@DIR@", &directory.display().to_string());
     std::fs::write(&plan, text).expect("the plan of the cluster is writable");
-    for port in [48417, 53692, 51456, 46533, 40528, 43074] {
-        eventually("the port of a node is free", PORT_PATIENCE, || {
-            let bound = UdpSocket::bind(("127.0.0.1", port));
-            bound.map(drop).map_err(|why| format!("{port}: {why}"))
-        });
-    }
 }

@@ -20,11 +20,11 @@ mod versions;
 mod whole;
 
 use std::fs::File;
-use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use cairn_compat_suite::ports::Claim;
 use cairn_compat_suite::{Call, Client, Signing};
 use rustix::process::Signal;
 use tempfile::TempDir;
@@ -80,7 +80,7 @@ pub struct Cluster {
     parent: Option<Child>,
     directory: PathBuf,
     log: PathBuf,
-    port_claims: Vec<UnixDatagram>,
+    port_claims: Vec<Claim>,
     /// The temporary folder. It is deleted with the cluster.
     _home: TempDir,
 }

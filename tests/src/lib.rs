@@ -23,6 +23,7 @@
 //!    ├── sites       lines between sites, conflicting changes, and what clients must see afterwards
 //!    ├── jobs        what jobs may do to a bucket                                (pure)
 //!    ├── flushes     reads and changes fsync and fdatasync calls with strace
+//!    ├── rerun       runs a test in a process with another clock or network
 //!    ├── webdriver   drives a browser
 //!    ├── secrets     finds secrets in files, in clear text and encoded
 //!    └── skip        reports why a test cannot run on this machine
@@ -58,8 +59,8 @@ pub mod network;
 pub mod objects;
 pub mod oracle;
 pub mod patience;
-mod ports;
 pub mod random;
+pub mod rerun;
 pub mod s3;
 pub mod secrets;
 pub mod server;

@@ -17,6 +17,8 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use cairn_compat_suite::ports::Claim;
+
 pub use island::on_island;
 
 /// Prefix of all names.
@@ -28,6 +30,9 @@ const TEST_HOST: u8 = 254;
 #[derive(Debug)]
 pub struct Network {
     process: u32,
+    /// Third number of all addresses. The test has a route to this subnet, so no other test may use it.
+    subnet: u8,
+    _subnet_claim: Claim,
     hosts: u8,
     mtu: u16,
 }
@@ -54,8 +59,11 @@ impl Network {
         }
         sweep();
         let process = std::process::id();
+        let (subnet, _subnet_claim) = claim_subnet(process)?;
         let network = Self {
             process,
+            subnet,
+            _subnet_claim,
             hosts,
             mtu,
         };
@@ -182,8 +190,7 @@ impl Network {
     }
 
     fn numbered(&self, last: u8) -> Ipv4Addr {
-        let third = u8::try_from(self.process % 250).unwrap_or(0);
-        Ipv4Addr::new(10, 213, third, last)
+        Ipv4Addr::new(10, 213, self.subnet, last)
     }
 }
 
@@ -195,6 +202,15 @@ impl Drop for Network {
         }
         let _ = ip(&format!("netns del {}", self.switch()));
     }
+}
+
+/// Chooses a subnet that no other test has. Each process begins with another one, because the kernel removes the route of a
+/// killed test only some time after [`sweep`].
+fn claim_subnet(process: u32) -> Result<(u8, Claim), String> {
+    let subnets = (0..=u8::MAX).cycle().skip(process as usize % 256).take(256);
+    let mut claimed = subnets
+        .flat_map(|subnet| Claim::new(&format!("subnet-{subnet}")).map(|claim| (subnet, claim)));
+    claimed.next().ok_or_else(|| "no subnet is free".to_owned())
 }
 
 /// Deletes the namespaces of tests whose process has ended.

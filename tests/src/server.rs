@@ -11,7 +11,6 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use crate::binary;
-pub use crate::ports::free_port;
 
 /// Access key of all test servers.
 pub const ACCESS_KEY: &str = "cairntestaccess";
@@ -24,6 +23,15 @@ const STOP_TRIES: u32 = 3_000;
 /// Time limit for a command that describes a failed test, as a number of ticks.
 const SHOW_TRIES: u32 = 500;
 const TICK: Duration = Duration::from_millis(20);
+
+/// Reserves a port for TCP and UDP. No other test gets it before this process has ended.
+///
+/// # Panics
+/// There is no such port.
+#[must_use]
+pub fn free_port() -> u16 {
+    cairn_compat_suite::ports::reserve().expect("a port is free")
+}
 
 /// Directories and settings of a server. Several processes can use them one after the other.
 #[derive(Debug)]

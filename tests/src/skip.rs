@@ -44,10 +44,6 @@ pub fn missing_tool(tool: &str) {
 }
 
 fn name_of_running_test() -> String {
-    std::env::var("NEXTEST_TEST_NAME").unwrap_or_else(|_| {
-        std::thread::current()
-            .name()
-            .unwrap_or("a test without a name")
-            .to_owned()
-    })
+    let thread = std::thread::current();
+    thread.name().unwrap_or("a test without a name").to_owned()
 }

@@ -106,10 +106,10 @@ fn another_address_a_flood_and_nobody_are_no_health() {
     ask(&args(&["--endpoint", &endpoint])).unwrap_err();
     served.join().unwrap();
 
-    let free = TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap();
+    // The socket keeps its port from other tests, and does not listen.
+    let deaf = tokio::net::TcpSocket::new_v4().unwrap();
+    deaf.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let free = deaf.local_addr().unwrap();
     ask(&args(&["--endpoint", &format!("http://{free}")])).unwrap_err();
     ask(&args(&["--endpoint", "nonsense"])).unwrap_err();
 }

@@ -1,6 +1,6 @@
 //! Starts other S3 servers for comparison. `cargo xtask` installs them.
 
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -133,14 +133,11 @@ fn moto(tools: &Path) -> Result<Launch, String> {
     Ok(Launch::new(command, port))
 }
 
-/// Finds different free loopback ports.
+/// Reserves different loopback ports.
 fn free_ports<const N: usize>() -> Result<[u16; N], String> {
     let mut ports = [0; N];
-    let mut held = Vec::new();
     for port in &mut ports {
-        let listener = TcpListener::bind("127.0.0.1:0").map_err(|why| why.to_string())?;
-        *port = listener.local_addr().map_err(|why| why.to_string())?.port();
-        held.push(listener);
+        *port = crate::ports::reserve()?;
     }
     Ok(ports)
 }

@@ -1,6 +1,6 @@
 //! Tests over real sockets on the loopback interface, with a clock that the tests control.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use cairn_model::limits;
@@ -40,7 +40,9 @@ async fn served_with(data: u8, parity: u8, tls: Option<Arc<Tls>>) -> Served {
 }
 
 async fn serve(site: Site, tls: Option<Arc<Tls>>) -> Served {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    // A loopback address of this process, so that no other test listens there after the port is closed.
+    let host = Ipv4Addr::from(0x7f00_0000 | std::process::id());
+    let listener = TcpListener::bind((host, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
     let (stop, stopped) = oneshot::channel::<()>();
     let gateway = site.gateway.clone();

@@ -1,25 +1,25 @@
 //! Claims the ports that `cairn dev cluster` has chosen.
 //!
-//! It takes any that are unbound at that moment. These include those of another test whose process has not started yet, or is down.
+//! It takes any that are unbound at that moment. These include those of another cluster whose process has not started yet, or is down.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::os::unix::net::UnixDatagram;
+
+use cairn_compat_suite::ports::Claim;
 
 use super::Description;
-use crate::ports;
 
 /// The file that describes the processes before they start.
 pub(super) const FILE: &str = "plan.json";
 
 /// Fails if another test has one of the ports.
-pub(super) fn claim(plan: &[u8]) -> std::io::Result<Vec<UnixDatagram>> {
+pub(super) fn claim(plan: &[u8]) -> std::io::Result<Vec<Claim>> {
     let plan: Description = serde_json::from_slice(plan).expect("the plan is complete");
     let of_nodes = plan.nodes.iter().flat_map(|node| &node.argv);
     let words = of_nodes.chain(plan.gateways.iter().flat_map(|gateway| &gateway.argv));
     let addresses = words.filter_map(|word| word.parse::<SocketAddr>().ok());
     let all: BTreeSet<u16> = addresses.map(|address| address.port()).collect();
-    all.into_iter().map(ports::claim).collect()
+    all.into_iter().map(Claim::of_port).collect()
 }
 
 #[cfg(test)]
@@ -28,7 +28,7 @@ mod tests {
 
     #[test]
     fn a_plan_with_the_unbound_port_of_another_test_is_refused() {
-        let address = format!("127.0.0.1:{}", ports::free_port());
+        let address = format!("127.0.0.1:{}", crate::server::free_port());
         let plan = serde_json::json!({
             "nodes": [{ "id": "", "pid": 0, "dir": "", "voter": true, "argv": ["--listen", address] }],
             "gateways": [],

@@ -75,9 +75,19 @@ fn namespaces_of_ended_tests_are_recognized_by_their_names() {
 }
 
 #[test]
+fn processes_that_prefer_the_same_subnet_get_different_ones() {
+    let (first, _claim) = claim_subnet(7).unwrap();
+    let (second, _claim) = claim_subnet(7 + 256).unwrap();
+    assert_ne!(first, second);
+}
+
+#[test]
 fn a_device_name_is_short_enough() {
+    let (subnet, _subnet_claim) = claim_subnet(0).unwrap();
     let network = Network {
         process: 4_194_304,
+        subnet,
+        _subnet_claim,
         hosts: 0,
         mtu: MTU,
     };

@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use crate::server::free_port;
+
 /// How soon the threads notice that the test has ended.
 const LOOK: Duration = Duration::from_millis(200);
 
@@ -49,7 +51,8 @@ impl SiteLine {
     /// Opens a line to a free port.
     #[must_use]
     pub fn start() -> Arc<Self> {
-        let ((front, address), (_, site)) = (socket(), socket());
+        let (front, address) = socket();
+        let site = SocketAddr::from(([127, 0, 0, 1], free_port()));
         let line = Arc::new(Self {
             address,
             site,
