@@ -33,8 +33,10 @@ fn writes_go_on_while_the_leaders_disk_hangs() {
     for number in 0..20 {
         put(&cluster, number);
     }
-    let said = cluster.node(leader).process.printed();
-    assert!(said.contains("another voter is to lead"), "{said}");
+    cluster
+        .node(leader)
+        .process
+        .wait_for_output("another voter is to lead");
     drop(brake);
 }
 

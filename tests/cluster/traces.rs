@@ -62,6 +62,6 @@ fn an_upload_is_one_trace_from_the_gateway_to_the_disks() {
     let line = format!("request_id={id} traceparent=00-");
     let nodes = cluster.nodes.iter().map(|node| &node.process);
     for process in nodes.chain([&cluster.gateways[0].process]) {
-        assert!(process.log().contains(&line), "{}", process.name);
+        process.wait_for_output(&line);
     }
 }

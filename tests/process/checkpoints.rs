@@ -143,11 +143,7 @@ fn a_read_that_meets_a_damaged_table_has_it_repaired_without_a_restart() {
     let server = site.start();
     objects.must_be_there(&server.client, PATIENCE, "after the repair");
     // Reads succeed once the table is overwritten, but the message follows its sync.
-    eventually("the repair is logged", PATIENCE, || {
-        let printed = site.printed();
-        let is_logged = printed.contains("repaired from a checkpoint");
-        is_logged.then_some(()).ok_or(printed)
-    });
+    site.wait_for_output("repaired from a checkpoint");
 }
 
 #[test]

@@ -32,12 +32,8 @@ fn generated_credentials_are_printed_once_and_stay() {
         .trim_end()
         .split_once('\n')
         .expect("the file has two lines");
-    let printed = site.printed();
     for needed in [access, secret, "aws ", "curl ", "s3fs "] {
-        assert!(
-            printed.contains(needed),
-            "a first start does not print {needed:?}:\n{printed}"
-        );
+        site.wait_for_output(needed);
     }
     let client = Client::new(&server.endpoint, access, secret).expect("the endpoint is valid");
     make_bucket(&client, "first");
@@ -48,12 +44,12 @@ fn generated_credentials_are_printed_once_and_stay() {
     let server = site.start();
     let client = Client::new(&server.endpoint, access, secret).expect("the endpoint is valid");
     must_put(&client, "first/k", b"y");
+    server.stop();
     assert_eq!(
         site.printed().matches(secret).count(),
         times,
         "the secret key was printed again"
     );
-    server.stop();
 }
 
 #[test]

@@ -7,7 +7,7 @@ use cairn_tests::binary;
 use cairn_tests::machines::PATIENCE;
 use cairn_tests::network::Network;
 use cairn_tests::objects::Objects;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
 
@@ -27,6 +27,13 @@ fn copies(site: &Site, file: &str) -> usize {
         .count()
 }
 
+fn wait_for_three_copies(site: &Site, file: &str) {
+    eventually(file, HANG_LIMIT, || match copies(site, file) {
+        3 => Ok(()),
+        other => Err(format!("{other} copies")),
+    });
+}
+
 fn joining(member: &Site, directories: usize, words: &[&str]) -> Site {
     let mut site = Site::new(directories);
     site.join(member);
@@ -39,17 +46,6 @@ fn filled(server: &Server<'_>) -> Objects {
     let mut objects = Objects::new(&server.client, "kept");
     objects.write(&server.client, &LENGTHS);
     objects
-}
-
-fn wait_for_line(site: &Site, line: &str) {
-    eventually(line, PATIENCE, || {
-        let printed = site.printed();
-        if printed.contains(line) {
-            Ok(())
-        } else {
-            Err(printed)
-        }
-    });
 }
 
 #[test]
@@ -68,7 +64,7 @@ fn a_server_becomes_the_first_node_and_keeps_its_vote_without_its_first_disk() {
     first.add_arguments(&["--zone", "east"]);
     let server = first.start();
     assert_eq!(server.wait_for_members(1, 4)["disks"][0]["zone"], "east");
-    assert_eq!(copies(&first, "cluster/authority.key"), 3);
+    wait_for_three_copies(&first, "cluster/authority.key");
     let second = joining(&first, 1, &[]);
     let other = second.start();
     other.wait_for_members(2, 5);
@@ -82,7 +78,7 @@ fn a_server_becomes_the_first_node_and_keeps_its_vote_without_its_first_disk() {
     let server = first.start();
     objects.must_be_there(&other.client, PATIENCE, "without the first disk");
     for file in ["cluster/authority.key", "master-key"] {
-        assert_eq!(copies(&first, file), 3, "{file}");
+        wait_for_three_copies(&first, file);
     }
     server.stop();
     for dir in &first.directories[1..] {
@@ -145,7 +141,7 @@ fn a_member_neither_replaces_the_keys_of_root_nor_applies_a_bootstrap_file() {
         "ignoring --bootstrap",
         "cairn admin coding set 4+2",
     ] {
-        wait_for_line(&second, line);
+        second.wait_for_output(line);
     }
     assert_eq!(
         two.client
@@ -158,7 +154,7 @@ fn a_member_neither_replaces_the_keys_of_root_nor_applies_a_bootstrap_file() {
     must_run(&mut offline(&second, &["root-keys"]));
     one.stop();
     let one = first.start();
-    wait_for_line(&first, "ignoring the keys of root");
+    first.wait_for_output("ignoring the keys of root");
     must_fail(&mut one.admin(&["user", "list"]));
     must_run(offline(&first, &["admin", "--dir"]).args(["user", "list"]));
 }

@@ -69,10 +69,7 @@ fn scripts_and_health_checks_find_minio_and_mc() {
     let server = site.start();
     must_put(&server.client, "photos/a", b"a");
     must_put(&server.client, "logs/a", b"a");
-    assert!(
-        site.printed()
-            .contains(&format!("the console is on http://{console}"))
-    );
+    site.wait_for_output(&format!("the console is on http://{console}"));
     let mut ready = Command::new(site.home().join("mc"));
     ready
         .args(["ready", "local"])

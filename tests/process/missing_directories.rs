@@ -19,10 +19,10 @@ fn a_server_names_its_missing_directories() {
     let warning = format!("WARNING: missing: {}.", missing.display());
     let said = must_run(&mut server.admin(&["cluster"]));
     assert!(said.contains(whole) && said.contains(&warning), "{said}");
+    server.stop();
     let printed = site.printed();
     assert!(
         printed.contains(whole) && printed.contains(&warning),
         "{printed}"
     );
-    server.stop();
 }

@@ -55,12 +55,8 @@ fn curl_speaks_both_http_versions_to_a_self_signed_server() {
     let mut untrusting = command(&program, site.home());
     let said = must_fail(untrusting.args(["--silent", "--show-error", &url]));
     assert!(said.contains("self-signed certificate"), "{said}");
-    let printed = site.printed();
-    assert!(printed.contains(&format!("cairn is ready on {}", server.endpoint)));
-    assert!(
-        printed.contains("tls/certificate.pem\n  SHA-256 "),
-        "{printed}"
-    );
+    site.wait_for_output(&format!("cairn is ready on {}", server.endpoint));
+    site.wait_for_output("tls/certificate.pem\n  SHA-256 ");
     server.stop();
 }
 
@@ -240,15 +236,10 @@ fn sighup_loads_a_new_certificate_but_not_an_invalid_one() {
     }
     std::fs::copy(&pairs[0].1, &key).expect("the copy succeeds");
     server.hang_up();
-    std::thread::sleep(Duration::from_millis(300));
+    let printed = site.wait_for_output("the new certificate cannot be used, and the previous one is still served: correct the files");
     assert!(
         shows(&server, &pairs[2].0),
         "the previous certificate must still be used"
-    );
-    let printed = site.printed();
-    assert!(
-        printed.contains("the new certificate cannot be used, and the previous one is still served: correct the files"),
-        "{printed}"
     );
     assert!(!printed.contains("PRIVATE KEY"), "{printed}");
 
@@ -282,13 +273,7 @@ fn a_certificate_near_its_end_is_reported_and_its_renewal_needs_no_signal() {
     shell(site.home(), "cat 0.pem 0.key > old; ln -s old current");
     use_files(&mut site, "current", "current");
     let server = site.start();
-    eventually("the warning", Duration::from_secs(60), || {
-        let printed = site.printed();
-        printed
-            .contains("the certificate expires soon")
-            .then_some(())
-            .ok_or(printed)
-    });
+    site.wait_for_output("the certificate expires soon");
     let renew = "openssl x509 -in 1.pem -signkey 1.key -days 90 -out new.pem
                  cat new.pem 1.key > new; ln -sf new current
                  date +%s -d \"$(openssl x509 -in new.pem -noout -enddate | cut -d= -f2)\"";
@@ -409,7 +394,7 @@ fn sighup_does_not_end_a_server_without_tls() {
     let site = Site::new(1);
     let server = site.start();
     server.hang_up();
-    std::thread::sleep(Duration::from_millis(200));
+    site.wait_for_output("there is no certificate to reload");
     assert_eq!(server.health("live"), Some(200));
     server.stop();
 }

@@ -71,7 +71,7 @@ fn curl_finds_buckets_by_host_and_by_path() {
     assert!(curl(&[], &below("no_bucket"), "").contains("InvalidBucketName"));
     assert!(curl(&[], &below("missing"), "").contains("NoSuchBucket"));
     let hint = format!("buckets are also at http://BUCKET.{DOMAIN}:{port}");
-    assert!(site.printed().contains(&hint), "{}", site.printed());
+    site.wait_for_output(&hint);
     server.stop();
 }
 

@@ -45,13 +45,7 @@ fn a_new_store_makes_checkpoints_and_backups() {
     s3::make_bucket(&server.client, "small");
     server.kill_nine();
     let server = site.start();
-    eventually("the disk is checked", Duration::from_secs(60), || {
-        let printed = site.printed();
-        printed
-            .contains("checking disks in doubt")
-            .then_some(())
-            .ok_or(printed)
-    });
+    site.wait_for_output("checking disks in doubt");
     for number in OBJECTS {
         s3::must_put(&server.client, &format!("small/{number}"), &content(number));
         if number % 30 == 29 {

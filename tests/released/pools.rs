@@ -43,7 +43,7 @@ fn a_new_store_is_stopped_in_the_middle_of_a_recoding() {
     site.add_arguments(&["--coding", "1+0"]);
     let server = site.start();
     write(&server);
-    assert!(site.printed().contains("`cairn admin coding set 2+2`"));
+    site.wait_for_output("`cairn admin coding set 2+2`");
     let cluster = admin(&server, &["cluster"]);
     for (disk, kind) in ["ssd", "ssd", "hdd", "hdd"].into_iter().enumerate() {
         let id = text(&cluster, &format!("/disks/{disk}/id"));
@@ -83,7 +83,7 @@ fn a_stored_recoding_goes_on() {
     release::unpack("../level-14/four-directories.tar.gz", site.home());
     use_directories(&mut site, &NAMES);
     let server = site.start();
-    assert!(site.printed().contains("still has the old coding 1+0"));
+    site.wait_for_output("still has the old coding 1+0");
     assert_eq!(
         number(&admin(&server, &["cluster"]), "/survival/losses_now"),
         0

@@ -71,14 +71,11 @@ fn a_server_works_while_it_cannot_store_its_master_key() {
     let obstacle = home.join("b/master-key.new");
     std::fs::create_dir(&obstacle).expect("the directory is writable");
     let server = site.start();
-    eventually("the key cannot be stored", CLEAN_PATIENCE, || {
-        let failed = site.printed().contains("encryption of secret keys failed");
-        failed.then_some(()).ok_or_else(|| "no warning".to_owned())
-    });
+    site.wait_for_output("encryption of secret keys failed");
     server.stop();
     // Now the feature level demands the key from the start on.
     let server = site.start();
-    assert!(site.printed().contains("the store has no master key yet"));
+    site.wait_for_output("the store has no master key yet");
     Contents::of_release().must_be_there(&as_released(&server.client));
     std::fs::remove_dir(&obstacle).expect("the directory is writable");
     for directory in &site.directories {
@@ -111,10 +108,7 @@ fn opens(archive: &str, directories: &[&str]) {
         must_become_clean(directory);
     }
     // The server records this after the last file. If it is killed before, the next start replaces all files again.
-    eventually("the server has replaced its files", CLEAN_PATIENCE, || {
-        let is_done = site.printed().contains(REPLACED);
-        is_done.then_some(()).ok_or_else(|| site.printed())
-    });
+    site.wait_for_output(REPLACED);
     // The files are replaced once, and the new ones are complete.
     server.kill_nine();
     let server = site.start();

@@ -5,6 +5,9 @@ use std::time::Duration;
 use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 
+/// The time limit of a wait. It only catches hangs, so it is far longer than a busy machine needs, also for a wait that
+/// includes the end of a session. Promises about durations are tested in simulated time.
+pub const HANG_LIMIT: Duration = Duration::from_mins(5);
 const TICK: Duration = Duration::from_millis(20);
 
 /// Measures a duration.

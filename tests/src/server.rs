@@ -11,6 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use crate::binary;
+use crate::patience::{HANG_LIMIT, eventually};
 
 /// Access key of all test servers.
 pub const ACCESS_KEY: &str = "cairntestaccess";
@@ -118,6 +119,18 @@ impl Site {
     pub fn printed(&self) -> String {
         let printed = std::fs::read(&self.log).unwrap_or_default();
         String::from_utf8_lossy(&printed).into_owned()
+    }
+
+    /// Waits until the output contains `text`, and returns all of it. A running server writes its output in the background,
+    /// so a line can arrive after the response that it describes.
+    ///
+    /// # Panics
+    /// The text does not arrive.
+    pub fn wait_for_output(&self, text: &str) -> String {
+        eventually(text, HANG_LIMIT, || match self.printed() {
+            printed if printed.contains(text) => Ok(printed),
+            printed => Err(printed),
+        })
     }
 
     /// Starts a server and waits until it is ready.

@@ -108,7 +108,7 @@ fn recoded_chunks_are_adopted_when_their_directories_are_named_after_the_freeze(
     let server = site.launch();
     await_thaw(&server.client);
     assert_eq!(objects.still_readable(&server.client), 0);
-    assert!(site.printed().contains("it needs 4 disks"));
+    site.wait_for_output("it needs 4 disks");
     server.stop();
 
     later.pop();

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::patience::eventually;
+use crate::patience::{HANG_LIMIT, eventually};
 use crate::server::without_settings;
 
 /// Time limit for the end of a killed process.
@@ -152,6 +152,17 @@ impl Member {
     pub fn log(&self) -> String {
         let printed = std::fs::read(&self.log).unwrap_or_default();
         String::from_utf8_lossy(&printed).into_owned()
+    }
+
+    /// Waits until the log file contains `text`. A running process writes its log in the background.
+    ///
+    /// # Panics
+    /// The text does not arrive.
+    pub fn wait_for_output(&self, text: &str) {
+        eventually(&format!("{} logs {text}", self.name), HANG_LIMIT, || {
+            let is_logged = self.log().contains(text);
+            is_logged.then_some(()).ok_or_else(|| self.printed())
+        });
     }
 
     /// The end of the log file.
