@@ -145,6 +145,17 @@ impl Connection {
         Ok((true, self.receive(method)?))
     }
 
+    /// Waits for `100 Continue`, which shows that the server has begun the request.
+    ///
+    /// # Errors
+    /// See [`HttpError`]. Another status is [`HttpError::Malformed`].
+    pub fn await_continue(&mut self) -> Result<(), HttpError> {
+        match self.receive_head()? {
+            (100, _) => Ok(()),
+            (status, _) => Err(HttpError::Malformed(format!("{status} instead of 100"))),
+        }
+    }
+
     /// Reads one complete response and skips interim ones.
     ///
     /// # Errors
@@ -277,7 +288,7 @@ mod tests {
             let _ = stream.read(&mut request).unwrap();
             stream.write_all(answer.as_bytes()).unwrap();
         });
-        let mut connection = Connection::open(&authority, Duration::from_secs(5)).unwrap();
+        let mut connection = Connection::open(&authority, Duration::from_mins(5)).unwrap();
         let response = connection.exchange(method, b"X / HTTP/1.1\r\n\r\n", b"");
         server.join().unwrap();
         response

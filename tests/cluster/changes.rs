@@ -9,7 +9,7 @@ use cairn_compat_suite::{Call, Client};
 use cairn_model::format_version::LEVEL_OF_VERSIONS;
 use cairn_tests::cluster::{Cluster, GATEWAYS};
 use cairn_tests::oracle::Answer;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::random::Random;
 use cairn_tests::s3;
 use cairn_tests::steady_load::StopAtEnd;
@@ -17,13 +17,12 @@ use serde::Deserialize;
 
 const BUCKET: &str = "changes";
 const WRITERS: usize = 3;
-const PATIENCE: Duration = Duration::from_secs(30);
 
 #[test]
 fn a_reader_misses_and_repeats_nothing() {
     let mut cluster = Cluster::start();
     cluster.wait_whole();
-    eventually("the cluster logs changes", PATIENCE, || {
+    eventually("the cluster logs changes", HANG_LIMIT, || {
         match cluster.feature_level()? {
             level if level >= LEVEL_OF_VERSIONS => Ok(()),
             level => Err(format!("it is at level {level}")),
@@ -59,7 +58,7 @@ fn a_reader_misses_and_repeats_nothing() {
         let written: Vec<Vec<String>> = written.collect();
         (written, reader.join().expect("it reads"))
     });
-    eventually("the reader is at the end", PATIENCE, || {
+    eventually("the reader is at the end", HANG_LIMIT, || {
         match reader.read(&clients)? {
             0 => Ok(()),
             new => Err(format!("there were {new} more changes")),

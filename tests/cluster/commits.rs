@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, Response};
 use cairn_tests::bank::{self, BankState};
 use cairn_tests::cluster::{Cluster, GATEWAYS};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::make_bucket;
 use cairn_tests::steady_load::StopAtEnd;
 use cairn_world::sim::SeededRng;
@@ -16,7 +15,6 @@ use serde_json::Value;
 
 const BUCKET: &str = "bank";
 const CLIENTS: u64 = 16;
-const PATIENCE: Duration = Duration::from_secs(120);
 
 /// A request that has succeeded.
 struct Success {
@@ -27,7 +25,7 @@ struct Success {
 /// Repeats a request at one gateway after the other until its outcome is known.
 fn send(clients: &[Client; GATEWAYS], call: &Call) -> Response {
     let mut turns = clients.iter().cycle();
-    eventually("a gateway answers", PATIENCE, || {
+    eventually("a gateway answers", HANG_LIMIT, || {
         match turns.next().expect("there are gateways").send(call) {
             Ok(response) if response.status < 500 => Ok(response),
             Ok(response) => Err(response.text()),
@@ -73,7 +71,7 @@ fn the_sum_is_constant_at_every_past_time_and_a_token_works_at_another_gateway()
     let stop = AtomicBool::new(false);
     let progress = || {
         let wanted = successes.lock().unwrap().len() + 20;
-        eventually("requests succeed", PATIENCE, || {
+        eventually("requests succeed", HANG_LIMIT, || {
             let count = successes.lock().unwrap().len();
             (count >= wanted).then_some(()).ok_or(format!("{count}"))
         });

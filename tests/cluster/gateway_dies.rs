@@ -1,17 +1,14 @@
 //! A gateway is killed during uploads. The other gateway continues, the incomplete uploads have no effect,
 //! and everything that the killed gateway acknowledged still exists.
 
-use std::time::Duration;
-
 use cairn_compat_suite::{Call, Client};
 use cairn_tests::cluster::Cluster;
 use cairn_tests::content::{Content, Piece};
 use cairn_tests::oracle::Observation;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{self, make_bucket, must_put};
 
 const BUCKET: &str = "dies";
-const PATIENCE: Duration = Duration::from_secs(20);
 
 #[test]
 fn an_incomplete_upload_through_a_killed_gateway_has_no_effect() {
@@ -120,7 +117,7 @@ fn multipart_upload(cluster: &mut Cluster) {
         etag: content.etag(),
     };
     for client in [&other, &dying] {
-        let seen = eventually("read the completed object", PATIENCE, || {
+        let seen = eventually("read the completed object", HANG_LIMIT, || {
             s3::observe(client, &path("parts"))
         });
         assert!(

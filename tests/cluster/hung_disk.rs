@@ -4,15 +4,13 @@ use std::time::Duration;
 
 use cairn_tests::cluster::Cluster;
 use cairn_tests::flushes::Tampering;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{self, make_bucket};
 use cairn_tests::skip;
 use cairn_tests::tools::Tool;
 
-/// Time limit for the interruption of writes. The leader waits for a while before it resigns.
-const TAKEOVER: Duration = Duration::from_secs(30);
 /// Duration of a flush. It is longer than all time limits.
-const HANGS: Duration = Duration::from_mins(10);
+const HANGS: Duration = HANG_LIMIT.saturating_mul(2);
 
 #[test]
 fn writes_go_on_while_the_leaders_disk_hangs() {
@@ -41,8 +39,8 @@ fn writes_go_on_while_the_leaders_disk_hangs() {
 }
 
 fn put(cluster: &Cluster, number: usize) {
-    let client = cluster.client(number % 2).with_patience(TAKEOVER);
-    eventually("writes continue", TAKEOVER, || {
+    let client = cluster.client(number % 2);
+    eventually("writes continue", HANG_LIMIT, || {
         // The object is stored in its row, so that only the metadata matters.
         let call = s3::put(&format!("hung/{number}"), vec![7; 100]);
         let response = client.send(&call).map_err(|why| why.to_string())?;

@@ -5,18 +5,16 @@ use std::time::Duration;
 
 use cairn_compat_suite::Client;
 use cairn_tests::cluster::Cluster;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::random::{self, Random};
 use cairn_tests::s3::make_bucket;
 use cairn_tests::skip::long_run;
-use cairn_tests::workload::{Worker, must_prove_something};
+use cairn_tests::workload::{Worker, needs_another_kill};
 
 use crate::load::work;
 
 const BUCKET: &str = "storm";
 const WORKERS: u64 = 4;
-/// Time limit until everything is readable again.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// The processes that are killed in a round.
 #[derive(Debug, Clone, Copy)]
@@ -42,7 +40,10 @@ fn kills_of_random_processes_under_mixed_load_lose_nothing() {
         .map(|name| Worker::new(name, BUCKET, seed))
         .collect();
     let mut in_doubt = 0;
-    for round in 0..rounds {
+    for round in 0.. {
+        if !needs_another_kill(&workers, in_doubt, round, rounds) {
+            break;
+        }
         let blow = match round % 7 {
             2 | 4 => Blow::TwoNodes,
             5 => Blow::All,
@@ -60,7 +61,6 @@ fn kills_of_random_processes_under_mixed_load_lose_nothing() {
         let when = format!("seed {seed}, round {round}, {blow:?}");
         judge(&mut workers, &client, &when);
     }
-    must_prove_something(&workers, in_doubt, rounds);
 }
 
 /// Kills processes while the load is running, and lets it continue with the others.
@@ -100,12 +100,12 @@ fn restart_killed(cluster: &mut Cluster) {
 
 /// Reads and lists all keys. The workers do this in parallel.
 fn judge(workers: &mut [Worker], client: &Client, when: &str) {
-    let client = &client.with_patience(PATIENCE);
+    let client = &client.with_patience(HANG_LIMIT);
     std::thread::scope(|scope| {
         for worker in workers.iter_mut() {
             scope.spawn(|| {
                 let what = format!("{when}: read everything");
-                eventually(&what, PATIENCE, || worker.look_at_everything(client));
+                eventually(&what, HANG_LIMIT, || worker.look_at_everything(client));
             });
         }
     });

@@ -5,12 +5,9 @@ use std::time::Duration;
 
 use cairn_compat_suite::Client;
 use cairn_tests::history::{History, Score};
-use cairn_tests::patience::Stopwatch;
+use cairn_tests::patience::{HANG_LIMIT, Stopwatch};
 use cairn_tests::steady_load::StopAtEnd;
 use cairn_tests::workload::Worker;
-
-/// How much longer the players may run on a slow machine.
-const OVERTIME: Duration = Duration::from_secs(120);
 
 /// Runs players on shared keys while `meanwhile` runs, and then until there are enough operations. Each of them uses
 /// all `clients`. Returns their counters.
@@ -31,7 +28,7 @@ pub(crate) fn play<T>(
         let done = meanwhile();
         // Wrong responses do not count. A panic at the time limit would hide them from `must_be_linearizable`.
         let watch = Stopwatch::start();
-        while !is_enough(history.score()) && watch.elapsed() < OVERTIME {
+        while !is_enough(history.score()) && watch.elapsed() < HANG_LIMIT {
             std::thread::sleep(Duration::from_millis(100));
         }
         done

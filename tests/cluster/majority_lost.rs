@@ -1,15 +1,11 @@
 //! `cairn admin cluster` tells the operator which nodes do not answer, also when the metadata has lost its majority.
 
 use std::process::Command;
-use std::time::Duration;
 
 use cairn_tests::binary;
 use cairn_tests::cluster::{Cluster, GATEWAYS, NODES};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::give_credentials;
-
-/// Time limit until a killed node is called silent. Nodes report every two seconds, and ten seconds are too long.
-const NOTICED: Duration = Duration::from_secs(40);
 
 /// Runs `cairn admin cluster` on the first gateway. Returns whether it succeeded, and all that it printed.
 pub(crate) fn describe(cluster: &Cluster) -> (bool, String) {
@@ -28,7 +24,7 @@ pub(crate) fn describe(cluster: &Cluster) -> (bool, String) {
 }
 
 fn wait_for(cluster: &Cluster, what: &str, succeeds: bool, words: &[&str]) {
-    eventually(what, NOTICED, || match describe(cluster) {
+    eventually(what, HANG_LIMIT, || match describe(cluster) {
         (success, said) if success == succeeds && words.iter().all(|word| said.contains(word)) => {
             Ok(())
         }
@@ -73,9 +69,11 @@ fn the_operator_learns_which_nodes_do_not_answer() {
     for voter in cluster.voters() {
         cluster.node(voter).process.start();
     }
-    let first = eventually("a leader answers", NOTICED, || match describe(&cluster) {
-        (true, said) => Ok(said),
-        (false, said) => Err(said),
+    let first = eventually("a leader answers", HANG_LIMIT, || {
+        match describe(&cluster) {
+            (true, said) => Ok(said),
+            (false, said) => Err(said),
+        }
     });
     assert!(first.contains("6 nodes when it is whole. Now "), "{first}");
 }

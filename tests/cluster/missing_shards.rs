@@ -1,17 +1,12 @@
 //! A node that was down gets the shards that it missed. Afterwards two other nodes may be lost.
 
-use std::time::Duration;
-
 use cairn_tests::cluster::Cluster;
 use cairn_tests::damage;
 use cairn_tests::objects::Objects;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 
 use crate::majority_lost::describe;
 
-const PATIENCE: Duration = Duration::from_secs(20);
-/// Time limit for the repair after the node is back.
-const REPAIRED: Duration = Duration::from_secs(90);
 /// Sizes of the objects that are written while the node is down.
 const LENGTHS: [usize; 6] = [65_536, 300_001, 3 << 20, 3 << 20, 17 << 20, 17 << 20];
 const BLOCK: usize = 4_096;
@@ -27,14 +22,18 @@ fn a_restarted_node_gets_its_missing_shards() {
     cluster.node(away).process.kill_nine();
     let before = blocks(&mut cluster, away);
     objects.write(&client, &LENGTHS);
-    objects.must_be_there(&client, PATIENCE, "while one node is down");
-    let (_, said) = describe(&cluster);
-    assert!(said.contains("Now it survives the loss of 1"), "{said}");
+    objects.must_be_there(&client, HANG_LIMIT, "while one node is down");
+    eventually("the cluster reports the loss", HANG_LIMIT, || {
+        let (_, said) = describe(&cluster);
+        said.contains("Now it survives the loss of 1")
+            .then_some(())
+            .ok_or(said)
+    });
 
     cluster.node(away).process.start();
     // A quarter of every object is missing on the node.
     let missed = LENGTHS.iter().sum::<usize>() / 4 / BLOCK;
-    eventually("the node gets its missing shards", REPAIRED, || {
+    eventually("the node gets its missing shards", HANG_LIMIT, || {
         let given = blocks(&mut cluster, away).saturating_sub(before);
         if given >= missed {
             Ok(())
@@ -43,7 +42,7 @@ fn a_restarted_node_gets_its_missing_shards() {
         }
     });
     // The blocks do not tell whether a small chunk is left, whose rebuild has failed and rests.
-    eventually("the cluster says that it is whole", REPAIRED, || {
+    eventually("the cluster says that it is whole", HANG_LIMIT, || {
         let (_, said) = describe(&cluster);
         let is_whole = |line: &str| line.ends_with("survives the loss of any 2 of 6 nodes");
         if said.lines().any(is_whole) {
@@ -56,7 +55,7 @@ fn a_restarted_node_gets_its_missing_shards() {
         cluster.node(*node).process.kill_nine();
     }
     for client in cluster.clients() {
-        objects.must_be_there(&client, PATIENCE, "while two other nodes are down");
+        objects.must_be_there(&client, HANG_LIMIT, "while two other nodes are down");
     }
 }
 

@@ -1,12 +1,10 @@
 //! A gateway reads the shards on its own host, and decodes those of other hosts instead of fetching them.
 
-use std::time::Duration;
-
 use cairn_compat_suite::Call;
 use cairn_tests::cluster::Cluster;
 use cairn_tests::content::Piece;
 use cairn_tests::network::Network;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::skip;
 
@@ -39,7 +37,7 @@ fn a_gateway_beside_four_of_six_nodes_reads_nothing_from_the_others() {
         must_put(&client, &format!("near/{object}"), &body(object));
     }
     // On a busy machine, a near disk can be so late that the others are asked too.
-    eventually("the link stays idle", Duration::from_secs(60), || {
+    eventually("the link stays idle", HANG_LIMIT, || {
         let before = network.sent_by(1);
         for object in 0..OBJECTS {
             let call = Call::new("GET", &format!("near/{object}"));

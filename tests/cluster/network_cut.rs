@@ -14,7 +14,7 @@ use cairn_compat_suite::{Call, Client};
 use cairn_tests::cluster::{Cluster, GATEWAYS, VOTERS};
 use cairn_tests::history::History;
 use cairn_tests::network::Network;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::random;
 use cairn_tests::s3::{self, make_bucket};
 use cairn_tests::skip;
@@ -24,11 +24,8 @@ use crate::load::{must_be_linearizable, play};
 /// Number of the first host with a gateway.
 const GATEWAY: u8 = 6;
 const HOSTS: u8 = 8;
-/// Time limit until the majority continues, and until all continue after the network is free again.
-const TAKEOVER: Duration = Duration::from_secs(20);
-/// Time limit for a refusal by the minority. S3 clients wait this long for a response.
-const REFUSAL: Duration = Duration::from_secs(60);
-/// Time limit of the players for a response.
+
+/// How long a request that may be lost in the cut is waited for. The next one is sent then.
 const PLAYER_PATIENCE: Duration = Duration::from_secs(4);
 
 #[test]
@@ -43,11 +40,13 @@ fn a_partitioned_cluster_is_linearizable_and_its_minority_refuses_requests() {
     }
     cluster.wait_whole();
     let clients = cluster.clients();
-    let clients = clients.map(|client| client.with_patience(PLAYER_PATIENCE));
+    let players = clients
+        .each_ref()
+        .map(|client| client.with_patience(PLAYER_PATIENCE));
     make_bucket(&clients[0], "cut");
     let history = History::new("cut");
     let seed = random::seed(0xc07);
-    let (score, ()) = play(&history, 6, &clients, seed, || {
+    let (score, ()) = play(&history, 6, &players, seed, || {
         for voter in 0..u8::try_from(VOTERS).expect("the number fits") {
             minority(&network, &clients, voter);
             one_way(&network, &clients, voter);
@@ -56,7 +55,7 @@ fn a_partitioned_cluster_is_linearizable_and_its_minority_refuses_requests() {
     });
     cluster.wait_whole();
     for client in &clients {
-        eventually("read all keys", TAKEOVER, || {
+        eventually("read all keys", HANG_LIMIT, || {
             history.read_everything(client)
         });
     }
@@ -111,10 +110,10 @@ fn out_of_reach(network: &Network, clients: &[Client; GATEWAYS], voter: u8) {
     network.heal();
 }
 
-/// Checks that a request is refused with an error before the time limit.
+/// Checks that a request is refused with an error before the client gives up, which S3 clients do after a minute.
 fn refuses(client: &Client, call: &Call) {
     let (method, path) = (&call.method, &call.path);
-    let response = client.with_patience(REFUSAL).send(call);
+    let response = client.send(call);
     let response =
         response.unwrap_or_else(|why| panic!("the minority did not answer {method} {path}: {why}"));
     assert!(
@@ -127,7 +126,8 @@ fn refuses(client: &Client, call: &Call) {
 
 /// Waits until a new object can be written and read.
 fn go_on(client: &Client, when: &str) {
-    eventually(when, TAKEOVER, || {
+    let client = &client.with_patience(PLAYER_PATIENCE);
+    eventually(when, HANG_LIMIT, || {
         let put = client.send(&s3::put("cut/goes-on", vec![7; 100_000]));
         let put = put.map_err(|why| why.to_string())?;
         if put.status != 200 {

@@ -1,12 +1,8 @@
 //! With 4+2 erasure coding on six nodes, all objects stay readable after the loss of any two nodes.
 
-use std::time::Duration;
-
 use cairn_tests::cluster::{Cluster, NODES};
 use cairn_tests::objects::{LENGTHS, Objects};
-
-/// Time limit for a read while the cluster detects the lost nodes.
-const PATIENCE: Duration = Duration::from_secs(20);
+use cairn_tests::patience::HANG_LIMIT;
 
 /// There are five voters, so that any two of them may be lost. All fifteen pairs can then be tested alike.
 #[test]
@@ -27,7 +23,7 @@ fn every_pair_of_six_nodes_may_be_lost() {
     }
     assert_eq!(pairs, 15);
     for client in &clients {
-        objects.must_be_there(client, PATIENCE, "after all pairs");
+        objects.must_be_there(client, HANG_LIMIT, "after all pairs");
     }
 }
 
@@ -38,7 +34,7 @@ fn lose(cluster: &mut Cluster, objects: &Objects, nodes: &[usize], when: &str) {
     }
     std::thread::scope(|scope| {
         for client in cluster.clients() {
-            scope.spawn(move || objects.must_be_there(&client, PATIENCE, when));
+            scope.spawn(move || objects.must_be_there(&client, HANG_LIMIT, when));
         }
     });
     for node in nodes {
@@ -62,10 +58,10 @@ fn three_lost_nodes_are_an_error_and_never_wrong_bytes() {
     }
     for key in ["0000", "0001"] {
         let path = objects.path(key);
-        let patient = client.with_patience(PATIENCE);
+        let patient = client.with_patience(HANG_LIMIT);
         let seen = cairn_tests::s3::observe(&patient, &path);
         assert!(seen.is_err(), "{path} cannot be readable: {seen:.200?}");
     }
     cluster.node(plain[0]).process.start();
-    objects.must_be_there(&client, PATIENCE, "one of the three nodes is back");
+    objects.must_be_there(&client, HANG_LIMIT, "one of the three nodes is back");
 }

@@ -3,18 +3,14 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client};
 use cairn_tests::binary;
 use cairn_tests::cluster::{Cluster, home};
 use cairn_tests::objects::{LENGTHS, Objects};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::give_credentials;
 
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Time limit for counting all references and reading the inventory of every disk.
-const THAW: Duration = Duration::from_secs(120);
 /// Number of words in `cairn storage-node DIR --listen ADDRESS`.
 const PLAIN: usize = 5;
 
@@ -44,7 +40,7 @@ fn a_cluster_is_restored_from_the_directory_of_one_voter() {
         assert!(told.contains("without --metadata"), "{told}");
         // A start with the old command line must be refused with an explanation.
         node.process.start();
-        eventually("an old command line is refused", PATIENCE, || {
+        eventually("an old command line is refused", HANG_LIMIT, || {
             if node.process.is_running() {
                 Err("it is still running".to_owned())
             } else {
@@ -59,15 +55,17 @@ fn a_cluster_is_restored_from_the_directory_of_one_voter() {
         cluster.node(*voter).process.start();
     }
 
-    eventually("writes are accepted again", PATIENCE, || is_taken(&client));
+    eventually("writes are accepted again", HANG_LIMIT, || {
+        is_taken(&client)
+    });
     for client in cluster.clients() {
-        objects.must_be_there(&client, PATIENCE, "after the restore");
+        objects.must_be_there(&client, HANG_LIMIT, "after the restore");
     }
     objects.write(&client, &LENGTHS);
     until_thawed(&client);
     doomed.delete(&client);
     for client in cluster.clients() {
-        objects.must_be_there(&client, PATIENCE, "after deletions");
+        objects.must_be_there(&client, HANG_LIMIT, "after deletions");
     }
 }
 
@@ -104,13 +102,15 @@ fn a_cluster_without_any_metadata_is_restored_from_a_backup() {
         cluster.node(*voter).process.start();
     }
 
-    eventually("writes are accepted again", PATIENCE, || is_taken(&client));
+    eventually("writes are accepted again", HANG_LIMIT, || {
+        is_taken(&client)
+    });
     for client in cluster.clients() {
-        objects.must_be_there(&client, PATIENCE, "after the restore");
+        objects.must_be_there(&client, HANG_LIMIT, "after the restore");
     }
     until_thawed(&client);
     for client in cluster.clients() {
-        objects.must_be_there(&client, PATIENCE, "after all disks were checked");
+        objects.must_be_there(&client, HANG_LIMIT, "after all disks were checked");
     }
 }
 
@@ -138,7 +138,7 @@ fn log_end(directory: &Path) -> (u64, u64) {
 
 fn is_taken(client: &Client) -> Result<(), String> {
     let put = cairn_tests::s3::put("kept/again", b"again".to_vec());
-    let client = client.with_patience(Duration::from_secs(5));
+
     let answer = client.send(&put).map_err(|why| why.to_string())?;
     let gone = client.send(&Call::new("DELETE", "kept/again"));
     match (answer.status, gone.map(|gone| gone.status)) {
@@ -149,7 +149,7 @@ fn is_taken(client: &Client) -> Result<(), String> {
 
 /// Waits until the cluster deletes garbage again.
 fn until_thawed(client: &Client) {
-    eventually("deletion continues", THAW, || {
+    eventually("deletion continues", HANG_LIMIT, || {
         let shown = admin(client, &["cluster"]);
         if shown.contains("frozen") {
             Err(shown)

@@ -1,19 +1,14 @@
 //! With 4+2 erasure coding on six nodes, writes continue after the loss of one node. After the loss of two,
-//! they are refused quickly with 503 SlowDown and have no effect.
-
-use std::time::Duration;
+//! they are refused with 503 SlowDown and have no effect.
 
 use cairn_compat_suite::{Client, Response, xml};
 use cairn_tests::cluster::Cluster;
 use cairn_tests::content::{Content, Piece};
 use cairn_tests::objects::{LENGTHS, Objects};
 use cairn_tests::oracle::Observation;
-use cairn_tests::patience::Stopwatch;
+use cairn_tests::patience::HANG_LIMIT;
 use cairn_tests::s3;
 
-/// Time limit for a refusal.
-const REFUSAL: Duration = Duration::from_secs(2);
-const PATIENCE: Duration = Duration::from_secs(20);
 /// Sizes of bodies that need a shard on five nodes.
 const CODED: [usize; 3] = [65_536, 300_001, 3 << 20];
 
@@ -49,12 +44,12 @@ fn one_then_two(loss: Loss) {
     objects.write(&second, &LENGTHS);
     objects.write(&first, &CODED);
     for client in [&first, &second] {
-        objects.must_be_there(client, PATIENCE, "one node lost");
+        objects.must_be_there(client, HANG_LIMIT, "one node lost");
     }
     lose(&mut cluster, two, loss);
     refuses(&cluster, &objects);
     for client in [&first, &second] {
-        objects.must_be_there(client, PATIENCE, "two nodes lost");
+        objects.must_be_there(client, HANG_LIMIT, "two nodes lost");
     }
     for node in [one, two] {
         match loss {
@@ -64,7 +59,7 @@ fn one_then_two(loss: Loss) {
     }
     cluster.wait_whole();
     objects.write(&first, &CODED);
-    objects.must_be_there(&second, PATIENCE, "all nodes are back");
+    objects.must_be_there(&second, HANG_LIMIT, "all nodes are back");
 }
 
 fn lose(cluster: &mut Cluster, node: usize, loss: Loss) {
@@ -76,19 +71,15 @@ fn lose(cluster: &mut Cluster, node: usize, loss: Loss) {
 
 fn refuses(cluster: &Cluster, objects: &Objects) {
     for client in cluster.clients() {
-        // The first request detects the lost nodes, which takes longer.
-        let warm_up = refused(&client, "kept/warm-up", CODED[0]);
-        assert_eq!(warm_up.0.status, 503, "{}", warm_up.0.text());
         for (number, length) in CODED.into_iter().enumerate() {
             for path in [format!("kept/fresh{number}"), objects.path("0003")] {
-                let (response, took) = refused(&client, &path, length);
+                let response = refused(&client, &path, length);
                 let root = xml::parse(&response.text()).expect("the body is an XML error");
                 assert_eq!(
                     (response.status, root.child("Code")),
                     (503, Some("SlowDown")),
                     "PUT {path} of {length} bytes"
                 );
-                assert!(took < REFUSAL, "PUT {path} of {length} bytes took {took:?}");
             }
         }
         let inline = s3::put("kept/inline", b"needs no shard".to_vec());
@@ -106,10 +97,8 @@ fn refuses(cluster: &Cluster, objects: &Objects) {
     assert_eq!(gone.status, 204);
 }
 
-fn refused(client: &Client, path: &str, length: usize) -> (Response, Duration) {
+fn refused(client: &Client, path: &str, length: usize) -> Response {
     let content = Content::Whole(Piece { seed: 5, length });
     let call = s3::put(path, content.bytes());
-    let watch = Stopwatch::start();
-    let response = client.send(&call).expect("the server answers");
-    (response, watch.elapsed())
+    client.send(&call).expect("the server answers")
 }

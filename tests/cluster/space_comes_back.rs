@@ -7,7 +7,7 @@ use std::time::Duration;
 use cairn_tests::cluster::Cluster;
 use cairn_tests::damage;
 use cairn_tests::objects::Objects;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 
 /// Sizes of the objects, together 200 MiB.
 const LENGTHS: [usize; 13] = [
@@ -25,8 +25,6 @@ const LENGTHS: [usize; 13] = [
     16 << 20,
     8 << 20,
 ];
-/// Sessions last one minute, and deleted data waits for all sessions that were open at the deletion.
-const PATIENCE: Duration = Duration::from_secs(240);
 
 #[test]
 fn the_space_of_deleted_objects_is_freed() {
@@ -40,7 +38,7 @@ fn the_space_of_deleted_objects_is_freed() {
     // Each object has six shards of a quarter of its size. A tenth of the space may be shared with other
     // data.
     let wanted = bytes * 6 / 4 * 9 / 10;
-    let back = eventually("the space is freed", PATIENCE, || {
+    let back = eventually("the space is freed", HANG_LIMIT, || {
         std::thread::sleep(Duration::from_secs(1));
         let back: Vec<u64> = written.iter().map(Usage::given_back).collect();
         if back.iter().sum::<u64>() >= wanted {

@@ -1,10 +1,9 @@
 //! No process of a test cluster survives its test.
 
 use std::path::Path;
-use std::time::Duration;
 
 use cairn_tests::cluster::Cluster;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3;
 
 #[test]
@@ -46,7 +45,7 @@ fn a_test_that_fails_leaves_no_process() {
 fn must_be_gone(pids: &[u32]) {
     for pid in pids {
         let stat = format!("/proc/{pid}/cmdline");
-        eventually("a process ends", Duration::from_secs(20), || {
+        eventually("a process ends", HANG_LIMIT, || {
             // A process that has ended but was not reaped yet has no command line.
             match std::fs::read(Path::new(&stat)) {
                 Ok(line) if !line.is_empty() => Err(format!("{pid} is still running")),

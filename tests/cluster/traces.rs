@@ -1,14 +1,11 @@
 //! The processes of a cluster record their parts of one trace, and their logs name the same request.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use cairn_tests::cluster::{Cluster, NODES};
 use cairn_tests::collector::{Collected, Collector};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, put};
-
-const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The spans of a service with this name.
 fn spans<'s>(all: &'s [Collected], service: &str, name: &str) -> Vec<&'s Collected> {
@@ -36,7 +33,7 @@ fn an_upload_is_one_trace_from_the_gateway_to_the_disks() {
         .to_owned();
 
     let (gateway, node) = ("cairn-gateway", "cairn-storage-node");
-    let trace = eventually("all parts of the trace arrive", PATIENCE, || {
+    let trace = eventually("all parts of the trace arrive", HANG_LIMIT, || {
         let all = collector.spans();
         let roots = spans(&all, gateway, "PutObject");
         let root = roots.first().ok_or("no root")?.span.clone();

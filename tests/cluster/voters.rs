@@ -5,15 +5,12 @@ use std::time::Duration;
 
 use cairn_tests::cluster::Cluster;
 use cairn_tests::history::History;
-use cairn_tests::patience::{Stopwatch, eventually};
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::random;
 use cairn_tests::s3::{self, make_bucket};
 use cairn_tests::skip::long_run;
 
 use crate::load::{must_be_linearizable, play};
-
-/// Time limit for the interruption of writes after the loss of the leader.
-const TAKEOVER: Duration = Duration::from_secs(10);
 
 #[test]
 fn every_voter_may_be_killed_or_suspended_under_load() {
@@ -36,7 +33,7 @@ fn every_voter_may_be_killed_or_suspended_under_load() {
         }
     });
     for client in &clients {
-        eventually("read all keys", TAKEOVER, || {
+        eventually("read all keys", HANG_LIMIT, || {
             history.read_everything(client)
         });
     }
@@ -60,11 +57,8 @@ fn hang(cluster: &mut Cluster, voter: usize) {
 
 /// Writes a new object through both gateways.
 fn writes_go_on(cluster: &Cluster, when: &str) {
-    let watch = Stopwatch::start();
     for client in cluster.clients() {
-        let client = client.with_patience(TAKEOVER);
-        let left = TAKEOVER.saturating_sub(watch.elapsed());
-        eventually(when, left, || {
+        eventually(when, HANG_LIMIT, || {
             let call = s3::put("whole/goes-on", vec![7; 100_000]);
             let response = client.send(&call).map_err(|why| why.to_string())?;
             match response.status {

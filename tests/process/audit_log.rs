@@ -1,18 +1,15 @@
 //! The audit log of a server, while its file is rotated, and rate limits from the command line.
 
 use std::path::Path;
-use std::time::Duration;
 
 use cairn_compat_suite::Call;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::make_bucket;
 use cairn_tests::server::Site;
 use cairn_tests::tools::must_run;
 
-const PATIENCE: Duration = Duration::from_secs(20);
-
 fn wait_for(file: &Path, text: &str) -> String {
-    eventually(text, PATIENCE, || {
+    eventually(text, HANG_LIMIT, || {
         let lines = std::fs::read_to_string(file).map_err(|error| error.to_string())?;
         if lines.contains(text) {
             Ok(lines)
@@ -61,7 +58,7 @@ fn a_limit_is_set_shown_and_removed() {
         statuses.filter(|status| *status == 503).count()
     };
     let wait_until = |is_limited: bool| {
-        eventually("the limit takes effect", PATIENCE, || match refused() {
+        eventually("the limit takes effect", HANG_LIMIT, || match refused() {
             count if (count > 0) == is_limited => Ok(()),
             count => Err(format!("{count} refused")),
         });

@@ -2,21 +2,16 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client};
 use cairn_tests::binary;
 use cairn_tests::objects::{LENGTHS, Objects};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{SECRET_KEY, Site};
 use cairn_tests::steady_load::{SDK_ATTEMPTS, SteadyLoad};
 use cairn_tests::tools::{must_fail, must_run};
 use cairn_wire::backup::{Decoder, Head, MAGIC, Piece};
 use serde_json::{Value, json};
-
-const PATIENCE: Duration = Duration::from_secs(30);
-/// Time limit for counting all references and reading the inventory of every disk.
-const THAW: Duration = Duration::from_secs(120);
 
 pub(crate) fn restore(backup: &str, directory: &Path) -> Command {
     let mut command = Command::new(binary::cairn());
@@ -87,7 +82,7 @@ fn a_store_without_any_metadata_is_restored_from_a_backup() {
     must_run(&mut restore(backup, first));
     let server = site.start();
     let client = &server.client;
-    objects.must_be_there(client, PATIENCE, "after the restore");
+    objects.must_be_there(client, HANG_LIMIT, "after the restore");
     let position = abandoned.get("position").and_then(Value::as_str);
     let answer = last_change(client, position.expect("a position"));
     assert_eq!(answer.get("event"), Some(&json!("Gap")), "{answer}");
@@ -96,7 +91,7 @@ fn a_store_without_any_metadata_is_restored_from_a_backup() {
         readable > 0,
         "the bytes of the shortest object are in the backup"
     );
-    eventually("the audit finds no difference", THAW, || {
+    eventually("the audit finds no difference", HANG_LIMIT, || {
         let shown = must_run(&mut server.admin(&["cluster"]));
         if shown.contains("frozen") {
             Err(shown)
@@ -104,6 +99,6 @@ fn a_store_without_any_metadata_is_restored_from_a_backup() {
             Ok(())
         }
     });
-    objects.must_be_there(client, PATIENCE, "after all disks were checked");
+    objects.must_be_there(client, HANG_LIMIT, "after all disks were checked");
     server.stop();
 }

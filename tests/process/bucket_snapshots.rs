@@ -1,9 +1,7 @@
 //! Snapshots of buckets, through S3 and `cairn snapshot`.
 
-use std::time::Duration;
-
 use cairn_compat_suite::{Call, Client, xml};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::Site;
 use cairn_tests::tools::{must_fail, must_run};
 use serde_json::json;
@@ -253,7 +251,7 @@ fn sites_share_a_snapshot_and_tell_when_it_is_incomplete() {
         pair.here(),
         &Call::new("POST", "v1/jobs").body(job.to_string()),
     );
-    eventually("the restore ends", Duration::from_secs(120), || {
+    eventually("the restore ends", HANG_LIMIT, || {
         let shown = must(pair.here(), &Call::new("GET", "v1/jobs/back")).text();
         shown
             .contains(r#""status":"done""#)
@@ -350,7 +348,7 @@ fn a_job_does_not_go_on_with_another_snapshot_of_the_same_name() {
     let server = site.start();
     for job in ["v1/jobs/my-copy", "v1/jobs/my-restore"] {
         must(&server.client, &Call::new("POST", &format!("{job}/resume")));
-        eventually("the job fails", Duration::from_secs(120), || {
+        eventually("the job fails", HANG_LIMIT, || {
             let shown = must(&server.client, &Call::new("GET", job)).text();
             let has_failed = shown.contains(r#""status":"failed""#)
                 && shown.contains("snapshot has been deleted");

@@ -2,17 +2,14 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Signing};
 use cairn_tests::objects::{LENGTHS, Objects};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
 
 use crate::backup::restore;
-
-const PATIENCE: Duration = Duration::from_secs(30);
 
 fn text(path: &Path) -> &str {
     path.to_str().expect("the path is UTF-8")
@@ -89,7 +86,7 @@ fn an_incremental_backup_transfers_only_what_it_lacks_and_restores_the_store() {
     damage(&table);
     must_run(&mut restore(text(&dir), data));
     let server = site.start();
-    objects.must_be_there(&server.client, PATIENCE, "after the restore");
+    objects.must_be_there(&server.client, HANG_LIMIT, "after the restore");
     assert!(back_up(&server, &dir) < whole / 3);
 }
 
@@ -102,7 +99,7 @@ fn the_first_directory_is_lost_while_the_checkpoints_in_the_second_are_damaged_o
         for _ in 0..2 {
             back_up(&server, &site.home().join("backup"));
         }
-        eventually("the log is purged", PATIENCE, || {
+        eventually("the log is purged", HANG_LIMIT, || {
             let metrics = Call::new("GET", "metrics").signing(Signing::None);
             let metrics = server.client.send(&metrics).unwrap().text();
             let purged = metrics
@@ -128,7 +125,11 @@ fn the_first_directory_is_lost_while_the_checkpoints_in_the_second_are_damaged_o
                 fs::write(file, vec![0; used(file) as usize]).unwrap();
             }
         }
-        objects.must_be_there(&site.start().client, PATIENCE, "from the other directories");
+        objects.must_be_there(
+            &site.start().client,
+            HANG_LIMIT,
+            "from the other directories",
+        );
     }
 }
 
@@ -141,7 +142,7 @@ fn a_read_that_meets_a_damaged_table_has_it_repaired_without_a_restart() {
     server.stop();
     damage(&site.directories[0].join("metadata/gen-1/values-34/blobs/0"));
     let server = site.start();
-    objects.must_be_there(&server.client, PATIENCE, "after the repair");
+    objects.must_be_there(&server.client, HANG_LIMIT, "after the repair");
     // Reads succeed once the table is overwritten, but the message follows its sync.
     site.wait_for_output("repaired from a checkpoint");
 }
@@ -161,7 +162,7 @@ fn deleted_small_objects_leave_the_store_and_all_checkpoints() {
     };
     let full = kept();
     objects.delete(&server.client);
-    eventually("the space is free", Duration::from_mins(5), || {
+    eventually("the space is free", HANG_LIMIT, || {
         let left = kept();
         (left < full / 5)
             .then_some(())

@@ -2,11 +2,10 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use cairn_tests::binary;
 use cairn_tests::cluster::Cluster;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::secrets::files_with;
 use cairn_tests::server::{SECRET_KEY, Server, Site, give_credentials};
@@ -14,7 +13,6 @@ use cairn_tests::tools::must_run;
 
 const ALICES: &str = "the-secret-of-alice-0123456789";
 const BOBS: &str = "the-secret-of-bob-9876543210";
-const PATIENCE: Duration = Duration::from_secs(60);
 
 fn add_users(admin: impl Fn(&[&str]) -> Command) {
     for (id, secret) in [("alice", ALICES), ("bob", BOBS)] {
@@ -87,7 +85,7 @@ fn a_new_cluster_never_writes_a_secret_key_in_clear_text() {
     );
     for voter in cluster.voters() {
         let key = cluster.nodes[voter].directory.join("master-key");
-        eventually("every voter has the master key", PATIENCE, || {
+        eventually("every voter has the master key", HANG_LIMIT, || {
             key.exists()
                 .then_some(())
                 .ok_or_else(|| key.display().to_string())

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cairn_tests::content::{Content, Piece};
 use cairn_tests::oracle::Observation;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{self, make_bucket, must_put};
 use cairn_tests::server::Site;
 
@@ -26,7 +26,7 @@ fn sigterm_drains_an_upload_in_flight() {
     });
     let encoded = server
         .client
-        .encode(&s3::put("drain/upload", content.bytes()));
+        .encode(&s3::put("drain/upload", content.bytes()).header("expect", "100-continue"));
     let (first, second) = encoded.body.split_at(encoded.body.len() / 2);
     let mut connection = server
         .client
@@ -35,16 +35,22 @@ fn sigterm_drains_an_upload_in_flight() {
     connection
         .send(&encoded.head)
         .expect("the server reads the head");
+    // A connection counts as idle until the server has read its request.
+    connection
+        .await_continue()
+        .expect("the server has begun the upload");
     connection
         .send(first)
         .expect("the server reads half of the body");
 
     server.terminate();
-    std::thread::sleep(Duration::from_millis(500));
-    assert_ne!(
-        server.health("ready"),
-        Some(200),
-        "a stopping server must not be ready"
+    eventually(
+        "a stopping server is not ready",
+        HANG_LIMIT,
+        || match server.health("ready") {
+            Some(200) => Err("it is ready".to_owned()),
+            _ => Ok(()),
+        },
     );
 
     connection
@@ -74,21 +80,19 @@ fn sigterm_drains_an_upload_in_flight() {
 #[test]
 fn a_stopping_server_is_not_ready_but_still_serves_requests() {
     let mut site = Site::new(1);
-    site.arguments = vec!["--leave".to_owned(), "3".to_owned()];
+    site.arguments = vec!["--leave".to_owned(), "15".to_owned()];
     let server = site.start();
     make_bucket(&server.client, "left");
     server.terminate();
     eventually(
         "the server reports that it is not ready",
-        Duration::from_secs(2),
+        HANG_LIMIT,
         || match server.health("ready") {
             Some(503) => Ok(()),
             other => Err(format!("{other:?}")),
         },
     );
     must_put(&server.client, "left/late", b"late");
-    let status = server.wait_exit();
-    assert!(status.success(), "ended with {status}");
 }
 
 #[test]

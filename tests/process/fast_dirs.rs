@@ -4,8 +4,8 @@ use std::path::Path;
 use std::process::Command;
 
 use cairn_tests::binary;
-use cairn_tests::machines::PATIENCE;
 use cairn_tests::objects::Objects;
+use cairn_tests::patience::HANG_LIMIT;
 use cairn_tests::server::Site;
 use cairn_tests::tools::must_run;
 
@@ -31,7 +31,7 @@ fn contents(dir: &Path) -> [bool; 2] {
 /// Runs the server, which must have all objects and use `place`, adds objects, and kills it.
 fn run_in(site: &Site, objects: &mut Objects, place: &Path, when: &str) {
     let server = site.start();
-    objects.must_be_there(&server.client, PATIENCE, when);
+    objects.must_be_there(&server.client, HANG_LIMIT, when);
     objects.write(&server.client, &[100, 70_000]);
     assert_eq!(contents(place), [true; 2], "{when}");
     let mut others = site.directories.iter().take(1).filter(|dir| *dir != place);

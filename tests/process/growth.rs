@@ -7,7 +7,7 @@ mod objects;
 use std::io::Write as _;
 use std::time::Duration;
 
-use cairn_tests::patience::{TestDeadline, eventually};
+use cairn_tests::patience::{HANG_LIMIT, TestDeadline, eventually};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::skip;
 use cairn_tests::tools::must_run;
@@ -17,7 +17,7 @@ use disks::{MIB, SmallDisks};
 use objects::Stock;
 
 /// Time limit for moving all data. Earlier sessions must end first.
-const MOVED: Duration = Duration::from_secs(600);
+const MOVED: Duration = HANG_LIMIT.saturating_mul(2);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// The share of the usable room that clients must be able to fill.
 const TARGET_PERCENT: u64 = 90;

@@ -7,6 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, xml};
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{completion, list_all, make_bucket, must_put, upload_id};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
@@ -153,13 +154,10 @@ fn shown(server: &Server<'_>, job: &str) -> String {
 
 /// Waits until the description of a job contains a text.
 fn wait_for(server: &Server<'_>, job: &str, is_reached: impl Fn(&str) -> bool) {
-    for _ in 0..6_000 {
-        if is_reached(&shown(server, job)) {
-            return;
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    panic!("{}", shown(server, job));
+    eventually(job, HANG_LIMIT, || {
+        let text = shown(server, job);
+        is_reached(&text).then_some(()).ok_or(text)
+    });
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Users of MinIO keep their keys and permissions in Cairn.
 
 use std::path::Path;
-use std::time::Duration;
 
 use cairn_compat_suite::Call;
 use cairn_s3::Timestamp;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
@@ -203,8 +203,10 @@ fn access_keys_end_when_they_did_in_minio() {
 
     import(&seconds_from_now(1));
     for name in ENDING {
-        let tries = (0..1_000).take_while(|_| read(name) != [403]);
-        tries.for_each(|_| std::thread::sleep(Duration::from_millis(20)));
+        eventually("the key ends", HANG_LIMIT, || match read(name) {
+            [403] => Ok(()),
+            other => Err(format!("{name}: {other:?}")),
+        });
         let everything = [
             Call::new("GET", "photos/a"),
             Call::new("GET", ""),

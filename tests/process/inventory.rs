@@ -1,12 +1,11 @@
 //! An inventory lists the objects of a bucket, and a job works on what it lists.
 
 use std::io::Read as _;
-use std::time::Duration;
 
 use cairn_compat_suite::checksums::content_md5;
 use cairn_compat_suite::{Call, Client};
 use cairn_tests::oracle::Observation;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{list_all, make_bucket, must_put, observe};
 use cairn_tests::server::Site;
 use cairn_tests::tools::must_run;
@@ -39,15 +38,12 @@ fn read(client: &Client, key: &str) -> Vec<u8> {
 
 /// Waits for a report and returns the key of its manifest. The checksum is written last.
 fn manifest(client: &Client) -> String {
-    for _ in 0..3_000 {
+    eventually("there is a report", HANG_LIMIT, || {
         let reports = list_all(client, "reports", 1_000).expect("the bucket can be listed");
         let mut keys = reports.iter().map(|report| report.key.as_str());
-        if let Some(folder) = keys.find_map(|key| key.strip_suffix("manifest.checksum")) {
-            return format!("{folder}manifest.json");
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    panic!("there is no report");
+        let folder = keys.find_map(|key| key.strip_suffix("manifest.checksum"));
+        Ok(format!("{}manifest.json", folder.ok_or("no checksum")?))
+    })
 }
 
 /// Returns the schema and the rows of a report with one file.
@@ -104,7 +100,7 @@ fn an_inventory_lists_the_replication_status_of_each_version() {
     replicate(client, "photos", "backup");
     for path in ["camera/received", "photos/sent"] {
         must_put(client, path, b"2");
-        eventually("the version is copied", Duration::from_secs(60), || {
+        eventually("the version is copied", HANG_LIMIT, || {
             let head = client.send(&Call::new("HEAD", path)).expect("an answer");
             match head.header("x-amz-replication-status") {
                 Some("COMPLETED") => Ok(()),

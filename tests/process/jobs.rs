@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, xml};
 use cairn_tests::oracle::Observation;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{list_all, make_bucket, must_put, observe};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::must_run;
@@ -40,15 +40,14 @@ fn shown(server: &Server<'_>, name: &str) -> String {
 
 /// Waits until the job has copied at least this many objects.
 fn wait_for_copies(server: &Server<'_>, copies: usize) {
-    for _ in 0..3_000 {
-        let done = shown(server, "progress");
-        let done = done.split(' ').next().and_then(|done| done.parse().ok());
-        if done.unwrap_or(0) >= copies {
-            return;
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    panic!("the job makes no progress");
+    eventually("the job makes progress", HANG_LIMIT, || {
+        let progress = shown(server, "progress");
+        let done = progress
+            .split(' ')
+            .next()
+            .and_then(|done| done.parse().ok());
+        (done.unwrap_or(0) >= copies).then_some(()).ok_or(progress)
+    });
 }
 
 #[test]
@@ -105,15 +104,15 @@ fn a_move_counts_each_object_once_although_the_server_is_killed() {
         {"objects": {"bucket": "from", "prefix": "00"}, "to": {"prefix": "new/"}, "overwrite": false}}"#;
     let submitted = server.client.send(&Call::new("POST", "v1/jobs").body(job));
     assert_eq!(submitted.expect("the server answers").status, 201);
-    let patience = Duration::from_secs(180);
-    eventually("the first object is moved", patience, || {
+
+    eventually("the first object is moved", HANG_LIMIT, || {
         let seen = observe(&server.client, "from/new/0/0")?;
         let is_moved = matches!(seen, Observation::Present { .. });
         is_moved.then_some(()).ok_or_else(String::new)
     });
     server.kill_nine();
     let server = site.start();
-    eventually("the job ends", patience, || {
+    eventually("the job ends", HANG_LIMIT, || {
         std::thread::sleep(Duration::from_millis(200));
         let status = shown(&server, "status");
         (status == "done").then_some(()).ok_or(status)

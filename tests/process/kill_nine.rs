@@ -9,7 +9,7 @@ use cairn_tests::random::{self, Random};
 use cairn_tests::s3::make_bucket;
 use cairn_tests::server::Site;
 use cairn_tests::skip::long_run;
-use cairn_tests::workload::{Worker, must_prove_something};
+use cairn_tests::workload::{Worker, needs_another_kill};
 
 const BUCKET: &str = "storm";
 const WORKERS: u64 = 4;
@@ -32,7 +32,10 @@ fn storm(site: &Site, kills: u64, seed: u64) {
         .map(|name| Worker::new(name, BUCKET, seed))
         .collect();
     let mut in_doubt = 0;
-    for kill in 0..kills {
+    for kill in 0.. {
+        if !needs_another_kill(&workers, in_doubt, kill, kills) {
+            break;
+        }
         let mut server = site.start();
         let client = server.client.clone();
         if kill == 0 {
@@ -83,7 +86,6 @@ fn storm(site: &Site, kills: u64, seed: u64) {
         &server.client,
         &format!("seed {seed}, after a clean restart"),
     );
-    must_prove_something(&workers, in_doubt, kills);
 }
 
 /// Reads and lists all keys. The workers do this in parallel.

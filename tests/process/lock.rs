@@ -1,7 +1,5 @@
 //! Only one server can use a directory at a time.
 
-use std::time::Duration;
-
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::Site;
 
@@ -10,12 +8,7 @@ fn a_second_server_on_the_same_directory_is_refused() {
     let site = Site::new(1);
     let first = site.start();
     make_bucket(&first.client, "locked");
-    let mut second = site.launch();
-    let status = (0..500).find_map(|_| {
-        std::thread::sleep(Duration::from_millis(20));
-        second.exited()
-    });
-    let status = status.expect("the second server exits");
+    let status = site.launch().wait_exit();
     assert!(!status.success(), "the second server must fail");
     must_put(&first.client, "locked/still", b"served");
     first.stop();

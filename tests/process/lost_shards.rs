@@ -2,13 +2,12 @@
 //! more damage, reads fail but never return wrong bytes.
 
 use std::path::Path;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, Signing};
 use cairn_tests::content::{Content, Piece};
 use cairn_tests::damage;
 use cairn_tests::oracle::Observation;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::random::Random;
 use cairn_tests::s3::{self, make_bucket, must_put};
 use cairn_tests::server::Site;
@@ -63,7 +62,7 @@ fn more_loss_than_parity_is_an_error_and_never_wrong_bytes() {
             ),
         }
     }
-    eventually("/health names the loss", Duration::from_secs(60), || {
+    eventually("/health names the loss", HANG_LIMIT, || {
         let call = Call::new("GET", "health").signing(Signing::None);
         let health = server
             .client
@@ -87,7 +86,7 @@ fn a_disk_takes_no_writes_after_its_open_segments_were_removed() {
     for file in damage::segments(&site.directories[0]) {
         std::fs::remove_file(file).unwrap();
     }
-    eventually("the disk fails", Duration::from_secs(30), || {
+    eventually("the disk fails", HANG_LIMIT, || {
         match server.health("writes") {
             Some(503) => Ok(()),
             other => Err(format!("{other:?}")),

@@ -4,7 +4,6 @@ use std::process::Command;
 
 use cairn_compat_suite::Call;
 use cairn_tests::binary;
-use cairn_tests::machines::PATIENCE;
 use cairn_tests::network::Network;
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
@@ -76,7 +75,7 @@ fn a_server_becomes_the_first_node_and_keeps_its_vote_without_its_first_disk() {
     std::fs::write(first.directories[1].join("cluster/node.key"), "rotten").unwrap();
     first.arguments.clear();
     let server = first.start();
-    objects.must_be_there(&other.client, PATIENCE, "without the first disk");
+    objects.must_be_there(&other.client, HANG_LIMIT, "without the first disk");
     for file in ["cluster/authority.key", "master-key"] {
         wait_for_three_copies(&first, file);
     }
@@ -111,11 +110,11 @@ fn three_machines_outlive_the_first_and_admit_another() {
     one.kill_nine();
     first.lose_disk(0);
     first.refuses("which exists already");
-    objects.must_be_there(&two.client, PATIENCE, "without the first machine");
+    objects.must_be_there(&two.client, HANG_LIMIT, "without the first machine");
     two.wait_for_writes();
     objects.write(&two.client, &LENGTHS);
     let fourth = joining(&third, 1, &[]);
-    objects.must_be_there(&fourth.start().client, PATIENCE, "on the new machine");
+    objects.must_be_there(&fourth.start().client, HANG_LIMIT, "on the new machine");
 }
 
 #[test]
@@ -214,7 +213,7 @@ fn a_backup_from_before_the_cluster_is_restored_and_later_machines_join_again() 
         copies(&second, "metadata") + copies(&second, "master-key"),
         0
     );
-    objects.must_be_there(&two.client, PATIENCE, "after the restore");
+    objects.must_be_there(&two.client, HANG_LIMIT, "after the restore");
 }
 
 #[test]
@@ -228,7 +227,7 @@ fn the_majority_survives_the_zone_with_the_most_machines() {
     let three = third.launch();
     one.wait_for_members(3, 3);
     let _four = fourth.start();
-    eventually("each zone has one vote", PATIENCE, || {
+    eventually("each zone has one vote", HANG_LIMIT, || {
         let cluster = three.wait_for_members(3, 4);
         let mut nodes = cluster["nodes"].as_array().unwrap().iter();
         let has_moved = nodes.any(|node| node["zone"] == "c" && node["votes"] == true);
@@ -237,7 +236,7 @@ fn the_majority_survives_the_zone_with_the_most_machines() {
     assert!(must_run(&mut three.admin(&["cluster"])).contains("of 3 voters"));
     let objects = filled(&three);
     drop([one, two]);
-    objects.must_be_there(&three.client, PATIENCE, "without the first zone");
+    objects.must_be_there(&three.client, HANG_LIMIT, "without the first zone");
 }
 
 #[test]
@@ -261,7 +260,7 @@ fn a_machine_that_is_cut_off_from_the_leader_serves_through_another() {
     three.wait_for_members(3, 3);
     let objects = filled(&three);
     network.cut(&[0], &[2]);
-    objects.must_be_there(&three.client, PATIENCE, "without a way to the leader");
+    objects.must_be_there(&three.client, HANG_LIMIT, "without a way to the leader");
 }
 
 #[test]

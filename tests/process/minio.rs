@@ -3,9 +3,9 @@
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client};
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::free_port;
 use cairn_tests::skip;
 use cairn_tests::tools::{Tool, must_run};
@@ -13,8 +13,6 @@ use cairn_tests::tools::{Tool, must_run};
 const KEYS: (&str, &str) = ("minioroot", "minioroot-secret");
 /// A KMS key with 32 zero bytes.
 const KMS: &str = "photos:AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=";
-const TICK: Duration = Duration::from_millis(20);
-const START_TRIES: u32 = 3_000;
 
 /// A running server. It is killed when the value is dropped.
 pub(crate) struct Minio {
@@ -76,17 +74,12 @@ impl Minio {
 
     fn wait_ready(&self) {
         let list = Call::new("GET", "");
-        let is_ready = || {
-            let listed = self.client.send(&list);
-            listed.is_ok_and(|listed| listed.status == 200)
-        };
-        for _ in 0..START_TRIES {
-            if is_ready() {
-                return;
+        eventually("MinIO is ready", HANG_LIMIT, || {
+            match self.client.send(&list) {
+                Ok(listed) if listed.status == 200 => Ok(()),
+                other => Err(format!("{other:?}")),
             }
-            std::thread::sleep(TICK);
-        }
-        panic!("MinIO does not become ready");
+        });
     }
 
     /// Runs `mc` and returns what it prints.

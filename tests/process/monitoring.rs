@@ -2,10 +2,9 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, Signing};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Site, free_port};
 use cairn_tests::skip;
@@ -17,7 +16,6 @@ use crate::sites::pair::{Pair, Place};
 const PROMETHEUS: &str = "/usr/bin/prometheus";
 const PROMTOOL: &str = "/usr/bin/promtool";
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../monitoring");
-const PATIENCE: Duration = Duration::from_secs(90);
 /// Metrics of the metadata audit. A server has them after the first one, an hour after its start.
 const AUDIT: &str = "cairn_mark_";
 /// Metrics that need a port for other sites, and another site.
@@ -148,12 +146,14 @@ fn prometheus_has_data_for_every_panel_of_the_dashboard() {
 
     let target = server.endpoint.trim_start_matches("http://");
     let prometheus = Prometheus::start(site.home(), target);
-    eventually("the alert rules work", PATIENCE, || prometheus.rules_work());
+    eventually("the alert rules work", HANG_LIMIT, || {
+        prometheus.rules_work()
+    });
     let queries = queries();
     assert!(queries.len() > 30, "{queries:?}");
     let is_exported = |query: &&String| !query.contains(AUDIT) && !query.contains(SITES);
     for query in queries.iter().filter(is_exported) {
-        eventually("a panel has data", PATIENCE, || prometheus.finds(query));
+        eventually("a panel has data", HANG_LIMIT, || prometheus.finds(query));
     }
     server.stop();
 }
@@ -175,6 +175,6 @@ fn a_site_has_the_series_of_its_panels_and_alerts() {
     queries.retain(|query| query.contains(SITES));
     assert!(queries.len() > 10, "{queries:?}");
     for query in &queries {
-        eventually("a query has data", PATIENCE, || prometheus.finds(query));
+        eventually("a query has data", HANG_LIMIT, || prometheus.finds(query));
     }
 }

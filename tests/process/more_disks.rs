@@ -5,17 +5,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairn_tests::objects::Objects;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::must_run;
 
 const LENGTHS: [usize; 5] = [5_000, 65_536, 300_001, 3 << 20, 17 << 20];
-const PATIENCE: Duration = Duration::from_secs(20);
 /// Slightly more than the ten seconds after which a gateway reads the partition table again.
 const VIEWS_ARE_NEW: Duration = Duration::from_secs(12);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// Time limit for moving all data. Earlier sessions must end first.
-const MOVED: Duration = Duration::from_secs(300);
 
 fn admin(server: &Server<'_>, words: &[&str]) -> String {
     must_run(&mut server.admin(words))
@@ -51,10 +48,10 @@ fn a_new_directory_gets_its_share_of_the_data() {
     server.stop();
     site.directories.push(second);
     let server = site.start();
-    objects.must_be_there(&server.client, PATIENCE, "directly after the start");
+    objects.must_be_there(&server.client, HANG_LIMIT, "directly after the start");
     eventually(
         "half of the partitions move to the new directory",
-        MOVED,
+        HANG_LIMIT,
         || match disks(&server) {
             (disks, false) if disks.len() == 2 && disks.iter().all(|(_, held)| *held >= 500) => {
                 Ok(())
@@ -66,10 +63,10 @@ fn a_new_directory_gets_its_share_of_the_data() {
     // gateway has the new table.
     std::thread::sleep(VIEWS_ARE_NEW);
     objects.write(&server.client, &LENGTHS);
-    objects.must_be_there(&server.client, PATIENCE, "after the move");
+    objects.must_be_there(&server.client, HANG_LIMIT, "after the move");
     server.stop();
     let server = site.start();
-    objects.must_be_there(&server.client, PATIENCE, "after a restart");
+    objects.must_be_there(&server.client, HANG_LIMIT, "after a restart");
     server.stop();
 }
 
@@ -90,7 +87,7 @@ fn a_new_disk_replaces_a_failed_one() {
     empty(dead);
     // Do not wait until the server is ready: with two of three disks it accepts no writes.
     let server = site.launch();
-    objects.must_be_there(&server.client, PATIENCE, "without the failed disk");
+    objects.must_be_there(&server.client, HANG_LIMIT, "without the failed disk");
     assert_eq!(disks(&server).0, before);
     server.stop();
 
@@ -100,7 +97,7 @@ fn a_new_disk_replaces_a_failed_one() {
     assert_eq!(now.len(), 4, "{now:?}");
     let (gone, _) = before.get(1).expect("there is a second disk");
     admin(&server, &["disk", "lost", gone]);
-    eventually("the lost shards are rebuilt", MOVED, || {
+    eventually("the lost shards are rebuilt", HANG_LIMIT, || {
         match disks(&server) {
             (disks, false) if disks.iter().all(|(id, _)| id != gone) => Ok(()),
             other => Err(format!("{other:?}")),
@@ -110,6 +107,6 @@ fn a_new_disk_replaces_a_failed_one() {
 
     empty(other);
     let server = site.launch();
-    objects.must_be_there(&server.client, PATIENCE, "after the loss of another disk");
+    objects.must_be_there(&server.client, HANG_LIMIT, "after the loss of another disk");
     server.stop();
 }

@@ -5,17 +5,14 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client};
 use cairn_tests::network::on_island;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Site, give_credentials};
 use cairn_tests::tools::{Tool, command, must_fail, must_run};
 use cairn_tests::{binary, skip};
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Runs a test on a machine with the addresses 10.7.0.1 and fd07::1. The test gets a directory.
 fn on_machine(test: impl FnOnce(&Path) + Send) {
@@ -64,7 +61,7 @@ impl Drop for Running {
 }
 
 fn succeeds_soon(command: &mut Command) {
-    eventually(&format!("{command:?}"), PATIENCE, || {
+    eventually(&format!("{command:?}"), HANG_LIMIT, || {
         let output = command.output().expect("the program starts");
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
         output.status.success().then_some(()).ok_or(said)

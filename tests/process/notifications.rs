@@ -7,10 +7,9 @@ mod kafka;
 mod programs;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, Response};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Server, Site, free_port};
 use serde_json::{Value, json};
@@ -22,7 +21,6 @@ use self::programs::Certificate;
 const KEYS: [&str; 3] = ["in/a b.txt", "in/b.txt", "in/c.txt"];
 /// Objects whose events the filter leaves out.
 const OTHERS: [&str; 2] = ["out/a.txt", "in/a.jpg"];
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A target. The bucket with its name sends events to it.
 struct Target {
@@ -121,7 +119,7 @@ impl Received {
 
     /// Waits until the inbox has exactly these events of each key.
     fn wait_for(&mut self, inbox: &mut dyn Inbox, expected: &[(&str, u64)]) {
-        eventually("all events have arrived", PATIENCE, || {
+        eventually("all events have arrived", HANG_LIMIT, || {
             self.add(inbox);
             self.check(expected)
         });

@@ -1,9 +1,7 @@
 //! Connections never take the files that the storage needs.
 
-use std::time::Duration;
-
 use cairn_compat_suite::Call;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{self, make_bucket};
 use cairn_tests::server::Site;
 
@@ -21,7 +19,7 @@ fn connections_beyond_the_limit_of_files_wait() {
     let mut first = connect();
     let crowd: Vec<_> = (0..FILES).map(|_| connect()).collect();
     let mut last = connect();
-    eventually("the crowd is accepted", Duration::from_secs(20), || {
+    eventually("the crowd is accepted", HANG_LIMIT, || {
         let files = std::fs::read_dir(format!("/proc/{}/fd", server.pid()));
         let open = files.map_err(|error| error.to_string())?.count();
         (open > FILES / 3)

@@ -1,16 +1,13 @@
 //! From the failure of a directory until its last shard is rebuilt, the command line, the JSON API and the metrics show
 //! the protection that is left and the bytes to go.
 
-use std::time::Duration;
-
 use cairn_compat_suite::{Call, Signing};
 use cairn_tests::objects::Objects;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
 use serde_json::Value;
 
-const PATIENCE: Duration = Duration::from_secs(180);
 const OBJECTS: usize = 48;
 const LENGTH: usize = 200_000;
 
@@ -20,7 +17,7 @@ fn admin(server: &Server<'_>, words: &[&str]) -> String {
 
 /// Waits until the answer of `GET /v1/repair` meets a condition, and returns it.
 fn state_when(server: &Server<'_>, what: &str, is_met: impl Fn(&Value) -> bool) -> Value {
-    eventually(what, PATIENCE, || {
+    eventually(what, HANG_LIMIT, || {
         let state = admin(server, &["repair", "--json"]);
         let state: Value = serde_json::from_str(&state).expect("the answer is JSON");
         if is_met(&state) {
@@ -38,7 +35,7 @@ fn number(state: &Value, pointer: &str) -> u64 {
 
 /// Waits until a series of the metrics meets a condition.
 fn metric_when(server: &Server<'_>, series: &str, is_met: impl Fn(u64) -> bool) {
-    eventually(series, PATIENCE, || {
+    eventually(series, HANG_LIMIT, || {
         let call = Call::new("GET", "metrics").signing(Signing::None);
         let answer = server.client.send(&call).expect("the server answers");
         let text = answer.text();
@@ -103,6 +100,6 @@ fn the_state_is_true_from_the_failure_of_a_directory_to_the_end_of_its_repair() 
     must_say(&server, &["cluster"], &[whole, "WARNING: missing: "]);
     metric_when(&server, left, |bytes| bytes == 0);
     metric_when(&server, unprotected, |bytes| bytes == 0);
-    objects.must_be_there(&server.client, PATIENCE, "after the repair");
+    objects.must_be_there(&server.client, HANG_LIMIT, "after the repair");
     server.stop();
 }

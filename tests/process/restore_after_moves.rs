@@ -12,13 +12,11 @@ use std::time::Duration;
 use cairn_compat_suite::Client;
 use cairn_tests::binary;
 use cairn_tests::objects::Objects;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::give_credentials;
 use cairn_tests::tools::must_run;
 use serde_json::Value;
 
-/// Time limit for each state. Moves end only after earlier sessions.
-const PATIENCE: Duration = Duration::from_secs(240);
 const LOOK_EVERY: Duration = Duration::from_millis(300);
 
 /// Writes enough objects that some have all their shards in slots that move: copies, and coded ones.
@@ -36,7 +34,7 @@ fn restore(words: &[&str], directory: &Path) {
 
 /// Runs `cairn admin` until it succeeds and its output meets a condition.
 fn admin_until(client: &Client, words: &[&str], is_met: impl Fn(&str) -> bool) -> String {
-    eventually(&words.join(" "), PATIENCE, || {
+    eventually(&words.join(" "), HANG_LIMIT, || {
         let mut command = Command::new(binary::cairn());
         let endpoint = format!("http://{}", client.authority());
         command.args(["admin", "--endpoint", &endpoint]).args(words);

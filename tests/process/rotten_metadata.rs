@@ -2,7 +2,6 @@
 //! and its next start rebuilds the store from snapshot and journal.
 
 use std::path::Path;
-use std::time::Duration;
 
 use cairn_tests::oracle::{Answer, Observation};
 use cairn_tests::s3::{self, make_bucket, must_put, observe};
@@ -58,8 +57,8 @@ fn a_server_with_damaged_metadata_ends_and_its_next_start_repairs_them() {
     let first = observe(&server.client, &path(0)).expect("the other rows are readable");
     assert!(matches!(first, Observation::Present { bytes, .. } if bytes == content(0)));
     // A write to this key must read the row first.
-    let patient = server.client.with_patience(Duration::from_secs(30));
-    let answer = s3::answer(&patient.send(&s3::put(&path(ROTTEN), b"new".to_vec())));
+
+    let answer = s3::answer(&server.client.send(&s3::put(&path(ROTTEN), b"new".to_vec())));
     assert_ne!(answer, Answer::Acknowledged);
     assert!(!server.wait_exit().success());
 

@@ -9,14 +9,13 @@ use std::time::Duration;
 use cairn_compat_suite::Call;
 use cairn_store::{Batch, LsmSettings, LsmStore, OrderedStore as _};
 use cairn_tests::objects::Objects;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::small_disk::SmallDisk;
 use cairn_tests::tools::must_run;
 use cairn_tests::{s3, skip};
 use cairn_world::is_shortage;
 
-const PATIENCE: Duration = Duration::from_secs(60);
 /// The stores write a checkpoint every five seconds.
 const PAST_A_CHECKPOINT: Duration = Duration::from_secs(7);
 const LENGTHS: [usize; 3] = [100, 20_000, 300_000];
@@ -33,7 +32,7 @@ fn occupy(disk: &Path, left: u64) -> PathBuf {
 }
 
 fn wait_for_writes(server: &Server<'_>, status: u16) {
-    eventually("/health/writes", PATIENCE, || {
+    eventually("/health/writes", HANG_LIMIT, || {
         match server.health("writes") {
             Some(found) if found == status => Ok(()),
             other => Err(format!("{other:?}")),
@@ -48,7 +47,7 @@ fn must_recover(site: &Site, server: Server<'_>, mut objects: Objects) {
     let log = site.printed();
     assert!(!log.contains("disk failed"), "{log}");
     server.kill_nine();
-    objects.must_be_there(&site.start().client, PATIENCE, "after the shortage");
+    objects.must_be_there(&site.start().client, HANG_LIMIT, "after the shortage");
 }
 
 #[test]
@@ -67,7 +66,7 @@ fn a_server_outlasts_a_file_system_that_another_program_has_filled() {
 
     let other = occupy(disk.path(), 0);
     std::thread::sleep(PAST_A_CHECKPOINT);
-    objects.must_be_there(&server.client, PATIENCE, "on the full disk");
+    objects.must_be_there(&server.client, HANG_LIMIT, "on the full disk");
     let status = |call: Call| server.client.send(&call).unwrap().status;
     assert_eq!(status(s3::put("other/new", vec![1; 100])), 507);
     assert_eq!(status(Call::new("DELETE", "other/small")), 204);
@@ -129,7 +128,7 @@ fn a_store_keeps_every_commit_wherever_its_space_ends() {
             refused += 1;
         }
         std::fs::remove_file(other).unwrap();
-        eventually("a checkpoint", PATIENCE, || {
+        eventually("a checkpoint", HANG_LIMIT, || {
             store.persist().map_err(|error| error.to_string())
         });
     }

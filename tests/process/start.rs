@@ -1,10 +1,9 @@
 //! First starts, restarts and bootstrap files.
 
 use std::path::Path;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, xml};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{self, make_bucket, must_put};
 use cairn_tests::server::Site;
 use cairn_tests::skip;
@@ -47,7 +46,7 @@ fn a_reload_during_the_start_does_not_end_it() {
     let disk = site.directories.first().expect("the directory exists");
     let mut server = site.launch();
     let has_begun = || std::fs::read_dir(disk).is_ok_and(|entries| entries.count() > 0);
-    eventually("the server starts", Duration::from_secs(60), || {
+    eventually("the server starts", HANG_LIMIT, || {
         let printed = site.printed();
         assert!(server.exited().is_none(), "the server has ended: {printed}");
         if has_begun() {

@@ -2,11 +2,10 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, Signing, runner};
 use cairn_tests::content::Piece;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{self, make_bucket, must_put};
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Server, Site};
 use cairn_tests::skip;
@@ -184,15 +183,14 @@ fn pairs(home: &Path) -> Option<Vec<(PathBuf, PathBuf)>> {
     Some(pairs)
 }
 
-/// Waits until the server uses this certificate for new connections. Returns false after the time limit.
-fn shows(server: &Server<'_>, certificate: &Path) -> bool {
+/// Waits until the server uses this certificate for new connections.
+fn must_show(server: &Server<'_>, certificate: &Path) {
     let trusted = std::fs::read(certificate).expect("the certificate is valid");
     let client = Client::over_tls(&server.endpoint, ACCESS_KEY, SECRET_KEY, &trusted);
     let client = client.expect("the certificate is accepted");
-    (0..100).any(|_| {
-        std::thread::sleep(Duration::from_millis(20));
-        client.connect().is_ok()
-    })
+    eventually("the certificate is used", HANG_LIMIT, || {
+        client.connect().map(drop).map_err(|why| why.to_string())
+    });
 }
 
 #[test]
@@ -232,15 +230,12 @@ fn sighup_loads_a_new_certificate_but_not_an_invalid_one() {
     for pair in &pairs[1..] {
         install(pair);
         server.hang_up();
-        assert!(shows(&server, &pair.0), "{}", site.printed());
+        must_show(&server, &pair.0);
     }
     std::fs::copy(&pairs[0].1, &key).expect("the copy succeeds");
     server.hang_up();
     let printed = site.wait_for_output("the new certificate cannot be used, and the previous one is still served: correct the files");
-    assert!(
-        shows(&server, &pairs[2].0),
-        "the previous certificate must still be used"
-    );
+    must_show(&server, &pairs[2].0);
     assert!(!printed.contains("PRIVATE KEY"), "{printed}");
 
     open.send(second)
@@ -285,7 +280,7 @@ fn a_certificate_near_its_end_is_reported_and_its_renewal_needs_no_signal() {
     let trusted = std::fs::read(site.home().join("new.pem")).expect("the file exists");
     let client = Client::over_tls(&server.endpoint, ACCESS_KEY, SECRET_KEY, &trusted);
     let client = client.expect("the certificate is accepted");
-    eventually(&metric, Duration::from_secs(60), || {
+    eventually(&metric, HANG_LIMIT, || {
         let read = client.send(&Call::new("GET", "metrics").signing(Signing::None));
         let read = read.map_err(|error| error.to_string())?;
         read.text()
@@ -313,7 +308,7 @@ fn commands_accept_the_usual_certificate_of_openssl_only_if_it_is_named_and_fits
         command.arg(site.home().join(trusted));
         command
     };
-    eventually("the server is ready", Duration::from_secs(60), || {
+    eventually("the server is ready", HANG_LIMIT, || {
         let done = health("127.0.0.1", "0.pem").output().unwrap();
         done.status
             .success()

@@ -1,14 +1,11 @@
 //! A server sends the traces of requests to a collector, and its log names the request.
 
-use std::time::Duration;
-
 use cairn_compat_suite::Call;
 use cairn_tests::collector::{Collector, text};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, put};
 use cairn_tests::server::Site;
 
-const PATIENCE: Duration = Duration::from_secs(30);
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 
 #[test]
@@ -29,7 +26,7 @@ fn an_upload_continues_the_trace_of_its_client() {
         .expect("the id")
         .to_owned();
 
-    let spans = eventually("the spans arrive", PATIENCE, || {
+    let spans = eventually("the spans arrive", HANG_LIMIT, || {
         let spans = collector.spans();
         let has_root = spans.iter().any(|one| one.span.name == "PutObject");
         has_root.then_some(spans).ok_or_else(|| "none".to_owned())

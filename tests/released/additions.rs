@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{completion, make_bucket, put, upload_id};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::must_run;
@@ -16,8 +16,6 @@ use cairn_tests::tools::must_run;
 use crate::release;
 use crate::versions::{as_released, must_have_annotation, must_take_annotations, pack, send};
 
-/// Time limit for the job.
-const PATIENCE: Duration = Duration::from_secs(60);
 const BUCKET: &str = "additions";
 const JOB: &str = "tag-all";
 /// Header and value that ask for an encryption, and the key of the object that has it.
@@ -67,7 +65,7 @@ fn write(client: &Client) {
     let submitted = client.send(&Call::new("POST", "v1/jobs").body(job));
     let submitted = submitted.expect("the server answers");
     assert!(submitted.status < 300, "{}", submitted.text());
-    eventually("the job ends", PATIENCE, || {
+    eventually("the job ends", HANG_LIMIT, || {
         let text = send(client, &Call::new("GET", &format!("v1/jobs/{JOB}")), 200).text();
         text.contains("\"done\"").then_some(()).ok_or(text)
     });

@@ -4,10 +4,9 @@
 //! absolute path in `CAIRN_ARCHIVE`, the test packs them into this file. The log is purged, so a lost store needs a checkpoint.
 
 use std::process::Command;
-use std::time::Duration;
 
 use cairn_compat_suite::Call;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::must_run;
 use cairn_tests::{binary, s3};
@@ -57,7 +56,7 @@ fn a_new_store_makes_checkpoints_and_backups() {
         }
     }
     must_run(server.admin(&["backup"]).arg(backups.join("file")));
-    eventually("the log is purged", Duration::from_secs(30), || {
+    eventually("the log is purged", HANG_LIMIT, || {
         let purged = metric(&server.client, "cairn_raft_purged_index");
         purged
             .filter(|index| *index > 30)

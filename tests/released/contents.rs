@@ -1,18 +1,16 @@
 //! Compares the content of a server with the data that the released build has stored.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use cairn_compat_suite::checksums::{self, Algorithm, sha256_hex};
 use cairn_compat_suite::{Call, Client, Response, xml};
 use cairn_tests::content::Piece;
+use cairn_tests::patience::HANG_LIMIT;
 use cairn_tests::s3;
 use serde::Deserialize;
 
 use crate::release;
 
-/// Time limit of a request on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
 const PAGE: usize = 100;
 
 /// All stored data.
@@ -68,7 +66,7 @@ impl Contents {
 
     /// Lists all buckets and reads all objects.
     pub(crate) fn must_be_there(&self, client: &Client) {
-        let client = &client.with_patience(PATIENCE);
+        let client = &client.with_patience(HANG_LIMIT);
         let buckets = send(client, &Call::new("GET", "/"), 200).text();
         let buckets = xml::parse(&buckets).expect("the listing is valid");
         assert_eq!(buckets.texts("Buckets/Bucket/Name"), self.buckets);

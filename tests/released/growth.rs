@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use cairn_compat_suite::Call;
 use cairn_tests::binary;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::must_run;
@@ -20,7 +20,6 @@ use serde_json::Value;
 use crate::release;
 use crate::versions::send;
 
-const PATIENCE: Duration = Duration::from_secs(300);
 const LOOK_EVERY: Duration = Duration::from_millis(300);
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 const OBJECTS: u8 = 40;
@@ -71,7 +70,7 @@ pub(crate) fn wait_for(
     what: &str,
     is_met: impl Fn(&Value) -> bool,
 ) {
-    eventually(what, PATIENCE, || {
+    eventually(what, HANG_LIMIT, || {
         std::thread::sleep(LOOK_EVERY);
         let state = admin(server, &[command]);
         is_met(&state).then_some(()).ok_or(state.to_string())
@@ -137,7 +136,7 @@ fn the_copies_that_moves_of_the_release_left_behind_are_freed() {
     wait_for_releases(&server);
     must_be_there(&server);
     let moved = u64::from(OBJECTS) * LENGTH as u64 * 3 / 2 / 4;
-    eventually("the file system gets the room back", PATIENCE, || {
+    eventually("the file system gets the room back", HANG_LIMIT, || {
         let now = occupied_bytes(&old_segments);
         (now + moved < before)
             .then_some(())

@@ -10,7 +10,7 @@ use std::time::Duration;
 use cairn_compat_suite::Client;
 use cairn_tests::network::Network;
 use cairn_tests::objects::{LENGTHS, Objects};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::random::{self, Random};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::steady_load::SteadyLoad;
@@ -20,7 +20,8 @@ use serde_json::Value;
 use crate::growth::{number, wait_for};
 use crate::pools::text;
 
-const PATIENCE: Duration = Duration::from_secs(600);
+/// Each step recodes the whole store.
+const PATIENCE: Duration = HANG_LIMIT.saturating_mul(2);
 /// A single server is away for as long as it restarts, so the clients try more often than an SDK.
 const ATTEMPTS: usize = 400;
 

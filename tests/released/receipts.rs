@@ -5,11 +5,10 @@
 //! was emptied afterwards.
 
 use std::path::Path;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client};
 use cairn_receipts::{Report, WitnessReport};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put, put};
 use cairn_tlog::witness::origin_hash;
 use cairn_tlog::{Checkpoint, Policy, Receipt};
@@ -20,7 +19,6 @@ use crate::release;
 use crate::replication::{new_directory, one_directory};
 use crate::versions::{as_released, pack, send};
 
-const PATIENCE: Duration = Duration::from_secs(120);
 pub(crate) const LOG: &str = "v1/buckets/proven/receipts";
 
 pub(crate) fn admin<T: DeserializeOwned>(
@@ -42,7 +40,7 @@ pub(crate) fn receipt(client: &Client, name: &str, value: &str) -> Receipt {
     let call = Call::new("GET", "v1/receipts")
         .query("bucket", "proven")
         .query(name, value);
-    eventually("there is a receipt", PATIENCE, || {
+    eventually("there is a receipt", HANG_LIMIT, || {
         let text = client
             .send(&call.clone().query("wait", "10"))
             .expect("the server answers")

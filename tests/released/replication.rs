@@ -6,11 +6,10 @@
 //! folder, was emptied afterwards.
 
 use std::path::Path;
-use std::time::Duration;
 
 use cairn_compat_suite::checksums::{base64, content_md5};
 use cairn_compat_suite::{Call, Client, xml};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put, put};
 use cairn_tests::server::{Server, Site};
 use serde_json::{Value, json};
@@ -18,8 +17,6 @@ use serde_json::{Value, json};
 use crate::release;
 use crate::versions::{as_released, pack, send, versioning};
 
-/// Time limit until the feature level has risen, or a change has arrived.
-const PATIENCE: Duration = Duration::from_secs(120);
 const SOURCE: &str = "originals";
 const DESTINATION: &str = "replicas";
 pub(crate) const RULES: &str = "<ReplicationConfiguration><Role>none</Role><Rule>\
@@ -46,7 +43,7 @@ fn add_target(server: &Server<'_>) {
         "url": server.endpoint, "access_key": release::ACCESS_KEY, "secret_key": release::SECRET_KEY,
     });
     let add = Call::new("PUT", "v1/replication/targets/elsewhere").body(target.to_string());
-    eventually("a target can be added", PATIENCE, || {
+    eventually("a target can be added", HANG_LIMIT, || {
         let response = as_released(server).send(&add);
         let response = response.map_err(|why| why.to_string())?;
         let is_early = response.status == 501 && response.text().contains("feature level 9");
@@ -110,7 +107,7 @@ fn has(object: &Value, members: &Value) -> Result<(), String> {
 /// Waits until nothing is pending, and the rule has copied this number of versions and delete markers.
 fn await_copies(client: &Client, copied: u64) {
     let expected = json!({"pending_changes": 0, "copied_versions": copied, "failures": 1});
-    eventually("the changes arrive", PATIENCE, || {
+    eventually("the changes arrive", HANG_LIMIT, || {
         let rule = only(client, "v1/buckets/originals/replication", "rules");
         has(&rule, &expected)?;
         let ended = rule.pointer("/pass/ended").and_then(Value::as_str);

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, xml};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::Site;
 use cairn_world::Clock as _;
@@ -17,8 +17,6 @@ use serde_json::{Value, json};
 use crate::release;
 use crate::versions::{as_released, pack, send};
 
-/// Time limit until the feature level has risen.
-const PATIENCE: Duration = Duration::from_secs(120);
 /// An object with a version from before row versions had a time.
 const OBJECT: &str = "with-locks/held";
 /// What the data directory cannot show by itself.
@@ -43,7 +41,7 @@ fn position(client: &Client) -> String {
 /// Writes everything that [`must_have_them`] expects.
 fn write(client: &Client) {
     let position = position(client);
-    eventually("the log can be limited", PATIENCE, || {
+    eventually("the log can be limited", HANG_LIMIT, || {
         let keep = Call::new("PUT", "v1/change-log").body(r#"{"keep_changes":5000}"#);
         let response = client.send(&keep).map_err(|why| why.to_string())?;
         let is_early = response.status == 501 && response.text().contains("feature level 8");

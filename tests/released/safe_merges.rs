@@ -6,12 +6,11 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use cairn_compat_suite::Call;
 use cairn_model::format_version::{FEATURE_LEVEL, LEVEL_OF_SAFE_MERGES};
 use cairn_tests::binary;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::sites::{DisputeSet, SiteLine, SitePair};
@@ -21,7 +20,6 @@ use crate::replication::{new_directory, one_directory};
 use crate::versions::{as_released, pack};
 use crate::{digests_and_leases, release};
 
-const PATIENCE: Duration = Duration::from_secs(120);
 /// The stored cases. Only the histories tell that `group-left` has one removal and one addition.
 const STORED: [&str; 6] = [
     "group-left",
@@ -210,13 +208,14 @@ fn released_sites_with_conflicts_are_upgraded_one_after_the_other() {
     let pair = pair_of(&east, &west);
     // What the release merges first cannot be undone, so the upgraded site pulls first.
     lines.west.set_cut(false);
-    eventually("the changes of the release arrive", PATIENCE, || match pair
-        .east
-        .send(&Call::new("HEAD", "photos/last"))
-    {
-        Ok(response) if response.status == 200 => Ok(()),
-        other => Err(format!("{other:?}")),
-    });
+    eventually(
+        "the changes of the release arrive",
+        HANG_LIMIT,
+        || match pair.east.send(&Call::new("HEAD", "photos/last")) {
+            Ok(response) if response.status == 200 => Ok(()),
+            other => Err(format!("{other:?}")),
+        },
+    );
     must_put(&pair.east, "photos/east", &[b'e'; 9_000]);
     must_put(&pair.west, "photos/west", &[b'w'; 9_000]);
     lines.mend(&pair);

@@ -10,11 +10,10 @@ mod membership;
 mod sharing;
 
 use std::path::Path;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client};
 use cairn_exchange::{Report, State};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put, put};
 use cairn_tests::server::{Server, Site, free_port};
 use serde_json::{Value, json};
@@ -23,7 +22,6 @@ use crate::release;
 use crate::replication::{new_directory, one_directory};
 use crate::versions::{as_released, pack, send, versioning};
 
-const PATIENCE: Duration = Duration::from_secs(120);
 const NAMES: [&str; 2] = ["east", "west"];
 /// A port on loopback that no service has been assigned.
 const NOWHERE: &str = "127.0.0.1:4";
@@ -65,7 +63,7 @@ fn connect(clients: &[Client; 2], addresses: [&str; 2]) {
 /// Waits until a condition holds at both sites.
 fn wait_for(clients: &[Client; 2], what: &str, holds: fn(&Report) -> bool) {
     for client in clients.iter().chain(clients) {
-        eventually(what, PATIENCE, || {
+        eventually(what, HANG_LIMIT, || {
             let report: Report = serde_json::from_str(&get(client, "v1/sites")).expect("a report");
             holds(&report)
                 .then_some(())
@@ -86,8 +84,9 @@ fn settle(clients: &[Client; 2]) {
 
 fn disconnect(clients: &[Client; 2]) {
     connect(clients, [NOWHERE; 2]);
-    // The lines have the new addresses by then, and the last batches are merged.
-    std::thread::sleep(Duration::from_secs(1));
+    wait_for(clients, "the lines use the new addresses", |report| {
+        report.peers.iter().all(|peer| peer.problem.is_some())
+    });
 }
 
 fn as_frank(client: &Client) -> Client {

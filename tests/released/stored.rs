@@ -1,11 +1,10 @@
 //! Opens the data directories of the released build, reads everything and writes new data.
 
 use std::path::Path;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, Signing};
 use cairn_tests::cluster::{self, Cluster};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::rerun;
 use cairn_tests::secrets::files_with;
 use cairn_tests::server::{Server, Site};
@@ -13,9 +12,6 @@ use cairn_tests::server::{Server, Site};
 use crate::contents::Contents;
 use crate::{release, versions};
 
-/// Time limit until the files with secret keys in clear text are replaced. The session of a killed gateway delays the
-/// feature level for 90 seconds.
-const CLEAN_PATIENCE: Duration = Duration::from_secs(300);
 /// What the log says after that.
 const REPLACED: &str = "contains secret keys in clear text any more";
 
@@ -123,7 +119,7 @@ fn opens(archive: &str, directories: &[&str]) {
 
 /// Waits until no file below `directory` contains the secret key of the released build.
 fn must_become_clean(directory: &Path) {
-    eventually("no file contains the secret key", CLEAN_PATIENCE, || {
+    eventually("no file contains the secret key", HANG_LIMIT, || {
         let found = files_with(directory, &[release::SECRET_KEY]);
         found
             .is_empty()

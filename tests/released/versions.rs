@@ -5,19 +5,16 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use cairn_compat_suite::checksums::content_md5;
 use cairn_compat_suite::{Call, Client, Response, xml};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put, put};
 use cairn_tests::server::{Server, Site};
 use serde_json::Value;
 
 use crate::release;
 
-/// Time limit until the feature level has risen and older objects are counted.
-const PATIENCE: Duration = Duration::from_secs(120);
 /// A bucket and an object of the first release.
 const OLDER_BUCKET: &str = "second.bucket-1";
 const OLDER_KEY: &str = "copy/one";
@@ -26,7 +23,7 @@ const LOCKED: &str = "with-locks";
 
 /// Enables versioning in a bucket of an older build, whose objects must be counted first. A write then keeps the object.
 pub(crate) fn must_be_possible(client: &Client) {
-    eventually("versioning can be enabled", PATIENCE, || {
+    eventually("versioning can be enabled", HANG_LIMIT, || {
         let response = client.send(&versioning(OLDER_BUCKET, "Enabled"));
         let response = response.map_err(|why| why.to_string())?;
         let is_done = response.status == 200;
@@ -229,7 +226,7 @@ fn annotation(method: &str) -> Call {
 
 /// Annotates an object of an older build. Until the feature level has risen, the refusal names the reason.
 pub(crate) fn must_take_annotations(client: &Client) {
-    eventually("an object can be annotated", PATIENCE, || {
+    eventually("an object can be annotated", HANG_LIMIT, || {
         let response = client.send(&annotation("PUT").body("text"));
         let response = response.map_err(|why| why.to_string())?;
         let is_early = response.status == 501 && response.text().contains("feature level 7");

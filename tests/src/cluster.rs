@@ -33,7 +33,7 @@ pub use description::{CredentialsEntry, Description, GatewayEntry, NodeEntry};
 pub use member::Member;
 
 use crate::binary;
-use crate::patience::{Stopwatch, eventually};
+use crate::patience::{HANG_LIMIT, Stopwatch, eventually};
 use crate::server::{ACCESS_KEY, SECRET_KEY, give_credentials, without_settings};
 
 /// Number of storage nodes.
@@ -42,12 +42,6 @@ pub const NODES: usize = 6;
 pub const GATEWAYS: usize = 2;
 /// Default number of metadata voters.
 pub const VOTERS: usize = 3;
-/// Time limit for the start of the cluster. `cairn dev cluster` gives up earlier and names the reason.
-const START_PATIENCE: Duration = Duration::from_secs(150);
-/// Time limit until a started gateway is ready.
-const READY_PATIENCE: Duration = Duration::from_secs(60);
-/// Time limit for `cairn dev cluster` to stop all processes.
-const STOP_PATIENCE: Duration = Duration::from_secs(30);
 const TICK: Duration = Duration::from_millis(20);
 
 /// A storage node.
@@ -124,10 +118,10 @@ impl Cluster {
     }
 
     fn of_nodes(binary: &Path, voters: usize, variables: &[(&str, &str)]) -> Self {
-        let mut cluster = eventually("a cluster has ports of its own", START_PATIENCE, || {
+        let mut cluster = eventually("a cluster has ports of its own", HANG_LIMIT, || {
             let mut cluster = Self::launch_new(binary, voters, variables);
             let file = cluster.directory.join(planned_ports::FILE);
-            let plan = eventually("the cluster is planned", READY_PATIENCE, || {
+            let plan = eventually("the cluster is planned", HANG_LIMIT, || {
                 std::fs::read(&file).map_err(|why| why.to_string())
             });
             cluster.port_claims = planned_ports::claim(&plan).map_err(|why| why.to_string())?;
@@ -200,7 +194,7 @@ impl Cluster {
 
     fn wait_described(&mut self) -> Description {
         let watch = Stopwatch::start();
-        while watch.elapsed() < START_PATIENCE {
+        while watch.elapsed() < HANG_LIMIT {
             match Description::read(&self.directory) {
                 Ok(Some(description)) => return description,
                 Ok(None) => {}
@@ -212,7 +206,7 @@ impl Cluster {
             }
             std::thread::sleep(TICK);
         }
-        panic!("the cluster did not come up within {START_PATIENCE:?}");
+        panic!("the cluster did not come up within {HANG_LIMIT:?}");
     }
 
     fn add_processes(&mut self) {
@@ -322,10 +316,10 @@ impl Cluster {
         let gateway = self.gateway(index);
         let what = format!("{} becomes ready", gateway.process.name);
         let call = Call::new("GET", "health/writes").signing(Signing::None);
-        let client = gateway.client.with_patience(Duration::from_secs(5));
-        eventually(&what, READY_PATIENCE, || {
+
+        eventually(&what, HANG_LIMIT, || {
             assert!(gateway.process.is_running(), "{what}: it has ended");
-            match client.send(&call) {
+            match gateway.client.send(&call) {
                 Ok(response) if response.status == 200 => Ok(()),
                 Ok(response) => Err(format!("{} {}", response.status, response.text())),
                 Err(why) => Err(why.to_string()),
@@ -351,7 +345,7 @@ impl Cluster {
             .collect();
         let mut parent = self.parent.take().expect("the cluster runs");
         member::send(parent.id(), Signal::TERM).expect("the process can be signalled");
-        let status = eventually("the cluster stops", STOP_PATIENCE, || {
+        let status = eventually("the cluster stops", HANG_LIMIT, || {
             let status = parent.try_wait().map_err(|why| why.to_string())?;
             status.ok_or_else(|| "it is still running".to_owned())
         });

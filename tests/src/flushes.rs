@@ -11,6 +11,8 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::patience::{HANG_LIMIT, eventually};
+
 /// The command that starts a server under strace, which records its flushes in the file `output`. The server
 /// keeps the process id of the command.
 #[must_use]
@@ -62,8 +64,15 @@ impl Tampering {
         command.arg("-o").arg(output);
         command.args(["-p", &pid.to_string()]);
         command.stdin(Stdio::null()).stderr(Stdio::null());
-        let tampering = Self(command.spawn().map_err(|why| why.to_string())?);
-        if is_traced(pid) {
+        let mut tampering = Self(command.spawn().map_err(|why| why.to_string())?);
+        let is_attached = eventually("strace attaches or ends", HANG_LIMIT, || {
+            match tampering.0.try_wait() {
+                Ok(None) if is_traced(pid) => Ok(true),
+                Ok(None) => Err("a thread is not traced".to_owned()),
+                Ok(Some(_)) | Err(_) => Ok(false),
+            }
+        });
+        if is_attached {
             Ok(tampering)
         } else {
             Err("strace has no permission to attach to a process on this machine".to_owned())
@@ -73,6 +82,10 @@ impl Tampering {
 
 impl Drop for Tampering {
     fn drop(&mut self) {
+        // The id of a process that has been waited for can belong to another one.
+        if !matches!(self.0.try_wait(), Ok(None)) {
+            return;
+        }
         let id = i32::try_from(self.0.id()).ok().and_then(Pid::from_raw);
         if let Some(id) = id {
             let _ = kill_process(id, Signal::TERM);
@@ -81,22 +94,19 @@ impl Drop for Tampering {
     }
 }
 
-/// Waits until strace has attached to every thread of the process. Returns false after the time limit.
+/// Whether strace has attached to every thread of the process.
 fn is_traced(pid: u32) -> bool {
-    (0..500).any(|_| {
-        std::thread::sleep(Duration::from_millis(20));
-        let threads = std::fs::read_dir(format!("/proc/{pid}/task"));
-        let threads: Vec<_> = threads.into_iter().flatten().flatten().collect();
-        !threads.is_empty()
-            && threads.iter().all(|thread| {
-                let status = std::fs::read_to_string(thread.path().join("status"));
-                let status = status.unwrap_or_default();
-                let tracer = status
-                    .lines()
-                    .find_map(|line| line.strip_prefix("TracerPid:"));
-                tracer.is_some_and(|tracer| tracer.trim() != "0")
-            })
-    })
+    let threads = std::fs::read_dir(format!("/proc/{pid}/task"));
+    let threads: Vec<_> = threads.into_iter().flatten().flatten().collect();
+    !threads.is_empty()
+        && threads.iter().all(|thread| {
+            let status = std::fs::read_to_string(thread.path().join("status"));
+            let status = status.unwrap_or_default();
+            let tracer = status
+                .lines()
+                .find_map(|line| line.strip_prefix("TracerPid:"));
+            tracer.is_some_and(|tracer| tracer.trim() != "0")
+        })
 }
 
 /// Returns the files whose flushes were made to fail.

@@ -1,17 +1,14 @@
 //! Objects that can be compressed, in the bucket `logs`.
 
-use std::time::Duration;
-
 use cairn_compat_suite::{Call, Client};
 use serde_json::Value;
 
-use crate::patience::eventually;
+use crate::patience::{HANG_LIMIT, eventually};
 use crate::s3;
 
 /// Chunks that are stored as copies, in one frame, and in several stripes.
 const LENGTHS: [usize; 3] = [20_000, 200_000, 3_000_001];
 const STATE: &str = "v1/buckets/logs/compression";
-const PATIENCE: Duration = Duration::from_secs(240);
 
 fn content(length: usize) -> Vec<u8> {
     let line = |number: u64| {
@@ -44,7 +41,7 @@ pub fn write(client: &Client) {
 /// Turns compression on, and waits until the objects are compressed.
 pub fn compress(client: &Client) {
     let turn_on = Call::new("PUT", STATE).body(r#"{"enabled": true}"#);
-    eventually("the end of the compression", PATIENCE, || {
+    eventually("the end of the compression", HANG_LIMIT, || {
         let shown = String::from_utf8_lossy(&body_of(client, &turn_on)?).into_owned();
         shown
             .contains(r#""scanning":false"#)
@@ -58,7 +55,7 @@ pub fn compress(client: &Client) {
 /// # Panics
 /// If one of them is wrong.
 pub fn must_be_compressed(client: &Client) {
-    let get = |call: Call| eventually("an answer", PATIENCE, || body_of(client, &call));
+    let get = |call: Call| eventually("an answer", HANG_LIMIT, || body_of(client, &call));
     for length in LENGTHS {
         let call = || Call::new("GET", &format!("logs/{length}"));
         let plain = content(length);

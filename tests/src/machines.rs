@@ -8,11 +8,8 @@ use serde_json::Value;
 
 use crate::binary;
 use crate::network::Network;
-use crate::patience::eventually;
+use crate::patience::{HANG_LIMIT, eventually};
 use crate::server::{Server, Site, free_port};
-
-/// Time limit for elections and new members.
-pub const PATIENCE: Duration = Duration::from_secs(90);
 
 impl Site {
     /// Adds arguments for the next starts.
@@ -60,7 +57,7 @@ impl Site {
             .args(self.directories.last())
             .arg("--output")
             .arg(file);
-        eventually("a token is made", PATIENCE, || output(&mut command));
+        eventually("a token is made", HANG_LIMIT, || output(&mut command));
     }
 
     /// Empties a directory of the stopped server, like a disk that has died.
@@ -80,7 +77,7 @@ impl Server<'_> {
     /// # Panics
     /// It has other numbers.
     pub fn wait_for_members(&self, voters: usize, disks: usize) -> Value {
-        eventually("the members are there", PATIENCE, || {
+        eventually("the members are there", HANG_LIMIT, || {
             std::thread::sleep(Duration::from_millis(300));
             let told = output(&mut self.admin(&["cluster", "--json"]))?;
             let cluster: Value = serde_json::from_slice(&told).map_err(|why| why.to_string())?;
@@ -103,7 +100,7 @@ impl Server<'_> {
 
     /// Waits until the server accepts writes.
     pub fn wait_for_writes(&self) {
-        eventually("writes are accepted", PATIENCE, || {
+        eventually("writes are accepted", HANG_LIMIT, || {
             match self.health("writes") {
                 Some(200) => Ok(()),
                 other => Err(format!("{other:?}")),

@@ -30,7 +30,7 @@ impl Stopwatch {
     }
 }
 
-/// One time limit for all waits of a test. Limits of their own can add up to more than nextest allows, and a test that is
+/// One time limit for all waits of a test. Limits of their own can add up to more than the test runner allows, and a test that is
 /// killed does not say what it has waited for.
 #[derive(Debug)]
 pub struct TestDeadline {
@@ -39,10 +39,10 @@ pub struct TestDeadline {
 }
 
 impl TestDeadline {
-    /// Starts the time of an ordinary test. `.config/nextest.toml` gives it two more minutes.
+    /// Starts the time of an ordinary test. The test runner must allow it longer.
     #[must_use]
     pub fn start() -> Self {
-        Self::after(Duration::from_secs(600))
+        Self::after(2 * HANG_LIMIT)
     }
 
     /// Starts the time of a long test.

@@ -17,10 +17,7 @@ use crate::patience::{HANG_LIMIT, eventually};
 pub const ACCESS_KEY: &str = "cairntestaccess";
 /// Secret key of all test servers.
 pub const SECRET_KEY: &str = "cairn-test-secret-0123456789";
-/// Time limit for a start with recovery, as a number of ticks.
-const START_TRIES: u32 = 6_000;
-/// Time limit for a stop, which finishes open requests, as a number of ticks.
-const STOP_TRIES: u32 = 3_000;
+
 /// Time limit for a command that describes a failed test, as a number of ticks.
 const SHOW_TRIES: u32 = 500;
 const TICK: Duration = Duration::from_millis(20);
@@ -150,12 +147,7 @@ impl Site {
     /// It keeps running or prints another message.
     pub fn refuses(&self, why: &str) {
         let before = self.printed().len();
-        let mut refused = self.launch();
-        let status = (0..START_TRIES).find_map(|_| {
-            std::thread::sleep(TICK);
-            refused.exited()
-        });
-        assert!(!status.expect("the server exits").success());
+        assert!(!self.launch().wait_exit().success());
         let printed = self.printed();
         let said = printed.get(before..).unwrap_or(&printed);
         assert!(said.contains(why), "{said}");
@@ -228,14 +220,10 @@ impl Site {
                 Client::new(&endpoint, ACCESS_KEY, SECRET_KEY).expect("the endpoint is valid");
             return (endpoint, client);
         };
-        for _ in 0..START_TRIES {
-            if certificate.exists() {
-                break;
-            }
-            std::thread::sleep(TICK);
-        }
-        let trusted = std::fs::read(&certificate)
-            .unwrap_or_else(|why| panic!("{}: {why}\n{}", certificate.display(), self.printed()));
+        let trusted = eventually("the certificate exists", HANG_LIMIT, || {
+            std::fs::read(&certificate)
+                .map_err(|why| format!("{}: {why}\n{}", certificate.display(), self.printed()))
+        });
         let endpoint = format!("https://{listen}");
         let client = Client::over_tls(&endpoint, ACCESS_KEY, SECRET_KEY, &trusted);
         (endpoint, client.expect("the endpoint is valid"))
@@ -289,26 +277,24 @@ impl Server<'_> {
     /// Waits until `/health/ready` answers 200.
     ///
     /// # Panics
-    /// The process ends or does not become ready. The message contains its output.
+    /// The process ends or does not become ready.
     pub fn wait_ready(&mut self) {
-        for _ in 0..START_TRIES {
+        eventually("the server is ready", HANG_LIMIT, || {
             if let Some(status) = self.exited() {
                 panic!("the server ended with {status}:\n{}", self.site.printed());
             }
-            if self.health("ready") == Some(200) {
-                return;
+            match self.health("ready") {
+                Some(200) => Ok(()),
+                other => Err(format!("{other:?}")),
             }
-            std::thread::sleep(TICK);
-        }
-        panic!("the server is not ready:\n{}", self.site.printed());
+        });
     }
 
     /// The status of `/health/{what}`, or `None` without a response.
     #[must_use]
     pub fn health(&self, what: &str) -> Option<u16> {
         let call = Call::new("GET", &format!("health/{what}")).signing(Signing::None);
-        let client = self.client.with_patience(Duration::from_secs(5));
-        client.send(&call).ok().map(|response| response.status)
+        self.client.send(&call).ok().map(|response| response.status)
     }
 
     /// Process id of the server, or of the command that started it.
@@ -345,16 +331,14 @@ impl Server<'_> {
     /// Waits for the end of a server after a signal.
     ///
     /// # Panics
-    /// It does not end. The message contains its output.
+    /// It does not end.
     pub fn wait_exit(mut self) -> ExitStatus {
-        for _ in 0..STOP_TRIES {
-            if let Some(status) = self.exited() {
-                self.process = None;
-                return status;
-            }
-            std::thread::sleep(TICK);
-        }
-        panic!("the server does not stop:\n{}", self.site.printed());
+        let status = eventually("the server ends", HANG_LIMIT, || {
+            self.exited()
+                .ok_or_else(|| "it is still running".to_owned())
+        });
+        self.process = None;
+        status
     }
 
     /// Sends SIGTERM and waits for the end of the server.

@@ -9,7 +9,7 @@ use cairn_compat_suite::{Call, Client, Response};
 
 use crate::content::Piece;
 use crate::oracle::Observation;
-use crate::patience::{Stopwatch, eventually};
+use crate::patience::{HANG_LIMIT, Stopwatch, eventually};
 use crate::random::Random;
 use crate::s3;
 
@@ -19,8 +19,6 @@ const LENGTHS: [usize; 4] = [100, 5_000, 90_000, 1 << 20];
 const ANSWER_PATIENCE: Duration = Duration::from_secs(60);
 /// Pause before a retry. An SDK waits up to one second, at random.
 pub const BEFORE_RETRY: Duration = Duration::from_millis(250);
-/// Time limit until an object is readable after the load has ended.
-const READ_PATIENCE: Duration = Duration::from_secs(60);
 
 /// The statuses after which SDKs send a request again.
 const RETRIED: [u16; 4] = [500, 502, 503, 504];
@@ -111,7 +109,7 @@ impl SteadyLoad {
         for user in &self.users {
             for (key, held) in user.held.iter().enumerate() {
                 let path = user.path(&self.bucket, key);
-                let seen = eventually(&path, READ_PATIENCE, || s3::observe(client, &path));
+                let seen = eventually(&path, HANG_LIMIT, || s3::observe(client, &path));
                 let is_right = match (&seen, held) {
                     (Observation::Absent, None) => true,
                     (Observation::Present { bytes, .. }, Some(piece)) => *bytes == piece.bytes(),

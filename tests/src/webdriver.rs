@@ -9,14 +9,13 @@ use cairn_compat_suite::http::Connection;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::patience::HANG_LIMIT;
 use crate::skip;
 
 const DRIVER: &str = "/usr/bin/chromedriver";
 const BROWSER: &str = "/usr/bin/chromium";
-/// Time limit for one command.
-const PATIENCE: Duration = Duration::from_secs(60);
 /// How often a condition is checked until it holds.
-const TRIES: u32 = 600;
+const TRIES: u128 = HANG_LIMIT.as_millis() / TICK.as_millis();
 const TICK: Duration = Duration::from_millis(50);
 /// The folder in which the browser saves files.
 const DOWNLOADS: &str = "downloads";
@@ -116,7 +115,7 @@ impl Browser {
             body.len()
         );
         let mut connection =
-            Connection::open(&self.authority, PATIENCE).expect("chromedriver answers");
+            Connection::open(&self.authority, HANG_LIMIT).expect("chromedriver answers");
         let response = connection.exchange(method, head.as_bytes(), body.as_bytes());
         let response = response.expect("chromedriver answers");
         let mut answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
@@ -145,7 +144,7 @@ impl Browser {
     /// Waits until the browser has saved a file, and returns its content.
     ///
     /// # Panics
-    /// There is no such file after half a minute.
+    /// There is no such file in time.
     #[must_use]
     pub fn saved(&self, name: &str) -> Vec<u8> {
         let path = self.downloads().join(name);
@@ -179,7 +178,7 @@ impl Browser {
     /// Waits until the page has an element, which an XPath names, and returns its reference.
     ///
     /// # Panics
-    /// There is no such element after half a minute. The message has the text of the page.
+    /// There is no such element in time. The message has the text of the page.
     pub fn find(&self, path: &str) -> String {
         let wanted = json!({ "using": "xpath", "value": path });
         for _ in 0..TRIES {
@@ -242,7 +241,7 @@ impl Browser {
 impl Drop for Browser {
     fn drop(&mut self) {
         // This ends the browser, which would otherwise outlive its driver.
-        if let Ok(mut connection) = Connection::open(&self.authority, PATIENCE) {
+        if let Ok(mut connection) = Connection::open(&self.authority, HANG_LIMIT) {
             let head = format!(
                 "DELETE /session/{} HTTP/1.1\r\nhost: {}\r\n\r\n",
                 self.session, self.authority

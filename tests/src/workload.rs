@@ -55,25 +55,21 @@ struct OpenUpload {
     parts: Vec<(Piece, String)>,
 }
 
-/// Checks that a run with kills was hard enough. `in_doubt` is the number of operations that a kill has interrupted.
+/// Decides whether a test with `planned` kills goes on after `done` of them. A busy machine does less between two kills,
+/// so the test continues until it has proved something.
 ///
 /// # Panics
-/// There was too little load, no operation was interrupted, or nothing is left to check.
-pub fn must_prove_something(workers: &[Worker], in_doubt: usize, kills: u64) {
+/// It has proved nothing after ten times the planned kills.
+#[must_use]
+pub fn needs_another_kill(workers: &[Worker], in_doubt: usize, done: u64, planned: u64) -> bool {
     let acknowledged: u64 = workers.iter().map(|worker| worker.acknowledged).sum();
     let present: usize = workers.iter().map(|worker| worker.oracle.present()).sum();
+    let proves_something = acknowledged > 5 * planned && in_doubt > 0 && present > 0;
     assert!(
-        acknowledged > 5 * kills,
-        "there were only {acknowledged} operations, which is too little load"
+        proves_something || done < 10 * planned,
+        "the test proves nothing: {acknowledged} operations, {in_doubt} interrupted ones, and {present} objects to check"
     );
-    assert!(
-        in_doubt > 0,
-        "no kill interrupted an operation, so the test proves nothing"
-    );
-    assert!(
-        present > 0,
-        "no objects are left to check, so the test proves nothing"
-    );
+    done < planned || !proves_something
 }
 
 /// A worker with its keys and its random numbers.

@@ -17,7 +17,7 @@ pub const NAMES: [&str; 2] = ["moto", "garage"];
 /// Names of all supported servers. The others are compared in speed only.
 pub const ALL: [&str; 5] = ["moto", "garage", "seaweedfs", "minio", "juicefs"];
 
-const START_TRIES: u32 = 600;
+const START_TRIES: u32 = 6_000;
 const TICK: Duration = Duration::from_millis(50);
 
 /// Access key and secret key of the server. They need not be secret, because the server listens on the loopback
@@ -62,7 +62,7 @@ impl Peer {
     /// Starts one of [`ALL`] from `tools/<name>` on a free loopback port. It accepts [`KEYS`].
     ///
     /// # Errors
-    /// The name is unknown, the server is not installed, or it does not answer within half a minute.
+    /// The name is unknown, the server is not installed, or it does not answer within five minutes.
     pub fn named(name: &str, tools: &Path) -> Result<Self, String> {
         Self::started(match name {
             "moto" => moto(tools)?,

@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, pause, run};
 use super::world::payload;
-use cairn_metadata::raft::ProposeError;
+use cairn_metadata::raft::{ProposeError, RaftSettings};
 
 /// ```text
 ///   old leader --- bridge --- two others       the fifth voter is alone
@@ -39,6 +39,33 @@ fn a_leader_that_reaches_one_of_four_voters_is_replaced() {
         cluster.exchange.mend();
         cluster.settle(&acknowledged, "mended").await;
     });
+}
+
+#[test]
+fn with_the_default_timers_a_lost_leader_is_replaced_within_five_seconds() {
+    for seed in 80..84 {
+        run(async {
+            let mut cluster = Cluster::new(seed);
+            let defaults = RaftSettings::new([9; 16], 1);
+            for id in 1..=3 {
+                cluster.add_machine(id);
+                let settings = &mut cluster.machines.get_mut(&id).unwrap().settings;
+                settings.heartbeat = defaults.heartbeat;
+                settings.election = defaults.election;
+                settings.call_timeout = defaults.call_timeout;
+                cluster.start(id).await;
+            }
+            cluster.initialize(3).await;
+            let acknowledged = cluster.propose_all(0..3).await;
+            cluster.settle(&acknowledged, "before").await;
+            let old = cluster.led().await;
+            cluster.exchange.split(&[old], &cluster.followers());
+            pause(5_000).await;
+            let next = cluster.leader().filter(|next| *next != old);
+            let next = next.unwrap_or_else(|| panic!("seed {seed}: {:#?}", cluster.metrics()));
+            cluster.hosts[&next].propose(payload(3)).await.unwrap();
+        });
+    }
 }
 
 #[test]

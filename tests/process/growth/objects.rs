@@ -1,18 +1,15 @@
 //! Objects of one length that fill a store, and what each of them may contain.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client};
 use cairn_tests::content::{Content, Piece};
 use cairn_tests::oracle::{Answer, Oracle};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3;
 use cairn_tests::steady_load::{BEFORE_RETRY, StopAtEnd};
 
 const BUCKET: &str = "growth";
-/// Time limit for a start, and for the 503 with which uploads are answered while their slots move.
-const PATIENCE: Duration = Duration::from_secs(120);
 
 pub(super) struct Stock {
     oracle: Oracle,
@@ -68,7 +65,7 @@ impl Stock {
             Some(507) => Ok(false),
             other => Err(format!("{other:?}")),
         };
-        while eventually("an object is taken or refused", PATIENCE, &mut is_taken) {}
+        while eventually("an object is taken or refused", HANG_LIMIT, &mut is_taken) {}
     }
 
     fn try_delete(&mut self, client: &Client, number: u64) -> Answer {
@@ -109,7 +106,7 @@ impl Stock {
 
     /// Waits until a server that has been launched answers.
     pub(super) fn await_reads(&mut self, client: &Client) {
-        eventually("the server answers", PATIENCE, || {
+        eventually("the server answers", HANG_LIMIT, || {
             self.try_compare(client, self.next - 1)
         });
     }

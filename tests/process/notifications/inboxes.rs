@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_nats::jetstream;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::tools::must_run;
 use cairn_world::lock;
 use lapin::options::{BasicGetOptions, QueueDeclareOptions};
@@ -19,9 +19,7 @@ use tokio::runtime::Runtime;
 
 use super::programs::Certificate;
 
-/// How long a broker may take to start on a busy machine.
-const START: Duration = Duration::from_secs(120);
-/// How long one attempt to connect may take.
+/// How long one attempt to connect may take before the next one begins.
 const ANSWER: Duration = Duration::from_secs(5);
 
 /// What an application receives.
@@ -124,7 +122,7 @@ impl Stream {
     /// Creates the stream as soon as the server answers.
     pub(super) fn create(port: u16) -> Self {
         let runtime = Runtime::new().expect("the runtime starts");
-        let stream = eventually("NATS has a stream", START, || {
+        let stream = eventually("NATS has a stream", HANG_LIMIT, || {
             runtime.block_on(async {
                 let login = async_nats::ConnectOptions::new();
                 let login = login.user_and_password("cairn".to_owned(), "secret".to_owned());
@@ -174,7 +172,7 @@ impl Queue {
     /// Connects as soon as the broker answers. The queue does not exist yet.
     pub(super) fn connect(port: u16) -> Self {
         let runtime = Runtime::new().expect("the runtime starts");
-        let channel = eventually("RabbitMQ answers", START, || {
+        let channel = eventually("RabbitMQ answers", HANG_LIMIT, || {
             let connecting = async {
                 let url = format!("amqp://127.0.0.1:{port}/%2f");
                 let properties = lapin::ConnectionProperties::default();

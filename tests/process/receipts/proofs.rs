@@ -2,6 +2,7 @@
 
 use cairn_compat_suite::Call;
 use cairn_receipts::State;
+use cairn_tests::patience::HANG_LIMIT;
 use cairn_tests::server::Site;
 use cairn_tests::tools::{must_fail, must_run};
 use serde_json::{Value, json};
@@ -171,7 +172,7 @@ fn a_log_whose_files_were_changed_signs_nothing_until_they_are_back() {
 
 fn eventually_shows(client: &cairn_compat_suite::Client, series: &str) {
     let metrics = Call::new("GET", "metrics").signing(cairn_compat_suite::Signing::None);
-    cairn_tests::patience::eventually(series, PATIENCE, || {
+    cairn_tests::patience::eventually(series, HANG_LIMIT, || {
         let text = must(client, &metrics).text();
         text.contains(series).then_some(()).ok_or(text)
     });

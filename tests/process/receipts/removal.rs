@@ -1,7 +1,7 @@
 //! Entries that are erased or expire, and changes that are trimmed before the log has them.
 
 use cairn_compat_suite::{Call, Client, xml};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::make_bucket;
 use cairn_tests::server::Site;
 use cairn_tests::tools::must_run;
@@ -97,7 +97,7 @@ fn expired_entries_are_removed_and_the_log_goes_on() {
     let key = enable(&server);
     save(home, "old", receipt(client, &put_many(client, 260)));
     admin(&server, &["enable", BUCKET, "--to", LOGS, "--keep", "1"]);
-    eventually("all entries have expired", PATIENCE, || {
+    eventually("all entries have expired", HANG_LIMIT, || {
         if is_stored(client, "many/") {
             Err("not yet".to_owned())
         } else {
@@ -129,7 +129,7 @@ fn trimming_waits_for_the_log_and_a_gap_beyond_its_limit_is_an_entry() {
         // The leader trims when it starts, and then once a minute.
         server.stop();
         server = site.start();
-        eventually("the change log is trimmed", PATIENCE, || {
+        eventually("the change log is trimmed", HANG_LIMIT, || {
             let shown = must(&server.client, &Call::new("GET", "v1/change-log"));
             let kept = serde_json::from_slice::<serde_json::Value>(&shown.body).unwrap()["changes"]
                 .as_u64();

@@ -2,12 +2,11 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, Response};
 use cairn_receipts::Report;
 use cairn_tests::binary;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::list_all;
 use cairn_tests::server::Server;
 use cairn_tests::tools::{must_fail, must_run};
@@ -17,7 +16,6 @@ use serde_json::Value;
 pub(super) use crate::replication::bucket::{BUCKET, must, object, send, with_body};
 
 pub(super) const LOGS: &str = "logs";
-pub(super) const PATIENCE: Duration = Duration::from_secs(120);
 
 /// Creates both buckets with Object Lock, and therefore with versions.
 pub(super) fn create(client: &Client) {
@@ -47,7 +45,7 @@ pub(super) fn report(client: &Client) -> Report {
 }
 
 pub(super) fn wait_for(client: &Client, what: &str, holds: impl Fn(&Report) -> bool) -> Report {
-    eventually(what, PATIENCE, || {
+    eventually(what, HANG_LIMIT, || {
         let report = report(client);
         holds(&report)
             .then(|| report.clone())
@@ -91,7 +89,7 @@ pub(super) fn ask(client: &Client, position: &str, wait: &str) -> Response {
 
 /// Waits for the receipt of a change.
 pub(super) fn receipt(client: &Client, position: &str) -> String {
-    eventually("there is a receipt", PATIENCE, || {
+    eventually("there is a receipt", HANG_LIMIT, || {
         match ask(client, position, "10") {
             answer if answer.status == 200 => Ok(answer.text()),
             answer => Err(answer.text()),
@@ -120,7 +118,7 @@ pub(super) fn save(home: &Path, name: &str, bytes: impl AsRef<[u8]>) {
 
 /// Copies the bucket with the logs to a new folder, and returns the folder of the current log.
 pub(super) fn copy(client: &Client, folder: &Path) -> PathBuf {
-    eventually("no file is deleted during the copy", PATIENCE, || {
+    eventually("no file is deleted during the copy", HANG_LIMIT, || {
         std::fs::remove_dir_all(folder).ok();
         for listed in list_all(client, LOGS, 1_000)? {
             let answer = send(client, &Call::new("GET", &format!("{LOGS}/{}", listed.key)));

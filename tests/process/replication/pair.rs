@@ -1,19 +1,15 @@
 //! A source and a target, and the numbers of the rule between them.
 
 use std::process::Command;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::must_run;
 use serde::Deserialize;
 
 use super::bucket::{self, BUCKET, must};
 use super::relay::Relay;
-
-/// The time limit of every wait.
-pub(super) const PATIENCE: Duration = Duration::from_secs(180);
 
 /// The numbers of a rule in the JSON API.
 #[derive(Debug, Deserialize)]
@@ -62,7 +58,7 @@ pub(super) fn numbers(source: &Client) -> Numbers {
 
 /// Waits until the numbers of the rule fulfil a condition.
 pub(crate) fn wait_for(source: &Client, what: &str, holds: impl Fn(&Numbers) -> bool) -> Numbers {
-    eventually(what, PATIENCE, || match numbers(source) {
+    eventually(what, HANG_LIMIT, || match numbers(source) {
         numbers if holds(&numbers) => Ok(numbers),
         numbers => Err(format!("{numbers:?}")),
     })
@@ -77,7 +73,7 @@ pub(crate) fn caught_up(source: &Client) -> Numbers {
 
 /// Waits until a condition holds.
 pub(super) fn wait_until(what: &str, holds: impl Fn() -> bool) {
-    eventually(what, PATIENCE, || {
+    eventually(what, HANG_LIMIT, || {
         holds().then_some(()).ok_or_else(|| "not yet".to_owned())
     });
 }

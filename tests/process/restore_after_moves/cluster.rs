@@ -6,10 +6,10 @@ use std::process::Command;
 use cairn_compat_suite::Client;
 use cairn_tests::binary;
 use cairn_tests::cluster::{Cluster, Gateway, Member, Node, home, with_credentials};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, free_port};
 
-use super::{PATIENCE, admin, await_rest, await_thaw, disk_ids, fill, restore};
+use super::{admin, await_rest, await_thaw, disk_ids, fill, restore};
 
 const OLD: usize = 2;
 const ALL: usize = 6;
@@ -60,7 +60,7 @@ fn describe() -> Cluster {
 
 /// Writes a new token for the process with this directory.
 fn issue_token(voter: &Path, role: &str, directory: &Path) {
-    eventually("a token is made", PATIENCE, || {
+    eventually("a token is made", HANG_LIMIT, || {
         let mut command = Command::new(binary::cairn());
         command.arg("token").arg(voter);
         command.args(["--roles", role, "-o", &token_file(directory)]);
@@ -108,18 +108,18 @@ fn later_nodes_join_again_with_their_shards_and_only_with_a_new_token() {
         node.process.stop();
         restore(&["--join-again"], &node.directory);
         node.process.start();
-        eventually("the used token is refused", PATIENCE, || {
+        eventually("the used token is refused", HANG_LIMIT, || {
             let has_ended = !node.process.is_running();
             has_ended.then_some(()).ok_or("it runs".to_owned())
         });
         assert!(node.process.printed().contains("the token is not known"));
         join(node, &voter);
     }
-    objects.must_be_there(&client, PATIENCE, "after the admission");
+    objects.must_be_there(&client, HANG_LIMIT, "after the admission");
     cluster.gateway(0).process.stop();
     cluster.restart_gateway(0);
     await_rest(&client, ALL);
-    objects.must_be_there(&client, PATIENCE, "after the repair");
+    objects.must_be_there(&client, HANG_LIMIT, "after the repair");
     let mut admitted = disk_ids(&client);
     admitted.sort();
     disks.sort();

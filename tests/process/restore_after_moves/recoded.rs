@@ -2,12 +2,13 @@
 
 use cairn_compat_suite::{Call, Client};
 use cairn_tests::objects::Objects;
+use cairn_tests::patience::HANG_LIMIT;
 use cairn_tests::server::{Server, Site};
 use cairn_tests::{log_files, s3};
 use serde_json::Value;
 
 use super::server::{backup_of, restore_backup};
-use super::{PATIENCE, admin, admin_until, await_thaw, fill, json};
+use super::{admin, admin_until, await_thaw, fill, json};
 
 const DIRECTORIES: usize = 4;
 
@@ -65,7 +66,7 @@ fn a_backup_from_before_a_recoding_restores_every_object() {
     assert_eq!(number(&state, "/degraded_chunks"), Some(0), "{state}");
     assert_eq!(number(&state, "/protection/0/spare"), Some(2), "{state}");
     objects.write(&server.client, &[300_000]);
-    objects.must_be_there(&server.client, PATIENCE, "after the restore");
+    objects.must_be_there(&server.client, HANG_LIMIT, "after the restore");
     server.stop();
 }
 
@@ -117,7 +118,7 @@ fn recoded_chunks_are_adopted_when_their_directories_are_named_after_the_freeze(
     let server = site.launch();
     objects.must_be_there(
         &server.client,
-        PATIENCE,
+        HANG_LIMIT,
         "with three of the four directories",
     );
     must_have_coding(&server.client, "2+2");
@@ -152,7 +153,7 @@ fn a_backup_from_the_middle_of_a_change_outlives_the_next_change() {
     await_recoding(&server.client);
     objects.must_be_there(
         &server.client,
-        PATIENCE,
+        HANG_LIMIT,
         "with the better coding of the backup",
     );
     server.stop();

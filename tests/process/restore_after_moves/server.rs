@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use cairn_compat_suite::Client;
 use cairn_tests::content::Piece;
 use cairn_tests::objects::Objects;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::small_disk::SmallDisk;
 use cairn_tests::{s3, skip};
 
-use super::{PATIENCE, admin, await_rest, await_thaw, disk_ids, fill, restore};
+use super::{admin, await_rest, await_thaw, disk_ids, fill, restore};
 
 const OLD: usize = 3;
 const ALL: usize = 7;
@@ -39,12 +39,12 @@ pub(super) fn restore_backup(site: &Site) {
 
 /// Compares the objects at once, and again when the store is at rest.
 fn must_recover(site: &Site, server: Server<'_>, objects: &Objects) {
-    objects.must_be_there(&server.client, PATIENCE, "after the restore");
+    objects.must_be_there(&server.client, HANG_LIMIT, "after the restore");
     await_thaw(&server.client);
     server.stop();
     let server = site.launch();
     await_rest(&server.client, site.directories.len());
-    objects.must_be_there(&server.client, PATIENCE, "after the repair");
+    objects.must_be_there(&server.client, HANG_LIMIT, "after the repair");
     server.stop();
 }
 
@@ -95,12 +95,13 @@ fn fill_up(client: &Client) {
             length: 2 << 20,
         };
         let put = s3::put(&format!("later/{seed}"), piece.bytes());
-        eventually("an object is taken or refused", PATIENCE, || {
-            match client.send(&put).map(|response| response.status) {
-                Ok(200) => Ok(true),
-                Ok(507) => Ok(false),
-                other => Err(format!("{other:?}")),
-            }
+        eventually("an object is taken or refused", HANG_LIMIT, || match client
+            .send(&put)
+            .map(|response| response.status)
+        {
+            Ok(200) => Ok(true),
+            Ok(507) => Ok(false),
+            other => Err(format!("{other:?}")),
         })
     };
     assert!((1 << 20..).take_while(is_taken).count() > 0);
@@ -126,8 +127,8 @@ fn objects_are_read_from_later_disks_if_the_old_ones_have_no_room_for_their_shar
 
     restore_backup(&site);
     let server = site.launch();
-    objects.must_be_there(&server.client, PATIENCE, "after the restore");
+    objects.must_be_there(&server.client, HANG_LIMIT, "after the restore");
     await_thaw(&server.client);
-    objects.must_be_there(&server.client, PATIENCE, "after the freeze");
+    objects.must_be_there(&server.client, HANG_LIMIT, "after the freeze");
     server.stop();
 }

@@ -71,7 +71,9 @@ fn all_changes_of_an_outage_arrive_once_in_both_directions_although_the_sites_ar
     std::thread::sleep(Duration::from_millis(1_500));
     assert_eq!([pair.here(), pair.there()].map(last_change), ends);
     // seaweedfs#9582: the lag grows while nobody writes.
-    assert_eq!(report(pair.here()).peers[0].lag_seconds, Some(0));
+    wait_for(pair.here(), "there is no lag", |peer| {
+        peer.lag_seconds == Some(0)
+    });
 }
 
 /// seaweedfs#11010, pgsty/silo#152: the exchange stops for good or drops changes when old ones were cleaned up.

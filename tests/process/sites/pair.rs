@@ -2,20 +2,16 @@
 
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client};
 use cairn_exchange::{PeerReport, Report, State};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::random::Random;
 use cairn_tests::server::{Server, Site};
 use cairn_tests::sites::SiteLine;
 use cairn_tests::tools::must_run;
 
 use crate::replication::bucket::{BUCKET, must, send};
-
-/// The time limit of every wait.
-const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The directory of a server, and the line to it.
 pub(crate) struct Place {
@@ -82,7 +78,7 @@ pub(super) fn wait_for(
     what: &str,
     holds: impl Fn(&PeerReport) -> bool,
 ) -> PeerReport {
-    eventually(what, PATIENCE, || {
+    eventually(what, HANG_LIMIT, || {
         let mut report = report(client);
         report
             .peers
@@ -92,7 +88,7 @@ pub(super) fn wait_for(
 }
 
 pub(super) fn wait_until(what: &str, holds: impl Fn() -> bool) {
-    eventually(what, PATIENCE, || {
+    eventually(what, HANG_LIMIT, || {
         holds().then_some(()).ok_or_else(|| "not yet".to_owned())
     });
 }

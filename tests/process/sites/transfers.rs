@@ -13,17 +13,19 @@ fn the_limit_holds_on_the_line_and_small_objects_pass_a_large_one_unless_the_buc
     let pair = Pair::joined(&places);
     let (here, there) = (pair.here(), pair.there());
     let has = |key| send(there, &object("HEAD", key)).status == 200;
-    must_run(
-        &mut pair
-            .west
-            .site(&["bandwidth", "none", "--during", "mon-sun 00:00-24:00 1MiB"]),
-    );
-    let (watch, before) = (Stopwatch::start(), pair.sent());
+    let limit = |rate: &str| {
+        let always = format!("mon-sun 00:00-24:00 {rate}");
+        must_run(&mut pair.west.site(&["bandwidth", "none", "--during", &always]));
+    };
+    // At this rate the large object cannot arrive first only because the machine is busy.
+    limit("128KiB");
     put(here, "large", noise(1, 6 << 20));
     put(here, "inline", "text");
     put(here, "small", noise(2, 20_000));
     wait_until("the small objects arrive", || has("inline") && has("small"));
     assert!(!has("large"));
+    limit("1MiB");
+    let (watch, before) = (Stopwatch::start(), pair.sent());
     wait_until("the large object arrives", || has("large"));
     // minio#16858, rustfs#1723: the limit has no effect. The first piece does not wait.
     let (sent, millis) = (pair.sent() - before, watch.elapsed().as_millis() as u64);

@@ -6,11 +6,9 @@ use cairn_compat_suite::Call;
 use serde::Deserialize;
 
 use super::Cluster;
-use crate::patience::eventually;
+use crate::patience::{HANG_LIMIT, eventually};
 use crate::s3;
 
-/// Time limit for an election on a busy machine.
-const ELECTION_PATIENCE: Duration = Duration::from_secs(60);
 /// Time limit of one request before it is sent again.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(10);
 const BUCKET: &str = "elections";
@@ -32,10 +30,10 @@ impl Cluster {
     /// Returns the number of the node that leads the metadata group.
     ///
     /// # Panics
-    /// There is no leader within [`ELECTION_PATIENCE`].
+    /// There is no leader within [`HANG_LIMIT`].
     #[must_use]
     pub fn leader(&self) -> usize {
-        eventually("a voter leads", ELECTION_PATIENCE, || {
+        eventually("a voter leads", HANG_LIMIT, || {
             let answer = self.described()?;
             let leader = answer.nodes.iter().find(|node| node.leads);
             let leader = leader.ok_or("the group has no leader")?;
@@ -98,7 +96,7 @@ impl Cluster {
 
     fn commit_an_entry(&self) {
         let client = self.client(0).with_patience(ANSWER_PATIENCE);
-        eventually("an entry is committed", ELECTION_PATIENCE, || {
+        eventually("an entry is committed", HANG_LIMIT, || {
             let bucket = client.send(&Call::new("PUT", BUCKET));
             bucket.map_err(|why| why.to_string())?;
             let put = client.send(&s3::put(&format!("{BUCKET}/entry"), b"entry".to_vec()));

@@ -10,11 +10,6 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::patience::{HANG_LIMIT, eventually};
 use crate::server::without_settings;
 
-/// Time limit for the end of a killed process.
-const KILL_PATIENCE: Duration = Duration::from_secs(30);
-/// Time limit for the end of a process after SIGTERM.
-const STOP_PATIENCE: Duration = Duration::from_secs(60);
-
 /// A process of a cluster. It may be stopped at the moment.
 #[derive(Debug)]
 pub struct Member {
@@ -87,7 +82,7 @@ impl Member {
     /// The process does not run, or does not end.
     pub fn kill_nine(&mut self) {
         self.signal(Signal::KILL);
-        self.wait_gone(KILL_PATIENCE);
+        self.wait_gone(HANG_LIMIT);
     }
 
     /// Sends SIGTERM and waits for the end of the process.
@@ -96,7 +91,7 @@ impl Member {
     /// The process does not run, or does not end.
     pub fn stop(&mut self) {
         self.signal(Signal::TERM);
-        self.wait_gone(STOP_PATIENCE);
+        self.wait_gone(HANG_LIMIT);
     }
 
     /// Sends SIGSTOP, which suspends the process.
@@ -311,11 +306,9 @@ mod tests {
         let argv = |seconds: &str| vec!["/bin/sleep".to_owned(), seconds.to_owned()];
         let log = PathBuf::from("/dev/null");
         let mut other = Member::running("other", argv("602"), child.id(), log.clone());
-        eventually(
-            "the process has another command line",
-            KILL_PATIENCE,
-            || (!other.is_running()).then_some(()).ok_or_else(String::new),
-        );
+        eventually("the process has another command line", HANG_LIMIT, || {
+            (!other.is_running()).then_some(()).ok_or_else(String::new)
+        });
         drop(other);
         assert!(
             child.try_wait().unwrap().is_none(),
@@ -323,7 +316,7 @@ mod tests {
         );
         let mut same = Member::running("same", argv("601"), child.id(), log);
         // The kernel shows the new command line shortly after the start.
-        eventually("it runs", KILL_PATIENCE, || {
+        eventually("it runs", HANG_LIMIT, || {
             same.is_running().then_some(()).ok_or_else(String::new)
         });
         same.kill_nine();
@@ -340,7 +333,7 @@ mod tests {
         let mut child = Command::new(&argv[0]).args(&argv[1..]).spawn().unwrap();
         let line = format!("/proc/{}/cmdline", child.id());
         let mut member = Member::running("half", argv, child.id(), PathBuf::from("/dev/null"));
-        eventually("its first thread has ended", KILL_PATIENCE, || {
+        eventually("its first thread has ended", HANG_LIMIT, || {
             let shown = std::fs::read(&line).map_err(|why| why.to_string())?;
             let stat = std::fs::read_to_string(line.replace("cmdline", "stat")).unwrap();
             (shown.is_empty() && stat.contains(" Z "))
@@ -368,7 +361,7 @@ mod tests {
         let mut member = sleeper(home.path());
         member.change_binary(Path::new("/bin/echo"));
         member.start();
-        eventually("it has ended", KILL_PATIENCE, || {
+        eventually("it has ended", HANG_LIMIT, || {
             (!member.is_running()).then_some(()).ok_or_else(String::new)
         });
         assert_eq!(member.printed(), "600\n");

@@ -1,15 +1,11 @@
 //! Reads the version of each process from `cairn admin cluster`.
 
 use std::process::Command;
-use std::time::Duration;
 
 use super::Cluster;
 use crate::binary;
-use crate::patience::eventually;
+use crate::patience::{HANG_LIMIT, eventually};
 use crate::server::give_credentials;
-
-/// Time limit until a change is shown. A process counts as away after 10 seconds.
-const PATIENCE: Duration = Duration::from_secs(60);
 
 impl Cluster {
     /// Waits until the first gateway shows these versions for the nodes in their order, and for the gateways in any order.
@@ -27,7 +23,7 @@ impl Cluster {
         let expected = expected.map(|(address, version)| format!("{address} {version}"));
         let mut expected: Vec<String> = expected.collect();
         expected.sort();
-        eventually("each process is shown with its version", PATIENCE, || {
+        eventually("each process is shown with its version", HANG_LIMIT, || {
             let shown = self.shown_versions();
             let wrong = || format!("{shown:#?} instead of {expected:#?}");
             (shown == expected).then_some(()).ok_or_else(wrong)

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::content::Piece;
 use crate::damage;
-use crate::patience::eventually;
+use crate::patience::{HANG_LIMIT, eventually};
 use crate::s3;
 
 use super::Cluster;
@@ -13,9 +13,7 @@ use super::Cluster;
 const BUCKET: &str = "whole";
 /// Size of the test object. It has a part for every data shard.
 const LENGTH: usize = 300_000;
-/// Time limit until restarted nodes are in use again.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// Time limit for the last shard of an acknowledged object to reach its node.
+/// How long to wait for the last shard of an acknowledged object before another object is tried.
 const LAST_SHARD: Duration = Duration::from_secs(2);
 /// Number of consecutive objects of which every node must store a shard.
 const IN_A_ROW: u32 = 2;
@@ -24,17 +22,17 @@ impl Cluster {
     /// Waits until a new object stores a shard on every node, through every gateway.
     ///
     /// # Panics
-    /// A node stores no shard within [`PATIENCE`].
+    /// A node stores no shard within [`HANG_LIMIT`].
     pub fn wait_whole(&mut self) {
         for index in 0..self.gateways.len() {
             self.wait_ready(index);
         }
         let mut row = 0;
-        eventually("every node stores its shards", PATIENCE, || {
-            let taken = self.gateways.iter().try_for_each(|gateway| {
-                let client = gateway.client.with_patience(Duration::from_secs(20));
-                self.probe(&client)
-            });
+        eventually("every node stores its shards", HANG_LIMIT, || {
+            let taken = self
+                .gateways
+                .iter()
+                .try_for_each(|gateway| self.probe(&gateway.client));
             row = if taken.is_ok() { row + 1 } else { 0 };
             taken?;
             if row < IN_A_ROW {

@@ -1,10 +1,12 @@
 use std::net::UdpSocket;
 use std::os::fd::AsFd as _;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::*;
+use crate::patience::{HANG_LIMIT, eventually};
 use crate::skip;
 
 const PORT: u16 = 4_433;
@@ -26,11 +28,19 @@ fn socket_on(network: &Network, host: u8) -> UdpSocket {
     .unwrap()
 }
 
-/// Whether a packet arrives.
+/// Whether a packet arrives within the time limit of the socket. Late packets of earlier attempts do not count.
 fn arrives(network: &Network, from: &UdpSocket, to: &UdpSocket, to_host: u8) -> bool {
-    from.send_to(b"x", (network.address(to_host), PORT))
+    static PACKETS: AtomicU64 = AtomicU64::new(0);
+    let sent = PACKETS.fetch_add(1, Ordering::Relaxed).to_be_bytes();
+    from.send_to(&sent, (network.address(to_host), PORT))
         .unwrap();
-    to.recv_from(&mut [0; 8]).is_ok()
+    let mut received = [0; 8];
+    while to.recv_from(&mut received).is_ok() {
+        if received == sent {
+            return true;
+        }
+    }
+    false
 }
 
 #[test]
@@ -48,16 +58,26 @@ fn blocks_one_or_both_directions_and_unblocks_them() {
             u8::try_from(to).unwrap(),
         )
     };
-    assert!(passes(0, 1) && passes(1, 0) && passes(2, 1));
+    let must_pass = |ways: &[(usize, usize)]| {
+        for &(from, to) in ways {
+            eventually("a packet arrives", HANG_LIMIT, || {
+                passes(from, to)
+                    .then_some(())
+                    .ok_or_else(|| format!("{from} to {to}"))
+            });
+        }
+    };
+    must_pass(&[(0, 1), (1, 0), (2, 1)]);
     network.cut_one_way(&[0], &[1]);
-    assert!(!passes(0, 1) && passes(1, 0) && passes(2, 1) && passes(0, 2));
+    assert!(!passes(0, 1));
+    must_pass(&[(1, 0), (2, 1), (0, 2)]);
     network.heal();
-    assert!(passes(0, 1) && passes(1, 0));
+    must_pass(&[(0, 1), (1, 0)]);
     network.cut(&[0, 1], &[2]);
-    assert!(passes(0, 1) && passes(1, 0));
+    must_pass(&[(0, 1), (1, 0)]);
     assert!(!passes(0, 2) && !passes(2, 0) && !passes(1, 2) && !passes(2, 1));
     network.heal();
-    assert!(passes(0, 2) && passes(2, 1));
+    must_pass(&[(0, 2), (2, 1)]);
     let names = [network.namespace(0), network.switch()];
     drop(network);
     for name in names {

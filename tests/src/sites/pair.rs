@@ -7,17 +7,16 @@ use cairn_compat_suite::{Call, Client, xml};
 use serde_json::{Value, json};
 
 use super::{DisputeSet, SiteClient, iam};
-use crate::patience::eventually;
+use crate::patience::{HANG_LIMIT, eventually};
 use crate::simulated::transport::Answer;
 
-const PATIENCE: Duration = Duration::from_secs(120);
 /// Both sites read the clock of this machine.
 const CLOCKS_APART: Duration = Duration::from_millis(50);
 
 #[async_trait]
 impl SiteClient for Client {
     async fn answer(&self, call: Call) -> Result<Answer, String> {
-        let response = eventually("the site is available", PATIENCE, || {
+        let response = eventually("the site is available", HANG_LIMIT, || {
             match self.send(&call) {
                 Ok(response) if response.status == 503 => Err(response.text()),
                 other => Ok(other),
@@ -69,7 +68,7 @@ impl SitePair {
 
     /// Waits until a document of the JSON API has a value.
     pub fn wait_for(client: &Client, path: &str, pointer: &str, value: &Value) {
-        eventually(&format!("{pointer} is {value}"), PATIENCE, || {
+        eventually(&format!("{pointer} is {value}"), HANG_LIMIT, || {
             let document = Self::field(client, Call::new("GET", path), "");
             if document.pointer(pointer) == Some(value) {
                 Ok(())
@@ -120,14 +119,14 @@ impl SitePair {
 
     /// Waits for the right outcome. Caches and the renaming of namesakes take some seconds.
     pub fn check(&self, disputes: &DisputeSet) {
-        eventually("no merge has granted access", PATIENCE, || {
+        eventually("no merge has granted access", HANG_LIMIT, || {
             block_on(disputes.check(&self.both()))
         });
     }
 
     /// Like [`SitePair::check`], without what IAM lists.
     pub fn check_access(&self, disputes: &DisputeSet) {
-        eventually("no merge has granted access", PATIENCE, || {
+        eventually("no merge has granted access", HANG_LIMIT, || {
             block_on(disputes.check_access(&self.both()))
         });
     }
@@ -136,14 +135,14 @@ impl SitePair {
     pub fn revoke_keys(&self, disputes: &DisputeSet) {
         let keys = block_on(disputes.keys(&self.west)).expect("the keys are stored");
         block_on(iam::delete_keys(&self.west)).expect("every key can be deleted");
-        eventually("no key works", PATIENCE, || {
+        eventually("no key works", HANG_LIMIT, || {
             block_on(iam::require_invalid(&self.both(), &keys))
         });
     }
 
     /// Waits until the sites have the same buckets, with the same versions and sums.
     pub fn assert_equal(&self) {
-        eventually("the sites are equal", PATIENCE, || {
+        eventually("the sites are equal", HANG_LIMIT, || {
             let east = contents(&self.east)?;
             let west = contents(&self.west)?;
             match east.iter().zip(&west).find(|(east, west)| east != west) {

@@ -1,13 +1,12 @@
 //! Starts the processes of Cairn and MinIO.
 
 use std::path::Path;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, Signing};
 use cairn_tests::binary;
 use cairn_tests::cluster::{self, Cluster, Member, NODES, with_credentials};
 use cairn_tests::network::Network;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY};
 use tempfile::TempDir;
 
@@ -15,8 +14,6 @@ use crate::layout::Layout;
 
 /// Port of the first process.
 const PORT: u16 = 9_000;
-/// Time limit until the store is ready.
-const PATIENCE: Duration = Duration::from_secs(90);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -130,7 +127,7 @@ impl Store {
         let client = Client::new(&format!("http://{authority}"), ACCESS_KEY, SECRET_KEY)
             .expect("the endpoint is valid");
         let call = Call::new("GET", path).signing(Signing::None);
-        eventually("the store is ready", PATIENCE, || {
+        eventually("the store is ready", HANG_LIMIT, || {
             for process in &mut processes {
                 assert!(
                     process.is_running(),
