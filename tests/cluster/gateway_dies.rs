@@ -83,8 +83,7 @@ fn multipart_upload(cluster: &mut Cluster) {
         let piece = pieces.get(number - 1).expect("the piece exists");
         let body = piece.bytes();
         let call = s3::put(&path("parts"), body).query("uploadId", &id);
-        let sent = client.send(&call.query("partNumber", &number.to_string()));
-        let sent = sent.expect("the server answers");
+        let sent = s3::send_when_available(client, &call.query("partNumber", &number.to_string()));
         assert_eq!(sent.status, 200, "{}", sent.text());
         sent.header("etag")
             .expect("the response has an ETag")

@@ -3,7 +3,7 @@
 
 use cairn_compat_suite::{Call, Payload};
 use cairn_tests::content::Piece;
-use cairn_tests::s3::{self, make_bucket};
+use cairn_tests::s3::{self, make_bucket, send_when_available};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::skip;
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -28,7 +28,7 @@ fn memory_does_not_grow_with_bodies() {
     };
     in_parallel(TRANSFERS, |transfer| {
         let call = s3::put(&format!("large/{transfer}"), body.clone()).payload(Payload::Unsigned);
-        let response = server.client.send(&call).expect("the server answers");
+        let response = send_when_available(&server.client, &call);
         assert_eq!(response.status, 200, "{}", response.text());
     });
     in_parallel(TRANSFERS, |transfer| {

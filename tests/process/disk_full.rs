@@ -11,7 +11,6 @@ use cairn_tests::s3::{self, make_bucket};
 use cairn_tests::server::Site;
 use cairn_tests::skip;
 use cairn_tests::small_disk::SmallDisk;
-use cairn_tests::steady_load::{BEFORE_RETRY, SDK_ATTEMPTS};
 
 const BUCKET: &str = "full";
 const DISK_MIB: u32 = 1_400;
@@ -119,15 +118,7 @@ fn fill(client: &Client, oracle: &mut Oracle) -> u64 {
 fn put(client: &Client, oracle: &mut Oracle, name: u64, length: usize) -> bool {
     let piece = Piece { seed: name, length };
     let call = s3::put(&path(name), piece.bytes());
-    let send = || client.send(&call).expect("the server answers");
-    let mut response = send();
-    // On a busy machine a tmpfs takes longer to allocate a segment than an upload waits. SDKs repeat the request then.
-    for _ in 1..SDK_ATTEMPTS {
-        if response.status == 503 {
-            std::thread::sleep(BEFORE_RETRY);
-            response = send();
-        }
-    }
+    let response = s3::send_when_available(client, &call);
     let state = Some(Content::Whole(piece));
     match response.status {
         200 => oracle.record(&key(name), state, Answer::Acknowledged),

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use cairn_compat_suite::checksums::{base64, content_md5};
 use cairn_compat_suite::{Call, Client};
-use cairn_tests::s3::{completion, make_bucket, must_put, upload_id};
+use cairn_tests::s3::{completion, make_bucket, must_put, send_when_available, upload_id};
 use cairn_tests::secrets::files_with;
 use cairn_tests::server::Site;
 use cairn_tests::tools::{must_fail, must_run};
@@ -49,7 +49,7 @@ fn send(client: &Client, call: Call, headers: &[(&str, String)]) -> cairn_compat
     let call = headers
         .iter()
         .fold(call, |call, (name, value)| call.header(name, value));
-    let response = client.send(&call).expect("the server answers");
+    let response = send_when_available(client, &call);
     assert_eq!(response.status, 200, "{}", response.text());
     response
 }

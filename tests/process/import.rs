@@ -8,7 +8,9 @@ use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, xml};
 use cairn_tests::patience::{HANG_LIMIT, eventually};
-use cairn_tests::s3::{completion, list_all, make_bucket, must_put, upload_id};
+use cairn_tests::s3::{
+    completion, list_all, make_bucket, must_put, send_when_available, upload_id,
+};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
 
@@ -32,7 +34,7 @@ const KEPT: [&str; 9] = [
 ];
 
 fn must(client: &Client, call: &Call) -> cairn_compat_suite::Response {
-    let response = client.send(call).expect("the server answers");
+    let response = send_when_available(client, call);
     assert!(response.status < 300, "{}", response.text());
     response
 }

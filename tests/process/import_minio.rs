@@ -4,7 +4,7 @@
 mod archive;
 
 use cairn_compat_suite::{Call, Client, Response};
-use cairn_tests::s3::{make_bucket, must_put};
+use cairn_tests::s3::{make_bucket, must_put, send_when_available};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
 
@@ -19,7 +19,7 @@ const READERS: &str = r#"{"Version":"2012-10-17","Statement":[{"Sid":"read all o
     "Action":["s3:GetObject"],"Resource":["arn:aws:s3:::photos/*"]}]}"#;
 
 fn must(client: &Client, call: &Call) -> Response {
-    let response = client.send(call).expect("the server answers");
+    let response = send_when_available(client, call);
     assert!(response.status < 300, "{}", response.text());
     response
 }

@@ -6,7 +6,7 @@ use cairn_compat_suite::checksums::content_md5;
 use cairn_compat_suite::{Call, Client};
 use cairn_tests::oracle::Observation;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
-use cairn_tests::s3::{list_all, make_bucket, must_put, observe};
+use cairn_tests::s3::{list_all, make_bucket, must_put, observe, send_when_available};
 use cairn_tests::server::Site;
 use cairn_tests::tools::must_run;
 use flate2::read::GzDecoder;
@@ -24,7 +24,7 @@ const INVENTORY: &str = "<InventoryConfiguration><Destination><S3BucketDestinati
                          <Schedule><Frequency>Daily</Frequency></Schedule></InventoryConfiguration>";
 
 fn send(client: &Client, call: &Call) {
-    let response = client.send(call).expect("the server answers");
+    let response = send_when_available(client, call);
     assert!(response.status < 300, "{}", response.text());
 }
 

@@ -9,7 +9,7 @@ use std::process::Command;
 use cairn_compat_suite::checksums::content_md5;
 use cairn_compat_suite::{Call, Client, Response, xml};
 use cairn_tests::patience::{HANG_LIMIT, eventually};
-use cairn_tests::s3::{make_bucket, must_put, put};
+use cairn_tests::s3::{make_bucket, must_put, put, send_when_available};
 use cairn_tests::server::{Server, Site};
 use serde_json::Value;
 
@@ -43,7 +43,7 @@ pub(crate) fn versioning(bucket: &str, status: &str) -> Call {
 }
 
 pub(crate) fn send(client: &Client, call: &Call, expected: u16) -> Response {
-    let response = client.send(call).expect("the server answers");
+    let response = send_when_available(client, call);
     let (method, path) = (&call.method, &call.path);
     assert_eq!(
         response.status,

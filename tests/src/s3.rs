@@ -3,6 +3,8 @@
 use cairn_compat_suite::{Call, Client, HttpError, Response, xml};
 
 use crate::oracle::{Answer, Listed, Observation};
+use crate::patience::{HANG_LIMIT, eventually};
+use crate::steady_load::BEFORE_RETRY;
 
 /// Interprets the result of an operation.
 #[must_use]
@@ -33,13 +35,31 @@ pub fn put(path: &str, body: Vec<u8>) -> Call {
     Call::new("PUT", path).body(body)
 }
 
+/// Sends a request again for as long as it gets status 503, as an SDK does. Such a request has had no effect. A healthy
+/// store answers so if a busy machine keeps its disks from answering for two seconds, or if slots have just moved.
+///
+/// # Panics
+/// There is no response, or the store stays unavailable.
+#[must_use]
+pub fn send_when_available(client: &Client, call: &Call) -> Response {
+    let what = format!("{} {}", call.method, call.path);
+    eventually(&what, HANG_LIMIT, || match client.send(call) {
+        Ok(response) if response.status == 503 => {
+            std::thread::sleep(BEFORE_RETRY);
+            Err(response.text())
+        }
+        Ok(response) => Ok(response),
+        Err(why) => panic!("{what}: {why}"),
+    })
+}
+
 /// Sends a conditional write. Returns whether its condition held.
 ///
 /// # Panics
 /// There is no response, or one with another meaning.
 #[must_use]
 pub fn wins(client: &Client, call: &Call) -> bool {
-    let response = client.send(call).expect("the server answers");
+    let response = send_when_available(client, call);
     let text = response.text();
     assert!(matches!(response.status, 200 | 409 | 412), "{text}");
     response.status == 200
@@ -50,9 +70,7 @@ pub fn wins(client: &Client, call: &Call) -> bool {
 /// # Panics
 /// The status is not 200.
 pub fn make_bucket(client: &Client, bucket: &str) {
-    let response = client
-        .send(&Call::new("PUT", bucket))
-        .expect("the server answers");
+    let response = send_when_available(client, &Call::new("PUT", bucket));
     assert_eq!(response.status, 200, "{}", response.text());
 }
 
@@ -61,9 +79,7 @@ pub fn make_bucket(client: &Client, bucket: &str) {
 /// # Panics
 /// The status is not 200.
 pub fn must_put(client: &Client, path: &str, body: &[u8]) {
-    let response = client
-        .send(&put(path, body.to_vec()))
-        .expect("the server answers");
+    let response = send_when_available(client, &put(path, body.to_vec()));
     assert_eq!(response.status, 200, "PUT {path}: {}", response.text());
 }
 

@@ -2,6 +2,7 @@
 
 use cairn_compat_suite::checksums::content_md5;
 use cairn_compat_suite::{Call, Client, Response, xml};
+use cairn_tests::s3::send_when_available;
 
 pub(crate) const BUCKET: &str = "photos";
 const ENABLED: &str = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
@@ -11,7 +12,7 @@ pub(crate) fn send(client: &Client, call: &Call) -> Response {
 }
 
 pub(crate) fn must(client: &Client, call: &Call) -> Response {
-    let response = send(client, call);
+    let response = send_when_available(client, call);
     let (status, method, path) = (response.status, &call.method, &call.path);
     assert!(
         status < 300,

@@ -169,7 +169,7 @@ fn encrypted_objects_come_back_from_a_backup_that_is_two_changes_old() {
     let bytes = vec![7; 20_000_001];
     let put =
         s3::put("kept/secret", bytes.clone()).header("x-amz-server-side-encryption", "AES256");
-    assert_eq!(server.client.send(&put).unwrap().status, 200);
+    assert_eq!(s3::send_when_available(&server.client, &put).status, 200);
     admin(&server.client, &["backup", &backup_of(&site)]);
     server.stop();
     site.arguments
