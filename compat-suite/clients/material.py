@@ -5,6 +5,8 @@ import os
 import uuid
 
 MIB = 1 << 20
+# The time limit of a wait, in seconds. It only catches hangs.
+HANG_LIMIT = 300
 
 ENDPOINT = os.environ["CAIRN_ENDPOINT"].rstrip("/")
 HOST = ENDPOINT.split("://", 1)[1]

@@ -6,10 +6,8 @@ import subprocess
 import tempfile
 from collections.abc import Iterable
 
-from material import ACCESS_KEY, REGION, SECRET_KEY, TREE, fresh_bucket
+from material import ACCESS_KEY, HANG_LIMIT, REGION, SECRET_KEY, TREE, fresh_bucket
 from outcomes import expect, short
-
-PATIENCE = 120
 
 
 class Program:
@@ -45,7 +43,7 @@ class Program:
         done = subprocess.run(
             [*self.line, *map(str, arguments)], cwd=self.home, env=self.environment,
             input=body, stdin=None if body is not None else subprocess.DEVNULL,
-            capture_output=True, timeout=PATIENCE, check=False,
+            capture_output=True, timeout=HANG_LIMIT, check=False,
         )
         return done.returncode, done.stdout, done.stderr.decode(errors="replace")
 

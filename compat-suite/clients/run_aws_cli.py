@@ -6,7 +6,7 @@ import urllib.request
 from collections.abc import Mapping
 from typing import Any
 
-from material import ENDPOINT, KEYS, MIB, RANGES, SIZES, TREE, md5, pattern
+from material import ENDPOINT, HANG_LIMIT, KEYS, MIB, RANGES, SIZES, TREE, md5, pattern
 from outcomes import Skip, case, cases_of, expect, holds, run
 from programs import S3Program
 
@@ -291,7 +291,7 @@ def leaves_nothing(t: Subject) -> None:
 def gets_without_keys(t: Subject) -> None:
     t.put("by url é+", BODY)
     url = t.run("s3", "presign", t.url("by url é+"), "--expires-in", "60").strip()
-    with urllib.request.urlopen(url, timeout=30) as answer:
+    with urllib.request.urlopen(url, timeout=HANG_LIMIT) as answer:
         holds(answer.read() == BODY, "the object has the wrong content")
 
 

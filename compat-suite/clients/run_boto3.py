@@ -25,6 +25,7 @@ from boto3_subject import Subject
 from material import (
     ACCESS_KEY,
     ENDPOINT,
+    HANG_LIMIT,
     KEYS,
     MIB,
     RANGES,
@@ -511,7 +512,7 @@ def fetch(
     """Sends a request without credentials. Returns the status and the body."""
     request = urllib.request.Request(url, data=data, method=method, headers=dict(headers or {}))
     try:
-        with urllib.request.urlopen(request, timeout=30) as answer:
+        with urllib.request.urlopen(request, timeout=HANG_LIMIT) as answer:
             return answer.status, answer.read()
     except urllib.error.HTTPError as error:
         return error.code, error.read()

@@ -13,7 +13,7 @@ from urllib.parse import parse_qs, urlsplit
 import boto3
 from botocore.config import Config
 
-from material import ACCESS_KEY, ENDPOINT, MIB, REGION, SECRET_KEY, fresh_bucket, md5
+from material import ACCESS_KEY, ENDPOINT, HANG_LIMIT, MIB, REGION, SECRET_KEY, fresh_bucket, md5
 from outcomes import case, expect, holds, run
 from programs import Program
 
@@ -113,7 +113,7 @@ class Subject(Program):
             stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
         )
         try:
-            return self.pages.results.get(timeout=60)
+            return self.pages.results.get(timeout=HANG_LIMIT)
         finally:
             browser.terminate()
             browser.wait()

@@ -20,6 +20,7 @@ from urllib3.filepost import encode_multipart_formdata
 from material import (
     ACCESS_KEY,
     ENDPOINT,
+    HANG_LIMIT,
     HOST,
     KEYS,
     MIB,
@@ -214,8 +215,8 @@ def puts_and_gets_without_keys(t: Subject) -> None:
     key, soon = "by url/é+", timedelta(seconds=60)
     put = urllib.request.Request(t.s3.presigned_put_object(t.bucket, key, soon), b"by url", method="PUT")
     put.add_header("Content-Type", "text/plain")
-    urllib.request.urlopen(put, timeout=30).close()
-    with urllib.request.urlopen(t.s3.presigned_get_object(t.bucket, key, soon), timeout=30) as answer:
+    urllib.request.urlopen(put, timeout=HANG_LIMIT).close()
+    with urllib.request.urlopen(t.s3.presigned_get_object(t.bucket, key, soon), timeout=HANG_LIMIT) as answer:
         expect(answer.read(), b"by url")
 
 
@@ -227,7 +228,7 @@ def stores_a_file_by_policy(t: Subject) -> None:
     fields = {**t.s3.presigned_post_policy(policy), "key": "forms/é+", "file": ("file", BODY)}
     data, content_type = encode_multipart_formdata(fields)
     post = urllib.request.Request(f"{ENDPOINT}/{t.bucket}", data, {"Content-Type": content_type}, method="POST")
-    with urllib.request.urlopen(post, timeout=30) as answer:
+    with urllib.request.urlopen(post, timeout=HANG_LIMIT) as answer:
         expect(answer.status, 204)
     holds(t.get("forms/é+") == BODY, "the object has the wrong content")
 

@@ -15,6 +15,7 @@ from obstore.store import S3Store
 from material import (
     ACCESS_KEY,
     ENDPOINT,
+    HANG_LIMIT,
     KEYS,
     MIB,
     REGION,
@@ -68,7 +69,7 @@ class Subject:
 def sent(url: str, method: str, body: bytes | None = None) -> tuple[int, bytes]:
     """Sends a request without credentials. Returns the status and the body."""
     request = urllib.request.Request(url, body, method=method)
-    with urllib.request.urlopen(request, timeout=30) as answer:
+    with urllib.request.urlopen(request, timeout=HANG_LIMIT) as answer:
         return answer.status, answer.read()
 
 

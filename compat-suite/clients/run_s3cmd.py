@@ -7,6 +7,7 @@ import urllib.request
 from material import (
     ACCESS_KEY,
     ENDPOINT,
+    HANG_LIMIT,
     HOST,
     KEYS,
     MIB,
@@ -170,7 +171,7 @@ def signurl_is_sigv2(t: Subject) -> None:
     """s3cmd 2.3 signs URLs with Signature Version 2 only."""
     url = t.run("signurl", t.url("large"), "+60").strip()
     request = urllib.request.Request(url, method="GET")
-    with urllib.request.urlopen(request, timeout=30) as answer:
+    with urllib.request.urlopen(request, timeout=HANG_LIMIT) as answer:
         expect(answer.status, 200)
 
 
@@ -183,7 +184,7 @@ def setpolicy_and_delpolicy(t: Subject) -> None:
     t.put("public/a", BODY)
     t.run("setpolicy", policy, f"s3://{t.bucket}")
     holds("public/*" in t.run("info", f"s3://{t.bucket}"), "the information must contain the policy")
-    with urllib.request.urlopen(f"{ENDPOINT}/{t.bucket}/public/a", timeout=30) as answer:
+    with urllib.request.urlopen(f"{ENDPOINT}/{t.bucket}/public/a", timeout=HANG_LIMIT) as answer:
         holds(answer.read() == BODY, "the object has the wrong content")
     t.run("delpolicy", f"s3://{t.bucket}")
 

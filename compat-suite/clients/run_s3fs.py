@@ -23,7 +23,7 @@ from outcomes import case, cases_of, expect, holds, run, skip_all
 from programs import Program
 
 LARGE = 200 * MIB
-UNMOUNT_TRIES = 100
+UNMOUNT_TRIES = 3_000
 
 
 class Subject(Program):

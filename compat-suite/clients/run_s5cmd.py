@@ -5,7 +5,7 @@ import sys
 import urllib.request
 from typing import Any
 
-from material import ENDPOINT, KEYS, MIB, SIZES, TREE, md5, pattern
+from material import ENDPOINT, HANG_LIMIT, KEYS, MIB, SIZES, TREE, md5, pattern
 from outcomes import case, cases_of, expect, holds, run
 from programs import S3Program
 
@@ -161,7 +161,7 @@ def cp_of_20_mib_goes_in_parts(t: Subject) -> None:
 @case("presigned URL")
 def gets_without_keys(t: Subject) -> None:
     url = t.run("presign", "--expire", "60s", t.url("told")).strip()
-    with urllib.request.urlopen(url, timeout=30) as answer:
+    with urllib.request.urlopen(url, timeout=HANG_LIMIT) as answer:
         holds(answer.read() == BODY, "the object has the wrong content")
 
 

@@ -3,6 +3,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use cairn_fakes::HANG_LIMIT;
 use cairn_model::limits;
 use cairn_world::Clock as _;
 use cairn_world::real::OsEntropy;
@@ -86,23 +87,25 @@ async fn until(stream: &mut TcpStream, end: &str) -> String {
             }
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), reading)
+    tokio::time::timeout(HANG_LIMIT, reading)
         .await
         .expect("an answer in time");
     String::from_utf8_lossy(&text).into_owned()
 }
 
+/// Lets the server do what it can. It shares the thread of the test, so the wait is counted in turns of the runtime: a
+/// single timer could expire while the process gets no CPU time.
 async fn settle() {
-    tokio::time::sleep(Duration::from_millis(50)).await;
+    for _ in 0..25 {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
 }
 
 /// Returns whether the server has closed the connection.
 async fn closed(stream: &mut TcpStream) -> bool {
     let mut rest = Vec::new();
     let reading = stream.read_to_end(&mut rest);
-    tokio::time::timeout(Duration::from_secs(5), reading)
-        .await
-        .is_ok()
+    tokio::time::timeout(HANG_LIMIT, reading).await.is_ok()
 }
 
 /// Sends a GET request and reads until the response contains `end`.
@@ -384,7 +387,7 @@ async fn shutting_down_lets_requests_end_and_ends_the_session() {
     stream.write_all(&body).await.unwrap();
     let done = until(&mut stream, "\r\n\r\n").await;
     assert!(done.starts_with("HTTP/1.1 200"), "{done}");
-    let ended = tokio::time::timeout(Duration::from_secs(10), served.serving).await;
+    let ended = tokio::time::timeout(HANG_LIMIT, served.serving).await;
     ended.unwrap().unwrap().unwrap();
     assert!(served.site.metadata.open_sessions().is_empty());
 }
@@ -409,7 +412,7 @@ async fn a_stopping_gateway_accepts_connections_for_a_while() {
     let live = health(&mut stream, "live", "live\n").await;
     assert!(live.starts_with("HTTP/1.1 200"), "{live}");
     served.site.clock.advance(Duration::from_secs(5));
-    let ended = tokio::time::timeout(Duration::from_secs(10), served.serving).await;
+    let ended = tokio::time::timeout(HANG_LIMIT, served.serving).await;
     ended.unwrap().unwrap().unwrap();
     assert!(TcpStream::connect(served.address).await.is_err());
 }
@@ -455,7 +458,7 @@ async fn a_shutdown_has_a_time_limit() {
     served.stop.take().unwrap().send(()).unwrap();
     settle().await;
     served.site.clock.advance(tuning::DRAIN);
-    let ended = tokio::time::timeout(Duration::from_secs(5), served.serving).await;
+    let ended = tokio::time::timeout(HANG_LIMIT, served.serving).await;
     ended.unwrap().unwrap().unwrap();
     assert!(served.site.metadata.open_sessions().is_empty());
     assert!(closed(&mut stream).await);

@@ -1,6 +1,6 @@
 //! Power failures and disk errors of a running host.
 
-use super::world::{Machine, boot, check, propose_all};
+use super::world::{LIMIT, Machine, boot, check, propose_all, until};
 use cairn_metadata::raft::ProposeError;
 use cairn_world::sim::{Fault, FaultOn, SeededRng};
 use std::sync::atomic::Ordering;
@@ -55,7 +55,7 @@ fn fail_at_any_point(allows_checkpoints: fn(&dyn cairn_store::View) -> bool) {
         machine.disk.crash_at(operation);
         let acknowledged = drive(&machine);
         let mut next = machine.crashed(operation, rng.below(30));
-        next.settings.propose_timeout = Duration::from_secs(5);
+        next.settings.propose_timeout = LIMIT;
         boot(async {
             let what = format!("crash at operation {operation}");
             let host = next
@@ -72,8 +72,8 @@ fn fail_at_any_point(allows_checkpoints: fn(&dyn cairn_store::View) -> bool) {
 #[test]
 fn after_a_failed_sync_no_proposal_is_acknowledged() {
     for nth in [1, 4, 9] {
-        let mut machine = Machine::new(60 + nth);
-        machine.settings.propose_timeout = Duration::from_millis(500);
+        let machine = Machine::new(60 + nth);
+
         let acknowledged = boot(async {
             let host = machine.start().await.unwrap();
             machine
@@ -151,12 +151,7 @@ fn after_a_purge_and_a_crash_the_store_is_kept() {
             acknowledged.append(&mut more);
             host.snapshot().await.unwrap();
         }
-        for _ in 0..300 {
-            if host.metrics().purged.is_some() {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        until(|| host.metrics().purged.is_some()).await;
         let metrics = host.metrics();
         assert!(
             metrics.purged.is_some() && metrics.purged <= metrics.synced,

@@ -1,6 +1,6 @@
 //! Stores, snapshots and journals that lose data between two starts.
 
-use super::world::{Machine, boot, check, propose_all};
+use super::world::{Machine, boot, check, propose_all, until};
 use cairn_metadata::Metadata;
 use cairn_metadata::raft::{OpenError, RaftHost};
 use cairn_rpc::MetadataService;
@@ -35,13 +35,7 @@ fn run_with_snapshots(machine: &Machine) -> Vec<(u64, u64)> {
                 host.snapshot().await.unwrap();
             }
         }
-        for _ in 0..300 {
-            if host.metrics().purged.is_some() {
-                break;
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
-        }
-        assert!(host.metrics().purged.is_some());
+        until(|| host.metrics().purged.is_some()).await;
         host.shutdown().await.unwrap();
         acknowledged
     })

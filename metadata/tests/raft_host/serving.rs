@@ -1,7 +1,7 @@
 //! Proposals, reads, refusals and restarts.
 
 use super::world::{
-    Counter, LIMIT, Machine, boot, check, count, me, number_of, payload, propose_all,
+    Counter, LIMIT, Machine, boot, check, count, me, number_of, payload, propose_all, until,
 };
 use bytes::Bytes;
 use cairn_metadata::journal::Driver;
@@ -227,25 +227,17 @@ fn a_snapshot_makes_room_and_a_restart_uses_what_is_left() {
             let (mut more, error) = propose_all(&host, round * 60..round * 60 + 60).await;
             assert_eq!(error, None);
             acknowledged.append(&mut more);
-            for _ in 0..400 {
+            until(|| {
                 let metrics = host.metrics();
                 assert!(metrics.purged <= metrics.synced, "{metrics:?}");
                 assert!(metrics.purged <= metrics.snapshot, "{metrics:?}");
-                if metrics
+                metrics
                     .snapshot
                     .is_some_and(|at| at.index >= 60 * round + 50)
-                {
-                    break;
-                }
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
+            })
+            .await;
         }
-        for _ in 0..400 {
-            if host.metrics().purged.is_some() && host.shelf().snapshots().len() == 2 {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        until(|| host.metrics().purged.is_some() && host.shelf().snapshots().len() == 2).await;
         let metrics = host.metrics();
         let (purged, newest) = (metrics.purged.unwrap(), metrics.snapshot.unwrap());
         assert!(

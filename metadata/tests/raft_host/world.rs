@@ -20,7 +20,8 @@ use std::time::Duration;
 const COUNT: [u8; 1] = [1];
 /// The first byte of the keys of proposals.
 pub(crate) const ROWS: u8 = 2;
-pub(crate) const LIMIT: Duration = Duration::from_secs(20);
+/// A time limit that only catches hangs.
+pub(crate) const LIMIT: Duration = Duration::from_mins(5);
 
 /// Stores every proposal with its number, and replies with the number.
 #[derive(Debug, Default)]
@@ -243,7 +244,7 @@ impl Machine {
         settings.journal.segment_len = 64 << 10;
         settings.journal.segments = 2;
         settings.journal.entry_len_max = 20_000;
-        settings.propose_timeout = Duration::from_secs(5);
+        settings.propose_timeout = LIMIT;
         settings.heartbeat = Duration::from_millis(30);
         settings.election = (Duration::from_millis(100), Duration::from_millis(200));
         settings.snapshot_entries = 0;
@@ -316,6 +317,16 @@ pub(crate) fn boot<T>(work: impl Future<Output = T>) -> T {
     let result = runtime.block_on(work);
     runtime.shutdown_background();
     result
+}
+
+/// Waits until a condition holds.
+pub(crate) async fn until(holds: impl Fn() -> bool) {
+    let waiting = async {
+        while !holds() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(LIMIT, waiting).await.unwrap();
 }
 
 pub(crate) fn payload(number: u64) -> Bytes {

@@ -24,3 +24,6 @@ pub use metadata::{Call, FakeMetadata, Fault};
 pub use pattern::pattern;
 
 pub use cairn_state::keyspace;
+
+/// The time limit of a wait in real time. It only catches hangs, so it is far longer than a busy machine needs.
+pub const HANG_LIMIT: std::time::Duration = std::time::Duration::from_mins(5);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cairn_fakes::HANG_LIMIT;
 use cairn_s3::Timestamp;
 use http::Method;
 use serde_json::{Value, json};
@@ -34,7 +35,7 @@ fn work(site: &Site) -> JoinHandle<()> {
 async fn ask(site: &Site, method: Method, target: &str, body: &str) -> Got {
     let got = site.call_as("root", method, target, &[], body.to_owned());
     // While a request waits, the time of the site stands still.
-    let got = tokio::time::timeout(Duration::from_secs(20), got).await;
+    let got = tokio::time::timeout(HANG_LIMIT, got).await;
     got.expect("the gateway answers")
 }
 

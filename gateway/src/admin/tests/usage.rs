@@ -110,8 +110,17 @@ async fn begin(site: &Site, target: &str, length: &str) -> Option<u16> {
     let headers = request.headers_mut();
     headers.insert("content-length", length.parse().unwrap());
     let response = site.gateway.respond(request);
-    let response = tokio::time::timeout(Duration::from_millis(100), response).await;
-    response.ok().map(|response| response.status().as_u16())
+    // The gateway shares this thread, so it has had its turns after these sleeps however busy the machine is.
+    let silence = async {
+        for _ in 0..50 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        response = response => Some(response.status().as_u16()),
+        () = silence => None,
+    }
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 use super::*;
 use crate::fakes::HandClock;
+use cairn_fakes::HANG_LIMIT;
 use tokio::sync::oneshot;
 
 #[test]
@@ -62,7 +63,7 @@ async fn a_stream_whose_client_does_not_read_is_dropped() {
     tokio::time::sleep(Duration::from_millis(10)).await;
     assert!(ended.try_recv().is_err(), "it has this long and a second");
     clock.advance(Duration::from_secs(2));
-    tokio::time::timeout(Duration::from_secs(5), ended)
+    tokio::time::timeout(HANG_LIMIT, ended)
         .await
         .unwrap()
         .unwrap();

@@ -42,7 +42,7 @@ pub(super) async fn begin(
 
 /// Returns the status and the body.
 pub(super) async fn finish(response: ResponseFuture) -> Result<(u16, Vec<u8>), h2::Error> {
-    let response = tokio::time::timeout(Duration::from_secs(20), response).await;
+    let response = tokio::time::timeout(HANG_LIMIT, response).await;
     let response = response.expect("an answer in time")?;
     let (status, mut body) = (response.status().as_u16(), response.into_body());
     let mut bytes = Vec::new();
@@ -132,7 +132,7 @@ async fn a_response_that_is_not_read_is_abandoned_and_others_continue() {
             }
         }
     };
-    let ended = tokio::time::timeout(Duration::from_secs(10), taking).await;
+    let ended = tokio::time::timeout(HANG_LIMIT, taking).await;
     let ended = ended.expect("an end in time");
     let error = ended.expect("no end of the body").unwrap_err();
     assert_eq!(error.reason(), Some(Reason::CANCEL), "{error}");
@@ -157,7 +157,7 @@ async fn a_response_with_trailers_is_abandoned_if_its_last_piece_is_not_read() {
     settle().await;
     let patience = Duration::from_secs(limits::BODY_RATE_WINDOW_SECS + 1);
     served.site.clock.advance(patience);
-    let ended = tokio::time::timeout(Duration::from_secs(10), body.data()).await;
+    let ended = tokio::time::timeout(HANG_LIMIT, body.data()).await;
     let error = ended.expect("an end in time").unwrap().unwrap_err();
     assert_eq!(error.reason(), Some(Reason::CANCEL), "{error}");
 }
@@ -213,7 +213,7 @@ async fn an_idle_connection_gets_a_goaway() {
         .site
         .clock
         .advance(Duration::from_secs(limits::IDLE_TIMEOUT_SECS + 1));
-    let ended = tokio::time::timeout(Duration::from_secs(5), connection).await;
+    let ended = tokio::time::timeout(HANG_LIMIT, connection).await;
     assert!(ended.unwrap().unwrap().is_ok(), "GOAWAY without an error");
     drop(client);
 }
@@ -238,7 +238,7 @@ async fn a_drain_lets_an_upload_end() {
     assert_eq!(finish(response).await.unwrap().0, 200);
     drop(client);
     connection.await.unwrap().unwrap();
-    let ended = tokio::time::timeout(Duration::from_secs(10), served.serving).await;
+    let ended = tokio::time::timeout(HANG_LIMIT, served.serving).await;
     ended.unwrap().unwrap().unwrap();
     assert!(served.site.metadata.open_sessions().is_empty());
 }
@@ -341,7 +341,7 @@ impl Raw {
                 }
             }
         };
-        tokio::time::timeout(Duration::from_secs(10), hearing)
+        tokio::time::timeout(HANG_LIMIT, hearing)
             .await
             .expect("a frame in time")
     }

@@ -162,7 +162,7 @@ async fn a_drain_ends_a_connection_that_asked_for_nothing() {
     let stream = shake(&served, &trusting(&pair, &[])).await.unwrap();
     settle().await;
     served.stop.take().unwrap().send(()).unwrap();
-    let ended = tokio::time::timeout(Duration::from_secs(10), served.serving).await;
+    let ended = tokio::time::timeout(HANG_LIMIT, served.serving).await;
     ended.unwrap().unwrap().unwrap();
     drop((silent, hanging, stream));
 }

@@ -9,7 +9,7 @@ async fn say(served: &Served, bytes: &[u8]) -> String {
     stream.write_all(bytes).await.unwrap();
     let mut received = Vec::new();
     let reading = stream.read_to_end(&mut received);
-    let read = tokio::time::timeout(Duration::from_secs(20), reading).await;
+    let read = tokio::time::timeout(HANG_LIMIT, reading).await;
     read.expect("an end in time").unwrap();
     String::from_utf8_lossy(&received).into_owned()
 }

@@ -17,11 +17,19 @@ async fn hear(stream: &mut TcpStream) -> (String, bool) {
     let mut reply = Vec::new();
     let mut buffer = [0; 4096];
     let closed = loop {
-        let read = stream.read(&mut buffer);
-        match tokio::time::timeout(Duration::from_millis(300), read).await {
-            Err(_) => break false,
-            Ok(Ok(0) | Err(_)) => break true,
-            Ok(Ok(read)) => reply.extend_from_slice(&buffer[..read]),
+        let silence = async {
+            for _ in 0..6 {
+                settle().await;
+            }
+        };
+        let read = tokio::select! {
+            biased;
+            read = stream.read(&mut buffer) => read,
+            () = silence => break false,
+        };
+        match read {
+            Ok(0) | Err(_) => break true,
+            Ok(read) => reply.extend_from_slice(&buffer[..read]),
         }
     };
     (String::from_utf8_lossy(&reply).into_owned(), closed)
@@ -290,7 +298,7 @@ async fn a_continue_is_never_sent_inside_the_previous_response() {
         // The client reads more slowly than the server writes, so that the socket stays full until
         // the end.
         tokio::time::sleep(Duration::from_millis(1)).await;
-        let read = tokio::time::timeout(Duration::from_secs(5), stream.read(&mut buffer));
+        let read = tokio::time::timeout(HANG_LIMIT, stream.read(&mut buffer));
         match read.await {
             Ok(Ok(read @ 1..)) => reply.extend_from_slice(&buffer[..read]),
             _ => break,

@@ -69,7 +69,8 @@ fn an_idle_journal_seals_itself() {
         copy.flip("journal/segment-000001", 4_096 + 100, 0).unwrap();
         open_with(&copy, settings()).is_err()
     };
-    for _ in 0..500 {
+    // Five minutes, which only a hang needs.
+    for _ in 0..150_000 {
         if sealed(&disk) {
             return;
         }

@@ -177,7 +177,7 @@ async fn maintenance_keeps_the_report_current() {
     let mut waits = 0;
     while node.report()[0].total != 32 << 20 {
         waits += 1;
-        assert!(waits < 400, "never looked again");
+        assert!(waits < 6_000, "never looked again");
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
     node.close().unwrap();

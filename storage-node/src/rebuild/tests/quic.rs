@@ -22,7 +22,7 @@ use cairn_world::Entropy as _;
 use cairn_world::real::{OsEntropy, RealClock};
 use cairn_world::sim::SimEntropy;
 
-const WITHIN: Duration = Duration::from_secs(20);
+const WITHIN: Duration = Duration::from_mins(5);
 
 /// The clients of the disks that are connected so far.
 #[derive(Debug, Default)]

@@ -1,4 +1,4 @@
-use cairn_fakes::DiskFault;
+use cairn_fakes::{DiskFault, HANG_LIMIT};
 use cairn_wire::metadata::entry::Command;
 use futures_util::{StreamExt, TryStreamExt};
 
@@ -300,7 +300,7 @@ async fn a_client_that_does_not_read_holds_two_steps_and_then_no_session() {
     for _ in 0..500 {
         tokio::task::yield_now().await;
     }
-    let closing = tokio::time::timeout(Duration::from_secs(5), rig.sessions.close());
+    let closing = tokio::time::timeout(HANG_LIMIT, rig.sessions.close());
     closing.await.expect("the session is free");
     let mut last = Ok(());
     while let Some(piece) = stalled.next().await {

@@ -1,4 +1,4 @@
-use cairn_fakes::{FakeMetadata, Fault, HandClock};
+use cairn_fakes::{FakeMetadata, Fault, HANG_LIMIT, HandClock};
 use cairn_model::Coding;
 use cairn_world::real::OsEntropy;
 
@@ -249,7 +249,7 @@ async fn an_ended_session_is_never_retried_elsewhere() {
     for refused in [Refusal::SessionEnded, Refusal::RetryUpload] {
         world.fake.fault(Fault::Refuse(refused));
         let proposal = entered.propose(create("no"));
-        let outcome = tokio::time::timeout(Duration::from_secs(5), proposal).await;
+        let outcome = tokio::time::timeout(HANG_LIMIT, proposal).await;
         let error = outcome
             .expect("the error is returned at once, without a retry")
             .unwrap_err();

@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 
 use super::super::socket::Socket;
 use super::super::*;
-use super::rig::{CALLER, Cluster, LONG, SERVER, call_as, heartbeats, loopback, serve};
+use super::rig::{CALLER, Cluster, LONG, SERVER, SHORT, call_as, heartbeats, loopback, serve};
 
 /// Returns the request. "hang" never returns, "long N" returns N bytes, "frame N" returns them in
 /// one frame, and "panic" panics.
@@ -116,9 +116,9 @@ async fn a_deadline_ends_the_call_and_its_handler() {
     let caller = cluster.caller(&[Role::Gateway]);
     let peer = caller.peer(SERVER, &[address]);
     assert_eq!(ask(&peer, "warm").await.unwrap(), "warm");
-    let short = Duration::from_millis(200);
+
     let outcome = peer
-        .call(FrameType::Metadata, Bytes::from_static(b"hang"), short)
+        .call(FrameType::Metadata, Bytes::from_static(b"hang"), SHORT)
         .await;
     assert!(matches!(outcome, Err(CallError::Unknown(_))), "{outcome:?}");
     tokio::time::timeout(LONG, echo.given_up.notified())

@@ -18,7 +18,7 @@ use prost::Message;
 use tokio::sync::Notify;
 
 use super::super::*;
-use super::rig::{CALLER, Cluster, LONG, SERVER, heartbeats, serve};
+use super::rig::{CALLER, Cluster, LONG, SERVER, SHORT, heartbeats, serve};
 use crate::{MetadataError, MetadataService};
 
 const GROUP: u32 = 3;
@@ -363,7 +363,7 @@ async fn a_voter_that_dies_leaves_a_proposal_unknown_and_a_query_unavailable() {
 
 #[tokio::test]
 async fn a_proposal_past_its_deadline_is_unknown_and_one_never_sent_is_not() {
-    let mut scene = scene(&[Role::Gateway], Duration::from_millis(300));
+    let mut scene = scene(&[Role::Gateway], SHORT);
     scene.peer.heartbeat(1, LONG).await.unwrap();
     *scene.replica.hangs.lock().unwrap() = true;
     let outcome = scene.client.propose(1, 1, begin()).await;

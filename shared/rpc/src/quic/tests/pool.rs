@@ -49,18 +49,19 @@ impl Watched {
 }
 
 /// Binds an address that was in use a moment ago. The old socket is closed once all tasks of its
-/// endpoint have ended.
+/// endpoint have ended, and another test may have got the port for a while.
 async fn bind_again<E: std::fmt::Debug>(
     clock: &Arc<dyn Clock>,
     bind: impl Fn() -> Result<Endpoint, E>,
 ) -> Endpoint {
-    for _ in 0..200 {
-        if let Ok(endpoint) = bind() {
-            return endpoint;
+    let deadline = clock.monotonic() + LONG;
+    loop {
+        match bind() {
+            Ok(endpoint) => return endpoint,
+            Err(error) => assert!(clock.monotonic() < deadline, "{error:?}"),
         }
         clock.sleep(Duration::from_millis(10)).await;
     }
-    bind().unwrap()
 }
 
 #[tokio::test]

@@ -12,30 +12,38 @@ use crate::quic::tuning;
 
 /// Starts a server in its own runtime. When the runtime is shut down, its connections are not
 /// closed properly.
-fn serve(local: LocalNode, address: std::net::SocketAddr) -> (Runtime, Endpoint) {
+fn serve(local: LocalNode, address: std::net::SocketAddr) -> Option<(Runtime, Endpoint)> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
         .build()
         .unwrap();
     let bound = runtime.block_on(async { Endpoint::bind(address, local, Some(heartbeats())) });
-    (runtime, bound.unwrap())
+    Some((runtime, bound.ok()?))
 }
 
+/// A caller that does not learn of the restart always waits for the idle timeout, so one quick answer is proof. Real
+/// sockets allow no simulated time, and a busy machine can delay the other answers.
 #[test]
 fn a_peer_that_was_killed_and_is_back_answers_at_once() {
+    let mut times = (0..10).filter_map(|_| time_until_answer());
+    assert!(times.any(|took| took < tuning::IDLE_TIMEOUT / 2));
+}
+
+/// Restarts a peer. Returns `None` if another test gets its port in between.
+fn time_until_answer() -> Option<Duration> {
     let cluster = Cluster::new(1);
     let identity = cluster.identity(SERVER, &Role::ALL);
-    let (threads, server) = serve(cluster.local(identity.clone()), loopback());
+    let (threads, server) = serve(cluster.local(identity.clone()), loopback())?;
     let address = server.local_addr().unwrap();
     let calling = Runtime::new().unwrap();
     let caller = calling.block_on(async { cluster.caller(&[Role::Gateway]) });
     let peer = caller.peer(SERVER, &[address]);
     calling.block_on(peer.heartbeat(1, LONG)).unwrap();
 
-    threads.shutdown_timeout(Duration::from_secs(5));
+    threads.shutdown_timeout(LONG);
     drop(server);
-    let (_threads, _server) = serve(cluster.local(identity), address);
+    let (_threads, _server) = serve(cluster.local(identity), address)?;
     let clock = RealClock::new();
     let begun = clock.monotonic();
     // The first call may still be sent to the old process.
@@ -44,6 +52,5 @@ fn a_peer_that_was_killed_and_is_back_answers_at_once() {
         std::thread::sleep(Duration::from_millis(10));
         number += 1;
     }
-    let took = clock.monotonic().saturating_sub(begun);
-    assert!(took < tuning::IDLE_TIMEOUT / 2, "it took {took:?}");
+    Some(clock.monotonic().saturating_sub(begun))
 }

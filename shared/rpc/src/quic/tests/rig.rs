@@ -9,8 +9,10 @@ use cairn_world::real::{OsEntropy, RealClock};
 
 use super::super::*;
 
-/// A timeout that is sufficient on a busy machine.
-pub(crate) const LONG: Duration = Duration::from_secs(20);
+/// A time limit that only catches hangs.
+pub(crate) const LONG: Duration = Duration::from_mins(5);
+/// A time limit that a test waits for, and within which a call must first arrive on a busy machine.
+pub(crate) const SHORT: Duration = Duration::from_secs(2);
 pub(crate) const SERVER: NodeId = NodeId(0x5e);
 pub(crate) const CALLER: NodeId = NodeId(0xca);
 

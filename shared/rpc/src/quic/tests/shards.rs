@@ -13,7 +13,7 @@ use prost::Message as _;
 use tokio::time::timeout;
 
 use super::super::*;
-use super::rig::{CALLER, Cluster, LONG, SERVER, call_as, heartbeats, serve};
+use super::rig::{CALLER, Cluster, LONG, SERVER, SHORT, call_as, heartbeats, serve};
 use super::store::{Store, Stored};
 use crate::*;
 
@@ -314,7 +314,7 @@ async fn sent_ahead(others: usize) -> u64 {
     let header = header(Coding::new(1, 0).unwrap(), 16 * MIB);
     // Computed before anything waits for it, because both ends run on this thread.
     let cells = cells(&header);
-    let scene = scene_of(&Role::ALL, Duration::from_millis(400));
+    let scene = scene_of(&Role::ALL, SHORT);
     scene.peer.heartbeat(1, LONG).await.unwrap();
     scene.store.gate.forget_permits(1 << 20);
     let _counted: Vec<_> = (0..others).map(|_| scene.peer.count_upload()).collect();

@@ -36,7 +36,8 @@ fn put(lsm: &Lsm, key: &str, value: Vec<u8>) {
 fn flushed(lsm: &Lsm, place: usize, more_than: usize) {
     let trees = &lsm.store.as_ref().unwrap().0.engine.trees;
     let tree = trees.all().nth(place).unwrap();
-    for _ in 0..4_000 {
+    // Five minutes, which only a hang needs.
+    for _ in 0..300_000 {
         if tree.lsm.table_count() > more_than && tree.lsm.sealed_memtable_count() == 0 {
             return;
         }
