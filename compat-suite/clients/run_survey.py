@@ -19,7 +19,7 @@ from outcomes import CASES, holds, run
 VALUES = {"Key": "survey", "UploadId": "no-such-upload", "PartNumber": 1, "ExpressionType": "SQL", "Expression": "x"}
 LITERALS = {
     "string": "x", "integer": 1, "long": 1, "boolean": False, "blob": b"x", "float": 1.0, "double": 1.0,
-    "timestamp": datetime.datetime(2030, 1, 1),
+    "timestamp": datetime.datetime(2099, 1, 1),
 }
 # Operations with a special host name, which a server does not have.
 ELSEWHERE = {"WriteGetObjectResponse"}

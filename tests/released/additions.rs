@@ -13,8 +13,8 @@ use cairn_tests::s3::{completion, make_bucket, put, upload_id};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::must_run;
 
-use crate::release;
 use crate::versions::{as_released, must_have_annotation, must_take_annotations, pack, send};
+use crate::{clock, release};
 
 const BUCKET: &str = "additions";
 const JOB: &str = "tag-all";
@@ -167,6 +167,7 @@ fn a_store_of_level_6_gets_them() {
     site.credentials_given = false;
     site.arguments = vec!["--import-private-addresses".to_owned()];
     let server = site.start();
+    clock::accept(&as_released(&server));
     must_take_annotations(&as_released(&server));
     write(&as_released(&server));
     request_reports(&as_released(&server));

@@ -10,8 +10,8 @@ use cairn_tests::s3;
 use cairn_tests::server::{Server, Site};
 
 use crate::growth::archive_if_asked;
-use crate::release;
 use crate::versions::send;
+use crate::{clock, release};
 
 const ALIAS: &str = "photos--monday-s3alias";
 const PICTURE: [u8; 9_000] = [7; 9_000];
@@ -86,6 +86,8 @@ fn the_stored_rows_and_the_stored_entries_each_have_the_snapshots_and_commits() 
         if is_replayed {
             std::fs::remove_dir_all(site.directories[0].join("metadata/gen-1")).unwrap();
         }
-        must_be_there(&site.start());
+        let server = site.start();
+        clock::accept(&server.client);
+        must_be_there(&server);
     }
 }

@@ -10,6 +10,7 @@
 mod additions;
 mod bucket_snapshots;
 mod checkpoints;
+mod clock;
 mod cluster_leaders;
 mod cluster_snapshot;
 mod cluster_upgrade;

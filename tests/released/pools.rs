@@ -11,8 +11,8 @@ use cairn_tests::tools::{must_fail, must_run};
 use serde_json::Value;
 
 use crate::growth::{admin, archive_if_asked, must_be_there, number, wait_for, write};
-use crate::release;
 use crate::versions::send;
+use crate::{clock, release};
 
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 /// The objects of the class `GLACIER`, with the byte that they consist of. An object of `STANDARD` equals the first.
@@ -89,6 +89,7 @@ fn a_stored_recoding_goes_on() {
         0
     );
     must_be_there(&server);
+    clock::accept(&server.client);
     run(&server, "repair --rate unlimited");
     wait_for(
         &server,

@@ -15,9 +15,9 @@ use cairn_tlog::{Checkpoint, Policy, Receipt};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::release;
 use crate::replication::{new_directory, one_directory};
 use crate::versions::{as_released, pack, send};
+use crate::{clock, release};
 
 pub(crate) const LOG: &str = "v1/buckets/proven/receipts";
 
@@ -129,5 +129,7 @@ fn a_new_store_gets_logs() {
 fn stored_logs_go_on_with_their_keys() {
     let site = one_directory();
     release::unpack("../level-11/one-directory.tar.gz", site.home());
-    must_go_on(&as_released(&site.start()));
+    let server = site.start();
+    clock::accept(&as_released(&server));
+    must_go_on(&as_released(&server));
 }

@@ -14,8 +14,8 @@ use cairn_tests::s3::{make_bucket, must_put, put};
 use cairn_tests::server::{Server, Site};
 use serde_json::{Value, json};
 
-use crate::release;
 use crate::versions::{as_released, pack, send, versioning};
+use crate::{clock, release};
 
 const SOURCE: &str = "originals";
 const DESTINATION: &str = "replicas";
@@ -216,6 +216,7 @@ fn replication_goes_on_in_a_directory_with_replicas() {
     release::unpack("../level-9/one-directory.tar.gz", site.home());
     let server = site.start();
     must_be_there(&as_released(&server));
+    clock::accept(&as_released(&server));
     must_go_on(&as_released(&server));
     server.stop();
 }

@@ -14,8 +14,8 @@ use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 use serde_json::{Value, json};
 
-use crate::release;
 use crate::versions::{as_released, pack, send};
+use crate::{clock, release};
 
 /// An object with a version from before row versions had a time.
 const OBJECT: &str = "with-locks/held";
@@ -145,6 +145,7 @@ fn a_store_of_level_7_gets_them() {
     site.directories = vec![site.home().join("one")];
     site.credentials_given = false;
     let server = site.start();
+    clock::accept(&as_released(&server));
     write(&as_released(&server));
     must_have_them(&as_released(&server));
     server.stop();

@@ -18,7 +18,7 @@ use serde_json::json;
 
 use crate::replication::{new_directory, one_directory};
 use crate::versions::{as_released, pack};
-use crate::{digests_and_leases, release};
+use crate::{clock, digests_and_leases, release};
 
 /// The stored cases. Only the histories tell that `group-left` has one removal and one addition.
 const STORED: [&str; 6] = [
@@ -148,11 +148,14 @@ fn stored_sites_merge_the_conflicts_that_have_waited() {
     let lines = Lines::start();
     let mut east_site = stored("east", &lines);
     let mut west_site = stored("west", &lines);
+    // A merge with the old time of the store would be too old to be reported.
+    lines.set_cut(true);
     lines.attach(&mut east_site, &mut west_site);
     let east = east_site.start();
     let west = west_site.start();
     let pair = pair_of(&east, &west);
-    pair.settle();
+    pair.both().iter().for_each(clock::accept);
+    lines.mend(&pair);
     pair.check(&DisputeSet::of("merged", &STORED));
     pair.check(&DisputeSet::of("waiting", &STORED));
     must_report(&pair, "waiting");

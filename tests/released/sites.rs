@@ -18,9 +18,9 @@ use cairn_tests::s3::{make_bucket, must_put, put};
 use cairn_tests::server::{Server, Site, free_port};
 use serde_json::{Value, json};
 
-use crate::release;
 use crate::replication::{new_directory, one_directory};
 use crate::versions::{as_released, pack, send, versioning};
+use crate::{clock, release};
 
 const NAMES: [&str; 2] = ["east", "west"];
 /// A port on loopback that no service has been assigned.
@@ -238,6 +238,7 @@ fn stored_sites_go_on_exchanging() {
     let clients = servers.each_ref().map(as_released);
     must_be_there(&clients);
     send(&clients[1], &Call::new("GET", "shared/waits"), 404);
+    clients.iter().for_each(clock::accept);
     connect(&clients, addresses.each_ref().map(String::as_str));
     settle(&clients);
     make_bucket(&clients[0], "new");

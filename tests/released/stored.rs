@@ -10,7 +10,7 @@ use cairn_tests::secrets::files_with;
 use cairn_tests::server::{Server, Site};
 
 use crate::contents::Contents;
-use crate::{release, versions};
+use crate::{clock, release, versions};
 
 /// What the log says after that.
 const REPLACED: &str = "contains secret keys in clear text any more";
@@ -30,6 +30,7 @@ fn a_directory_with_encrypted_secret_keys() {
     let server = site.start();
     let mut contents = Contents::of_release();
     contents.must_be_there(&as_released(&server.client));
+    clock::accept(&as_released(&server.client));
     contents.complete_uploads(&as_released(&server.client));
     contents.go_on(&as_released(&server.client));
     must_decide_as_stored(&server.client);
@@ -95,6 +96,7 @@ fn opens(archive: &str, directories: &[&str]) {
     let server = site.start();
     let mut contents = Contents::of_release();
     contents.must_be_there(&client(&server));
+    clock::accept(&client(&server));
     contents.complete_uploads(&client(&server));
     contents.go_on(&client(&server));
     server.stop();
@@ -147,6 +149,7 @@ fn open_cluster() {
 
     let mut contents = Contents::of_release();
     contents.must_be_there(&clients[0]);
+    clock::accept(&clients[0]);
     contents.complete_uploads(&clients[1]);
     contents.go_on(&clients[0]);
     cluster.processes().for_each(|process| process.kill_nine());

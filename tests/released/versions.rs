@@ -13,7 +13,7 @@ use cairn_tests::s3::{make_bucket, must_put, put, send_when_available};
 use cairn_tests::server::{Server, Site};
 use serde_json::Value;
 
-use crate::release;
+use crate::{clock, release};
 
 /// A bucket and an object of the first release.
 const OLDER_BUCKET: &str = "second.bucket-1";
@@ -137,7 +137,6 @@ fn must_be_there(client: &Client) {
         "/quota/bytes",
     ];
     assert_eq!(places.map(number), [2, 4, 1, 14, 1_000].map(Some));
-    assert_eq!(events(client), EVENTS);
 }
 
 const EVENTS: [&str; 8] = [
@@ -179,15 +178,18 @@ fn a_store_of_level_5_gets_versions() {
     site.directories = vec![site.home().join("one")];
     site.credentials_given = false;
     let server = site.start();
+    clock::accept(&as_released(&server));
     must_be_possible(&as_released(&server));
     write(&as_released(&server));
     must_be_there(&as_released(&server));
+    assert_eq!(events(&as_released(&server)), EVENTS);
     server.stop();
     if let Some(archive) = std::env::var_os("CAIRN_ARCHIVE") {
         pack(site.home(), Path::new(&archive));
     }
     let server = site.start();
     must_be_there(&as_released(&server));
+    assert_eq!(events(&as_released(&server)), EVENTS);
     server.stop();
 }
 
@@ -198,6 +200,8 @@ fn a_directory_with_versions_and_locks() {
     site.directories = vec![site.home().join("one")];
     site.credentials_given = false;
     let server = site.start();
+    assert_eq!(events(&as_released(&server)), EVENTS);
+    clock::accept(&as_released(&server));
     must_be_there(&as_released(&server));
     let marker = listed(&as_released(&server), NEW, "DeleteMarker")
         .remove(0)

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::tools::must_run;
+use crate::tools::{Tool, must_run};
 use crate::{binary, skip};
 
 /// Set in the new process.
@@ -32,6 +32,24 @@ pub fn in_own_network(test: impl FnOnce()) {
             skip::machine("a network of its own needs the program ip, and root or user namespaces")
         }
     }
+}
+
+/// Runs a test, and all programs that it starts, with the clock ten years ahead.
+///
+/// # Panics
+/// The test fails.
+pub fn ten_years_ahead(test: impl FnOnce()) {
+    const AHEAD: &str = "+10y";
+    // libfaketime does not add up two offsets.
+    if std::env::var("FAKETIME").is_ok_and(|offset| offset == AHEAD) {
+        return test();
+    }
+    let Some(program) = Tool::Faketime.find() else {
+        return skip::missing_tool("faketime");
+    };
+    let mut faketime = Command::new(program);
+    faketime.args(["-m", "--exclude-monotonic", "-f", AHEAD]);
+    rerun_under(faketime);
 }
 
 fn is_inside() -> bool {

@@ -443,8 +443,9 @@ pub(crate) fn without_settings(command: &mut Command) {
         command.env_remove(name);
     }
     command.env("CAIRN_KEEP_FREE", "0");
-    // The data of releases gets older, and must take writes on machines without a time service too.
-    command.env("CAIRN_CLOCK_SYNCHRONISED", "true");
+    // A server with a synchronised clock accepts a pause of up to a week by itself. Stored data would then expire in a
+    // test or not, depending on the date and the machine.
+    command.env("CAIRN_CLOCK_SYNCHRONISED", "false");
 }
 
 /// Adds the credentials of the test servers to the environment of a command.

@@ -19,6 +19,8 @@ pub enum Tool {
     S3cmd,
     /// strace.
     Strace,
+    /// The command of libfaketime.
+    Faketime,
     /// Terraform of conda-forge.
     Terraform,
     /// The server of MinIO.
@@ -38,6 +40,7 @@ impl Tool {
             Self::Curl => PathBuf::from("/usr/bin/curl"),
             Self::S3cmd => PathBuf::from("/usr/bin/s3cmd"),
             Self::Strace => PathBuf::from("/usr/bin/strace"),
+            Self::Faketime => PathBuf::from("/usr/bin/faketime"),
             Self::Terraform => clients().join("terraform/bin/terraform"),
             Self::Minio => clients().join("minio/bin/minio"),
             Self::Mc => clients().join("minio/bin/mc"),

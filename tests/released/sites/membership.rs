@@ -77,6 +77,7 @@ fn stored_sites_that_were_united_keep_the_data_of_both_and_can_return() {
     let clients = servers.each_ref().map(as_released);
     let [east, _] = &clients;
     must_have_both(&clients);
+    clients.iter().for_each(clock::accept);
     send(east, &Call::new("DELETE", "v1/sites/west"), 200);
     admin(
         east,

@@ -100,6 +100,7 @@ fn stored_sites_keep_their_local_buckets_and_their_losers() {
     let clients = servers.each_ref().map(as_released);
     let [east, west] = &clients;
     must_have_buckets(&clients);
+    clients.iter().for_each(clock::accept);
     send(west, &Call::new("DELETE", "plain/both"), 204);
     connect(&clients, addresses.each_ref().map(String::as_str));
     settle(&clients);

@@ -89,6 +89,7 @@ const APT: [(&str, &str); 21] = [
     ("/usr/bin/chromium", "chromium"),
     ("/usr/bin/chromedriver", "chromium-driver"),
     ("/usr/bin/strace", "strace"),
+    ("/usr/bin/faketime", "faketime"),
     ("/usr/sbin/ip", "iproute2"),
     ("/usr/sbin/nft", "nftables"),
     ("/usr/sbin/nats-server", "nats-server"),
