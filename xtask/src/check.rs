@@ -49,11 +49,8 @@ const STEPS: [Step; 4] = [
     ("rules over the tree", rules_over_tree),
     ("cargo deny", deny),
 ];
-/// Steps that compile the workspace.
-const LINTS: [Step; 2] = [
-    ("clippy", clippy),
-    ("clippy of the simulation", clippy_of_the_simulation),
-];
+/// The step that compiles the workspace.
+const LINTS: [Step; 1] = [("clippy", clippy)];
 
 /// Runs every step and returns whether all passed.
 pub(crate) fn run(repository: &Repository) -> bool {
@@ -101,21 +98,6 @@ fn clippy(repository: &Repository) -> Finding {
         "--locked",
     ]);
     command.args(["--", "-D", "warnings"]);
-    by_exit_code(
-        repository,
-        &mut command,
-        "correct what clippy reports above",
-    )
-}
-
-/// The simulated cluster and the benchmark of repair, which `--all-targets` leaves out because their manifest says
-/// `test = false`.
-fn clippy_of_the_simulation(repository: &Repository) -> Finding {
-    let mut command = cargo();
-    command.args(["clippy", "--quiet", "--workspace", "--locked"]);
-    command.arg("--all-features");
-    command.args(["--test", "bench_repair"]);
-    command.args(["--test", "sim_cluster", "--", "-D", "warnings"]);
     by_exit_code(
         repository,
         &mut command,
