@@ -30,7 +30,7 @@ const WITHOUT_OPTION: [&str; 18] = [
 ];
 
 /// Variables of `docker/compose.yaml`, of the build and of the project's own tests.
-const OF_OTHERS: [&str; 13] = [
+const OF_OTHERS: [&str; 12] = [
     "CAIRN_BIN",
     "CAIRN_CLIENTS",
     "CAIRN_COMMIT",
@@ -42,7 +42,6 @@ const OF_OTHERS: [&str; 13] = [
     "CAIRN_RELEASED",
     "CAIRN_SEED",
     "CAIRN_SEEDS",
-    "CAIRN_SKIP_LOG",
     "CAIRN_STORE_KILL_DIR",
 ];
 

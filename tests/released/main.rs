@@ -4,7 +4,7 @@
 //! always runs, and the others with `--long`. This runs all of them:
 //!
 //! ```text
-//! CAIRN_RELEASED=/path/to/the/released/cairn cargo nextest run --workspace --run-ignored all -E 'binary(released)'
+//! cargo xtask test --long --only cairn-tests/released
 //! ```
 
 mod additions;

@@ -40,7 +40,6 @@
 //! - `CAIRN_SEED`: repeats a run with this seed.
 //! - `CAIRN_LONG`: runs longer.
 //! - `CAIRN_PICTURES`: the folder to which the test of the web console writes the pictures of the manual.
-//! - `CAIRN_SKIP_LOG`: the file to which skipped tests write their reason.
 //! - `CI`: if `true`, missing clients and tools are failures.
 
 pub mod bank;

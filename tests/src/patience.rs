@@ -30,7 +30,7 @@ impl Stopwatch {
     }
 }
 
-/// One time limit for all waits of a test. Limits of their own can add up to more than the test runner allows, and a test that is
+/// One time limit for all waits of a test. Limits of their own can add up to more than the runner allows, and a test that is
 /// killed does not say what it has waited for.
 #[derive(Debug)]
 pub struct TestDeadline {
@@ -39,7 +39,7 @@ pub struct TestDeadline {
 }
 
 impl TestDeadline {
-    /// Starts the time of an ordinary test. The test runner must allow it longer.
+    /// Starts the time of an ordinary test. `cargo xtask test` kills it only later.
     #[must_use]
     pub fn start() -> Self {
         Self::after(2 * HANG_LIMIT)

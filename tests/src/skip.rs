@@ -16,19 +16,10 @@ pub fn long_run() -> bool {
 
 /// Reports that the running test is skipped because of the machine. The caller must return afterwards.
 pub fn machine(reason: &str) {
-    let test = name_of_running_test();
-    let line = format!("{test}\t{reason}\n");
-    let mut err = std::io::stderr().lock();
-    let _ = err.write_all(format!("skipped: {line}").as_bytes());
-    let Some(log) = std::env::var_os("CAIRN_SKIP_LOG") else {
-        return;
-    };
-    let opened = std::fs::OpenOptions::new()
-        .create(true)
-        .append(true)
-        .open(log);
-    let written = opened.and_then(|mut log| log.write_all(line.as_bytes()));
-    written.expect("the skip log is writable");
+    let thread = std::thread::current();
+    let test = thread.name().unwrap_or("a test without a name");
+    // `cargo xtask test` looks for this line.
+    let _ = std::io::stderr().write_all(format!("skipped: {test}\t{reason}\n").as_bytes());
 }
 
 /// Reports that the running test is skipped because a client or tool is missing that `cargo xtask test`
@@ -41,9 +32,4 @@ pub fn missing_tool(tool: &str) {
     machine(&format!(
         "{tool} is not installed; cargo xtask test installs it"
     ));
-}
-
-fn name_of_running_test() -> String {
-    let thread = std::thread::current();
-    thread.name().unwrap_or("a test without a name").to_owned()
 }

@@ -1,5 +1,7 @@
 //! Reads the output of `cargo metadata --no-deps`.
 
+use std::path::PathBuf;
+
 use serde_json::Value;
 
 use crate::repository::Repository;
@@ -17,6 +19,13 @@ pub(crate) fn read(repository: &Repository) -> Result<Value, String> {
         "--quiet",
     ]);
     parse(&run_quiet(&mut command, repository.root()).output)
+}
+
+/// Returns the folder for compiled programs.
+pub(crate) fn target_folder(metadata: &Value) -> Result<PathBuf, String> {
+    let folder = metadata.get("target_directory").and_then(Value::as_str);
+    let folder = folder.ok_or("the output of cargo metadata has no target folder")?;
+    Ok(folder.into())
 }
 
 /// Finds the JSON line in the output. Cargo may print warnings and lock messages on other lines.

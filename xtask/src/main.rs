@@ -14,15 +14,18 @@
 //! cargo xtask sim ...                    runs seeds of the simulated cluster, see `sim`
 //! cargo xtask test [--long]              checks, then all tests; last line `N passed, N failed, N skipped`
 //! cargo xtask test --changed [COMMIT]    checks, then the tests of what differs from the commit, or from HEAD
+//! cargo xtask test --only PATTERN ...    the tests whose IDs contain a pattern, such as `cairn-tests/process::start::`
+//! cargo xtask times --accept             stores the times of the last run, by which the longest tests start first
 //!
 //!   main ─┬─ check ── rules: pure functions from texts or `cargo metadata` to violations
-//!         └─ test ─── stages: each reads a runner's output and returns a tally
+//!         └─ test ─── build, then one schedule for all tests, each in a process of its own
 //! ```
 
 mod audit;
 mod cargo_metadata;
 mod check;
 mod console;
+mod cpu_time;
 mod measured;
 mod package;
 mod repository;
@@ -35,7 +38,7 @@ use std::process::ExitCode;
 
 use repository::Repository;
 
-const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | clients [--accept] [--long] | fields --accept | guard --accept | bench-peers ... | bench-floor | bench-repair [CASE ...] | package [--binary FILE] | sim ... | test [--long | --changed [COMMIT]]";
+const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | clients [--accept] [--long] | fields --accept | guard --accept | bench-peers ... | bench-floor | bench-repair [CASE ...] | package [--binary FILE] | sim ... | test [--long] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -61,8 +64,15 @@ fn main() -> ExitCode {
         ["sim", words @ ..] => sim::run(&repository, words),
         ["test"] => test::run(&repository, test::Length::Short),
         ["test", "--long"] => test::run(&repository, test::Length::Long),
+        ["test", "--only", patterns @ ..] if !patterns.is_empty() => {
+            test::run_only(&repository, test::Length::Short, patterns)
+        }
+        ["test", "--long", "--only", patterns @ ..] if !patterns.is_empty() => {
+            test::run_only(&repository, test::Length::Long, patterns)
+        }
         ["test", "--changed"] => test::run_changed(&repository, "HEAD"),
         ["test", "--changed", commit] => test::run_changed(&repository, commit),
+        ["times", "--accept"] => test::accept_times(&repository),
         _ => {
             console::say(USAGE);
             return ExitCode::from(2);

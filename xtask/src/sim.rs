@@ -20,13 +20,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::console;
 use crate::repository::Repository;
-use crate::subprocess::{linting_cargo, run_quiet, run_shown, with_niceness};
+use crate::subprocess::{linting_cargo, run_quiet, run_shown};
 use crate::test::Length;
 use harvest::{Harvest, Outcome};
 use options::Options;
 
 pub(crate) use options::USAGE;
-pub(crate) use short::Short;
+pub(crate) use short::{compare, jobs};
+
+/// The name of the simulation among the test programs.
+pub(crate) const PROGRAM: &str = "cairn-tests/sim_cluster";
 
 /// Number of simulations that run at the same time. Each uses one CPU.
 const AT_ONCE: usize = 2;
@@ -40,7 +43,7 @@ pub(crate) fn run(repository: &Repository, words: &[&str]) -> bool {
             return false;
         }
     };
-    let program = match build(repository, Length::Short) {
+    let program = match build(repository) {
         Ok(program) => program,
         Err(why) => {
             console::say(&why);
@@ -50,7 +53,6 @@ pub(crate) fn run(repository: &Repository, words: &[&str]) -> bool {
     let bench = Bench {
         program,
         root: repository.root().to_owned(),
-        niceness: 0,
     };
     match options.seed {
         Some(seed) => bench.show(&options, seed),
@@ -60,9 +62,11 @@ pub(crate) fn run(repository: &Repository, words: &[&str]) -> bool {
 }
 
 /// Builds the simulation with the same libraries as all other tests, and returns its path.
-fn build(repository: &Repository, length: Length) -> Result<PathBuf, String> {
+fn build(repository: &Repository) -> Result<PathBuf, String> {
     let mut command = linting_cargo();
-    command.args(["test", "--no-run"]).args(length.workspace());
+    command
+        .args(["test", "--no-run"])
+        .args(Length::Short.workspace());
     command.args(["--test", "sim_cluster", "--message-format", "json"]);
     console::say("building the simulation");
     let built = run_quiet(&mut command, repository.root());
@@ -86,13 +90,11 @@ fn executable(line: &str) -> Option<PathBuf> {
 struct Bench {
     program: PathBuf,
     root: PathBuf,
-    /// How far the simulation yields to other processes.
-    niceness: u8,
 }
 
 impl Bench {
     fn command(&self, options: &Options, seed: u64, plant: Option<&str>) -> Command {
-        let mut command = with_niceness(Command::new(&self.program), self.niceness);
+        let mut command = Command::new(&self.program);
         command.args(options.of_run(seed));
         if let Some(bug) = plant.or(options.plant.as_deref()) {
             command.args(["--plant", bug]);

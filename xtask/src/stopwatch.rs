@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 /// Measures the time since it was created.
+#[derive(Clone, Copy)]
 pub(crate) struct Stopwatch {
     started: Instant,
 }

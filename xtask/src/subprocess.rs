@@ -4,10 +4,12 @@ use std::io::{BufRead as _, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
+use std::time::Duration;
 
-use crate::console;
+use crate::{console, cpu_time};
 
 /// The result of a command.
+#[derive(Default)]
 pub(crate) struct Finished {
     /// Whether its exit code was 0.
     pub(crate) success: bool,
@@ -28,21 +30,22 @@ impl Finished {
 
 /// Runs `command` in `directory` and prints every line of its output.
 pub(crate) fn run_shown(command: &mut Command, directory: &Path) -> Finished {
-    run_filtered(command, directory, &|_| true)
+    run_filtered(command, directory, &|_| true).0
 }
 
-/// Runs `command` in `directory` and prints the lines that `is_shown` selects. The result contains all lines.
+/// Runs `command` in `directory` and prints the lines that `is_shown` selects. Returns all lines, and the CPU time
+/// of the command.
 pub(crate) fn run_filtered(
     command: &mut Command,
     directory: &Path,
     is_shown: &(dyn Fn(&str) -> bool + Sync),
-) -> Finished {
+) -> (Finished, Duration) {
     let program = command.get_program().to_string_lossy().into_owned();
     command.current_dir(directory).stdin(Stdio::null());
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = match command.spawn() {
         Ok(child) => child,
-        Err(why) => return Finished::not_started(&program, &why),
+        Err(why) => return (Finished::not_started(&program, &why), Duration::ZERO),
     };
     let kept = Mutex::new(String::new());
     let (stdout, stderr) = (child.stdout.take(), child.stderr.take());
@@ -50,11 +53,11 @@ pub(crate) fn run_filtered(
         scope.spawn(|| echo(stdout, &kept, is_shown));
         scope.spawn(|| echo(stderr, &kept, is_shown));
     });
-    let success = child.wait().is_ok_and(|status| status.success());
+    let (success, cpu) = cpu_time::wait(child);
     let output = kept
         .into_inner()
         .unwrap_or_else(std::sync::PoisonError::into_inner);
-    Finished { success, output }
+    (Finished { success, output }, cpu)
 }
 
 fn echo(stream: Option<impl Read>, kept: &Mutex<String>, is_shown: &dyn Fn(&str) -> bool) {
@@ -100,13 +103,18 @@ pub(crate) fn cargo() -> Command {
     let mut command = Command::new(program);
     command.env("CARGO_TERM_COLOR", "never");
     command.env_remove(WORKSPACE_WRAPPER);
+    forget_this_package(&mut command);
+    command
+}
+
+/// Removes the variables in which cargo has described the package of this program.
+pub(crate) fn forget_this_package(command: &mut Command) {
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if OF_THIS_PACKAGE.iter().any(|start| text.starts_with(start)) {
             command.env_remove(&name);
         }
     }
-    command
 }
 
 /// Returns a cargo that lints the workspace's crates while it compiles them. This has the effect of `cargo
@@ -118,23 +126,6 @@ pub(crate) fn linting_cargo() -> Command {
     command.env(WORKSPACE_WRAPPER, "clippy-driver");
     command.env("CLIPPY_ARGS", format!("-D{SEPARATOR}warnings{SEPARATOR}"));
     command
-}
-
-/// Lets a command and its children yield to other processes, if `nice` is installed. 19 is the lowest priority.
-pub(crate) fn with_niceness(command: Command, niceness: u8) -> Command {
-    let Some(nice) = on_path("nice").filter(|_| niceness > 0) else {
-        return command;
-    };
-    let mut niced = Command::new(nice);
-    niced.args(["-n", &niceness.to_string()]);
-    niced.arg(command.get_program()).args(command.get_args());
-    for (name, value) in command.get_envs() {
-        match value {
-            Some(value) => niced.env(name, value),
-            None => niced.env_remove(name),
-        };
-    }
-    niced
 }
 
 /// Returns the path of `program` if a folder of `PATH` contains it.

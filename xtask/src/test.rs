@@ -1,19 +1,11 @@
 //! `cargo xtask test`: runs all checks and tests and counts the results.
 //!
 //! ```text
-//!                   ┌───────────── simulation, at the lowest priority ─────────────┐
-//! check ─┬─ build ──┴┬─ servers ─┬─ clusters ────────────────┬─┬─ compat-suite ─┬──┴─ public suite ─ guard
-//!        └─ clients ─┘           └─ crates, at low priority ─┘ ├─ libraries ────┤
-//!                                                              └─ doc tests ────┘
+//! check ─┬─ build ────────┬─ tests: one schedule for the tests of all crates, the scenarios, ─ guard
+//!        └─ installation ─┘         the S3 clients, the libraries, the doc tests and the simulation
 //! ```
 //!
-//! With two processors, a run is as long as its work takes them, unless they are idle. So stages that mostly wait have
-//! others beside them. Only stages without time limits get a lower priority, because the others would fail by it.
-//!
-//! A test that cannot run here writes the reason to `CAIRN_SKIP_LOG`.
-//!
-//! Every stage adds its counts to one [`Tally`]. If a runner fails without reporting a failed test, the stage
-//! counts one failure.
+//! Every stage adds its counts to one [`Tally`]. If a suite fails without reporting a failed test, it counts one failure.
 
 mod changed;
 mod clients;
@@ -22,27 +14,34 @@ mod doc_tests;
 mod guard;
 mod libraries;
 mod peers;
+mod programs;
 mod public_suite;
 mod released;
-mod skips;
+mod runner;
+mod selection;
+mod stages;
 mod tally;
-mod workspace_tests;
+mod times;
 
 pub(crate) use peers::Options as PeerOptions;
+pub(crate) use runner::{Job, JobResult, TestId};
+pub(crate) use tally::Tally;
 
 use std::panic::resume_unwind;
 use std::path::PathBuf;
 use std::process::Command;
-use std::sync::{Mutex, OnceLock};
+use std::sync::OnceLock;
 
-use crate::cargo_metadata;
-use crate::console;
+use crate::check::metadata::{self, Package};
 use crate::repository::Repository;
 use crate::stopwatch::Stopwatch;
-use crate::subprocess::{Finished, linting_cargo, on_path, run_shown};
-use crate::{check, sim};
-use changed::TestSelection;
-use tally::Tally;
+use crate::subprocess::{linting_cargo, on_path, run_filtered};
+use crate::{cargo_metadata, check, console, sim};
+use programs::TestProgram;
+use runner::Cost;
+use selection::Selection;
+use stages::Stages;
+use times::Times;
 
 /// Selects the tests to run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,33 +82,27 @@ struct Bench<'r> {
     length: Length,
     /// Cargo's target folder.
     target: PathBuf,
+    packages: Vec<Package>,
     /// See [`is_ci`].
     strict: bool,
-    selection: TestSelection,
     /// The program of the newest release, if there is one.
     released: OnceLock<PathBuf>,
-    /// The simulation, while it runs beside other stages.
-    simulation: Mutex<Option<sim::Short>>,
 }
 
 impl<'r> Bench<'r> {
-    /// Returns `None` and prints the error if cargo does not report its target folder.
+    /// Returns `None` and prints the error if cargo does not describe the workspace.
     fn new(repository: &'r Repository, length: Length) -> Option<Self> {
-        match target_folder(repository) {
-            Ok(target) => Some(Self {
+        let bench = cargo_metadata::read(repository).and_then(|value| {
+            Ok(Self {
                 repository,
                 length,
-                target,
+                target: cargo_metadata::target_folder(&value)?,
+                packages: metadata::packages(&value, repository.root())?,
                 strict: is_ci(),
-                selection: TestSelection::complete(),
                 released: OnceLock::new(),
-                simulation: Mutex::default(),
-            }),
-            Err(why) => {
-                console::say(&why);
-                None
-            }
-        }
+            })
+        });
+        bench.inspect_err(|why| console::say(why)).ok()
     }
 
     /// The folder with the built programs.
@@ -121,61 +114,33 @@ impl<'r> Bench<'r> {
         self.target.join("clients")
     }
 
-    /// Runs a command of cargo for the workspace, with the environment variables that the tests read.
-    fn cargo(&self, words: &[&str], arguments: &[&str]) -> Finished {
-        run_shown(self.command(words).args(arguments), self.repository.root())
-    }
-
-    /// Prepares a command of cargo for the workspace, with the environment variables that the tests read. Cargo lints
-    /// what it compiles.
-    fn command(&self, words: &[&str]) -> Command {
+    /// Prepares a command of cargo for the workspace. Cargo lints what it compiles.
+    fn cargo(&self, words: &[&str]) -> Command {
         let mut command = linting_cargo();
         command.args(words).args(self.length.workspace());
-        command.env("CAIRN_BIN", self.binaries().join("cairn"));
-        command.env("CAIRN_CLIENTS", self.clients());
-        command.env("CAIRN_SKIP_LOG", skips::path(&self.target));
-        if let Some(released) = self.released.get() {
-            command.env("CAIRN_RELEASED", released);
-        }
-        if self.length == Length::Long {
-            command.env("CAIRN_LONG", "1");
-        }
         command
     }
-}
 
-/// A part of a run.
-struct Stage {
-    name: &'static str,
-    run: fn(&Bench<'_>) -> Tally,
+    /// Gives the jobs the variables that the tests read, and runs them.
+    fn run_jobs(&self, mut jobs: Vec<Job>) -> Result<Vec<JobResult>, String> {
+        let root = self.repository.root();
+        for Job { command, .. } in &mut jobs {
+            if command.get_current_dir().is_none() {
+                command.current_dir(root);
+            }
+            command.env("CAIRN_BIN", self.binaries().join("cairn"));
+            command.env("CAIRN_CLIENTS", self.clients());
+            if let Some(released) = self.released.get() {
+                command.env("CAIRN_RELEASED", released);
+            }
+            if self.length == Length::Long {
+                command.env("CAIRN_LONG", "1");
+            }
+        }
+        let results = runner::run(jobs, &Times::stored(root), self.length);
+        results.map_err(|why| format!("cannot run the tests: {why}"))
+    }
 }
-
-const fn stage(name: &'static str, run: fn(&Bench<'_>) -> Tally) -> Stage {
-    Stage { name, run }
-}
-
-/// The steps of a run. The stages of one step run at the same time.
-const STEPS: [&[Stage]; 9] = [
-    &[stage("check", checked)],
-    &[
-        stage("build", built_and_simulating),
-        stage("clients", installed),
-    ],
-    &[stage("servers", workspace_tests::of_servers)],
-    &[
-        stage("clusters", workspace_tests::of_clusters),
-        stage("crates", workspace_tests::of_crates),
-    ],
-    &[stage("skipped tests", workspace_tests::skipped)],
-    &[
-        stage("compat-suite", compat::run),
-        stage("libraries", libraries::run),
-        stage("doc tests", doc_tests::run),
-    ],
-    &[stage("simulation", simulated)],
-    &[stage("public suite", public_suite::run)],
-    &[stage("guard", guard::run)],
-];
 
 /// Runs every stage and prints the total in the last line. Returns whether at least one test passed and none
 /// failed.
@@ -184,87 +149,155 @@ pub(crate) fn run(repository: &Repository, length: Length) -> bool {
         console::say(&Tally::of_exit(false).to_string());
         return false;
     };
-    run_steps(&bench).is_green()
+    let mut stages = Stages::default();
+    stages.run("check", || checked(&bench));
+    if build_and_test(&bench, &Selection::All, &mut stages) {
+        if length == Length::Long {
+            stages.run("public suite", || public_suite::run(&bench));
+        }
+        stages.run("guard", || guard::run(&bench));
+    }
+    stages.finish().is_green()
+}
+
+/// Runs the tests whose IDs contain one of `patterns`. Returns whether at least one passed and none failed.
+pub(crate) fn run_only(repository: &Repository, length: Length, patterns: &[&str]) -> bool {
+    let Some(bench) = Bench::new(repository, length) else {
+        return false;
+    };
+    let selection = Selection::Matching(patterns.iter().map(|text| (*text).to_owned()).collect());
+    let mut stages = Stages::default();
+    build_and_test(&bench, &selection, &mut stages);
+    stages.finish().is_green()
 }
 
 /// Runs the checks, and the tests of what differs from `commit`. Returns whether none failed.
 pub(crate) fn run_changed(repository: &Repository, commit: &str) -> bool {
-    let selection = match TestSelection::since(repository, commit) {
-        Ok(selection) => selection,
-        Err(why) => {
-            console::say(&why);
-            return false;
-        }
-    };
-    let Some(mut bench) = Bench::new(repository, Length::Short) else {
+    let Some(bench) = Bench::new(repository, Length::Short) else {
         return false;
     };
-    bench.selection = selection;
-    if bench.selection.is_empty() {
-        console::say(&format!("no test depends on what differs from {commit}"));
-        return checked(&bench).failed == 0;
-    }
-    if let Some(filter) = bench.selection.filter() {
+    let selection = changed::since(repository, &bench.packages, commit);
+    let Ok(selection) = selection.inspect_err(|why| console::say(why)) else {
+        return false;
+    };
+    if let Selection::Matching(patterns) = &selection {
+        if patterns.is_empty() {
+            console::say(&format!("no test depends on what differs from {commit}"));
+            return checked(&bench).failed == 0;
+        }
+        let patterns = Vec::from_iter(patterns.iter().cloned()).join(" ");
         console::say(&format!(
-            "the tests of what differs from {commit}: {filter}"
+            "the tests of what differs from {commit}: {patterns}"
         ));
     }
-    run_steps(&bench).failed == 0
+    let mut stages = Stages::default();
+    stages.run("check", || checked(&bench));
+    build_and_test(&bench, &selection, &mut stages);
+    stages.finish().failed == 0
 }
 
-fn run_steps(bench: &Bench<'_>) -> Tally {
-    skips::forget(&bench.target);
-    let whole = Stopwatch::start();
-    let mut total = Tally::default();
-    let mut lines = Vec::new();
-    for (number, step) in STEPS.iter().enumerate() {
-        let names: Vec<&str> = step.iter().map(|stage| stage.name).collect();
-        let names = names.join(" and ");
-        console::heading(&format!("{names} ({} of {})", number + 1, STEPS.len()));
-        for (place, report) in run_together(bench, step).into_iter().enumerate() {
-            total = total + report.tally;
-            let indent = if place == 0 { "" } else { "+ " };
-            let name = format!("{indent}{}", report.name);
-            let StageReport { seconds, tally, .. } = report;
-            lines.push(format!("{name:<14}{seconds:>8.1} s   {tally}"));
+/// Returns whether the build succeeded.
+fn build_and_test(bench: &Bench<'_>, selection: &Selection, stages: &mut Stages) -> bool {
+    let mut build = Build::default();
+    stages.run("build and installation", || {
+        std::thread::scope(|scope| {
+            let installation = scope.spawn(|| installed(bench));
+            build = Build::run(bench, selection.targets());
+            let installed = installation.join().unwrap_or_else(|why| resume_unwind(why));
+            installed + Tally::of_exit(build.programs.is_some())
+        })
+    });
+    stages.add_detail("build alone", build.cost);
+    let Some(programs) = &build.programs else {
+        return false;
+    };
+    stages.run("tests", || {
+        tested(bench, selection, programs).unwrap_or_else(|why| {
+            console::say(&why);
+            Tally::of_exit(false)
+        })
+    });
+    true
+}
+
+/// One call of `cargo build`.
+#[derive(Default)]
+struct Build {
+    /// `None` if the build failed.
+    programs: Option<Vec<TestProgram>>,
+    cost: Cost,
+}
+
+impl Build {
+    fn run(bench: &Bench<'_>, targets: impl IntoIterator<Item = String>) -> Self {
+        let (watch, root) = (Stopwatch::start(), bench.repository.root());
+        let mut cargo = bench.cargo(&["build", "--message-format=json-render-diagnostics"]);
+        let is_shown = |line: &str| !line.starts_with(r#"{"reason":"#);
+        let (finished, cpu) = run_filtered(cargo.args(targets), root, &is_shown);
+        let programs = programs::built(&finished.output, root, &bench.packages);
+        let wall = watch.elapsed();
+        Self {
+            programs: finished.success.then_some(programs),
+            cost: Cost { wall, cpu },
         }
     }
-    console::heading("stages (+ runs beside the one above)");
-    lines.iter().for_each(|line| console::say(line));
-    let seconds = whole.elapsed().as_secs_f64();
-    console::say(&format!("{:<14}{seconds:>8.1} s", "all"));
-    // A test that skips itself has passed in the eyes of its runner.
-    let total = total.with_skipped(skips::count(&bench.target));
-    console::say(&total.to_string());
-    total
+
+    /// Builds the programs that are no tests. Returns whether that succeeded.
+    fn binaries(bench: &Bench<'_>) -> bool {
+        Self::run(bench, ["--bins".to_owned()]).programs.is_some()
+    }
 }
 
-struct StageReport {
-    name: &'static str,
-    seconds: f64,
-    tally: Tally,
-}
-
-fn run_together(bench: &Bench<'_>, stages: &[Stage]) -> Vec<StageReport> {
-    let timed = |stage: &Stage| {
-        let watch = Stopwatch::start();
-        let tally = (stage.run)(bench);
-        StageReport {
-            name: stage.name,
-            seconds: watch.elapsed().as_secs_f64(),
-            tally,
+/// Runs the selected tests and suites in one schedule.
+fn tested(
+    bench: &Bench<'_>,
+    selection: &Selection,
+    programs: &[TestProgram],
+) -> Result<Tally, String> {
+    let mut skipped = Vec::new();
+    let mut jobs = compat::jobs(bench);
+    if bench.length == Length::Long && clients::rust_sdks(bench).exists() {
+        jobs.push(compat::sdk_tests(bench));
+    }
+    match libraries::job(bench) {
+        Ok(job) => jobs.push(job),
+        Err(reason) => skipped.push((libraries::id(), reason)),
+    }
+    jobs.push(doc_tests::job(bench));
+    for program in programs {
+        if program.name == sim::PROGRAM {
+            jobs.extend(sim::jobs(&program.executable, bench.length));
         }
-    };
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = stages
-            .iter()
-            .map(|stage| scope.spawn(move || timed(stage)))
-            .collect();
-        threads
-            .into_iter()
-            .map(|thread| thread.join().unwrap_or_else(|why| resume_unwind(why)))
-            .collect()
-    })
+        if !program.has_tests {
+            continue;
+        }
+        for test in program.tests()? {
+            if test.is_long && bench.length == Length::Short {
+                skipped.push((test.id, "it runs with --long"));
+            } else {
+                jobs.push(program.job(test.id));
+            }
+        }
+    }
+    jobs.retain(|job| selection.includes(&job.id));
+    skipped.retain(|(id, _)| selection.includes(id));
+    let results = bench.run_jobs(jobs)?;
+    let compared = compat::compare(bench, &results) + sim::compare(&results);
+    times::report(&bench.target, &results);
+    for (id, reason) in &skipped {
+        console::say(&format!("skipped: {id}: {reason}"));
+    }
+    for JobResult { id, finished, .. } in &results {
+        if let Some(reason) = programs::skip_reason(&finished.output) {
+            console::say(&format!("skipped: {id}: {reason}"));
+        }
+    }
+    for result in results.iter().filter(|result| result.tally.failed > 0) {
+        console::say(&format!("FAILED: {}", result.id));
+    }
+    let skipped = skipped.iter().map(|_| Tally::of_skip());
+    let ran = results.iter().map(|result| result.tally);
+    Ok(compared + ran.chain(skipped).sum())
 }
 
 /// Installs only the clients and the servers for comparison. Returns whether all are installed.
@@ -280,7 +313,16 @@ pub(crate) fn accept_clients(repository: &Repository, length: Length) -> bool {
         return false;
     };
     let installed = clients::problems(&bench).is_empty();
-    installed && built(&bench).failed == 0 && compat::accept(&bench).failed == 0
+    if !installed || !Build::binaries(&bench) {
+        return false;
+    }
+    let results = bench.run_jobs(compat::jobs(&bench));
+    results
+        .inspect_err(|why| console::say(why))
+        .is_ok_and(|results| {
+            let have_run = results.iter().all(|result| result.tally.failed == 0);
+            compat::accept(&bench, &results) && have_run
+        })
 }
 
 /// Compares the speed of Cairn and of other servers.
@@ -294,18 +336,19 @@ pub(crate) fn accept_guard(repository: &Repository) -> bool {
     let Some(bench) = Bench::new(repository, Length::Short) else {
         return false;
     };
-    built(&bench).failed == 0 && guard::accept(&bench)
+    Build::binaries(&bench) && guard::accept(&bench)
+}
+
+/// Stores the times of the last run, by which later runs start the longest tests first.
+pub(crate) fn accept_times(repository: &Repository) -> bool {
+    let target = target_folder(repository);
+    let stored = target.and_then(|target| times::accept(repository.root(), &target));
+    stored.inspect_err(|why| console::say(why)).is_ok()
 }
 
 /// Returns the folder for compiled programs.
 pub(crate) fn target_folder(repository: &Repository) -> Result<PathBuf, String> {
-    let value = cargo_metadata::read(repository)?;
-    let folder = value
-        .get("target_directory")
-        .and_then(serde_json::Value::as_str);
-    folder
-        .map(PathBuf::from)
-        .ok_or_else(|| "the output of cargo metadata has no target folder".to_owned())
+    cargo_metadata::target_folder(&cargo_metadata::read(repository)?)
 }
 
 /// Runs the checks. Each failed step counts as a failed test; a clean step does not count.
@@ -335,42 +378,4 @@ fn installed(bench: &Bench<'_>) -> Tally {
             clients + Tally::of_exit(false)
         }
     }
-}
-
-/// Builds everything, and starts the seeds of the simulation.
-fn built_and_simulating(bench: &Bench<'_>) -> Tally {
-    let tally = built(bench);
-    if !bench.selection.simulation {
-        return tally;
-    }
-    let started = sim::Short::start(bench.repository, bench.length);
-    match (started, bench.simulation.lock()) {
-        (Ok(started), Ok(mut simulation)) => *simulation = Some(started),
-        (Err(why), _) => console::say(&why),
-        (Ok(_), Err(_)) => {}
-    }
-    tally
-}
-
-/// Waits for the simulation. Each seed counts as a test, and a simulation that has not started as a failure.
-fn simulated(bench: &Bench<'_>) -> Tally {
-    if !bench.selection.simulation {
-        return Tally::default();
-    }
-    let started = bench.simulation.lock().ok().and_then(|mut one| one.take());
-    let (passed, failed) = started.map_or((0, 1), sim::Short::finish);
-    Tally {
-        passed,
-        failed,
-        skipped: 0,
-    }
-}
-
-/// Builds the whole workspace with its tests, the simulation and the benchmark of repair included.
-fn built(bench: &Bench<'_>) -> Tally {
-    // Cargo ignores the tests that are named beside `--tests`.
-    let usual = ["--bins", "--tests"];
-    let named = ["--test=sim_cluster", "--test=bench_repair"];
-    let build = |targets: &[&str]| bench.cargo(&["build"], targets).success;
-    Tally::of_exit(build(&usual) && build(&named))
 }

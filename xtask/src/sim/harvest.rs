@@ -47,10 +47,6 @@ impl Outcome {
         }
     }
 
-    pub(crate) fn seed(&self) -> u64 {
-        self.seed
-    }
-
     pub(crate) fn is_failure(&self) -> bool {
         !self.violations.is_empty()
     }
@@ -127,10 +123,6 @@ impl Harvest {
         self.runs
     }
 
-    pub(crate) fn failed(&self) -> u64 {
-        self.failed.len() as u64
-    }
-
     pub(crate) fn is_enough(&self, options: &Options) -> bool {
         self.runs >= options.seeds && self.seconds >= options.hours * 3_600
     }
@@ -180,7 +172,7 @@ mod tests {
         let mut harvest = Harvest::default();
         harvest.add(Outcome::read(3, true, &format!("noise\n{GOOD}\n")));
         harvest.add(Outcome::read(4, true, GOOD));
-        assert_eq!((harvest.runs(), harvest.failed()), (2, 0));
+        assert_eq!((harvest.runs(), harvest.failed.len()), (2, 0));
         let mut options = Options::parse(&[]).unwrap();
         options.seeds = 2;
         options.hours = 1;

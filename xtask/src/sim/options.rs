@@ -66,7 +66,7 @@ impl Options {
         }
     }
 
-    /// The runs of `cargo xtask test`. The longest one is first, so that the others run beside it.
+    /// The runs of `cargo xtask test`.
     pub(crate) fn of_tests(length: Length) -> Vec<Self> {
         let run = |first, minutes| Self {
             first,

@@ -1,83 +1,87 @@
-//! The seeds of `cargo xtask test`.
-//!
-//! The simulation needs only a processor and has its own time, while most other tests wait for servers. It therefore runs
-//! beside them, at the lowest priority.
+//! The seeds of `cargo xtask test`. The last one runs twice, to check that it is deterministic.
 
-use std::sync::Mutex;
-use std::thread::JoinHandle;
+use std::path::Path;
+use std::process::Command;
 
 use super::harvest::{Harvest, Outcome};
 use super::options::Options;
-use super::{AT_ONCE, Bench, build, locked};
 use crate::console;
-use crate::repository::Repository;
-use crate::test::Length;
+use crate::subprocess::Finished;
+use crate::test::{Job, JobResult, Length, Tally, TestId};
 
-/// The seeds while they run. The last one runs twice, to check that it is deterministic.
-pub(crate) struct Short {
-    length: Length,
-    thread: JoinHandle<Vec<Outcome>>,
+const SUITE: &str = "suite/simulation";
+/// Ends the name of the repeated run.
+const AGAIN: &str = " again";
+
+/// Returns a job for each run. A run is named by its arguments.
+pub(crate) fn jobs(program: &Path, length: Length) -> Vec<Job> {
+    let job = |options: &Options, suffix: &str| {
+        let arguments = options.of_run(options.first);
+        let mut command = Command::new(program);
+        command.args(&arguments);
+        let id = TestId::new(SUITE, &(arguments.join(" ") + suffix));
+        let judge = |finished: &Finished| Tally::of_test(finished.success);
+        Job { id, command, judge }
+    };
+    let runs = Options::of_tests(length);
+    let repeated = runs.last().map(|options| job(options, AGAIN));
+    let runs = runs.iter().map(|options| job(options, ""));
+    runs.chain(repeated).collect()
 }
 
-impl Short {
-    /// Starts the seeds in the background.
-    ///
-    /// # Errors
-    /// The output of cargo, if the simulation cannot be built.
-    pub(crate) fn start(repository: &Repository, length: Length) -> Result<Self, String> {
-        let bench = Bench {
-            program: build(repository, length)?,
-            root: repository.root().to_owned(),
-            niceness: 19,
+/// Prints the sums of the runs. Counts a test for each repeated run, which passes if its trace is that of the first.
+pub(crate) fn compare(results: &[JobResult]) -> Tally {
+    let runs = || results.iter().filter(|run| run.id.program == SUITE);
+    let (mut harvest, mut tally) = (Harvest::default(), Tally::default());
+    for run in runs() {
+        let name = run.id.name.strip_suffix(AGAIN);
+        let Some(first) = runs().find(|first| Some(first.id.name.as_str()) == name) else {
+            harvest.add(outcome(run));
+            continue;
         };
-        let thread = std::thread::spawn(move || {
-            let runs = Options::of_tests(length);
-            outcomes(&bench, &runs.iter().chain(runs.last()).collect::<Vec<_>>())
-        });
-        Ok(Self { length, thread })
-    }
-
-    /// Waits for the seeds and prints their results. Returns the numbers of passed and failed runs. The repeated run passes
-    /// if its trace is that of the first.
-    pub(crate) fn finish(self) -> (u64, u64) {
-        let mut outcomes = self.thread.join().unwrap_or_default();
-        let again = outcomes.pop().map(|outcome| outcome.trace());
-        let traces = [outcomes.last().map(Outcome::trace), again];
-        let traces = traces.map(Option::unwrap_or_default);
+        let [one, other] = [first, run].map(|run| outcome(run).trace());
         console::say(&format!(
-            "traces of two runs of one seed: {}",
-            traces.join(" and ")
+            "traces of two runs of one seed: {one} and {other}"
         ));
-        let mut harvest = Harvest::default();
-        for (outcome, options) in outcomes.into_iter().zip(Options::of_tests(self.length)) {
-            if outcome.is_failure() {
-                console::say(&outcome.report(&options.replay(outcome.seed())));
-            }
-            harvest.add(outcome);
-        }
-        harvest.lines().iter().for_each(|line| console::say(line));
-        let [one, other] = traces;
-        let repeats = u64::from(one == other && !one.is_empty());
-        let passed = harvest.runs() - harvest.failed() + repeats;
-        (passed, harvest.failed() + 1 - repeats)
+        tally = tally + Tally::of_test(one == other && !one.is_empty());
     }
+    if harvest.runs() > 0 {
+        harvest.lines().iter().for_each(|line| console::say(line));
+    }
+    tally
 }
 
-/// Runs the first seed of each, and returns the outcomes in their order.
-fn outcomes(bench: &Bench, runs: &[&Options]) -> Vec<Outcome> {
-    let queue = Mutex::new(runs.iter().enumerate());
-    let mut outcomes: Vec<(usize, Outcome)> = std::thread::scope(|scope| {
-        let workers = [(); AT_ONCE].map(|()| {
-            scope.spawn(|| {
-                let next = || locked(&queue).next();
-                std::iter::from_fn(next)
-                    .map(|(place, run)| (place, bench.outcome(run, run.first, None)))
-                    .collect::<Vec<_>>()
-            })
-        });
-        let done = workers.into_iter().filter_map(|worker| worker.join().ok());
-        done.flatten().collect()
-    });
-    outcomes.sort_by_key(|(place, _)| *place);
-    outcomes.into_iter().map(|(_, outcome)| outcome).collect()
+fn outcome(run: &JobResult) -> Outcome {
+    let seed = run
+        .id
+        .name
+        .split(' ')
+        .nth(1)
+        .and_then(|seed| seed.parse().ok());
+    let Finished { success, output } = &run.finished;
+    Outcome::read(seed.unwrap_or_default(), *success, output)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repeated_run_must_have_the_same_trace() {
+        let compared = |traces: [&str; 2]| {
+            let jobs = jobs(Path::new("simulation"), Length::Short);
+            let result = |(job, trace): (Job, &str)| JobResult {
+                id: job.id,
+                cost: Default::default(),
+                tally: Tally::of_test(true),
+                finished: Finished {
+                    success: true,
+                    output: format!(r#"{{"violations":[],"trace":"{trace}"}}"#),
+                },
+            };
+            compare(&jobs.into_iter().zip(traces).map(result).collect::<Vec<_>>())
+        };
+        assert_eq!(compared(["ab", "ab"]), Tally::of_test(true));
+        assert_eq!(compared(["ab", "cd"]), Tally::of_test(false));
+    }
 }

@@ -13,124 +13,85 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use crate::cargo_metadata;
-use crate::check::metadata::{self, Package};
+use super::selection::Selection;
+use crate::check::metadata::Package;
 use crate::repository::{Repository, SourceFile};
 use crate::subprocess::run_quiet;
 
 /// Files and folders that affect every test.
-const BUILD_SETTINGS: [&str; 5] = [
-    "Cargo.toml",
-    "Cargo.lock",
-    "rust-toolchain.toml",
-    ".cargo",
-    ".config",
-];
+const BUILD_SETTINGS: [&str; 4] = ["Cargo.toml", "Cargo.lock", "rust-toolchain.toml", ".cargo"];
 /// The package whose test programs are the scenarios.
 const SCENARIOS: &str = "cairn-tests";
 /// The package of the program.
 const PROGRAM: &str = "cairn";
 /// The tests of the commands, routes and metrics that the releases offered.
-const PROMISES: &str = "(binary_id(cairn-tests::released) & test(/^offered::/))";
+const PROMISES: &str = "cairn-tests/released::offered::";
+const SIMULATION: &str = "suite/simulation::";
+const COMPAT_SUITE: &str = "suite/compat::";
+const LIBRARIES: &str = "suite/libraries::";
+const DOC_TESTS: &str = "suite/doc-tests::";
 
-/// The parts of a run.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct TestSelection {
-    /// Filter expressions of nextest. A test runs if one of them selects it.
-    filters: BTreeSet<String>,
-    pub(super) simulation: bool,
-    pub(super) compat_suite: bool,
-    pub(super) libraries: bool,
-    /// Whether nothing is left out.
-    pub(super) is_complete: bool,
+/// Selects by what differs between `commit` and the working tree, untracked files included.
+pub(super) fn since(
+    repository: &Repository,
+    packages: &[Package],
+    commit: &str,
+) -> Result<Selection, String> {
+    let changed = changed_paths(repository, commit)?;
+    let sources = repository.files(&repository.paths(), "rs");
+    Ok(of_paths(&changed, packages, &sources))
 }
 
-impl TestSelection {
-    pub(super) fn complete() -> Self {
-        Self {
-            filters: BTreeSet::from(["all()".to_owned()]),
-            simulation: true,
-            compat_suite: true,
-            libraries: true,
-            is_complete: true,
+fn of_paths(changed: &[String], packages: &[Package], sources: &[SourceFile]) -> Selection {
+    let is_changed = |place: &str| changed.iter().any(|path| is_within(path, place));
+    if BUILD_SETTINGS.into_iter().any(is_changed) {
+        return Selection::All;
+    }
+    let readers = sources
+        .iter()
+        .filter(|file| places_read(file).iter().any(|place| is_changed(place)))
+        .map(|file| &file.path);
+    let mut patterns = BTreeSet::new();
+    if is_changed("compat-suite") {
+        patterns.insert(COMPAT_SUITE.to_owned());
+    }
+    let of_libraries = ["clients", "cli/src/cp", "cli/src/cp.rs", "cli/transfer"];
+    if of_libraries.into_iter().any(is_changed) {
+        patterns.insert(LIBRARIES.to_owned());
+    }
+    let mut crates = BTreeSet::new();
+    for path in changed.iter().chain(readers) {
+        match owner(path, packages) {
+            Some(SCENARIOS) => patterns.extend(scenarios(path)),
+            owner => crates.extend(owner),
         }
     }
-
-    /// Selects by what differs between `commit` and the working tree, untracked files included.
-    pub(super) fn since(repository: &Repository, commit: &str) -> Result<Self, String> {
-        let changed = changed_paths(repository, commit)?;
-        let packages = metadata::packages(&cargo_metadata::read(repository)?, repository.root())?;
-        let sources = repository.files(&repository.paths(), "rs");
-        Ok(Self::of_paths(&changed, &packages, &sources))
-    }
-
-    /// The filter expression for nextest, or `None` if no test of a crate is selected.
-    pub(super) fn filter(&self) -> Option<String> {
-        let filters: Vec<&str> = self.filters.iter().map(String::as_str).collect();
-        (!filters.is_empty()).then(|| filters.join(" | "))
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
-
-    fn of_paths(changed: &[String], packages: &[Package], sources: &[SourceFile]) -> Self {
-        let is_changed = |place: &str| changed.iter().any(|path| is_within(path, place));
-        if BUILD_SETTINGS.into_iter().any(is_changed) {
-            return Self::complete();
+    for name in with_dependents(crates, packages) {
+        if name == PROGRAM {
+            patterns.extend([PROMISES, DOC_TESTS].map(str::to_owned));
         }
-        let readers = sources
-            .iter()
-            .filter(|file| places_read(file).iter().any(|place| is_changed(place)))
-            .map(|file| &file.path);
-        let mut selection = Self {
-            compat_suite: is_changed("compat-suite"),
-            libraries: ["clients", "cli/src/cp", "cli/src/cp.rs", "cli/transfer"]
-                .into_iter()
-                .any(is_changed),
-            ..Self::default()
-        };
-        let mut crates = BTreeSet::new();
-        for path in changed.iter().chain(readers) {
-            match owner(path, packages) {
-                Some(SCENARIOS) => selection.add_scenario(path),
-                owner => crates.extend(owner),
-            }
+        if name != SCENARIOS {
+            patterns.insert(format!("{name}/"));
         }
-        for name in with_dependents(crates, packages) {
-            if name == PROGRAM {
-                selection.filters.insert(PROMISES.to_owned());
-            }
-            if name != SCENARIOS {
-                selection.filters.insert(format!("package(={name})"));
-            }
-        }
-        selection
     }
+    Selection::Matching(patterns)
+}
 
-    /// Adds the tests that a file of the folder `tests` belongs to.
-    fn add_scenario(&mut self, path: &str) {
-        let parts: Vec<&str> = path.split('/').collect();
-        let filter = match parts.as_slice() {
-            [_, "sim_cluster", ..] => {
-                self.simulation = true;
-                return;
-            }
-            // The benchmark has no tests.
-            [_, "bench_repair", ..] => return,
-            [_, "src", ..] | [_, _] => {
-                self.simulation = true;
-                format!("package(={SCENARIOS})")
-            }
-            // The files of the other programs share code and data with each other.
-            [_, "process", module, ..] if *module != "main.rs" => {
-                let module = module.trim_end_matches(".rs");
-                format!("(binary_id({SCENARIOS}::process) & test(/^{module}/))")
-            }
-            [_, program, ..] => format!("binary_id({SCENARIOS}::{program})"),
-            _ => return,
-        };
-        self.filters.insert(filter);
+/// The patterns of the tests that a file of the folder `tests` belongs to.
+fn scenarios(path: &str) -> Vec<String> {
+    let parts: Vec<&str> = path.split('/').collect();
+    match parts.as_slice() {
+        [_, "sim_cluster", ..] => vec![SIMULATION.to_owned()],
+        // The benchmark has no tests.
+        [_, "bench_repair", ..] => Vec::new(),
+        [_, "src", ..] | [_, _] => vec![SIMULATION.to_owned(), format!("{SCENARIOS}/")],
+        // The files of the other programs share code and data with each other.
+        [_, "process", module, ..] if *module != "main.rs" => {
+            let module = module.trim_end_matches(".rs");
+            vec![format!("{SCENARIOS}/process::{module}")]
+        }
+        [_, program, ..] => vec![format!("{SCENARIOS}/{program}::")],
+        _ => Vec::new(),
     }
 }
 
@@ -171,7 +132,7 @@ fn is_within(path: &str, place: &str) -> bool {
 }
 
 /// The innermost package whose folder contains `path`.
-fn owner<'p>(path: &str, packages: &'p [Package]) -> Option<&'p str> {
+pub(super) fn owner<'p>(path: &str, packages: &'p [Package]) -> Option<&'p str> {
     packages
         .iter()
         .filter(|package| is_within(path, package.manifest.trim_end_matches("/Cargo.toml")))
@@ -228,7 +189,7 @@ mod tests {
         }
     }
 
-    fn selected(paths: &[&str]) -> TestSelection {
+    fn selected(paths: &[&str]) -> Selection {
         let packages = [
             package("cairn", "cli", &["cairn-gateway"]),
             package("cairn-gateway", "gateway", &["cairn-data"]),
@@ -247,65 +208,73 @@ mod tests {
             ),
         ];
         let paths: Vec<String> = paths.iter().map(|path| (*path).to_owned()).collect();
-        TestSelection::of_paths(&paths, &packages, &sources)
+        of_paths(&paths, &packages, &sources)
     }
 
     fn filters(paths: &[&str]) -> Vec<String> {
-        selected(paths).filters.into_iter().collect()
+        match selected(paths) {
+            Selection::Matching(patterns) => patterns.into_iter().collect(),
+            Selection::All => panic!("{paths:?} select every test"),
+        }
     }
 
     #[test]
     fn a_crate_selects_itself_and_the_crates_above_it() {
         assert_eq!(
             filters(&["gateway/src/lib.rs"]),
-            [PROMISES, "package(=cairn)", "package(=cairn-gateway)"]
+            ["cairn-gateway/", PROMISES, "cairn/", DOC_TESTS]
         );
-        assert_eq!(filters(&["gateway/core/data/src/lib.rs"]).len(), 4);
-        assert_eq!(filters(&["xtask/src/main.rs"]), ["package(=cairn-xtask)"]);
+        assert_eq!(filters(&["gateway/core/data/src/lib.rs"]).len(), 5);
+        assert_eq!(filters(&["xtask/src/main.rs"]), ["cairn-xtask/"]);
     }
 
     #[test]
     fn a_scenario_selects_only_itself() {
-        let sites = "(binary_id(cairn-tests::process) & test(/^sites/))";
+        let sites = "cairn-tests/process::sites";
         assert_eq!(filters(&["tests/process/sites.rs"]), [sites]);
         assert_eq!(filters(&["tests/process/sites/pair.rs"]), [sites]);
         assert_eq!(
             filters(&["tests/cluster/load.rs"]),
-            ["binary_id(cairn-tests::cluster)"]
+            ["cairn-tests/cluster::"]
         );
-        let simulation = selected(&["tests/sim_cluster/run.rs"]);
-        assert!(simulation.simulation && simulation.filter().is_none());
+        assert_eq!(filters(&["tests/sim_cluster/run.rs"]), [SIMULATION]);
     }
 
     #[test]
     fn the_library_of_the_scenarios_selects_all_of_them() {
-        assert_eq!(filters(&["tests/src/server.rs"]), ["package(=cairn-tests)"]);
+        assert_eq!(
+            filters(&["tests/src/server.rs"]),
+            ["cairn-tests/", SIMULATION]
+        );
     }
 
     #[test]
     fn a_file_selects_the_tests_that_read_it() {
-        assert!(filters(&["docker/Dockerfile"]).contains(&"package(=cairn)".to_owned()));
+        assert!(filters(&["docker/Dockerfile"]).contains(&"cairn/".to_owned()));
         assert_eq!(
             filters(&["monitoring/alerts.yaml"]),
-            ["(binary_id(cairn-tests::process) & test(/^monitoring/))"]
+            ["cairn-tests/process::monitoring"]
         );
     }
 
     #[test]
     fn a_page_selects_no_test() {
-        assert!(selected(&["docs/reference/limits.md", "docker/README.md"]).is_empty());
-        assert!(selected(&[]).is_empty());
+        assert!(filters(&["docs/reference/limits.md", "docker/README.md"]).is_empty());
+        assert!(filters(&[]).is_empty());
     }
 
     #[test]
     fn clients_select_their_own_suites() {
-        assert!(selected(&["clients/go/copy.go"]).libraries);
-        assert!(selected(&["compat-suite/clients/run_curl.py"]).compat_suite);
+        assert_eq!(filters(&["clients/go/copy.go"]), [LIBRARIES]);
+        assert_eq!(
+            filters(&["compat-suite/clients/run_curl.py"]),
+            [COMPAT_SUITE]
+        );
     }
 
     #[test]
     fn the_settings_of_the_build_select_everything() {
-        assert!(selected(&["Cargo.lock"]).is_complete);
-        assert!(!selected(&["cli/Cargo.toml"]).is_complete);
+        assert_eq!(selected(&["Cargo.lock"]), Selection::All);
+        assert_ne!(selected(&["cli/Cargo.toml"]), Selection::All);
     }
 }

@@ -9,26 +9,18 @@
 
 use std::process::Command;
 
+use super::runner::{Job, JobResult, TestId};
 use super::tally::{self, Tally};
 use super::{Bench, Length, clients};
-use crate::subprocess::{cargo, run_shown};
+use crate::subprocess::{Finished, cargo, run_shown};
+
+/// The jobs of this suite are named after their servers.
+const SUITE: &str = "suite/compat";
+const CAIRN: &str = "cairn";
 
 /// The clients of the short run. The long run adds the Rust SDKs, and Debian's older aws-cli and boto3.
 const SHORT: &str =
     "cases,aws-cli-1,boto3,chromium,curl,minio-js,minio-py,obstore,s3cmd,s3fs,s5cmd,survey";
-
-pub(super) fn run(bench: &Bench<'_>) -> Tally {
-    if !bench.selection.compat_suite {
-        return Tally::default();
-    }
-    let tally = compared(bench, "no");
-    tally + sdk_tests(bench)
-}
-
-/// Runs all clients and stores their results in the repository.
-pub(super) fn accept(bench: &Bench<'_>) -> Tally {
-    compared(bench, "yes")
-}
 
 /// Servers for comparison. Garage takes about 15 minutes to compile.
 fn peers(length: Length) -> &'static [&'static str] {
@@ -38,66 +30,87 @@ fn peers(length: Length) -> &'static [&'static str] {
     }
 }
 
-fn compared(bench: &Bench<'_>, accept: &str) -> Tally {
-    let root = bench.repository.root();
+/// Returns a job for each server, which runs the clients against it.
+pub(super) fn jobs(bench: &Bench<'_>) -> Vec<Job> {
     let suite = bench.binaries().join("cairn-compat-suite");
-    let mut results = Command::new(&suite);
-    results.arg("results").arg("--root").arg(root);
-    results.args(["--accept", accept].into_iter().filter(|_| accept == "yes"));
     // The suite reads the endpoint and the credentials of the new server from its environment.
     let mut with_server = Command::new(bench.binaries().join("with-server"));
     with_server.arg("--").arg(&suite);
-    with_server.env("CAIRN_BIN", bench.binaries().join("cairn"));
-    let selection: &[&str] = match bench.length {
-        Length::Short => &["--only", SHORT],
-        Length::Long => &[],
-    };
-    let ours = driven(bench, with_server, "cairn", selection);
-    let mut missing = Tally::of_exit(ours.is_some());
-    let mut fresh = vec![ours];
+    let mut ours = job(bench, with_server, CAIRN);
+    if bench.length == Length::Short {
+        ours.command.args(["--only", SHORT]);
+    }
+    let mut jobs = vec![ours];
     for peer in peers(bench.length) {
-        let theirs = driven(bench, Command::new(&suite), peer, &["--peer", peer]);
-        // A developer without network access has no server for comparison.
-        missing = missing + Tally::of_exit(theirs.is_some() || !bench.strict);
-        fresh.push(theirs);
+        let mut theirs = job(bench, Command::new(&suite), peer);
+        theirs.command.args(["--peer", peer]);
+        if !bench.strict {
+            // A developer without network access has no server for comparison.
+            theirs.judge = |finished| Tally {
+                skipped: u64::from(!finished.success),
+                ..Tally::default()
+            };
+        }
+        jobs.push(theirs);
     }
-    for found in fresh.into_iter().flatten() {
-        results.arg("--fresh").arg(found);
-    }
-    let finished = run_shown(&mut results, root);
-    Tally::of_run(tally::plain(&finished.output), finished.success) + missing
+    jobs
 }
 
-/// Runs the clients against one server. Returns `subject=file` with the file of the results.
-fn driven(bench: &Bench<'_>, mut suite: Command, subject: &str, more: &[&str]) -> Option<String> {
+fn job(bench: &Bench<'_>, mut command: Command, server: &str) -> Job {
+    let sources = bench.repository.root().join("compat-suite/clients");
+    command.arg("clients").arg("--tools").arg(bench.clients());
+    command.arg("--sources").arg(sources);
+    command.arg("--rust-sdks").arg(clients::rust_sdks(bench));
+    command.arg("--out").arg(bench.target.join("compat"));
+    Job {
+        id: TestId::new(SUITE, server),
+        command,
+        // The cases count when they are compared.
+        judge: |finished| Tally::of_exit(finished.success),
+    }
+}
+
+/// Compares the results of the jobs with the stored ones, and the generated pages with the stored results.
+pub(super) fn compare(bench: &Bench<'_>, results: &[JobResult]) -> Tally {
+    let finished = evaluate(bench, results, &[]);
+    finished
+        .as_ref()
+        .map(tally::of_last_line)
+        .unwrap_or_default()
+}
+
+/// Stores the results of the jobs in the repository, and writes the pages. Returns whether that succeeded.
+pub(super) fn accept(bench: &Bench<'_>, results: &[JobResult]) -> bool {
+    evaluate(bench, results, &["--accept", "yes"]).is_some_and(|finished| finished.success)
+}
+
+/// Returns `None` if no job of this suite has results.
+fn evaluate(bench: &Bench<'_>, results: &[JobResult], options: &[&str]) -> Option<Finished> {
+    let has_results = |job: &&JobResult| job.id.program == SUITE && job.finished.success;
+    let mut jobs = results.iter().filter(has_results).peekable();
+    jobs.peek()?;
     let root = bench.repository.root();
-    let out = bench.target.join("compat");
-    let file = out.join(format!("{subject}.tsv"));
-    let _ = std::fs::create_dir_all(&out);
-    let _ = std::fs::remove_file(&file);
-    suite.arg("clients").arg("--tools").arg(bench.clients());
-    suite
-        .arg("--sources")
-        .arg(root.join("compat-suite/clients"));
-    suite.arg("--rust-sdks").arg(clients::rust_sdks(bench));
-    suite.arg("--out").arg(&out).args(more);
-    let ran = run_shown(&mut suite, root).success;
-    ran.then(|| format!("{subject}={}", file.display()))
+    let mut command = Command::new(bench.binaries().join("cairn-compat-suite"));
+    command.arg("results").arg("--root").arg(root).args(options);
+    for server in jobs.map(|job| &job.id.name) {
+        let file = bench.target.join(format!("compat/{server}.tsv"));
+        command.args(["--fresh", &format!("{server}={}", file.display())]);
+    }
+    Some(run_shown(&mut command, root))
 }
 
-/// Runs the unit tests of the Rust SDKs' runner, which is not part of the workspace.
-fn sdk_tests(bench: &Bench<'_>) -> Tally {
-    if !clients::rust_sdks(bench).exists() {
-        return Tally::default();
-    }
-    let target = bench.target.join("rust-sdks");
-    let target = target.to_string_lossy();
+/// The unit tests of the Rust SDKs' runner, which is not part of the workspace.
+pub(super) fn sdk_tests(bench: &Bench<'_>) -> Job {
     let manifest = "compat-suite/rust-sdks/Cargo.toml";
-    let mut test = cargo();
-    test.args(["test", "--quiet", "--locked", "--manifest-path", manifest]);
-    test.args(["--target-dir", &target]);
-    let finished = run_shown(&mut test, bench.repository.root());
-    Tally::of_run(tally::libtest(&finished.output), finished.success)
+    let mut command = cargo();
+    command.args(["test", "--quiet", "--locked", "--manifest-path", manifest]);
+    command.arg("--target-dir");
+    command.arg(bench.target.join("rust-sdks"));
+    Job {
+        id: TestId::new("suite/rust-sdks", "unit tests"),
+        command,
+        judge: tally::of_libtest,
+    }
 }
 
 #[cfg(test)]

@@ -1,29 +1,32 @@
-//! Runs the examples in documentation comments, if there are any.
+//! Runs the examples in documentation comments.
+//!
+//! Few crates have examples, but rustdoc takes seconds to find that out for each of the others. Cargo cannot be asked for
+//! fewer crates, because it would select other features and compile the dependencies again. So a script stands in for
+//! rustdoc, and skips the crates without examples.
 
-use super::Bench;
-use super::tally::{self, Tally};
-use crate::console;
-use crate::subprocess::run_filtered;
+use std::collections::BTreeSet;
 
-pub(super) fn run(bench: &Bench<'_>) -> Tally {
+use super::runner::{Job, TestId};
+use super::{Bench, changed, tally};
+
+const RUSTDOC: &str = "xtask/rustdoc-if-examples.sh";
+
+pub(super) fn job(bench: &Bench<'_>) -> Job {
     let repository = bench.repository;
     let sources = repository.files(&repository.paths(), "rs");
-    if !sources.iter().any(|file| has_example(&file.text)) {
-        console::say("there are no documentation examples");
-        return Tally::default();
+    let packages: BTreeSet<&str> = sources
+        .iter()
+        .filter(|file| has_example(&file.text))
+        .filter_map(|file| changed::owner(&file.path, &bench.packages))
+        .collect();
+    let mut command = bench.cargo(&["test", "--doc", "--no-fail-fast"]);
+    command.env("RUSTDOC", repository.root().join(RUSTDOC));
+    command.env("PACKAGES_WITH_EXAMPLES", Vec::from_iter(packages).join(" "));
+    Job {
+        id: TestId::new("suite/doc-tests", "examples"),
+        command,
+        judge: tally::of_libtest,
     }
-    // A build of fewer crates would select other features and compile the dependencies again.
-    let mut command = bench.command(&["test", "--doc"]);
-    // Most crates have no example, and would fill the output with empty results.
-    let is_shown = |line: &str| !is_about_no_test(line);
-    let finished = run_filtered(&mut command, repository.root(), &is_shown);
-    Tally::of_run(tally::libtest(&finished.output), finished.success)
-}
-
-fn is_about_no_test(line: &str) -> bool {
-    let starts = ["Doc-tests ", "running 0 tests", "test result: ok. 0 passed"];
-    let line = line.trim();
-    line.is_empty() || starts.iter().any(|start| line.starts_with(start))
 }
 
 /// Returns whether a documentation comment has a code block that rustdoc runs.

@@ -57,9 +57,6 @@ type Ratios = BTreeMap<(String, u64), f64>;
 
 /// Measures and counts one test for each operation and size.
 pub(super) fn run(bench: &Bench<'_>) -> Tally {
-    if !bench.selection.is_complete {
-        return Tally::default();
-    }
     let Some(measured) = measure(bench) else {
         return Tally::of_exit(false);
     };

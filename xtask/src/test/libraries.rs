@@ -1,32 +1,24 @@
 //! Installs, lints and tests the client libraries and `cairn cp` against one server. `clients/tests` has the cases.
 
-use super::tally::{self, Tally};
-use super::{Bench, Length, clients};
-use crate::console;
-use crate::subprocess::run_shown;
+use super::runner::{Job, TestId};
+use super::{Bench, clients, tally};
 
-pub(super) fn run(bench: &Bench<'_>) -> Tally {
-    if !bench.selection.libraries {
-        return Tally::default();
-    }
+/// Returns the job, or why it cannot run on this machine.
+pub(super) fn job(bench: &Bench<'_>) -> Result<Job, &'static str> {
     let python = bench.clients().join("libraries/bin/python");
     if !python.exists() && !bench.strict {
-        console::say("libraries: skipped, because their environment is not installed");
-        return Tally {
-            skipped: 1,
-            ..Tally::default()
-        };
+        return Err("the environment of the libraries is not installed");
     }
-    let mut tests = clients::installer(bench, bench.binaries().join("with-server"));
-    tests
-        .arg("--")
-        .arg(python)
-        .args(["-m", "pytest", "clients"]);
-    tests.env("CAIRN_BIN", bench.binaries().join("cairn"));
-    tests.env("CAIRN_CLIENTS", bench.clients());
-    if bench.length == Length::Long {
-        tests.env("CAIRN_LONG", "1");
-    }
-    let finished = run_shown(&mut tests, bench.repository.root());
-    Tally::of_run(tally::plain(&finished.output), finished.success)
+    let mut command = clients::installer(bench, bench.binaries().join("with-server"));
+    command.arg("--").arg(python);
+    command.args(["-m", "pytest", "clients"]);
+    Ok(Job {
+        id: id(),
+        command,
+        judge: tally::of_last_line,
+    })
+}
+
+pub(super) fn id() -> TestId {
+    TestId::new("suite/libraries", "pytest")
 }

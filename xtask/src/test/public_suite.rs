@@ -11,8 +11,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::Bench;
 use super::tally::Tally;
-use super::{Bench, Length};
 use crate::console;
 use crate::subprocess::run_shown;
 
@@ -21,10 +21,6 @@ const RUNNER: &str = "s3tests-run";
 const BOOTSTRAP: &str = "bootstrap.toml";
 
 pub(super) fn run(bench: &Bench<'_>) -> Tally {
-    if bench.length == Length::Short {
-        console::say("skipped: the public suite runs only with --long");
-        return Tally::default();
-    }
     let given = |name: &str| std::env::var_os(name).map(PathBuf::from);
     let beside = bench.repository.root().join("../shared/conformance");
     let folder = given("CAIRN_CONFORMANCE").unwrap_or(beside);

@@ -1,7 +1,10 @@
 //! Counts of test results, and parsers for the summaries of test runners.
 
 use std::fmt;
+use std::iter::Sum;
 use std::ops::Add;
+
+use crate::subprocess::Finished;
 
 /// Numbers of passed, failed and skipped tests.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -20,6 +23,12 @@ impl Add for Tally {
             failed: self.failed + other.failed,
             skipped: self.skipped + other.skipped,
         }
+    }
+}
+
+impl Sum for Tally {
+    fn sum<I: Iterator<Item = Self>>(tallies: I) -> Self {
+        tallies.fold(Self::default(), Self::add)
     }
 }
 
@@ -50,39 +59,51 @@ impl Tally {
 
     /// Combines a runner's counts with its exit code. It counts one failure if the runner failed without a
     /// failed test, or printed no counts.
-    pub(crate) fn of_run(counts: Option<Self>, success: bool) -> Self {
+    fn of_run(counts: Option<Self>, success: bool) -> Self {
         match counts {
             Some(counts) if success || counts.failed > 0 => counts,
             counts => counts.unwrap_or_default() + Self::of_exit(false),
         }
     }
 
-    /// Moves tests that skipped themselves from passed to skipped.
-    pub(crate) fn with_skipped(self, count: u64) -> Self {
-        let moved = count.min(self.passed);
+    /// The tally of one test.
+    pub(crate) fn of_test(has_passed: bool) -> Self {
         Self {
-            passed: self.passed - moved,
-            skipped: self.skipped + moved,
-            ..self
+            passed: u64::from(has_passed),
+            ..Self::of_exit(has_passed)
+        }
+    }
+
+    /// The tally of one skipped test.
+    pub(crate) fn of_skip() -> Self {
+        Self {
+            skipped: 1,
+            ..Self::default()
+        }
+    }
+
+    /// The result in one word.
+    pub(crate) fn word(self) -> &'static str {
+        match self {
+            Self { failed: 1.., .. } => "failed",
+            Self {
+                passed: 0,
+                skipped: 1..,
+                ..
+            } => "skipped",
+            _ => "passed",
         }
     }
 }
 
-/// Sums the `Summary` lines of nextest. Returns `None` if there is none.
-pub(crate) fn nextest(output: &str) -> Option<Tally> {
-    let lines = output
-        .lines()
-        .filter(|line| line.trim_start().starts_with("Summary ["));
-    sum(lines
-        .filter_map(|line| line.split_once(" run: "))
-        .map(|(_, counts)| {
-            let count = |words: &[&str]| number_before(counts, words);
-            Tally {
-                passed: count(&["passed"]),
-                failed: count(&["failed", "timed out", "exec failed"]),
-                skipped: count(&["skipped"]),
-            }
-        }))
+/// Counts the tests of a run of `cargo test`.
+pub(crate) fn of_libtest(finished: &Finished) -> Tally {
+    Tally::of_run(libtest(&finished.output), finished.success)
+}
+
+/// Counts the tests of a runner whose last line is in the format of [`Tally`].
+pub(crate) fn of_last_line(finished: &Finished) -> Tally {
+    Tally::of_run(plain(&finished.output), finished.success)
 }
 
 /// Sums the `test result:` lines of libtest, which runs unit, integration and documentation tests.
@@ -93,19 +114,19 @@ pub(crate) fn libtest(output: &str) -> Option<Tally> {
     sum(lines
         .filter_map(|line| line.split_once(". "))
         .map(|(_, counts)| Tally {
-            passed: number_before(counts, &["passed"]),
-            failed: number_before(counts, &["failed"]),
-            skipped: number_before(counts, &["ignored"]),
+            passed: number_before(counts, "passed"),
+            failed: number_before(counts, "failed"),
+            skipped: number_before(counts, "ignored"),
         }))
 }
 
 /// Parses the last line in the format of [`Tally`]: `1 passed, 2 failed, 3 skipped`.
-pub(crate) fn plain(output: &str) -> Option<Tally> {
+fn plain(output: &str) -> Option<Tally> {
     let line = output.lines().last()?;
     let tally = Tally {
-        passed: number_before(line, &["passed"]),
-        failed: number_before(line, &["failed"]),
-        skipped: number_before(line, &["skipped"]),
+        passed: number_before(line, "passed"),
+        failed: number_before(line, "failed"),
+        skipped: number_before(line, "skipped"),
     };
     (tally.to_string() == line).then_some(tally)
 }
@@ -114,18 +135,11 @@ fn sum(tallies: impl Iterator<Item = Tally>) -> Option<Tally> {
     tallies.reduce(Tally::add)
 }
 
-/// Sums the numbers before `words` in a list such as `8 passed (1 slow), 2 failed`.
-fn number_before(counts: &str, words: &[&str]) -> u64 {
-    let parts = counts
-        .split([',', ';'])
-        .filter_map(|part| part.trim().split_once(' '));
-    let wanted = parts.filter(|(_, word)| {
-        let bare = word.split(" (").next().unwrap_or(word);
-        words.contains(&bare.trim())
-    });
-    wanted
-        .filter_map(|(number, _)| number.parse::<u64>().ok())
-        .sum()
+/// Returns the number before `word` in a list such as `8 passed; 2 failed`.
+fn number_before(counts: &str, word: &str) -> u64 {
+    let mut parts = counts.split([',', ';']);
+    let number = parts.find_map(|part| part.strip_suffix(word)?.trim().parse().ok());
+    number.unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -138,20 +152,6 @@ mod tests {
             failed,
             skipped,
         }
-    }
-
-    #[test]
-    fn reads_nextest() {
-        let green = "   Summary [   0.079s] 2 tests run: 2 passed, 1 skipped\n";
-        assert_eq!(nextest(green), Some(tally(2, 0, 1)));
-        let red = "     Summary [  12.079s] 9/12 tests run: 4 passed (1 slow, 1 flaky), 2 failed, \
-                   2 timed out, 1 exec failed, 3 skipped";
-        assert_eq!(nextest(red), Some(tally(4, 5, 3)));
-        assert_eq!(
-            nextest("Summary [ 1s] 1 test run: 1 passed, 0 skipped"),
-            Some(tally(1, 0, 0))
-        );
-        assert_eq!(nextest("error: could not compile"), None);
     }
 
     #[test]
@@ -189,9 +189,9 @@ mod tests {
     }
 
     #[test]
-    fn a_self_skipped_test_did_not_pass() {
-        assert_eq!(tally(5, 0, 1).with_skipped(2), tally(3, 0, 3));
-        assert_eq!(tally(1, 0, 0).with_skipped(2), tally(0, 0, 1));
+    fn a_tally_is_written_as_a_line_or_a_word() {
         assert_eq!(tally(5, 1, 2).to_string(), "5 passed, 1 failed, 2 skipped");
+        let words = [tally(5, 1, 2), tally(5, 0, 2), tally(0, 0, 1)].map(Tally::word);
+        assert_eq!(words, ["failed", "passed", "skipped"]);
     }
 }

@@ -1,0 +1,86 @@
+//! Which tests a run has, and which targets must be built for them.
+
+use std::collections::BTreeSet;
+
+use super::runner::TestId;
+
+/// How the IDs of the scenarios begin. Their programs take longest to compile.
+const SCENARIOS: &str = "cairn-tests/";
+
+/// The tests of a run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Selection {
+    All,
+    /// The tests whose IDs contain one of these texts.
+    Matching(BTreeSet<String>),
+}
+
+impl Selection {
+    pub(super) fn includes(&self, id: &TestId) -> bool {
+        match self {
+            Self::All => true,
+            Self::Matching(patterns) => {
+                let id = id.to_string();
+                patterns.iter().any(|pattern| id.contains(pattern))
+            }
+        }
+    }
+
+    /// The arguments with which cargo selects the targets. They never select packages, because cargo would then select
+    /// other features and compile the dependencies again.
+    pub(super) fn targets(&self) -> BTreeSet<String> {
+        let narrow: Option<BTreeSet<String>> = match self {
+            Self::All => None,
+            Self::Matching(patterns) => patterns.iter().map(|text| target(text)).collect(),
+        };
+        // `--benches` adds the simulation, which `--tests` leaves out. Cargo ignores `--test` beside `--tests`.
+        let all = || ["--tests", "--benches"].map(str::to_owned).into();
+        let mut targets = narrow.unwrap_or_else(all);
+        targets.insert("--bins".to_owned());
+        targets
+    }
+}
+
+/// The only target that a pattern needs, if the pattern begins with a program of scenarios or with a suite.
+fn target(pattern: &str) -> Option<String> {
+    let program = pattern.split("::").next()?;
+    match (program, program.strip_prefix(SCENARIOS)) {
+        (_, Some(name @ ("clients" | "cluster" | "process" | "released" | "sim"))) => {
+            Some(format!("--test={name}"))
+        }
+        ("suite/simulation", _) => Some("--test=sim_cluster".to_owned()),
+        ("suite/compat" | "suite/doc-tests" | "suite/libraries", _) => Some("--bins".to_owned()),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn matching(patterns: &[&str]) -> Selection {
+        Selection::Matching(patterns.iter().map(|text| (*text).to_owned()).collect())
+    }
+
+    #[test]
+    fn a_pattern_matches_anywhere_in_an_id() {
+        let id = TestId::new("cairn-tests/process", "start::a_test");
+        for pattern in ["cairn-tests/", "process::start::", "a_test"] {
+            assert!(matching(&["other", pattern]).includes(&id), "{pattern}");
+        }
+        assert!(!matching(&["cairn/"]).includes(&id));
+    }
+
+    #[test]
+    fn patterns_that_name_their_programs_build_no_others() {
+        let targets = |patterns: &[&str]| Vec::from_iter(matching(patterns).targets()).join(" ");
+        let named = [
+            "cairn-tests/process::start",
+            "suite/compat",
+            "suite/simulation",
+        ];
+        assert_eq!(targets(&named), "--bins --test=process --test=sim_cluster");
+        let anywhere = ["cairn-tests/process", "a_test"];
+        assert_eq!(targets(&anywhere), "--benches --bins --tests");
+    }
+}

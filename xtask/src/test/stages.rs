@@ -1,0 +1,46 @@
+//! Records the wall time, the CPU time and the counts of each stage of a run.
+
+use super::runner::Cost;
+use super::tally::Tally;
+use crate::console;
+use crate::cpu_time;
+use crate::stopwatch::Stopwatch;
+
+/// The stages that have ended.
+#[derive(Default)]
+pub(super) struct Stages {
+    lines: Vec<String>,
+    cost: Cost,
+    tally: Tally,
+}
+
+impl Stages {
+    /// Runs a stage and returns its counts.
+    pub(super) fn run(&mut self, name: &str, stage: impl FnOnce() -> Tally) -> Tally {
+        console::heading(name);
+        let (watch, cpu_before) = (Stopwatch::start(), cpu_time::of_this_program());
+        let tally = stage();
+        let cost = Cost {
+            wall: watch.elapsed(),
+            cpu: cpu_time::of_this_program().saturating_sub(cpu_before),
+        };
+        self.lines.push(format!("{name:<24}{cost}   {tally}"));
+        self.cost = self.cost + cost;
+        self.tally = self.tally + tally;
+        tally
+    }
+
+    /// Shows a share of the last stage in a line of its own.
+    pub(super) fn add_detail(&mut self, name: &str, cost: Cost) {
+        self.lines.push(format!("  {name:<22}{cost}"));
+    }
+
+    /// Prints the stages, and the total in the last line.
+    pub(super) fn finish(self) -> Tally {
+        console::heading("stages");
+        self.lines.iter().for_each(|line| console::say(line));
+        console::say(&format!("{:<24}{}", "all", self.cost));
+        console::say(&self.tally.to_string());
+        self.tally
+    }
+}
