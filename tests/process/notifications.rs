@@ -204,6 +204,7 @@ fn add_targets(site: &mut Site, targets: &[Target]) {
 }
 
 #[test]
+#[ignore = "long: needs NATS, RabbitMQ and Redis"]
 fn every_target_gets_all_events_in_order() {
     if !programs::are_installed() {
         return;

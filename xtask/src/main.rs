@@ -12,7 +12,8 @@
 //! cargo xtask bench-repair [CASE ...]    measures repair and the latency of clients on modelled hard disks
 //! cargo xtask package [--binary FILE]    builds a tarball and a Debian package
 //! cargo xtask sim ...                    runs seeds of the simulated cluster, see `sim`
-//! cargo xtask test [--long]              checks, then all tests; last line `N passed, N failed, N skipped`
+//! cargo xtask test                       checks, then the short run; last line `N passed, N failed, N skipped`
+//! cargo xtask test --long [PART ...]     the parts of the long run, see `test::parts`
 //! cargo xtask test --changed [COMMIT]    checks, then the tests of what differs from the commit, or from HEAD
 //! cargo xtask test --only PATTERN ...    the tests whose IDs contain a pattern, such as `cairn-tests/process::start::`
 //! cargo xtask times --accept             stores the times of the last run, by which the longest tests start first
@@ -38,7 +39,7 @@ use std::process::ExitCode;
 
 use repository::Repository;
 
-const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | clients [--accept] [--long] | fields --accept | guard --accept | bench-peers ... | bench-floor | bench-repair [CASE ...] | package [--binary FILE] | sim ... | test [--long] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
+const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | clients [--accept] [--long] | fields --accept | guard --accept | bench-peers ... | bench-floor | bench-repair [CASE ...] | package [--binary FILE] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -62,13 +63,12 @@ fn main() -> ExitCode {
         ["package"] => package::run(&repository, None),
         ["package", "--binary", file] => package::run(&repository, Some(file)),
         ["sim", words @ ..] => sim::run(&repository, words),
-        ["test"] => test::run(&repository, test::Length::Short),
-        ["test", "--long"] => test::run(&repository, test::Length::Long),
-        ["test", "--only", patterns @ ..] if !patterns.is_empty() => {
-            test::run_only(&repository, test::Length::Short, patterns)
-        }
-        ["test", "--long", "--only", patterns @ ..] if !patterns.is_empty() => {
-            test::run_only(&repository, test::Length::Long, patterns)
+        ["test"] => test::run_short(&repository, &[]),
+        ["test", "--only", only @ ..] if !only.is_empty() => test::run_short(&repository, only),
+        ["test", "--long", words @ ..] if words.last() != Some(&"--only") => {
+            let mut lists = words.splitn(2, |word| *word == "--only");
+            let parts = lists.next().unwrap_or_default();
+            test::run_long(&repository, parts, lists.next().unwrap_or_default())
         }
         ["test", "--changed"] => test::run_changed(&repository, "HEAD"),
         ["test", "--changed", commit] => test::run_changed(&repository, commit),
@@ -98,7 +98,7 @@ fn bench_peers(repository: &Repository, words: &[&str]) -> bool {
 /// Builds the benchmark with the same libraries as the tests, and runs it.
 fn bench_repair(repository: &Repository, cases: &[&str]) -> bool {
     let mut command = subprocess::linting_cargo();
-    command.arg("test").args(test::Length::Short.workspace());
+    command.arg("test").args(test::WORKSPACE);
     command.args(["--test", "bench_repair", "--"]).args(cases);
     subprocess::run_shown(&mut command, repository.root()).success
 }

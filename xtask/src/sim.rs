@@ -11,7 +11,7 @@
 mod harvest;
 mod hunt;
 mod options;
-mod short;
+mod seeds;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -21,12 +21,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::console;
 use crate::repository::Repository;
 use crate::subprocess::{linting_cargo, run_quiet, run_shown};
-use crate::test::Length;
+use crate::test::{self, Job, JobResult, Tally};
 use harvest::{Harvest, Outcome};
 use options::Options;
 
 pub(crate) use options::USAGE;
-pub(crate) use short::{compare, jobs};
 
 /// The name of the simulation among the test programs.
 pub(crate) const PROGRAM: &str = "cairn-tests/sim_cluster";
@@ -56,17 +55,45 @@ pub(crate) fn run(repository: &Repository, words: &[&str]) -> bool {
     };
     match options.seed {
         Some(seed) => bench.show(&options, seed),
-        None if options.hunt => hunt::run(&bench, &options),
+        None if options.hunt => hunted(repository, &bench.program, &options),
         None => bench.sweep(&options).is_green(&options),
     }
+}
+
+/// Returns the jobs of `cargo xtask test`, the long ones included.
+pub(crate) fn jobs(program: &Path) -> Result<Vec<Job>, String> {
+    let mut jobs = seeds::jobs(program);
+    jobs.extend(hunt::jobs_of_tests(program)?);
+    Ok(jobs)
+}
+
+/// Prints what the jobs of the simulation among `results` have done, and counts the tests that compare two of them.
+pub(crate) fn evaluate(results: &[JobResult]) -> Tally {
+    hunt::print(results);
+    seeds::compare(results)
+}
+
+/// Returns whether all selected bugs were found.
+fn hunted(repository: &Repository, program: &Path, options: &Options) -> bool {
+    let results =
+        hunt::jobs(program, options).and_then(|jobs| test::run_long_jobs(repository, jobs));
+    let Ok(results) = results.inspect_err(|why| console::say(why)) else {
+        return false;
+    };
+    if results.is_empty() {
+        console::say("the simulation lists no bug with this name");
+        return false;
+    }
+    hunt::print(&results);
+    let missed: u64 = results.iter().map(|result| result.tally.failed).sum();
+    console::say(&format!("{missed} bugs were not found"));
+    missed == 0
 }
 
 /// Builds the simulation with the same libraries as all other tests, and returns its path.
 fn build(repository: &Repository) -> Result<PathBuf, String> {
     let mut command = linting_cargo();
-    command
-        .args(["test", "--no-run"])
-        .args(Length::Short.workspace());
+    command.args(["test", "--no-run"]).args(test::WORKSPACE);
     command.args(["--test", "sim_cluster", "--message-format", "json"]);
     console::say("building the simulation");
     let built = run_quiet(&mut command, repository.root());
@@ -93,10 +120,10 @@ struct Bench {
 }
 
 impl Bench {
-    fn command(&self, options: &Options, seed: u64, plant: Option<&str>) -> Command {
+    fn command(&self, options: &Options, seed: u64) -> Command {
         let mut command = Command::new(&self.program);
         command.args(options.of_run(seed));
-        if let Some(bug) = plant.or(options.plant.as_deref()) {
+        if let Some(bug) = &options.plant {
             command.args(["--plant", bug]);
         }
         command.current_dir(&self.root).stdin(Stdio::null());
@@ -105,14 +132,14 @@ impl Bench {
 
     /// Runs one seed and shows its output.
     fn show(&self, options: &Options, seed: u64) -> bool {
-        let mut command = self.command(options, seed, None);
+        let mut command = self.command(options, seed);
         command.args(&options.shown);
         run_shown(&mut command, Path::new(&self.root)).success
     }
 
     /// Runs one seed without showing its output.
-    fn outcome(&self, options: &Options, seed: u64, plant: Option<&str>) -> Outcome {
-        let finished = run_quiet(&mut self.command(options, seed, plant), &self.root);
+    fn outcome(&self, options: &Options, seed: u64) -> Outcome {
+        let finished = run_quiet(&mut self.command(options, seed), &self.root);
         Outcome::read(seed, finished.success, &finished.output)
     }
 
@@ -126,7 +153,7 @@ impl Bench {
                 scope.spawn(|| {
                     while !is_enough.load(Ordering::SeqCst) {
                         let seed = next.fetch_add(1, Ordering::SeqCst);
-                        let outcome = self.outcome(options, seed, None);
+                        let outcome = self.outcome(options, seed);
                         if outcome.is_failure() {
                             console::say(&outcome.report(&options.replay(seed)));
                         }

@@ -1,9 +1,11 @@
 //! `cargo xtask test`: runs all checks and tests and counts the results.
 //!
 //! ```text
-//! check ─┬─ build ────────┬─ tests: one schedule for the tests of all crates, the scenarios, ─ guard
+//! check ─┬─ build ────────┬─ tests: one schedule for the tests of all crates, the scenarios,
 //!        └─ installation ─┘         the S3 clients, the libraries, the doc tests and the simulation
 //! ```
+//!
+//! Each part of the long run has these stages too, without the check; see [`parts`].
 //!
 //! Every stage adds its counts to one [`Tally`]. If a suite fails without reporting a failed test, it counts one failure.
 
@@ -13,7 +15,9 @@ mod compat;
 mod doc_tests;
 mod guard;
 mod libraries;
+mod parts;
 mod peers;
+mod plan;
 mod programs;
 mod public_suite;
 mod released;
@@ -37,30 +41,30 @@ use crate::repository::Repository;
 use crate::stopwatch::Stopwatch;
 use crate::subprocess::{linting_cargo, on_path, run_filtered};
 use crate::{cargo_metadata, check, console, sim};
+use parts::{Need, Part};
+use plan::Plan;
 use programs::TestProgram;
 use runner::Cost;
 use selection::Selection;
 use stages::Stages;
 use times::Times;
 
-/// Selects the tests to run.
+/// The arguments with which cargo selects the crates and their features. All builds have the same ones, so that each
+/// dependency is compiled once.
+pub(crate) const WORKSPACE: [&str; 2] = ["--locked", "--workspace"];
+
+/// The two kinds of runs and of tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Length {
     /// The tests that every change must pass.
     Short,
-    /// Also longer tests, more seeds and ignored tests.
+    /// Ignored tests, more rounds, more seeds and more clients.
     Long,
 }
 
-impl Length {
-    /// The arguments with which cargo selects the crates and their features. All builds of a run have the same ones, so
-    /// that each dependency is compiled once.
-    pub(crate) fn workspace(self) -> &'static [&'static str] {
-        match self {
-            Self::Short => &["--locked", "--workspace"],
-            Self::Long => &["--locked", "--workspace", "--features", "cairn-tests/kafka"],
-        }
-    }
+/// The absolute form of the path in an environment variable, unless the variable is unset or empty.
+fn path_in(variable: &str) -> Option<PathBuf> {
+    std::path::absolute(std::env::var_os(variable)?).ok()
 }
 
 /// Whether `CI=true` is set. Tests and tools that a developer may skip are then required.
@@ -80,12 +84,13 @@ pub(crate) fn cargo_deny(repository: &Repository) -> Option<PathBuf> {
 struct Bench<'r> {
     repository: &'r Repository,
     length: Length,
+    needs: &'static [Need],
     /// Cargo's target folder.
     target: PathBuf,
     packages: Vec<Package>,
     /// See [`is_ci`].
     strict: bool,
-    /// The program of the newest release, if there is one.
+    /// The program of the release, if there is one.
     released: OnceLock<PathBuf>,
 }
 
@@ -96,6 +101,7 @@ impl<'r> Bench<'r> {
             Ok(Self {
                 repository,
                 length,
+                needs: &[],
                 target: cargo_metadata::target_folder(&value)?,
                 packages: metadata::packages(&value, repository.root())?,
                 strict: is_ci(),
@@ -103,6 +109,19 @@ impl<'r> Bench<'r> {
             })
         });
         bench.inspect_err(|why| console::say(why)).ok()
+    }
+
+    /// The same for a command that installs or runs the clients of a whole run.
+    fn with_clients(repository: &'r Repository, length: Length) -> Option<Self> {
+        let needs = match length {
+            Length::Short => &[],
+            Length::Long => Need::INSTALLED,
+        };
+        Self::new(repository, length).map(|bench| Self { needs, ..bench })
+    }
+
+    fn needs(&self, need: Need) -> bool {
+        self.needs.contains(&need)
     }
 
     /// The folder with the built programs.
@@ -117,7 +136,10 @@ impl<'r> Bench<'r> {
     /// Prepares a command of cargo for the workspace. Cargo lints what it compiles.
     fn cargo(&self, words: &[&str]) -> Command {
         let mut command = linting_cargo();
-        command.args(words).args(self.length.workspace());
+        command.args(words).args(WORKSPACE);
+        if self.needs(Need::Brokers) {
+            command.args(["--features", "cairn-tests/kafka"]);
+        }
         command
     }
 
@@ -130,9 +152,10 @@ impl<'r> Bench<'r> {
             }
             command.env("CAIRN_BIN", self.binaries().join("cairn"));
             command.env("CAIRN_CLIENTS", self.clients());
-            if let Some(released) = self.released.get() {
-                command.env("CAIRN_RELEASED", released);
-            }
+            match self.released.get() {
+                Some(released) => command.env("CAIRN_RELEASED", released),
+                None => command.env_remove("CAIRN_RELEASED"),
+            };
             if self.length == Length::Long {
                 command.env("CAIRN_LONG", "1");
             }
@@ -142,33 +165,52 @@ impl<'r> Bench<'r> {
     }
 }
 
-/// Runs every stage and prints the total in the last line. Returns whether at least one test passed and none
-/// failed.
-pub(crate) fn run(repository: &Repository, length: Length) -> bool {
-    let Some(bench) = Bench::new(repository, length) else {
+/// Runs the short run, or only its tests whose IDs contain one of the patterns in `only`. Prints the total in the last
+/// line, and returns whether at least one test passed and none failed.
+pub(crate) fn run_short(repository: &Repository, only: &[&str]) -> bool {
+    let Some(bench) = Bench::new(repository, Length::Short) else {
         console::say(&Tally::of_exit(false).to_string());
         return false;
     };
-    let mut stages = Stages::default();
-    stages.run("check", || checked(&bench));
-    if build_and_test(&bench, &Selection::All, &mut stages) {
-        if length == Length::Long {
-            stages.run("public suite", || public_suite::run(&bench));
+    let mut stages = Stages::begin(&bench);
+    if only.is_empty() {
+        stages.run("check", || checked(&bench));
+    }
+    build_and_test(&bench, None, &Selection::only(only), &mut stages);
+    stages.finish().is_green()
+}
+
+/// The same for the parts of the long run with these names. Without names, these are all parts; with patterns but without
+/// names, any matching test runs as a long one.
+pub(crate) fn run_long(repository: &Repository, names: &[&str], only: &[&str]) -> bool {
+    let parts = match (names, only) {
+        ([], [_, ..]) => Ok(vec![&parts::EVERY_TEST]),
+        _ => parts::named(names).inspect_err(|why| console::say(why)),
+    };
+    let (Ok(parts), Some(mut bench)) = (parts, Bench::new(repository, Length::Long)) else {
+        console::say(&Tally::of_exit(false).to_string());
+        return false;
+    };
+    let mut stages = Stages::begin(&bench);
+    for part in parts {
+        bench.needs = part.needs;
+        bench.released.take();
+        if let Some(stage) = part.stage.filter(|_| only.is_empty()) {
+            stages.run(part.name, || stage(&bench));
+        } else {
+            build_and_test(&bench, Some(part), &Selection::only(only), &mut stages);
         }
-        stages.run("guard", || guard::run(&bench));
     }
     stages.finish().is_green()
 }
 
-/// Runs the tests whose IDs contain one of `patterns`. Returns whether at least one passed and none failed.
-pub(crate) fn run_only(repository: &Repository, length: Length, patterns: &[&str]) -> bool {
-    let Some(bench) = Bench::new(repository, length) else {
-        return false;
-    };
-    let selection = Selection::Matching(patterns.iter().map(|text| (*text).to_owned()).collect());
-    let mut stages = Stages::default();
-    build_and_test(&bench, &selection, &mut stages);
-    stages.finish().is_green()
+/// Runs jobs that need nothing of a run of the tests.
+pub(crate) fn run_long_jobs(
+    repository: &Repository,
+    jobs: Vec<Job>,
+) -> Result<Vec<JobResult>, String> {
+    let results = runner::run(jobs, &Times::stored(repository.root()), Length::Long);
+    results.map_err(|why| format!("cannot run the jobs: {why}"))
 }
 
 /// Runs the checks, and the tests of what differs from `commit`. Returns whether none failed.
@@ -190,34 +232,41 @@ pub(crate) fn run_changed(repository: &Repository, commit: &str) -> bool {
             "the tests of what differs from {commit}: {patterns}"
         ));
     }
-    let mut stages = Stages::default();
+    let mut stages = Stages::begin(&bench);
     stages.run("check", || checked(&bench));
-    build_and_test(&bench, &selection, &mut stages);
+    build_and_test(&bench, None, &selection, &mut stages);
     stages.finish().failed == 0
 }
 
-/// Returns whether the build succeeded.
-fn build_and_test(bench: &Bench<'_>, selection: &Selection, stages: &mut Stages) -> bool {
+fn build_and_test(
+    bench: &Bench<'_>,
+    part: Option<&Part>,
+    selection: &Selection,
+    stages: &mut Stages,
+) {
+    let plan = Plan { part, selection };
+    let prefix = part
+        .map(|part| format!("{}: ", part.name))
+        .unwrap_or_default();
     let mut build = Build::default();
-    stages.run("build and installation", || {
+    stages.run(&format!("{prefix}build and installation"), || {
         std::thread::scope(|scope| {
             let installation = scope.spawn(|| installed(bench));
-            build = Build::run(bench, selection.targets());
+            build = Build::run(bench, plan.targets());
             let installed = installation.join().unwrap_or_else(|why| resume_unwind(why));
             installed + Tally::of_exit(build.programs.is_some())
         })
     });
     stages.add_detail("build alone", build.cost);
     let Some(programs) = &build.programs else {
-        return false;
+        return;
     };
-    stages.run("tests", || {
-        tested(bench, selection, programs).unwrap_or_else(|why| {
+    stages.run(&format!("{prefix}tests"), || {
+        tested(bench, &plan, programs).unwrap_or_else(|why| {
             console::say(&why);
             Tally::of_exit(false)
         })
     });
-    true
 }
 
 /// One call of `cargo build`.
@@ -244,48 +293,32 @@ impl Build {
 
     /// Builds the programs that are no tests. Returns whether that succeeded.
     fn binaries(bench: &Bench<'_>) -> bool {
-        Self::run(bench, ["--bins".to_owned()]).programs.is_some()
+        let targets = ["--bins", selection::ANY_TEST].map(str::to_owned);
+        Self::run(bench, targets).programs.is_some()
     }
 }
 
-/// Runs the selected tests and suites in one schedule.
-fn tested(
-    bench: &Bench<'_>,
-    selection: &Selection,
-    programs: &[TestProgram],
-) -> Result<Tally, String> {
-    let mut skipped = Vec::new();
+/// Runs the tests and suites of a plan in one schedule.
+fn tested(bench: &Bench<'_>, plan: &Plan<'_>, programs: &[TestProgram]) -> Result<Tally, String> {
     let mut jobs = compat::jobs(bench);
-    if bench.length == Length::Long && clients::rust_sdks(bench).exists() {
-        jobs.push(compat::sdk_tests(bench));
-    }
-    match libraries::job(bench) {
-        Ok(job) => jobs.push(job),
-        Err(reason) => skipped.push((libraries::id(), reason)),
-    }
-    jobs.push(doc_tests::job(bench));
+    jobs.extend([
+        compat::sdk_tests(bench),
+        libraries::job(bench),
+        doc_tests::job(bench),
+    ]);
     for program in programs {
-        if program.name == sim::PROGRAM {
-            jobs.extend(sim::jobs(&program.executable, bench.length));
-        }
-        if !program.has_tests {
-            continue;
-        }
-        for test in program.tests()? {
-            if test.is_long && bench.length == Length::Short {
-                skipped.push((test.id, "it runs with --long"));
-            } else {
-                jobs.push(program.job(test.id));
-            }
+        if program.has_tests {
+            jobs.extend(program.jobs()?);
+        } else if program.name == sim::PROGRAM {
+            jobs.extend(sim::jobs(&program.executable)?);
         }
     }
-    jobs.retain(|job| selection.includes(&job.id));
-    skipped.retain(|(id, _)| selection.includes(id));
-    let results = bench.run_jobs(jobs)?;
-    let compared = compat::compare(bench, &results) + sim::compare(&results);
+    let chosen = plan.choose(jobs);
+    let results = bench.run_jobs(chosen.jobs)?;
+    let compared = compat::compare(bench, &results) + sim::evaluate(&results);
     times::report(&bench.target, &results);
-    for (id, reason) in &skipped {
-        console::say(&format!("skipped: {id}: {reason}"));
+    for (part, count) in &chosen.skipped {
+        console::say(&format!("skipped without `--long {part}`: {count}"));
     }
     for JobResult { id, finished, .. } in &results {
         if let Some(reason) = programs::skip_reason(&finished.output) {
@@ -295,28 +328,36 @@ fn tested(
     for result in results.iter().filter(|result| result.tally.failed > 0) {
         console::say(&format!("FAILED: {}", result.id));
     }
-    let skipped = skipped.iter().map(|_| Tally::of_skip());
-    let ran = results.iter().map(|result| result.tally);
-    Ok(compared + ran.chain(skipped).sum())
+    for mistake in &chosen.mistakes {
+        console::say(&format!("FAILED: xtask/src/test/parts.rs: {mistake}"));
+    }
+    let not_run = Tally {
+        passed: 0,
+        failed: chosen.mistakes.len() as u64,
+        skipped: chosen.skipped.values().sum(),
+    };
+    Ok(compared + not_run + results.iter().map(|result| result.tally).sum())
 }
 
 /// Installs only the clients and the servers for comparison. Returns whether all are installed.
 pub(crate) fn install_clients(repository: &Repository, length: Length) -> bool {
-    let bench = Bench::new(repository, length);
+    let bench = Bench::with_clients(repository, length);
     bench.is_some_and(|bench| clients::problems(&bench).is_empty())
 }
 
 /// Installs and runs the clients, and stores their results in the repository. Clients and servers that did
 /// not run keep their stored results.
 pub(crate) fn accept_clients(repository: &Repository, length: Length) -> bool {
-    let Some(bench) = Bench::new(repository, length) else {
+    let Some(bench) = Bench::with_clients(repository, length) else {
         return false;
     };
     let installed = clients::problems(&bench).is_empty();
     if !installed || !Build::binaries(&bench) {
         return false;
     }
-    let results = bench.run_jobs(compat::jobs(&bench));
+    let mut jobs = compat::jobs(&bench);
+    jobs.retain(|job| job.length == length);
+    let results = bench.run_jobs(jobs);
     results
         .inspect_err(|why| console::say(why))
         .is_ok_and(|results| {
@@ -336,7 +377,7 @@ pub(crate) fn accept_guard(repository: &Repository) -> bool {
     let Some(bench) = Bench::new(repository, Length::Short) else {
         return false;
     };
-    Build::binaries(&bench) && guard::accept(&bench)
+    guard::accept(&bench)
 }
 
 /// Stores the times of the last run, by which later runs start the longest tests first.

@@ -12,6 +12,7 @@ use super::inboxes::Inbox;
 use super::{Received, Target, add_targets, delete, write};
 
 #[test]
+#[ignore = "long: needs the build with Kafka"]
 fn a_topic_gets_all_events_in_order() {
     let mut site = Site::new(1);
     let mut topic = Topic::create();

@@ -1,74 +1,103 @@
-//! Plants known bugs, one at a time, to show that the checks of the simulation find them.
+//! Plants known bugs, one in each job, to show that the checks of the simulation find them.
 
-use super::{Bench, Options, console};
-use crate::subprocess::run_quiet;
+use std::path::Path;
+use std::process::Command;
 
-/// Result for one bug.
-struct Find {
-    bug: String,
-    /// Number of seeds until a check failed, and its first message. `None` if no check failed.
-    found: Option<(u64, String)>,
-    tried: u64,
+use super::harvest::Outcome;
+use super::options::Options;
+use crate::console;
+use crate::subprocess::{Finished, run_quiet};
+use crate::test::{Job, JobResult, Length, Tally, TestId};
+
+/// The long run divides the bugs among this many parts.
+const PARTS: usize = 6;
+/// The programs of the jobs are this text and the number of their part.
+const SUITE: &str = "suite/hunt-";
+/// Bugs whose situations are too rare in a storm. The model of `tests/explorer` finds them in every short run.
+const RARE: [&str; 6] = [
+    "bypass-ignores-holds",
+    "clock-counter-overflows",
+    "clock-falls",
+    "past-border-off-by-one",
+    "retention-ends-in-clock-jump",
+    "shared-annotations-changed",
+];
+/// Runs the command in its arguments with one seed after the other, and succeeds as soon as a run fails.
+const SCRIPT: &str = r#"for seed in $SEEDS; do "$@" --seed "$seed" || exit 0; done; exit 1"#;
+
+/// Returns the jobs of the long run.
+pub(super) fn jobs_of_tests(program: &Path) -> Result<Vec<Job>, String> {
+    let mut jobs = jobs(program, &Options::of_hunt_in_tests())?;
+    jobs.retain(|job| !RARE.contains(&job.id.name.as_str()));
+    Ok(jobs)
 }
 
-impl Find {
-    fn line(&self) -> String {
-        match &self.found {
-            Some((seeds, how)) => {
-                let how: String = how.chars().take(110).collect();
-                format!("| {} | {seeds} | {how} |", self.bug)
-            }
-            None => format!("| {} | not found in {} | |", self.bug, self.tried),
+/// Returns a job for each bug that `options` select. A job passes if one of its seeds finds the bug.
+pub(super) fn jobs(program: &Path, options: &Options) -> Result<Vec<Job>, String> {
+    let listed = run_quiet(Command::new(program).arg("--list-bugs"), Path::new("."));
+    if !listed.success {
+        return Err(format!("the simulation lists no bugs: {}", listed.output));
+    }
+    let seeds = options.first..options.first + options.seeds;
+    let seeds = Vec::from_iter(seeds.map(|seed| seed.to_string())).join(" ");
+    // Neighbours in the list cost about the same, so they go to different parts.
+    let job = |(index, bug): (usize, &str)| {
+        let mut command = Command::new("sh");
+        command.env("SEEDS", &seeds);
+        command.args(["-c", SCRIPT, "hunt"]).arg(program);
+        command.args(options.of_any_seed()).args(["--plant", bug]);
+        Job {
+            id: TestId::new(&format!("{SUITE}{}", index % PARTS + 1), bug),
+            length: Length::Long,
+            command,
+            judge: |finished| Tally::of_test(finished.success),
         }
+    };
+    let is_wanted = |bug: &str| options.only.as_deref().is_none_or(|only| only == bug);
+    let bugs = listed.output.lines().enumerate();
+    Ok(bugs.filter(|(_, bug)| is_wanted(bug)).map(job).collect())
+}
+
+/// Prints a table of the hunts among `results`, if there are any.
+pub(super) fn print(results: &[JobResult]) {
+    let hunts = results
+        .iter()
+        .filter(|job| job.id.program.starts_with(SUITE));
+    let rows: Vec<String> = hunts.map(|job| row(&job.id.name, &job.finished)).collect();
+    if !rows.is_empty() {
+        console::say("| bug | seeds | first violation |\n|---|---|---|");
+        console::say(&rows.join("\n"));
     }
 }
 
-/// Hunts all bugs in order. Returns whether all of them were found.
-pub(super) fn run(bench: &Bench, options: &Options) -> bool {
-    let mut listing = std::process::Command::new(&bench.program);
-    listing.arg("--list-bugs");
-    let listed = run_quiet(&mut listing, &bench.root);
-    let wanted = |bug: &&str| options.only.as_deref().is_none_or(|only| only == *bug);
-    let bugs: Vec<&str> = listed.output.lines().filter(wanted).collect();
-    if !listed.success || bugs.is_empty() {
-        console::say("the simulation lists no bug with this name");
-        return false;
+fn row(bug: &str, hunt: &Finished) -> String {
+    let has_passed = |line: &str| !Outcome::read(0, true, line).is_failure();
+    let lines: Vec<&str> = hunt.output.lines().collect();
+    let runs = lines.split(|line| has_passed(line));
+    let (count, last) = runs.enumerate().last().unwrap_or_default();
+    if !hunt.success {
+        return format!("| {bug} | not found in {count} | |");
     }
-    console::say("| bug | seeds | first violation |\n|---|---|---|");
-    let mut missed = 0;
-    for bug in bugs {
-        let find = hunt(bench, options, bug);
-        missed += u64::from(find.found.is_none());
-        console::say(&find.line());
-    }
-    console::say(&format!("{missed} bugs were not found"));
-    missed == 0
+    let outcome = Outcome::read(0, false, &last.join("\n"));
+    format!("| {bug} | {} | {:.110} |", count + 1, outcome.first())
 }
 
-fn hunt(bench: &Bench, options: &Options, bug: &str) -> Find {
-    let mut tried = 0;
-    while tried < options.seeds {
-        let seeds = options.first + tried..options.first + (tried + 2).min(options.seeds);
-        let outcomes: Vec<_> = std::thread::scope(|scope| {
-            let runs =
-                seeds.map(|seed| scope.spawn(move || bench.outcome(options, seed, Some(bug))));
-            let runs: Vec<_> = runs.collect();
-            runs.into_iter().filter_map(|run| run.join().ok()).collect()
-        });
-        for outcome in outcomes {
-            tried += 1;
-            if outcome.is_failure() {
-                return Find {
-                    bug: bug.to_owned(),
-                    found: Some((tried, outcome.first().to_owned())),
-                    tried,
-                };
-            }
-        }
-    }
-    Find {
-        bug: bug.to_owned(),
-        found: None,
-        tried,
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hunt_ends_with_the_first_seed_that_fails() {
+        // The seed is the last argument.
+        let simulation = r#"if [ "$2" = 3 ]; then echo '{"violations":["lost"]}'; exit 1; fi
+            echo '{"violations":[]}'"#;
+        let hunted = |seeds: &str| {
+            let mut hunt = Command::new("sh");
+            hunt.env("SEEDS", seeds).args(["-c", SCRIPT, "hunt"]);
+            hunt.args(["sh", "-c", simulation, "simulation"]);
+            row("bug", &run_quiet(&mut hunt, Path::new(".")))
+        };
+        assert_eq!(hunted("1 2 3 4"), "| bug | 3 | lost |");
+        assert_eq!(hunted("1 2"), "| bug | not found in 2 | |");
     }
 }

@@ -1,7 +1,5 @@
 //! Command line options of `cargo xtask sim`.
 
-use crate::test::Length;
-
 /// Help text of the command.
 pub(crate) const USAGE: &str = "usage: cargo xtask sim [--seeds N] [--hours H] [--first S] [--rounds N] [--minutes N] \
 [--plant BUG] [--sites N] [--receipts] [--moves] [--codings] [--calm] [--restore]\n       cargo xtask sim --hunt [--only BUG] [--seeds N] [--first S] [--rounds N] [--minutes N]\n       \
@@ -66,34 +64,45 @@ impl Options {
         }
     }
 
-    /// The runs of `cargo xtask test`.
-    pub(crate) fn of_tests(length: Length) -> Vec<Self> {
-        let run = |first, minutes| Self {
-            first,
+    fn of_one_storm(seed: u64, minutes: u64) -> Self {
+        Self {
+            first: seed,
             minutes,
             rounds: 1,
             ..Self::new()
-        };
+        }
+    }
+
+    /// The seed of the short run.
+    pub(crate) fn of_short_test() -> Self {
+        Self::of_one_storm(1, 2)
+    }
+
+    /// The seeds of the long run.
+    pub(crate) fn of_long_tests() -> Vec<Self> {
         let several = [
             Self {
                 sites: Some(2),
-                ..run(2, 1)
+                ..Self::of_one_storm(2, 1)
             },
             Self {
                 receipts: true,
-                ..run(1, 1)
+                ..Self::of_one_storm(1, 1)
             },
             Self {
                 codings: true,
-                ..run(1, 1)
+                ..Self::of_one_storm(1, 1)
             },
         ];
-        match length {
-            Length::Short => vec![run(1, 2)],
-            Length::Long => {
-                let single = (1..=4).map(|seed| run(seed, 2));
-                several.into_iter().chain(single).collect()
-            }
+        let single = (2..=12).map(|seed| Self::of_one_storm(seed, 2));
+        several.into_iter().chain(single).collect()
+    }
+
+    /// The hunt of the long run.
+    pub(crate) fn of_hunt_in_tests() -> Self {
+        Self {
+            seeds: 30,
+            ..Self::of_one_storm(1, 4)
         }
     }
 
@@ -150,12 +159,14 @@ impl Options {
 
     /// The simulation's arguments for one seed.
     pub(crate) fn of_run(&self, seed: u64) -> Vec<String> {
+        let seed = ["--seed".to_owned(), seed.to_string()];
+        seed.into_iter().chain(self.of_any_seed()).collect()
+    }
+
+    /// The simulation's arguments without the seed.
+    pub(crate) fn of_any_seed(&self) -> Vec<String> {
         let mut words: Vec<String> = Vec::new();
-        for (word, value) in [
-            ("--seed", seed),
-            ("--rounds", self.rounds),
-            ("--minutes", self.minutes),
-        ] {
+        for (word, value) in [("--rounds", self.rounds), ("--minutes", self.minutes)] {
             words.extend([word.to_owned(), value.to_string()]);
         }
         words.extend(

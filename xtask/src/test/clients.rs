@@ -2,8 +2,7 @@
 //! if the user is root. Some of these are the brokers that get event notifications, Prometheus, and MinIO.
 //!
 //! Without network access the missing clients are printed and their tests are skipped. With `CI=true` a
-//! missing client is a failure. The long run also compiles the Rust SDKs and installs the servers for
-//! comparison.
+//! missing client is a failure. The parts of the long run install what they need in addition.
 //!
 //! All packages and their dependencies have fixed versions: `compat-suite/clients/environments/*.txt`,
 //! `compat-suite/clients/minio-js/package-lock.json`, `compat-suite/rust-sdks/Cargo.lock`.
@@ -11,20 +10,21 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::Bench;
+use super::parts::Need;
 use super::tally::Tally;
-use super::{Bench, Length};
 use crate::console;
 use crate::subprocess::{Finished, cargo, on_path, run_quiet};
 
 /// (environment under `target/clients`, its list of packages). The pip of the first environment installs into
 /// the others.
-const ENVIRONMENTS: [(&str, &str); 5] = [
+const ENVIRONMENTS: [(&str, &str); 3] = [
     ("venv", "boto3.txt"),
     ("minio-py", "minio-py.txt"),
-    ("obstore", "obstore.txt"),
-    ("s5cmd", "s5cmd.txt"),
     ("libraries", "libraries.txt"),
 ];
+/// The same for [`Need::AllClients`].
+const MORE_ENVIRONMENTS: [(&str, &str); 2] = [("obstore", "obstore.txt"), ("s5cmd", "s5cmd.txt")];
 /// The same for the servers with which the long run and `bench-peers` compare Cairn.
 const MOTO: (&str, &str) = ("moto", "moto.txt");
 const JUICEFS: (&str, &str) = ("juicefs", "juicefs.txt");
@@ -58,14 +58,9 @@ const SOURCES: &str = "compat-suite/clients";
 const MINIO_JS: &str = "compat-suite/clients/minio-js";
 
 /// (file that shows that the package is installed, Debian package).
-const APT: [(&str, &str); 21] = [
-    ("/usr/bin/aws", "awscli"),
+const APT: &[(&str, &str)] = &[
     ("/usr/bin/s3cmd", "s3cmd"),
     ("/usr/bin/s3fs", "s3fs"),
-    (
-        "/usr/lib/python3/dist-packages/boto3/__init__.py",
-        "python3-boto3",
-    ),
     (
         "/usr/lib/python3/dist-packages/cryptography",
         "python3-cryptography",
@@ -92,10 +87,21 @@ const APT: [(&str, &str); 21] = [
     ("/usr/bin/faketime", "faketime"),
     ("/usr/sbin/ip", "iproute2"),
     ("/usr/sbin/nft", "nftables"),
+    ("/usr/bin/prometheus", "prometheus"),
+];
+/// The same for [`Need::AllClients`].
+const APT_CLIENTS: &[(&str, &str)] = &[
+    ("/usr/bin/aws", "awscli"),
+    (
+        "/usr/lib/python3/dist-packages/boto3/__init__.py",
+        "python3-boto3",
+    ),
+];
+/// The same for [`Need::Brokers`]. Debian starts them as services.
+const APT_BROKERS: &[(&str, &str)] = &[
     ("/usr/sbin/nats-server", "nats-server"),
     ("/usr/lib/rabbitmq/bin/rabbitmq-server", "rabbitmq-server"),
     ("/usr/bin/redis-server", "redis-server"),
-    ("/usr/bin/prometheus", "prometheus"),
 ];
 
 pub(super) fn install(bench: &Bench<'_>) -> Tally {
@@ -147,7 +153,7 @@ pub(super) fn problems(bench: &Bench<'_>) -> Vec<String> {
 }
 
 fn terraform(bench: &Bench<'_>) -> Result<(), String> {
-    if bench.length == Length::Short {
+    if !bench.needs(Need::Terraform) {
         return Ok(());
     }
     from_conda(bench, "terraform", TERRAFORM)
@@ -199,9 +205,16 @@ fn filled(folder: &Path, wanted: &str) -> Result<(), String> {
 }
 
 fn from_pip(bench: &Bench<'_>) -> Result<(), String> {
-    let moto = (bench.length == Length::Long).then_some(MOTO);
-    let mut environments = ENVIRONMENTS.into_iter().chain(moto);
-    environments.try_for_each(|environment| python_environment(bench, environment))
+    let mut environments = ENVIRONMENTS.to_vec();
+    if bench.needs(Need::AllClients) {
+        environments.extend(MORE_ENVIRONMENTS);
+    }
+    if bench.needs(Need::Moto) {
+        environments.push(MOTO);
+    }
+    environments
+        .into_iter()
+        .try_for_each(|environment| python_environment(bench, environment))
 }
 
 fn python_environment(bench: &Bench<'_>, (name, list): (&str, &str)) -> Result<(), String> {
@@ -275,6 +288,9 @@ fn from_conda(bench: &Bench<'_>, name: &str, packages: &[&str]) -> Result<(), St
 }
 
 fn from_npm(bench: &Bench<'_>) -> Result<(), String> {
+    if !bench.needs(Need::AllClients) {
+        return Ok(());
+    }
     let npm = on_path("npm").ok_or("no npm on the path")?;
     let from = bench.repository.root().join(MINIO_JS);
     let folder = bench.clients().join("minio-js");
@@ -294,10 +310,9 @@ fn from_npm(bench: &Bench<'_>) -> Result<(), String> {
     filled(&folder, &wanted)
 }
 
-/// The Rust SDKs have a workspace and a target folder of their own. They take minutes to compile, so the
-/// short run tests obstore and boto3 only.
+/// The Rust SDKs have a workspace and a target folder of their own. They take minutes to compile.
 fn from_cargo(bench: &Bench<'_>) -> Result<(), String> {
-    if bench.length == Length::Short {
+    if !bench.needs(Need::AllClients) {
         return Ok(());
     }
     let root = bench.repository.root();
@@ -319,7 +334,7 @@ fn from_cargo(bench: &Bench<'_>) -> Result<(), String> {
 fn garage(bench: &Bench<'_>) -> Result<(), String> {
     let folder = bench.clients().join("garage");
     let wanted = GARAGE.join(" ");
-    if bench.length == Length::Short || is_filled(&folder, &wanted) {
+    if !bench.needs(Need::Garage) || is_filled(&folder, &wanted) {
         return Ok(());
     }
     console::say("clients: compiling Garage takes about 15 minutes");
@@ -338,7 +353,14 @@ fn garage(bench: &Bench<'_>) -> Result<(), String> {
 }
 
 fn from_apt(bench: &Bench<'_>) -> Result<(), String> {
-    let absent: Vec<&str> = missing(&APT, &|file| Path::new(file).exists());
+    let mut packages = APT.to_vec();
+    if bench.needs(Need::AllClients) {
+        packages.extend(APT_CLIENTS);
+    }
+    if bench.needs(Need::Brokers) {
+        packages.extend(APT_BROKERS);
+    }
+    let absent: Vec<&str> = missing(&packages, &|file| Path::new(file).exists());
     if absent.is_empty() {
         return Ok(());
     }
@@ -390,9 +412,9 @@ mod tests {
 
     #[test]
     fn asks_only_for_what_is_missing() {
-        let absent = missing(&APT, &|file| file != "/usr/bin/s3cmd");
+        let absent = missing(APT, &|file| file != "/usr/bin/s3cmd");
         assert_eq!(absent, ["s3cmd"]);
-        assert!(missing(&APT, &|_| true).is_empty());
+        assert!(missing(APT, &|_| true).is_empty());
     }
 
     #[test]

@@ -6,7 +6,10 @@
 //!    compat-suite clients --peer moto ─► moto.tsv (--long) ─┼─ compat-suite results ─► tally
 //!             … --peer garage ─► garage.tsv (--long) ───────┘
 //! ```
+//!
+//! Only the clients that have run are compared. The pages are written from the stored results, so every run checks them.
 
+use std::path::PathBuf;
 use std::process::Command;
 
 use super::runner::{Job, JobResult, TestId};
@@ -14,60 +17,53 @@ use super::tally::{self, Tally};
 use super::{Bench, Length, clients};
 use crate::subprocess::{Finished, cargo, run_shown};
 
-/// The jobs of this suite are named after their servers.
 const SUITE: &str = "suite/compat";
-const CAIRN: &str = "cairn";
+/// The clients of the short run. `cases` are the suite's own, and `survey` sends each operation once.
+const MAIN_CLIENTS: &str = "cases,aws-cli-1,boto3,curl,s3fs,survey";
+/// The servers for comparison. Their jobs have their names, and all other jobs run against Cairn.
+const PEERS: [&str; 2] = ["moto", "garage"];
 
-/// The clients of the short run. The long run adds the Rust SDKs, and Debian's older aws-cli and boto3.
-const SHORT: &str =
-    "cases,aws-cli-1,boto3,chromium,curl,minio-js,minio-py,obstore,s3cmd,s3fs,s5cmd,survey";
-
-/// Servers for comparison. Garage takes about 15 minutes to compile.
-fn peers(length: Length) -> &'static [&'static str] {
-    match length {
-        Length::Short => &[],
-        Length::Long => &["moto", "garage"],
-    }
-}
-
-/// Returns a job for each server, which runs the clients against it.
+/// Returns the jobs that run clients against a server.
 pub(super) fn jobs(bench: &Bench<'_>) -> Vec<Job> {
-    let suite = bench.binaries().join("cairn-compat-suite");
-    // The suite reads the endpoint and the credentials of the new server from its environment.
-    let mut with_server = Command::new(bench.binaries().join("with-server"));
-    with_server.arg("--").arg(&suite);
-    let mut ours = job(bench, with_server, CAIRN);
-    if bench.length == Length::Short {
-        ours.command.args(["--only", SHORT]);
-    }
-    let mut jobs = vec![ours];
-    for peer in peers(bench.length) {
-        let mut theirs = job(bench, Command::new(&suite), peer);
-        theirs.command.args(["--peer", peer]);
-        if !bench.strict {
-            // A developer without network access has no server for comparison.
-            theirs.judge = |finished| Tally {
-                skipped: u64::from(!finished.success),
-                ..Tally::default()
-            };
+    let mut short = job(bench, "main-clients", Length::Short);
+    short.command.args(["--only", MAIN_CLIENTS]);
+    let mut jobs = vec![short, job(bench, "all-clients", Length::Long)];
+    for peer in PEERS {
+        let mut job = job(bench, peer, Length::Long);
+        job.command.args(["--peer", peer]);
+        // A developer without network access has no server for comparison.
+        if !bench.strict && !bench.clients().join(peer).join("installed").exists() {
+            job = Job::skipped(job.id, Length::Long, "the server is not installed");
         }
-        jobs.push(theirs);
+        jobs.push(job);
     }
     jobs
 }
 
-fn job(bench: &Bench<'_>, mut command: Command, server: &str) -> Job {
+fn job(bench: &Bench<'_>, name: &str, length: Length) -> Job {
+    let suite = bench.binaries().join("cairn-compat-suite");
+    let mut command = Command::new(&suite);
+    if !PEERS.contains(&name) {
+        // The suite reads the endpoint and the credentials of the new server from its environment.
+        command = Command::new(bench.binaries().join("with-server"));
+        command.arg("--").arg(&suite);
+    }
     let sources = bench.repository.root().join("compat-suite/clients");
     command.arg("clients").arg("--tools").arg(bench.clients());
     command.arg("--sources").arg(sources);
     command.arg("--rust-sdks").arg(clients::rust_sdks(bench));
-    command.arg("--out").arg(bench.target.join("compat"));
+    command.arg("--out").arg(output_folder(bench, name));
     Job {
-        id: TestId::new(SUITE, server),
+        id: TestId::new(SUITE, name),
+        length,
         command,
         // The cases count when they are compared.
         judge: |finished| Tally::of_exit(finished.success),
     }
+}
+
+fn output_folder(bench: &Bench<'_>, job: &str) -> PathBuf {
+    bench.target.join("compat").join(job)
 }
 
 /// Compares the results of the jobs with the stored ones, and the generated pages with the stored results.
@@ -86,14 +82,15 @@ pub(super) fn accept(bench: &Bench<'_>, results: &[JobResult]) -> bool {
 
 /// Returns `None` if no job of this suite has results.
 fn evaluate(bench: &Bench<'_>, results: &[JobResult], options: &[&str]) -> Option<Finished> {
-    let has_results = |job: &&JobResult| job.id.program == SUITE && job.finished.success;
+    let has_results = |job: &&JobResult| job.id.program == SUITE && job.tally == Tally::default();
     let mut jobs = results.iter().filter(has_results).peekable();
     jobs.peek()?;
     let root = bench.repository.root();
     let mut command = Command::new(bench.binaries().join("cairn-compat-suite"));
     command.arg("results").arg("--root").arg(root).args(options);
-    for server in jobs.map(|job| &job.id.name) {
-        let file = bench.target.join(format!("compat/{server}.tsv"));
+    for name in jobs.map(|job| job.id.name.as_str()) {
+        let server = if PEERS.contains(&name) { name } else { "cairn" };
+        let file = output_folder(bench, name).join(format!("{server}.tsv"));
         command.args(["--fresh", &format!("{server}={}", file.display())]);
     }
     Some(run_shown(&mut command, root))
@@ -101,25 +98,19 @@ fn evaluate(bench: &Bench<'_>, results: &[JobResult], options: &[&str]) -> Optio
 
 /// The unit tests of the Rust SDKs' runner, which is not part of the workspace.
 pub(super) fn sdk_tests(bench: &Bench<'_>) -> Job {
+    let id = TestId::new("suite/rust-sdks", "unit-tests");
+    if !clients::rust_sdks(bench).exists() {
+        return Job::skipped(id, Length::Long, "the Rust SDKs are not compiled");
+    }
     let manifest = "compat-suite/rust-sdks/Cargo.toml";
     let mut command = cargo();
     command.args(["test", "--quiet", "--locked", "--manifest-path", manifest]);
     command.arg("--target-dir");
     command.arg(bench.target.join("rust-sdks"));
     Job {
-        id: TestId::new("suite/rust-sdks", "unit tests"),
+        id,
+        length: Length::Long,
         command,
         judge: tally::of_libtest,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn peers_run_in_the_long_run_alone() {
-        assert!(peers(Length::Short).is_empty());
-        assert_eq!(peers(Length::Long), ["moto", "garage"]);
     }
 }

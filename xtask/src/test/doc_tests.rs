@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::runner::{Job, TestId};
-use super::{Bench, changed, tally};
+use super::{Bench, Length, changed, tally};
 
 const RUSTDOC: &str = "xtask/rustdoc-if-examples.sh";
 
@@ -24,6 +24,7 @@ pub(super) fn job(bench: &Bench<'_>) -> Job {
     command.env("PACKAGES_WITH_EXAMPLES", Vec::from_iter(packages).join(" "));
     Job {
         id: TestId::new("suite/doc-tests", "examples"),
+        length: Length::Short,
         command,
         judge: tally::of_libtest,
     }

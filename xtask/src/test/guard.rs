@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::Bench;
 use super::tally::Tally;
+use super::{Bench, Build};
 use crate::console;
 use crate::measured::Measured;
 use crate::subprocess::run_shown;
@@ -90,6 +90,9 @@ fn stored(bench: &Bench<'_>) -> PathBuf {
 }
 
 fn measure(bench: &Bench<'_>) -> Option<Ratios> {
+    if !Build::binaries(bench) {
+        return None;
+    }
     let cairn = bench.binaries().join("cairn");
     let mut ratios = Ratios::new();
     for load in LOADS {

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
+use super::Length;
 use super::runner::{Job, TestId};
 use super::tally::{self, Tally};
 use crate::check::metadata::Package;
@@ -21,14 +22,6 @@ pub(crate) struct TestProgram {
     manifest: PathBuf,
     /// False for the simulation and the benchmarks, which `cargo test` leaves out, too.
     pub(super) has_tests: bool,
-}
-
-/// A function with `#[test]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct ListedTest {
-    pub(super) id: TestId,
-    /// Whether it has `#[ignore]`.
-    pub(super) is_long: bool,
 }
 
 /// Finds the programs in the output of cargo with `--message-format json`, in the order of their names.
@@ -76,7 +69,8 @@ impl TestProgram {
         command
     }
 
-    pub(super) fn tests(&self) -> Result<Vec<ListedTest>, String> {
+    /// Returns a job for each test. Those with `#[ignore]` are long.
+    pub(super) fn jobs(&self) -> Result<Vec<Job>, String> {
         let list = |options: &[&str]| {
             let mut command = self.command();
             command.args(["--list", "--format", "terse"]).args(options);
@@ -90,19 +84,24 @@ impl TestProgram {
             Ok(names.map(str::to_owned).collect::<BTreeSet<_>>())
         };
         let (all, ignored) = (list(&[])?, list(&["--ignored"])?);
-        let listed = all.iter().map(|name| ListedTest {
-            id: TestId::new(&self.name, name),
-            is_long: ignored.contains(name),
-        });
-        Ok(listed.collect())
+        let short = all
+            .difference(&ignored)
+            .map(|name| self.job(name, Length::Short));
+        let long = ignored.iter().map(|name| self.job(name, Length::Long));
+        Ok(short.chain(long).collect())
     }
 
-    pub(super) fn job(&self, id: TestId) -> Job {
+    fn job(&self, name: &str, length: Length) -> Job {
         let mut command = self.command();
-        command.args(["--exact", &id.name, "--include-ignored", "--quiet"]);
+        command.args(["--exact", name, "--include-ignored", "--quiet"]);
         // Captured output would be lost if the test is killed.
         command.arg("--no-capture");
-        Job { id, command, judge }
+        Job {
+            id: TestId::new(&self.name, name),
+            length,
+            command,
+            judge,
+        }
     }
 }
 
@@ -162,12 +161,16 @@ mod tests {
             has_tests: true,
         };
         let verdict = |name: &str| {
-            let mut job = program.job(TestId::new(&program.name, name));
+            let mut job = program.job(name, Length::Short);
             (job.judge)(&run_quiet(&mut job.command, program.folder()))
         };
         let name = "test::programs::tests::a_test_that_skips_itself_has_not_passed";
-        let tests = program.tests().unwrap();
-        assert!(tests.iter().any(|t| t.id.name == name && !t.is_long));
+        let tests = program.jobs().unwrap();
+        assert!(
+            tests
+                .iter()
+                .any(|t| t.id.name == name && t.length == Length::Short)
+        );
         assert_eq!(verdict(name), Tally::of_test(true));
         assert_eq!(verdict("no_such_test"), Tally::of_test(false));
     }

@@ -11,8 +11,8 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::Bench;
 use super::tally::Tally;
+use super::{Bench, Build};
 use crate::console;
 use crate::subprocess::run_shown;
 
@@ -33,7 +33,8 @@ pub(super) fn run(bench: &Bench<'_>) -> Tally {
                 ..Tally::default()
             }
         }
-        None => suite(bench, &folder),
+        None if Build::binaries(bench) => suite(bench, &folder),
+        None => Tally::of_exit(false),
     }
 }
 

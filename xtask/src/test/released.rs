@@ -1,4 +1,4 @@
-//! Provides the program of the newest release, from which the tests upgrade a cluster.
+//! Provides the program of a release, from which the tests upgrade.
 //!
 //! ```text
 //! CAIRN_RELEASED ─ or ─ ../shared/released/COMMIT/cairn.xz ─ or, with --long ─ a build of the commit
@@ -11,7 +11,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{Bench, Length};
+use super::parts::Need;
+use super::{Bench, Length, path_in};
 use crate::console;
 use crate::subprocess::{cargo, run_quiet, run_shown};
 
@@ -22,13 +23,16 @@ const ARCHIVE: &str = "../shared/released";
 
 /// Returns the program, or `None` if only a long run could provide it.
 pub(super) fn program(bench: &Bench<'_>) -> Result<Option<PathBuf>, String> {
-    if let Some(given) = std::env::var_os("CAIRN_RELEASED").filter(|path| !path.is_empty()) {
-        let absolute = std::path::absolute(given);
-        return absolute.map(Some).map_err(|why| why.to_string());
-    }
     let root = bench.repository.root();
     let list = fs::read_to_string(root.join(RELEASES)).map_err(about(Path::new(RELEASES)))?;
-    let commit = newest_commit(&list).ok_or_else(|| format!("{RELEASES} names no release"))?;
+    let commit = if bench.needs(Need::OldestRelease) {
+        commits(&list).next()
+    } else if let Some(given) = path_in("CAIRN_RELEASED") {
+        return Ok(Some(given));
+    } else {
+        commits(&list).last()
+    };
+    let commit = commit.ok_or_else(|| format!("{RELEASES} names no release"))?;
     let folder = bench.target.join("released").join(commit);
     let program = folder.join("cairn");
     if program.is_file() {
@@ -52,10 +56,10 @@ pub(super) fn program(bench: &Bench<'_>) -> Result<Option<PathBuf>, String> {
     Ok(Some(program))
 }
 
-fn newest_commit(list: &str) -> Option<&str> {
-    let mut lines = list.lines().map(str::trim);
-    let newest = lines.rfind(|line| !line.is_empty() && !line.starts_with('#'))?;
-    newest.split_whitespace().nth(1)
+/// The commits of the releases, the oldest first.
+fn commits(list: &str) -> impl Iterator<Item = &str> {
+    let rows = list.lines().filter(|line| !line.starts_with('#'));
+    rows.filter_map(|row| row.split_whitespace().nth(1))
 }
 
 fn unpack(packed: &Path, folder: &Path) -> Result<PathBuf, String> {
@@ -110,10 +114,10 @@ mod tests {
     use crate::repository::Repository;
 
     #[test]
-    fn the_last_line_names_the_newest_release() {
+    fn the_second_column_has_the_commits() {
         let list = "# version\tcommit\r\n0.1.0\te6f3ea21\r\n0.2.0\t12345678 \r\n\r\n# end\r\n";
-        assert_eq!(newest_commit(list), Some("12345678"));
-        assert_eq!(newest_commit("# version\tcommit\n"), None);
+        assert_eq!(Vec::from_iter(commits(list)), ["e6f3ea21", "12345678"]);
+        assert_eq!(commits("# version\tcommit\n").next(), None);
     }
 
     #[test]
@@ -121,6 +125,6 @@ mod tests {
         let repository = Repository::of_this_build();
         let list = repository.root().join(RELEASES);
         let text = fs::read_to_string(&list).unwrap();
-        assert!(list.with_file_name(newest_commit(&text).unwrap()).is_dir());
+        assert!(list.with_file_name(commits(&text).last().unwrap()).is_dir());
     }
 }

@@ -88,9 +88,25 @@ impl fmt::Display for Cost {
 /// One test, or a suite that runs as one process.
 pub(crate) struct Job {
     pub(crate) id: TestId,
+    /// The run that the job belongs to.
+    pub(crate) length: Length,
     pub(crate) command: Command,
     /// Counts the tests from the exit code and the output.
     pub(crate) judge: fn(&Finished) -> Tally,
+}
+
+impl Job {
+    /// Stands in for a suite that cannot run on this machine, and reports the reason as a test would.
+    pub(super) fn skipped(id: TestId, length: Length, reason: &str) -> Self {
+        let mut command = Command::new("echo");
+        command.arg(format!("skipped: {id}\t{reason}"));
+        Self {
+            id,
+            length,
+            command,
+            judge: |_| Tally::of_skip(),
+        }
+    }
 }
 
 /// The result of a job.
@@ -175,7 +191,13 @@ impl Run {
         self.running.iter().map(|job| job.class).collect()
     }
 
-    fn start(&mut self, Job { id, command, judge }: Job, class: Class) {
+    fn start(
+        &mut self,
+        Job {
+            id, command, judge, ..
+        }: Job,
+        class: Class,
+    ) {
         let watch = Stopwatch::start();
         let program = command.get_program().to_string_lossy().into_owned();
         let group = match ProcessGroup::start(command, class.niceness()) {
@@ -280,6 +302,7 @@ mod tests {
         command.args(["-c", text]);
         Job {
             id: TestId::new("scripts/sh", name),
+            length: Length::Short,
             command,
             judge: |finished| Tally::of_test(finished.success),
         }

@@ -7,6 +7,10 @@ use super::runner::TestId;
 /// How the IDs of the scenarios begin. Their programs take longest to compile.
 const SCENARIOS: &str = "cairn-tests/";
 
+/// The smallest test program. Cargo leaves out the features of dev-dependencies unless it builds a test, and would compile
+/// most crates again.
+pub(super) const ANY_TEST: &str = "--test=clients";
+
 /// The tests of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Selection {
@@ -16,6 +20,18 @@ pub(super) enum Selection {
 }
 
 impl Selection {
+    pub(super) fn matching<'p>(patterns: impl IntoIterator<Item = &'p str>) -> Self {
+        Self::Matching(patterns.into_iter().map(str::to_owned).collect())
+    }
+
+    /// The tests that `--only` selects with these patterns, or all tests without a pattern.
+    pub(super) fn only(patterns: &[&str]) -> Self {
+        if patterns.is_empty() {
+            return Self::All;
+        }
+        Self::matching(patterns.iter().copied())
+    }
+
     pub(super) fn includes(&self, id: &TestId) -> bool {
         match self {
             Self::All => true,
@@ -49,7 +65,10 @@ fn target(pattern: &str) -> Option<String> {
             Some(format!("--test={name}"))
         }
         ("suite/simulation", _) => Some("--test=sim_cluster".to_owned()),
-        ("suite/compat" | "suite/doc-tests" | "suite/libraries", _) => Some("--bins".to_owned()),
+        (hunt, _) if hunt.starts_with("suite/hunt") => Some("--test=sim_cluster".to_owned()),
+        ("suite/compat" | "suite/doc-tests" | "suite/libraries" | "suite/rust-sdks", _) => {
+            Some(ANY_TEST.to_owned())
+        }
         _ => None,
     }
 }
@@ -58,28 +77,31 @@ fn target(pattern: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn matching(patterns: &[&str]) -> Selection {
-        Selection::Matching(patterns.iter().map(|text| (*text).to_owned()).collect())
-    }
-
     #[test]
     fn a_pattern_matches_anywhere_in_an_id() {
         let id = TestId::new("cairn-tests/process", "start::a_test");
         for pattern in ["cairn-tests/", "process::start::", "a_test"] {
-            assert!(matching(&["other", pattern]).includes(&id), "{pattern}");
+            assert!(
+                Selection::only(&["other", pattern]).includes(&id),
+                "{pattern}"
+            );
         }
-        assert!(!matching(&["cairn/"]).includes(&id));
+        assert!(!Selection::only(&["cairn/"]).includes(&id));
     }
 
     #[test]
     fn patterns_that_name_their_programs_build_no_others() {
-        let targets = |patterns: &[&str]| Vec::from_iter(matching(patterns).targets()).join(" ");
+        let targets =
+            |patterns: &[&str]| Vec::from_iter(Selection::only(patterns).targets()).join(" ");
         let named = [
             "cairn-tests/process::start",
             "suite/compat",
             "suite/simulation",
         ];
-        assert_eq!(targets(&named), "--bins --test=process --test=sim_cluster");
+        assert_eq!(
+            targets(&named),
+            "--bins --test=clients --test=process --test=sim_cluster"
+        );
         let anywhere = ["cairn-tests/process", "a_test"];
         assert_eq!(targets(&anywhere), "--benches --bins --tests");
     }

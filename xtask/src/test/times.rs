@@ -2,6 +2,8 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -68,7 +70,12 @@ pub(super) fn accept(root: &Path, target: &Path) -> Result<(), String> {
     std::fs::write(root.join(STORED), times.render()).map_err(|why| format!("{STORED}: {why}"))
 }
 
-/// Writes the table of a run, and prints the costliest tests and programs.
+/// Begins the table of a run.
+pub(super) fn begin(target: &Path) {
+    let _ = std::fs::write(target.join(MEASURED), format!("{HEADER}\tresult\n"));
+}
+
+/// Adds results to the table of the run, and prints the costliest tests and programs.
 pub(super) fn report(target: &Path, results: &[JobResult]) {
     let tests = results.iter().map(|test| (test.id.to_string(), test.cost));
     print_costliest("tests", tests.collect());
@@ -79,7 +86,8 @@ pub(super) fn report(target: &Path, results: &[JobResult]) {
     }
     print_costliest("programs", programs.into_iter().collect());
     let file = target.join(MEASURED);
-    match std::fs::write(&file, table(results)) {
+    let opened = File::options().create(true).append(true).open(&file);
+    match opened.and_then(|mut file| file.write_all(table(results).as_bytes())) {
         Ok(()) => console::say(&format!("{} has the times of all tests", file.display())),
         Err(why) => console::say(&format!("{}: {why}", file.display())),
     }
@@ -103,7 +111,7 @@ fn table(results: &[JobResult]) -> String {
     };
     let mut rows: Vec<String> = results.iter().map(row).collect();
     rows.sort();
-    format!("{HEADER}\tresult\n{}", rows.concat())
+    rows.concat()
 }
 
 #[cfg(test)]

@@ -56,6 +56,7 @@ const COMPUTE_TESTS: &[&str] = &[
     "cairn-tlog/",
     "cairn-wire/",
     "suite/doc-tests::",
+    "suite/hunt-",
     "suite/simulation::",
 ];
 

@@ -1,4 +1,4 @@
-//! The seeds of `cargo xtask test`. The last one runs twice, to check that it is deterministic.
+//! The seeds of `cargo xtask test`. The seed of the short run runs twice, to check that it is deterministic.
 
 use std::path::Path;
 use std::process::Command;
@@ -14,23 +14,28 @@ const SUITE: &str = "suite/simulation";
 const AGAIN: &str = " again";
 
 /// Returns a job for each run. A run is named by its arguments.
-pub(crate) fn jobs(program: &Path, length: Length) -> Vec<Job> {
-    let job = |options: &Options, suffix: &str| {
+pub(super) fn jobs(program: &Path) -> Vec<Job> {
+    let job = |options: &Options, suffix: &str, length| {
         let arguments = options.of_run(options.first);
         let mut command = Command::new(program);
         command.args(&arguments);
         let id = TestId::new(SUITE, &(arguments.join(" ") + suffix));
         let judge = |finished: &Finished| Tally::of_test(finished.success);
-        Job { id, command, judge }
+        Job {
+            id,
+            length,
+            command,
+            judge,
+        }
     };
-    let runs = Options::of_tests(length);
-    let repeated = runs.last().map(|options| job(options, AGAIN));
-    let runs = runs.iter().map(|options| job(options, ""));
-    runs.chain(repeated).collect()
+    let short = ["", AGAIN].map(|suffix| job(&Options::of_short_test(), suffix, Length::Short));
+    let long = Options::of_long_tests().into_iter();
+    let long = long.map(|options| job(&options, "", Length::Long));
+    short.into_iter().chain(long).collect()
 }
 
 /// Prints the sums of the runs. Counts a test for each repeated run, which passes if its trace is that of the first.
-pub(crate) fn compare(results: &[JobResult]) -> Tally {
+pub(super) fn compare(results: &[JobResult]) -> Tally {
     let runs = || results.iter().filter(|run| run.id.program == SUITE);
     let (mut harvest, mut tally) = (Harvest::default(), Tally::default());
     for run in runs() {
@@ -69,7 +74,7 @@ mod tests {
     #[test]
     fn a_repeated_run_must_have_the_same_trace() {
         let compared = |traces: [&str; 2]| {
-            let jobs = jobs(Path::new("simulation"), Length::Short);
+            let jobs = jobs(Path::new("simulation"));
             let result = |(job, trace): (Job, &str)| JobResult {
                 id: job.id,
                 cost: Default::default(),

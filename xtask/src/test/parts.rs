@@ -1,0 +1,263 @@
+//! The parts of `cargo xtask test --long`. Each is sized for at most 40 minutes on two cores, beside the build of the short
+//! run.
+//!
+//! A test is long if it has `#[ignore = "long: REASON"]`; the suites have long jobs as well. A long test belongs to the part
+//! with the longest pattern that its ID contains. A run fails if a long test belongs to no part.
+
+use super::runner::TestId;
+use super::tally::Tally;
+use super::{Bench, Length, guard, public_suite};
+
+/// What a part needs beyond the programs of the short run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Need {
+    /// NATS, RabbitMQ and Redis, and a build with Kafka.
+    Brokers,
+    /// The S3 clients that the short run leaves out, and the Rust SDKs.
+    AllClients,
+    Terraform,
+    Moto,
+    Garage,
+    /// The program of the oldest release instead of the newest.
+    OldestRelease,
+}
+
+impl Need {
+    /// All that `cargo xtask clients --long` installs.
+    pub(super) const INSTALLED: &[Self] = &[
+        Self::Brokers,
+        Self::AllClients,
+        Self::Terraform,
+        Self::Moto,
+        Self::Garage,
+    ];
+}
+
+/// Work outside the schedule of the tests. It builds what it needs.
+type Stage = fn(&Bench<'_>) -> Tally;
+
+/// A part of the long run. All its tests get `CAIRN_LONG`.
+pub(super) struct Part {
+    pub(super) name: &'static str,
+    /// Patterns of the long tests that belong to this part.
+    long: &'static [&'static str],
+    /// Patterns of other tests that this part runs again: with more rounds, or from another release.
+    repeated: &'static [&'static str],
+    pub(super) needs: &'static [Need],
+    pub(super) stage: Option<Stage>,
+}
+
+const fn part(name: &'static str, long: &'static [&'static str]) -> Part {
+    Part {
+        name,
+        long,
+        repeated: &[],
+        needs: &[],
+        stage: None,
+    }
+}
+
+/// What `--long --only` selects from.
+pub(super) const EVERY_TEST: Part = Part {
+    repeated: &[""],
+    ..part("only", &[])
+};
+
+pub(super) const PARTS: &[Part] = &[
+    part("servers", &["cairn-tests/process::"]),
+    part(
+        "growth",
+        &[
+            "cairn-tests/process::growth::",
+            "cairn-tests/process::more_disks::",
+            "cairn-tests/process::restore_after_moves::",
+        ],
+    ),
+    part(
+        "sites",
+        &[
+            "cairn-tests/cluster::two_sites::",
+            "cairn-tests/process::replication::",
+            "cairn-tests/process::sites::",
+        ],
+    ),
+    part("clusters", &["cairn-tests/cluster::"]),
+    Part {
+        repeated: &[
+            "cairn-tests/process::constant_memory::",
+            "cairn-tests/process::journal_damage::",
+            "cairn-tests/process::kill_nine::",
+            "cairn-tests/process::replication::kills::",
+        ],
+        ..part("server-kills", &[])
+    },
+    Part {
+        repeated: &[
+            "cairn-tests/cluster::kill_nine_cluster::",
+            "cairn-tests/cluster::voters::",
+        ],
+        ..part("cluster-kills", &[])
+    },
+    part("upgrade", &["cairn-tests/released::"]),
+    Part {
+        repeated: &[
+            "cairn-tests/released::cluster_leaders::",
+            "cairn-tests/released::cluster_snapshot::a_new_leader",
+            "cairn-tests/released::cluster_snapshot::a_released_leader",
+            "cairn-tests/released::cluster_upgrade::",
+            "cairn-tests/released::growth::a_backup_of_the_release",
+            "cairn-tests/released::life::",
+            "cairn-tests/released::safe_merges::released_sites",
+        ],
+        needs: &[Need::OldestRelease],
+        ..part(
+            "upgrade-oldest",
+            &[
+                "cairn-tests/released::growth::the_copies_that_moves_of_the_release",
+                "cairn-tests/released::sites::account_numbers::",
+            ],
+        )
+    },
+    Part {
+        needs: &[Need::Brokers],
+        ..part("brokers", &["cairn-tests/process::notifications::"])
+    },
+    Part {
+        needs: &[Need::AllClients, Need::Terraform],
+        ..part(
+            "clients",
+            &[
+                "cairn-tests/clients::",
+                "suite/compat::all-clients",
+                "suite/rust-sdks::",
+            ],
+        )
+    },
+    Part {
+        needs: &[Need::AllClients, Need::Moto],
+        ..part("moto", &["suite/compat::moto"])
+    },
+    Part {
+        needs: &[Need::AllClients, Need::Garage],
+        ..part("garage", &["suite/compat::garage"])
+    },
+    Part {
+        repeated: &["suite/libraries::"],
+        ..part("libraries", &[])
+    },
+    Part {
+        stage: Some(public_suite::run),
+        ..part("public-suite", &[])
+    },
+    Part {
+        stage: Some(guard::run),
+        ..part("guard", &[])
+    },
+    Part {
+        repeated: &["cairn-tests/sim::crash::", "::check_tests::"],
+        ..part("models", &["cairn-policy/", "cairn-sites/"])
+    },
+    Part {
+        repeated: &["cairn-metadata/raft_cluster::faults::"],
+        ..part("raft", &[])
+    },
+    part("simulation", &["suite/simulation::"]),
+    part("hunt-1", &["suite/hunt-1::"]),
+    part("hunt-2", &["suite/hunt-2::"]),
+    part("hunt-3", &["suite/hunt-3::"]),
+    part("hunt-4", &["suite/hunt-4::"]),
+    part("hunt-5", &["suite/hunt-5::"]),
+    part("hunt-6", &["suite/hunt-6::"]),
+];
+
+/// Returns the parts with these names, or all parts if there is no name.
+pub(super) fn named(names: &[&str]) -> Result<Vec<&'static Part>, String> {
+    if names.is_empty() {
+        return Ok(PARTS.iter().collect());
+    }
+    let find = |name: &&str| {
+        PARTS.iter().find(|part| part.name == *name).ok_or_else(|| {
+            let known: Vec<&str> = PARTS.iter().map(|part| part.name).collect();
+            format!("there is no part {name}; the parts are {}", known.join(" "))
+        })
+    };
+    names.iter().map(find).collect()
+}
+
+/// The part that a long test belongs to.
+pub(super) fn of_long_test(id: &TestId) -> Option<&'static Part> {
+    let id = id.to_string();
+    let longest_match = |part: &'static Part| {
+        let matching = part.long.iter().filter(|pattern| id.contains(*pattern));
+        Some((part, matching.map(|pattern| pattern.len()).max()?))
+    };
+    let matches = PARTS.iter().filter_map(longest_match);
+    matches
+        .max_by_key(|(_, length)| *length)
+        .map(|(part, _)| part)
+}
+
+/// The patterns that match none of all `tests`, for example because a test was renamed.
+pub(super) fn unused_patterns<'t>(tests: impl Iterator<Item = &'t TestId>) -> Vec<&'static str> {
+    let ids: Vec<String> = tests.map(TestId::to_string).collect();
+    let patterns = PARTS.iter().flat_map(Part::patterns);
+    let unused = patterns.filter(|pattern| !ids.iter().any(|id| id.contains(pattern)));
+    unused.collect()
+}
+
+impl Part {
+    pub(super) fn patterns(&self) -> impl Iterator<Item = &'static str> {
+        self.long.iter().chain(self.repeated).copied()
+    }
+
+    pub(super) fn runs(&self, id: &TestId, length: Length) -> bool {
+        let owner = of_long_test(id).filter(|_| length == Length::Long);
+        let id = id.to_string();
+        let is_repeated = self.repeated.iter().any(|pattern| id.contains(pattern));
+        is_repeated || owner.is_some_and(|owner| owner.name == self.name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parts_of(program: &str, name: &str, length: Length) -> Vec<&'static str> {
+        let id = TestId::new(program, name);
+        let running = PARTS.iter().filter(|part| part.runs(&id, length));
+        running.map(|part| part.name).collect()
+    }
+
+    #[test]
+    fn a_long_test_belongs_to_the_part_with_the_longest_pattern() {
+        let process = "cairn-tests/process";
+        assert_eq!(parts_of(process, "growth::a", Length::Long), ["growth"]);
+        assert_eq!(parts_of(process, "tls::a", Length::Long), ["servers"]);
+        assert!(parts_of(process, "growth::a", Length::Short).is_empty());
+        assert!(of_long_test(&TestId::new("cairn-wire/lib", "a")).is_none());
+    }
+
+    #[test]
+    fn a_part_repeats_short_tests_and_those_of_other_parts() {
+        let released = "cairn-tests/released";
+        let short = parts_of(released, "cluster_upgrade::a", Length::Short);
+        assert_eq!(short, ["upgrade-oldest"]);
+        let long = parts_of(released, "cluster_leaders::a", Length::Long);
+        assert_eq!(long, ["upgrade", "upgrade-oldest"]);
+    }
+
+    #[test]
+    fn an_unknown_name_lists_the_parts() {
+        assert_eq!(named(&[]).unwrap().len(), PARTS.len());
+        assert_eq!(named(&["raft", "guard"]).unwrap()[1].name, "guard");
+        let refusal = named(&["raft", "rafts"]).err().unwrap();
+        assert!(PARTS.iter().all(|part| refusal.contains(part.name)));
+    }
+
+    #[test]
+    fn a_pattern_without_a_test_is_reported() {
+        let unused = unused_patterns([TestId::new("cairn-tests/cluster", "a")].iter());
+        assert!(unused.contains(&"cairn-tests/cluster::voters::"));
+        assert!(!unused.contains(&"cairn-tests/cluster::"));
+    }
+}
