@@ -30,16 +30,18 @@ const WITHOUT_OPTION: [&str; 18] = [
 ];
 
 /// Variables of `docker/compose.yaml`, of the build and of the project's own tests.
-const OF_OTHERS: [&str; 12] = [
+const OF_OTHERS: &[&str] = &[
     "CAIRN_BIN",
     "CAIRN_CLIENTS",
     "CAIRN_COMMIT",
+    "CAIRN_CONFORMANCE",
     "CAIRN_CONSOLE_PORT",
     "CAIRN_IMAGE",
     "CAIRN_LONG",
     "CAIRN_NOFILE",
     "CAIRN_RECORD_RELEASE",
     "CAIRN_RELEASED",
+    "CAIRN_RELEASE_ARCHIVE",
     "CAIRN_SEED",
     "CAIRN_SEEDS",
     "CAIRN_STORE_KILL_DIR",

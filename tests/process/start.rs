@@ -185,11 +185,13 @@ fn an_unknown_bootstrap_key_is_refused_with_its_line() {
 
 #[test]
 fn the_conformance_bootstrap_loads() {
-    let shared = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/conformance");
-    let file = shared.join("bootstrap.toml");
-    if !file.exists() {
-        return skip::machine("there is no folder shared/conformance next to the repository");
-    }
+    let folder = std::env::var_os("CAIRN_CONFORMANCE");
+    let file = folder.map(|folder| Path::new(&folder).join("bootstrap.toml"));
+    let Some(file) = file.filter(|file| file.exists()) else {
+        return skip::machine(
+            "CAIRN_CONFORMANCE names no folder with the settings of the public suite",
+        );
+    };
     let mut site = Site::new(1);
     site.arguments = vec![
         "--bootstrap".to_owned(),

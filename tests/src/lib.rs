@@ -37,6 +37,7 @@
 //! - `CAIRN_BIN`: the binary under test. It is built if the variable is not set.
 //! - `CAIRN_RELEASED`: the binary of a released build for upgrade tests.
 //! - `CAIRN_CLIENTS`: the folder in which `cargo xtask clients` installs pip packages.
+//! - `CAIRN_CONFORMANCE`: the folder with the runner and the settings of the public S3 suite.
 //! - `CAIRN_SEED`: repeats a run with this seed.
 //! - `CAIRN_LONG`: runs longer.
 //! - `CAIRN_PICTURES`: the folder to which the test of the web console writes the pictures of the manual.

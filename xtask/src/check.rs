@@ -7,6 +7,7 @@
 //! fmt ─ clippy ─ deny          external tools, judged by their exit code
 //! floors ─ dependencies        from cargo metadata: which crate may depend on which
 //! names ─ sizes ─ sources      paths of the tree, lengths of files and crates, and words reserved for some files
+//! outside                      references to files beside the repository
 //! fields                       the numbers in the .proto files
 //! manifests ─ documents        Cargo.toml, cargo settings, pages and references to them
 //! ```
@@ -18,6 +19,7 @@ mod floors;
 mod manifests;
 pub(crate) mod metadata;
 mod names;
+mod outside;
 mod sizes;
 mod sources;
 mod violation;
@@ -153,6 +155,9 @@ fn rules_over_tree(repository: &Repository) -> Finding {
             found.extend(sources::violations(file));
         }
         found.extend(manifests::violations(file));
+    }
+    for file in paths.iter().filter_map(|path| repository.file(path)) {
+        found.extend(outside::violations(&file, &paths));
     }
     found.extend(fields::violations(repository));
     found.extend(sizes::of_crates(&files));

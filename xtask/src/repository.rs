@@ -73,14 +73,15 @@ impl Repository {
     pub(crate) fn files(&self, paths: &[String], extension: &str) -> Vec<SourceFile> {
         let ending = format!(".{extension}");
         let wanted = paths.iter().filter(|path| path.ends_with(&ending));
-        wanted
-            .filter_map(|path| {
-                Some(SourceFile {
-                    text: std::fs::read_to_string(self.root.join(path)).ok()?,
-                    path: path.clone(),
-                })
-            })
-            .collect()
+        wanted.filter_map(|path| self.file(path)).collect()
+    }
+
+    /// Reads a file, unless it is not text.
+    pub(crate) fn file(&self, path: &str) -> Option<SourceFile> {
+        Some(SourceFile {
+            text: std::fs::read_to_string(self.root.join(path)).ok()?,
+            path: path.to_owned(),
+        })
     }
 }
 

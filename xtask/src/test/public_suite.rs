@@ -8,34 +8,30 @@
 //!                            a failure without a reason, or a reason without a failure, counts as failed
 //! ```
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use super::tally::Tally;
-use super::{Bench, Build};
+use super::{Bench, Build, path_in};
 use crate::console;
 use crate::subprocess::run_shown;
 
-/// Names of the runner and of its settings, in a folder next to the repository.
+/// Names of the runner and of its settings, in the folder that `CAIRN_CONFORMANCE` names.
 const RUNNER: &str = "s3tests-run";
 const BOOTSTRAP: &str = "bootstrap.toml";
 
 pub(super) fn run(bench: &Bench<'_>) -> Tally {
-    let given = |name: &str| std::env::var_os(name).map(PathBuf::from);
-    let beside = bench.repository.root().join("../shared/conformance");
-    let folder = given("CAIRN_CONFORMANCE").unwrap_or(beside);
-    let clone = given("S3TESTS_REPO").or_else(|| given("S3TESTS_DIR"));
-    match missing(&folder, clone.as_deref()) {
-        Some(why) => {
-            console::say(&format!("skipped: public suite: {why}"));
-            Tally {
-                skipped: 1,
-                ..Tally::default()
-            }
-        }
-        None if Build::binaries(bench) => suite(bench, &folder),
-        None => Tally::of_exit(false),
-    }
+    let clone = path_in("S3TESTS_REPO").or_else(|| path_in("S3TESTS_DIR"));
+    let why = match path_in("CAIRN_CONFORMANCE") {
+        None => format!("CAIRN_CONFORMANCE names no folder with {RUNNER}"),
+        Some(folder) => match missing(&folder, clone.as_deref()) {
+            Some(why) => why,
+            None if Build::binaries(bench) => return suite(bench, &folder),
+            None => return Tally::of_exit(false),
+        },
+    };
+    console::say(&format!("skipped: public suite: {why}"));
+    Tally::of_skip()
 }
 
 /// Returns why the suite cannot run here.

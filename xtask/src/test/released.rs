@@ -1,7 +1,7 @@
 //! Provides the program of a release, from which the tests upgrade.
 //!
 //! ```text
-//! CAIRN_RELEASED ─ or ─ ../shared/released/COMMIT/cairn.xz ─ or, with --long ─ a build of the commit
+//! CAIRN_RELEASED ─ or ─ CAIRN_RELEASE_ARCHIVE/COMMIT/cairn.xz ─ or, with --long or CI=true ─ a build of the commit
 //! ```
 //!
 //! The program is kept in `target/released/COMMIT`, so a later short run finds what a long run has built.
@@ -18,10 +18,10 @@ use crate::subprocess::{cargo, run_quiet, run_shown};
 
 /// The list of releases: version and commit, the newest one last.
 const RELEASES: &str = "tests/released/releases.tsv";
-/// The folder beside the repository that has the programs of releases.
-const ARCHIVE: &str = "../shared/released";
+/// The variable that names a folder with the packed programs of releases.
+const ARCHIVE: &str = "CAIRN_RELEASE_ARCHIVE";
 
-/// Returns the program, or `None` if only a long run could provide it.
+/// Returns the program, or `None` if a short run outside of CI would have to build it.
 pub(super) fn program(bench: &Bench<'_>) -> Result<Option<PathBuf>, String> {
     let root = bench.repository.root();
     let list = fs::read_to_string(root.join(RELEASES)).map_err(about(Path::new(RELEASES)))?;
@@ -39,14 +39,14 @@ pub(super) fn program(bench: &Bench<'_>) -> Result<Option<PathBuf>, String> {
         return Ok(Some(program));
     }
     fs::create_dir_all(&folder).map_err(about(&folder))?;
-    let packed = root.join(ARCHIVE).join(commit).join("cairn.xz");
-    let complete = if packed.is_file() {
+    let packed = path_in(ARCHIVE).map(|archive| archive.join(commit).join("cairn.xz"));
+    let complete = if let Some(packed) = packed.filter(|packed| packed.is_file()) {
         unpack(&packed, &folder)?
-    } else if bench.length == Length::Long {
+    } else if bench.length == Length::Long || bench.strict {
         build(root, commit, &folder)?
     } else {
         console::say(&format!(
-            "there is no {ARCHIVE}/{commit}/cairn.xz; `--long` builds the release from its commit"
+            "{ARCHIVE} names no folder with {commit}/cairn.xz; `--long upgrade` builds the release from its commit"
         ));
         return Ok(None);
     };
