@@ -5,6 +5,7 @@
 //! cargo xtask audit [DATABASE]           looks for known vulnerabilities in the dependencies
 //! cargo xtask clients [--long]           installs the S3 clients that the tests run
 //! cargo xtask clients --accept [--long]  runs them; writes compat-suite/results and the pages made from it
+//! cargo xtask code-size --accept         stores the size of the machine code that the last run has measured
 //! cargo xtask fields --accept            adds the new fields of the .proto files to their list
 //! cargo xtask guard --accept             measures the cost of some requests and stores it as the new limit
 //! cargo xtask bench-peers ...            compares the speed of Cairn and of other servers, see `test::peers`
@@ -39,7 +40,7 @@ use std::process::ExitCode;
 
 use repository::Repository;
 
-const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | clients [--accept] [--long] | fields --accept | guard --accept | bench-peers ... | bench-floor | bench-repair [CASE ...] | package [--binary FILE] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
+const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | clients [--accept] [--long] | code-size --accept | fields --accept | guard --accept | bench-peers ... | bench-floor | bench-repair [CASE ...] | package [--binary FILE] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -56,6 +57,7 @@ fn main() -> ExitCode {
         ["bench-peers", words @ ..] => bench_peers(&repository, words),
         ["bench-floor"] => test::bench_peers(&repository, &test::PeerOptions::floor()),
         ["bench-repair", cases @ ..] => bench_repair(&repository, cases),
+        ["code-size", "--accept"] => test::accept_code_size(&repository),
         ["fields", "--accept"] => check::fields::accept(&repository)
             .inspect_err(|why| console::say(why))
             .is_ok(),

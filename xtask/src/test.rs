@@ -1,16 +1,17 @@
 //! `cargo xtask test`: runs all checks and tests and counts the results.
 //!
 //! ```text
-//! check ─┬─ build ────────┬─ tests: one schedule for the tests of all crates, the scenarios,
-//!        └─ installation ─┘         the S3 clients, the libraries, the doc tests and the simulation
+//! check ─┬─ build ────────┬─ code size ─ tests: one schedule for the tests of all crates, the scenarios,
+//!        └─ installation ─┘                     the S3 clients, the libraries, the doc tests and the simulation
 //! ```
 //!
-//! Each part of the long run has these stages too, without the check; see [`parts`].
+//! Each part of the long run has these stages too, without the check and the code size; see [`parts`].
 //!
 //! Every stage adds its counts to one [`Tally`]. If a suite fails without reporting a failed test, it counts one failure.
 
 mod changed;
 mod clients;
+mod code_size;
 mod compat;
 mod doc_tests;
 mod guard;
@@ -261,6 +262,9 @@ fn build_and_test(
     let Some(programs) = &build.programs else {
         return;
     };
+    if plan.is_complete_short_run() {
+        stages.run("code size", || code_size::of_dev_build(bench));
+    }
     stages.run(&format!("{prefix}tests"), || {
         tested(bench, &plan, programs).unwrap_or_else(|why| {
             console::say(&why);
@@ -384,6 +388,13 @@ pub(crate) fn accept_guard(repository: &Repository) -> bool {
 pub(crate) fn accept_times(repository: &Repository) -> bool {
     let target = target_folder(repository);
     let stored = target.and_then(|target| times::accept(repository.root(), &target));
+    stored.inspect_err(|why| console::say(why)).is_ok()
+}
+
+/// Stores the measured sizes of the machine code as the new limits.
+pub(crate) fn accept_code_size(repository: &Repository) -> bool {
+    let target = target_folder(repository);
+    let stored = target.and_then(|target| code_size::accept(repository.root(), &target));
     stored.inspect_err(|why| console::say(why)).is_ok()
 }
 

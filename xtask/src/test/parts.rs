@@ -6,7 +6,7 @@
 
 use super::runner::TestId;
 use super::tally::Tally;
-use super::{Bench, Length, guard, public_suite};
+use super::{Bench, Length, code_size, guard, public_suite};
 
 /// What a part needs beyond the programs of the short run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -152,6 +152,10 @@ pub(super) const PARTS: &[Part] = &[
     Part {
         stage: Some(guard::run),
         ..part("guard", &[])
+    },
+    Part {
+        stage: Some(code_size::of_release_build),
+        ..part("code-size", &[])
     },
     Part {
         repeated: &["cairn-tests/sim::crash::", "::check_tests::"],

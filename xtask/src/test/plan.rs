@@ -25,6 +25,10 @@ pub(super) struct Chosen {
 }
 
 impl Plan<'_> {
+    pub(super) fn is_complete_short_run(&self) -> bool {
+        self.part.is_none() && *self.selection == Selection::All
+    }
+
     /// The arguments with which cargo selects the targets.
     pub(super) fn targets(&self) -> BTreeSet<String> {
         match (self.part, self.selection) {
@@ -36,7 +40,7 @@ impl Plan<'_> {
     pub(super) fn choose(&self, jobs: Vec<Job>) -> Chosen {
         let mut chosen = Chosen::default();
         // Only the complete short run builds every program.
-        if self.part.is_none() && *self.selection == Selection::All {
+        if self.is_complete_short_run() {
             let unused = parts::unused_patterns(jobs.iter().map(|job| &job.id));
             let mistakes = unused.iter().map(|text| format!("no test matches {text}"));
             chosen.mistakes.extend(mistakes);
