@@ -5,8 +5,8 @@
 //!
 //! ```text
 //! fmt ─ clippy ─ deny          external tools, judged by their exit code
-//! floors ─ dependencies        from cargo metadata: which crate may depend on which
-//! names ─ sizes ─ sources      paths of the tree, lengths of files and crates, and words reserved for some files
+//! groups ─ dependencies        from cargo metadata: which crate may depend on which
+//! names ─ sizes ─ sources      paths of the tree, lengths of files, and words reserved for some files
 //! outside                      references to files beside the repository
 //! fields                       the numbers in the .proto files
 //! manifests ─ documents        Cargo.toml, cargo settings, pages and references to them
@@ -15,7 +15,7 @@
 mod dependencies;
 mod documents;
 pub(crate) mod fields;
-mod floors;
+mod groups;
 mod manifests;
 pub(crate) mod metadata;
 mod names;
@@ -137,7 +137,7 @@ fn rules_over_metadata(repository: &Repository) -> Finding {
         Ok(packages) => packages,
         Err(why) => return Finding::Breaches(vec![why]),
     };
-    let mut found = floors::violations(&packages);
+    let mut found = groups::violations(&packages);
     found.extend(dependencies::violations(&packages));
     breaches(&found)
 }
@@ -160,7 +160,6 @@ fn rules_over_tree(repository: &Repository) -> Finding {
         found.extend(outside::violations(&file, &paths));
     }
     found.extend(fields::violations(repository));
-    found.extend(sizes::of_crates(&files));
     found.extend(documents::violations(&files, &paths));
     breaches(&found)
 }

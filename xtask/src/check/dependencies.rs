@@ -3,7 +3,7 @@
 //! The rule reads `cargo metadata`, so it also runs where cargo-deny is not installed. `deny.toml` has the
 //! rules about licences, sources and indirect dependencies.
 
-use super::floors::{APART, TESTS};
+use super::groups::Group;
 use super::metadata::{Dependency, Kind, Package};
 use super::violation::Violation;
 
@@ -55,14 +55,28 @@ const ONLY: [(&str, &[&str]); 16] = [
     ("rand", &[]),
 ];
 
-/// Async runtime crates. The levels 0 to 2 do not use them, except for the packages in [`RUNTIME_ALLOWED_BELOW`].
+/// Async runtime crates. The shared crates do not use them, except for those in [`SHARED_WITH_RUNTIME`].
 const RUNTIME: [&str; 3] = ["tokio", "hyper-util", "tower"];
-const RUNTIME_ALLOWED_BELOW: [&str; 2] = ["cairn-rpc", "cairn-world"];
-const LAST_PURE_FLOOR: u64 = 2;
+const SHARED_WITH_RUNTIME: [&str; 2] = ["cairn-rpc", "cairn-world"];
+/// The crates of other groups that use no async runtime either.
+const WITHOUT_RUNTIME: [&str; 5] = [
+    "cairn-keyspace",
+    "cairn-objects",
+    "cairn-policy",
+    "cairn-s3",
+    "cairn-transfer",
+];
 
-/// Whether a package is part of the product. Tests and tools are not.
 fn is_product(package: &Package) -> bool {
-    package.name != TESTS && package.floor.is_none_or(|floor| floor < APART)
+    Group::of(package).is_none_or(Group::is_product)
+}
+
+fn may_use_runtime(package: &Package) -> bool {
+    let name = package.name.as_str();
+    if Group::of(package) == Some(Group::Shared) {
+        return SHARED_WITH_RUNTIME.contains(&name);
+    }
+    !WITHOUT_RUNTIME.contains(&name)
 }
 
 /// Returns every direct dependency that breaks a rule.
@@ -94,12 +108,10 @@ fn breach(package: &Package, dependency: &Dependency) -> Option<Violation> {
             _ => format!("only {} may use it directly", owners.join(" and ")),
         }
     } else {
-        let pure = package.floor.is_some_and(|floor| floor <= LAST_PURE_FLOOR);
-        let allowed = RUNTIME_ALLOWED_BELOW.contains(&package.name.as_str());
-        if !pure || allowed || !RUNTIME.contains(&name) {
+        if !RUNTIME.contains(&name) || may_use_runtime(package) {
             return None;
         }
-        "levels 0 to 2 use no async runtime; pass time and bytes as arguments".to_owned()
+        "this crate uses no async runtime; pass time and bytes as arguments".to_owned()
     };
     Some(Violation {
         path: package.manifest.clone(),
@@ -115,41 +127,38 @@ mod tests {
     use super::super::metadata::sample;
     use super::*;
 
-    fn found(name: &str, floor: u64, outside: &str, kind: Kind) -> usize {
-        violations(&[sample(name, floor, &[(outside, kind)])]).len()
+    fn found(folder: &str, outside: &str, kind: Kind) -> usize {
+        violations(&[sample(folder, &[(outside, kind)])]).len()
     }
 
     #[test]
     fn each_owned_crate_is_refused_elsewhere_and_allowed_at_home() {
         for (outside, owners) in ONLY {
-            assert_eq!(
-                found("cairn-model", 0, outside, Kind::Normal),
-                1,
-                "{outside}"
-            );
+            assert_eq!(found("shared/model", outside, Kind::Normal), 1, "{outside}");
             for owner in owners {
-                assert_eq!(
-                    found(owner, 3, outside, Kind::Normal),
-                    0,
-                    "{outside} in {owner}"
-                );
+                let package = Package {
+                    name: (*owner).to_owned(),
+                    ..sample("node", &[(outside, Kind::Normal)])
+                };
+                assert_eq!(violations(&[package]), [], "{outside} in {owner}");
             }
         }
     }
 
     #[test]
-    fn pure_floors_have_no_runtime() {
-        assert_eq!(found("cairn-erasure", 1, "tokio", Kind::Normal), 1);
-        assert_eq!(found("cairn-model", 0, "tokio", Kind::Build), 1);
-        assert_eq!(found("cairn-s3", 2, "tokio", Kind::Normal), 1);
-        assert_eq!(found("cairn-world", 1, "tokio", Kind::Normal), 0);
-        assert_eq!(found("cairn-rpc", 2, "tokio", Kind::Normal), 0);
+    fn pure_crates_have_no_runtime() {
+        assert_eq!(found("shared/erasure", "tokio", Kind::Normal), 1);
+        assert_eq!(found("shared/model", "tokio", Kind::Build), 1);
+        assert_eq!(found("gateway/core/s3", "tokio", Kind::Normal), 1);
+        assert_eq!(found("gateway/core/data", "tokio", Kind::Normal), 0);
+        assert_eq!(found("shared/world", "tokio", Kind::Normal), 0);
+        assert_eq!(found("shared/rpc", "tokio", Kind::Normal), 0);
     }
 
     #[test]
     fn tests_and_dev_dependencies_are_free() {
-        assert_eq!(found(TESTS, 8, "quinn", Kind::Normal), 0);
-        assert_eq!(found("cairn-xtask", APART, "quinn", Kind::Normal), 0);
-        assert_eq!(found("cairn-erasure", 1, "tokio", Kind::Development), 0);
+        assert_eq!(found("tests", "quinn", Kind::Normal), 0);
+        assert_eq!(found("xtask", "quinn", Kind::Normal), 0);
+        assert_eq!(found("shared/erasure", "tokio", Kind::Development), 0);
     }
 }

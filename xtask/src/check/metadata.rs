@@ -20,6 +20,8 @@ pub(crate) enum Kind {
 pub(crate) struct Dependency {
     pub(crate) name: String,
     pub(crate) kind: Kind,
+    /// Whether only a feature selects it.
+    pub(crate) is_optional: bool,
 }
 
 /// One package of the workspace.
@@ -28,8 +30,6 @@ pub(crate) struct Package {
     pub(crate) name: String,
     /// Path of its `Cargo.toml`, relative to the root.
     pub(crate) manifest: String,
-    /// The level: `[package.metadata.cairn] floor`.
-    pub(crate) floor: Option<u64>,
     pub(crate) dependencies: Vec<Dependency>,
 }
 
@@ -57,9 +57,6 @@ fn read_package(package: &Value, root: &Path) -> Result<Package, String> {
         .unwrap_or(manifest)
         .to_string_lossy()
         .into_owned();
-    let floor = package
-        .pointer("/metadata/cairn/floor")
-        .and_then(Value::as_u64);
     let listed = package.get("dependencies").and_then(Value::as_array);
     let listed = listed.ok_or_else(|| format!("{name}: no dependencies"))?;
     let dependencies = listed
@@ -69,7 +66,6 @@ fn read_package(package: &Value, root: &Path) -> Result<Package, String> {
     Ok(Package {
         name,
         manifest,
-        floor,
         dependencies,
     })
 }
@@ -82,7 +78,12 @@ fn read_dependency(dependency: &Value) -> Result<Dependency, String> {
         Some("build") => Kind::Build,
         Some(other) => return Err(format!("{name}: unknown dependency kind {other}")),
     };
-    Ok(Dependency { name, kind })
+    let is_optional = dependency.get("optional") == Some(&Value::Bool(true));
+    Ok(Dependency {
+        name,
+        kind,
+        is_optional,
+    })
 }
 
 fn text(value: &Value, field: &str) -> Result<String, String> {
@@ -92,18 +93,18 @@ fn text(value: &Value, field: &str) -> Result<String, String> {
         .ok_or_else(|| format!("no {field} in {value:.200}"))
 }
 
-/// A package for unit tests of the rules.
+/// A package for unit tests of the rules, named after its folder.
 #[cfg(test)]
-pub(crate) fn sample(name: &str, floor: u64, dependencies: &[(&str, Kind)]) -> Package {
+pub(crate) fn sample(folder: &str, dependencies: &[(&str, Kind)]) -> Package {
     Package {
-        name: name.to_owned(),
-        manifest: format!("{name}/Cargo.toml"),
-        floor: Some(floor),
+        name: format!("cairn-{}", folder.rsplit('/').next().unwrap_or(folder)),
+        manifest: format!("{folder}/Cargo.toml"),
         dependencies: dependencies
             .iter()
             .map(|(name, kind)| Dependency {
                 name: (*name).to_owned(),
                 kind: *kind,
+                is_optional: false,
             })
             .collect(),
     }
@@ -115,19 +116,18 @@ mod tests {
 
     const TWO: &str = r#"{"packages":[
         {"name":"cairn-wire","manifest_path":"/r/shared/wire/Cargo.toml",
-         "metadata":{"cairn":{"floor":1}},
-         "dependencies":[{"name":"prost","kind":null},{"name":"proptest","kind":"dev"},
+         "dependencies":[{"name":"prost","kind":null,"optional":true},{"name":"proptest","kind":"dev"},
                          {"name":"protox","kind":"build"}]},
-        {"name":"bare","manifest_path":"/r/bare/Cargo.toml","metadata":null,"dependencies":[]}]}"#;
+        {"name":"bare","manifest_path":"/r/bare/Cargo.toml","dependencies":[]}]}"#;
 
     #[test]
-    fn reads_floors_and_kinds() {
+    fn reads_manifests_and_dependencies() {
         let packages = read(TWO).unwrap();
         assert_eq!(packages[0].manifest, "shared/wire/Cargo.toml");
-        assert_eq!(packages[0].floor, Some(1));
         let kinds: Vec<Kind> = packages[0].dependencies.iter().map(|d| d.kind).collect();
         assert_eq!(kinds, [Kind::Normal, Kind::Development, Kind::Build]);
-        assert_eq!(packages[1].floor, None);
+        let optional = packages[0].dependencies.iter().map(|d| d.is_optional);
+        assert_eq!(Vec::from_iter(optional), [true, false, false]);
     }
 
     #[test]

@@ -184,8 +184,8 @@ mod tests {
             .map(|name| (*name, Kind::Normal))
             .collect();
         Package {
-            manifest: format!("{folder}/Cargo.toml"),
-            ..sample(name, 0, &dependencies)
+            name: name.to_owned(),
+            ..sample(folder, &dependencies)
         }
     }
 

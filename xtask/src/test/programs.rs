@@ -145,9 +145,12 @@ mod tests {
             message("bin", "tool", false, true),
             message("lib", "a", true, true),
         ];
-        let programs = built(&messages.concat(), Path::new("/r"), &[sample("a", 0, &[])]);
+        let programs = built(&messages.concat(), Path::new("/r"), &[sample("a", &[])]);
         let found: Vec<_> = programs.iter().map(|p| (&*p.name, p.has_tests)).collect();
-        assert_eq!(found, [("a/lib", true), ("a/simulation", false)]);
+        assert_eq!(
+            found,
+            [("cairn-a/lib", true), ("cairn-a/simulation", false)]
+        );
         assert_eq!(programs[0].folder(), Path::new("/r/a"));
     }
 
