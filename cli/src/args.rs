@@ -82,42 +82,42 @@ pub(crate) struct Args {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a whole store in one process, on one or more directories, or one machine of a cluster
+    /// Run a standalone server on one or more directories, or one server of a cluster
     Server(Box<ServerArgs>),
-    /// Run a storage node of a cluster, with or without a replica of the metadata
+    /// Run a storage node, optionally with a metadata replica
     StorageNode(StorageNodeArgs),
-    /// Run a gateway, which serves S3 in front of a cluster
+    /// Run a gateway, which serves the S3 API for a cluster
     Gateway(Box<GatewayArgs>),
-    /// Create a one-time token with which a node joins a cluster
+    /// Create a one-time token for a node to join a cluster
     Token(TokenArgs),
-    /// Replace the credentials of a cluster's root user, for example if they are lost
+    /// Reset the root credentials of a cluster, for example after losing them
     RootKeys(RootKeysArgs),
-    /// Restore a cluster from a backup or from its last voter: makes a new cluster of one stopped voter's directory
+    /// Recover a cluster from a metadata backup, or from one surviving voter after losing quorum
     Restore(RestoreArgs),
-    /// Check whether a process works. Exit code 0: it does; 1: it does not, and the output says why
+    /// Check the health of a running process. Exits with 1 and prints the reason if the process is unhealthy
     Health(HealthArgs),
-    /// Check whether this machine can run Cairn: clock, ports, disks, limits. Exit code 1 if it cannot
+    /// Check that this machine can run Cairn: clock, ports, disks and limits. Exits with 1 if a check fails
     Doctor(DoctorArgs),
-    /// Print a profile for ~/.aws/config with endpoint, region and keys
+    /// Print a profile for ~/.aws/config with the endpoint, region and credentials
     Profile(ProfileArgs),
-    /// Put load on an S3 endpoint and measure rate, latency and the processor time of the server
+    /// Benchmark an S3 endpoint: throughput, latency and the server's CPU time
     Bench(BenchArgs),
-    /// Print the completions for a shell
+    /// Print a shell completion script
     Completions(CompletionsArgs),
-    /// Write the manual pages to a directory
+    /// Write the man pages to a directory
     Manual(ManualArgs),
-    /// Run a cluster on this machine for development
+    /// Tools for local development
     #[command(subcommand)]
     Dev(DevCommand),
-    /// Inspect and change a running store
+    /// Inspect and administer a running store
     Admin(AdminArgs),
-    /// Keep clusters in several places equal, while all of them accept writes
+    /// Manage multi-site (active-active) replication between clusters
     Site(AdminArgs<SiteCommand>),
-    /// Upload or download a file or a folder, and transfer only what the other side lacks
+    /// Upload or download files, transferring only the data that the destination does not have yet
     Cp(CpArgs),
-    /// Make a prefix equal to a folder, or a folder equal to a prefix
+    /// Synchronize a local folder to a prefix, or a prefix to a local folder
     Sync(SyncArgs),
-    /// Rename an object or a folder inside of its bucket, without copying. Exit code 1 if an object stays behind
+    /// Rename an object or folder within its bucket, without copying data. Exits with 1 if any object was not moved
     Mv(MvArgs),
     /// List buckets or objects
     Ls(LsArgs),
@@ -125,35 +125,35 @@ pub(crate) enum Command {
     Find(FindArgs),
     /// Show the sizes of folders or buckets
     Du(DuArgs),
-    /// Freeze the state of a bucket, and compare, restore or fork it later
+    /// Create, compare, restore and fork bucket snapshots
     Snapshot(AdminArgs<BucketSnapshotCommand>),
-    /// Get the proof that an object was stored, changed or deleted
+    /// Get a receipt, which proves that an object was stored, changed or deleted
     Receipt(AdminArgs<ReceiptCommand>),
-    /// Check a receipt or the copy of a log, without the store. Exit code 1 if it proves nothing
+    /// Verify a receipt or a copy of a transparency log offline. Exits with 1 if verification fails
     Verify(VerifyArgs),
-    /// Run a witness, which signs a checkpoint of a log only if it extends the last one
+    /// Run a witness, which cosigns a log's checkpoint only if it is consistent with the previous checkpoint
     Witness(WitnessArgs),
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct CompletionsArgs {
-    /// Shell that gets them
+    /// Shell to generate the script for
     pub(crate) shell: Shell,
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct ManualArgs {
-    /// Directory for the pages, which is created if it does not exist
+    /// Output directory, created if it does not exist
     pub(crate) dir: PathBuf,
 }
 
 /// Options of the S3 port.
 #[derive(Debug, Parser)]
 pub(crate) struct ServeArgs {
-    /// Address of the S3 port.
+    /// Listen address for the S3 API
     #[arg(long, visible_alias = "address", default_value = "127.0.0.1:9000", env = "CAIRN_LISTEN", value_parser = Setting(typed::listen_address))]
     pub(crate) listen: SocketAddr,
-    /// Serve HTTPS with this certificate (PEM, followed by its chain). Renewed files are taken within seconds
+    /// Serve HTTPS with this certificate (PEM, followed by its chain). Renewed certificates are reloaded within seconds
     #[arg(
         long,
         value_name = "FILE",
@@ -162,7 +162,7 @@ pub(crate) struct ServeArgs {
         value_parser = setting::path()
     )]
     pub(crate) tls_cert: Option<PathBuf>,
-    /// Private key of the certificate (PEM: PKCS#8, SEC1 or PKCS#1)
+    /// Private key for the certificate (PEM: PKCS#8, SEC1 or PKCS#1)
     #[arg(
         long,
         value_name = "FILE",
@@ -171,14 +171,14 @@ pub(crate) struct ServeArgs {
         value_parser = setting::path()
     )]
     pub(crate) tls_key: Option<PathBuf>,
-    /// Serve HTTPS with a self-signed certificate, which is created once and kept in the first directory
+    /// Serve HTTPS with a self-signed certificate, which is generated once and stored in the first directory
     #[arg(long, conflicts_with_all = ["tls_cert", "tls_key"])]
     pub(crate) tls_self_signed: bool,
-    /// Domain for virtual-hosted buckets: requests to BUCKET.NAME address the bucket. Can be given more than once
+    /// Domain for virtual-hosted-style requests, which address a bucket as BUCKET.NAME. Can be repeated
     #[arg(long = "domain", value_name = "NAME", value_parser = Setting(parse::domain))]
     pub(crate) domains: Vec<String>,
-    /// Domain for websites: requests to BUCKET.NAME get the website of the bucket, and requests to NAME that of the
-    /// bucket NAME. Can be given more than once; the variable separates names with commas
+    /// Domain for static websites: BUCKET.NAME serves the website of BUCKET, and NAME serves that of the bucket called
+    /// NAME. Can be repeated, or given as a comma-separated list
     #[arg(
         long = "website-domain",
         value_name = "NAME",
@@ -187,8 +187,8 @@ pub(crate) struct ServeArgs {
         value_parser = Setting(parse::domain)
     )]
     pub(crate) website_domains: Vec<String>,
-    /// Seconds for which the server still accepts requests after SIGTERM, while `/health/ready` returns 503. Choose the
-    /// time that the load balancer needs to notice
+    /// Seconds to keep accepting requests after SIGTERM while `/health/ready` returns 503. Set this to the time your
+    /// load balancer needs to take the server out of rotation
     #[arg(
         long,
         value_name = "SECONDS",
@@ -196,15 +196,15 @@ pub(crate) struct ServeArgs {
         value_parser = parse::leave
     )]
     pub(crate) leave: u64,
-    /// Refuse presigned URLs and forms with Signature Version 2, which boto3, aws-cli 1 and s3cmd create by default
+    /// Reject presigned URLs and POST forms that use Signature Version 2, the default in boto3, aws-cli 1 and s3cmd
     #[arg(long)]
     pub(crate) no_signature_v2: bool,
-    /// What the ETags of new objects are made of: md5, as on AWS, or crc64nvme, with which large uploads take less
-    /// processor time. Clients do not compare such ETags with an MD5
+    /// ETag algorithm for new objects: md5, as on AWS, or crc64nvme, which uses less CPU time for large uploads.
+    /// Clients do not treat crc64nvme ETags as MD5 checksums
     #[arg(long, value_name = "KIND", default_value = "md5", env = "CAIRN_ETAG", value_parser = Setting(parse::etag))]
     pub(crate) etag: EtagKind,
-    /// Encrypt every new object (SSE-S3), unless the request or the bucket says how. Give this to all gateways of a
-    /// cluster
+    /// Encrypt new objects with SSE-S3 unless the request or the bucket specifies an encryption method. Set this on
+    /// every gateway of a cluster
     #[arg(
         long,
         env = "CAIRN_ENCRYPT",
@@ -212,7 +212,7 @@ pub(crate) struct ServeArgs {
         value_parser = Setting(typed::switch)
     )]
     pub(crate) encrypt: bool,
-    /// Accept keys for objects (SSE-C) over plain HTTP. Use it only where nobody else sees the traffic
+    /// Accept customer-provided keys (SSE-C) over plain HTTP. Use this only on a trusted network
     #[arg(
         long,
         env = "CAIRN_SSE_C_OVER_HTTP",
@@ -220,22 +220,22 @@ pub(crate) struct ServeArgs {
         value_parser = Setting(typed::switch)
     )]
     pub(crate) sse_c_over_http: bool,
-    /// HashiCorp Vault or OpenBao, for example `https://vault.example:8200`. Its transit engine has the KMS keys whose ids
-    /// begin with vault/. Another path of the engine than transit follows the port
+    /// URL of HashiCorp Vault or OpenBao, for example `https://vault.example:8200`. Its transit engine holds the KMS
+    /// keys with the ID prefix vault/. Append the engine's mount path to the URL if it is not transit
     #[arg(long, value_name = "URL", env = "CAIRN_VAULT_URL", value_parser = Setting(VaultSettings::parse))]
     pub(crate) vault_url: Option<VaultSettings>,
-    /// Namespace in Vault
+    /// Vault namespace
     #[arg(long, value_name = "NAME", env = "CAIRN_VAULT_NAMESPACE", requires = "vault_url", value_parser = Setting(VaultNamespace::parse))]
     pub(crate) vault_namespace: Option<VaultNamespace>,
-    /// Trusted certificates for Vault (PEM). By default those that the system trusts
+    /// CA certificates for Vault (PEM). Defaults to the system's trusted certificates
     #[arg(long, value_name = "FILE", env = "CAIRN_VAULT_CACERT", requires = "vault_url", value_parser = setting::path())]
     pub(crate) vault_cacert: Option<PathBuf>,
-    /// File with a token for Vault, or with the lines `role_id=ID` and `secret_id=ID` of an AppRole. The same text can also
-    /// be in `CAIRN_VAULT_CREDENTIALS`
+    /// File containing a Vault token, or the lines `role_id=ID` and `secret_id=ID` for AppRole authentication.
+    /// Alternatively, set `CAIRN_VAULT_CREDENTIALS`
     #[arg(long, value_name = "FILE", env = "CAIRN_VAULT_CREDENTIALS_FILE", requires = "vault_url", value_parser = setting::path())]
     pub(crate) vault_credentials_file: Option<PathBuf>,
-    /// Proxies in front of the server, as addresses or ranges such as 10.0.0.0/24. Only their headers
-    /// `X-Forwarded-For`, `X-Forwarded-Proto` and `Forwarded` name the client of a request
+    /// Addresses or ranges of trusted reverse proxies, such as 10.0.0.0/24. The headers `X-Forwarded-For`,
+    /// `X-Forwarded-Proto` and `Forwarded` are honored only from these proxies
     #[arg(
         long,
         value_name = "RANGE,...",
@@ -243,25 +243,24 @@ pub(crate) struct ServeArgs {
         value_parser = parse::range
     )]
     pub(crate) trusted_proxies: Vec<AddressRange>,
-    /// File for the audit log, or - for standard output: a line of JSON for each administrative change and each refused
+    /// Audit log file, or - for standard output. The log has one JSON line per administrative change and per denied
     /// request
     #[arg(long, value_name = "FILE", env = "CAIRN_AUDIT_LOG", value_parser = setting::path())]
     pub(crate) audit_log: Option<PathBuf>,
-    /// Target for the event notifications of buckets, for example orders=https://hooks.example/s3. Can be given more than
-    /// once; the variable separates targets with white space
+    /// Target for bucket event notifications, for example orders=https://hooks.example/s3. Can be repeated, or given as
+    /// a space-separated list
     #[arg(long, value_name = "NAME=URL", env = "CAIRN_NOTIFY", value_parser = Setting(parse::targets))]
     pub(crate) notify: Vec<parse::Targets>,
-    /// File with the credentials of notification targets, a line NAME=CREDENTIALS for each. The same lines can also be in
-    /// `CAIRN_NOTIFY_CREDENTIALS`
+    /// File containing one NAME=CREDENTIALS line per notification target. Alternatively, set `CAIRN_NOTIFY_CREDENTIALS`
     #[arg(long, value_name = "FILE", env = "CAIRN_NOTIFY_CREDENTIALS_FILE", value_parser = setting::path())]
     pub(crate) notify_credentials_file: Option<PathBuf>,
-    /// File with the token with which monitoring reads the names of buckets and accounts in /metrics. The token can also be
-    /// in `CAIRN_METRICS_TOKEN`. Without one, only programs on this machine see these names
+    /// File containing the bearer token that a scraper needs to see bucket and account names in /metrics.
+    /// Alternatively, set `CAIRN_METRICS_TOKEN`. Without a token, only local clients see these names
     #[arg(long, value_name = "FILE", env = "CAIRN_METRICS_TOKEN_FILE", value_parser = setting::path())]
     pub(crate) metrics_token_file: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) traces: TraceArgs,
-    /// Percentage of the requests that are traced. Requests with the header traceparent follow their sender
+    /// Percentage of requests to trace. Requests with a traceparent header follow the sender's sampling decision
     #[arg(
         long,
         value_name = "PERCENT",
@@ -270,7 +269,7 @@ pub(crate) struct ServeArgs {
         value_parser = Setting(typed::percent)
     )]
     pub(crate) trace_percent: f64,
-    /// Allow notification targets on this machine and in private networks
+    /// Allow notification targets at loopback and private addresses
     #[arg(
         long,
         env = "CAIRN_NOTIFY_PRIVATE_ADDRESSES",
@@ -280,7 +279,7 @@ pub(crate) struct ServeArgs {
     pub(crate) notify_private_addresses: bool,
     #[command(flatten)]
     pub(crate) console: ConsoleArgs,
-    /// Allow imports from stores on this machine and in private networks
+    /// Allow imports from stores at loopback and private addresses
     #[arg(
         long,
         env = "CAIRN_IMPORT_PRIVATE_ADDRESSES",
@@ -288,7 +287,7 @@ pub(crate) struct ServeArgs {
         value_parser = Setting(typed::switch)
     )]
     pub(crate) import_private_addresses: bool,
-    /// Allow targets of replication on this machine and in private networks
+    /// Allow replication targets at loopback and private addresses
     #[arg(
         long,
         env = "CAIRN_REPLICATION_PRIVATE_ADDRESSES",
@@ -296,7 +295,7 @@ pub(crate) struct ServeArgs {
         value_parser = Setting(typed::switch)
     )]
     pub(crate) replication_private_addresses: bool,
-    /// Allow witnesses of receipts on this machine and in private networks
+    /// Allow receipt witnesses at loopback and private addresses
     #[arg(
         long,
         env = "CAIRN_WITNESS_PRIVATE_ADDRESSES",
@@ -306,10 +305,12 @@ pub(crate) struct ServeArgs {
     pub(crate) witness_private_addresses: bool,
     #[command(flatten)]
     pub(crate) proxy: proxy::ProxyArgs,
-    /// Exchange changes with other sites without an open UDP port: call them, and answer them on the S3 port
+    /// Enable multi-site replication without opening a UDP port: connect to other sites, and accept their connections
+    /// on the S3 port
     #[arg(long, env = "CAIRN_SITES", action = ArgAction::SetTrue, value_parser = Setting(typed::switch))]
     pub(crate) sites: bool,
-    /// UDP address at which other sites reach this gateway, for example :9200. A site needs this or --sites at one gateway or more
+    /// UDP listen address for connections from other sites, for example :9200. Each site needs this option or --sites
+    /// on at least one gateway
     #[arg(long, value_name = "ADDRESS", env = "CAIRN_SITE_LISTEN", value_parser = Setting(typed::listen_address))]
     pub(crate) site_listen: Option<SocketAddr>,
 }
@@ -362,7 +363,7 @@ impl ServeArgs {
 /// The option for traces, which all processes of a cluster have.
 #[derive(Debug, Parser)]
 pub(crate) struct TraceArgs {
-    /// Send traces of requests to this OpenTelemetry collector (OTLP over HTTP), for example http://127.0.0.1:4318
+    /// Export request traces to this OpenTelemetry collector (OTLP over HTTP), for example http://127.0.0.1:4318
     #[arg(long = "traces", value_name = "URL", env = "CAIRN_TRACES", value_parser = Setting(Collector::parse))]
     pub(crate) collector: Option<Collector>,
 }
@@ -387,8 +388,8 @@ fn hash_threads() -> usize {
 /// Options of the data directories.
 #[derive(Debug, Parser)]
 pub(crate) struct StoreArgs {
-    /// Percentage of each file system that stays free. When less is free, writes are refused with status 507, while
-    /// deletes, compaction and repair continue. Two segments (at most 512 MiB) always stay free
+    /// Percentage of each file system to keep free. Below this reserve, writes fail with status 507, while deletes,
+    /// compaction and repair continue. Two segments (at most 512 MiB) are always kept free
     #[arg(
         long,
         value_name = "PERCENT",
@@ -402,7 +403,7 @@ pub(crate) struct StoreArgs {
 /// The option for scrubbing. It is not among [`StoreArgs`], because `doctor` has no use for it.
 #[derive(Debug, Parser)]
 pub(crate) struct ScrubArgs {
-    /// Days within which all data on the disks is read and checked, from 1 to 365
+    /// Scrub interval in days, from 1 to 365. All stored data is read and checked for bit rot within this period
     #[arg(
         long,
         value_name = "DAYS",
@@ -416,8 +417,9 @@ pub(crate) struct ScrubArgs {
 /// The option for memory, which all processes of a cluster have.
 #[derive(Debug, Parser)]
 pub(crate) struct MemoryArgs {
-    /// Memory that the process may use, for example 512MiB; at least 256MiB. Caches, buffers and the numbers of connections
-    /// and uploads follow from it. By default the limit of the container or service, or half of the machine's memory
+    /// Memory budget of the process, for example 512MiB (minimum 256MiB). Cache sizes, buffers and the limits on
+    /// connections and uploads are derived from it. Defaults to the limit of the container or service, or half of the
+    /// machine's memory
     #[arg(long, value_name = "SIZE", env = "CAIRN_MEMORY", value_parser = Setting(parse::memory))]
     pub(crate) memory: Option<u64>,
 }
@@ -425,16 +427,16 @@ pub(crate) struct MemoryArgs {
 /// The option for the master key. The key itself can only be in the environment, because other users see command lines.
 #[derive(Debug, Default, Parser)]
 pub(crate) struct MasterKeyArgs {
-    /// File with the master key, which encrypts the secret keys of users and the keys of objects: 32 random bytes in
-    /// hexadecimal or base64. The key can also be in `CAIRN_MASTER_KEY`. By default Cairn generates a key and keeps it in
-    /// its data directories
+    /// File containing the master key, which encrypts secret keys and object keys: 32 random bytes in hexadecimal or
+    /// base64. Alternatively, set `CAIRN_MASTER_KEY`. By default, Cairn generates a key and stores it in the data
+    /// directories
     #[arg(long = "master-key-file", value_name = "FILE", env = "CAIRN_MASTER_KEY_FILE", value_parser = setting::path())]
     pub(crate) file: Option<PathBuf>,
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct ServerArgs {
-    /// Data directories, one for each disk. Up to three of them also hold a copy of the metadata
+    /// Data directories, one per disk. Up to three of them also hold a copy of the metadata
     #[arg(required = true)]
     pub(crate) dirs: Vec<PathBuf>,
     #[command(flatten)]
@@ -449,23 +451,25 @@ pub(crate) struct ServerArgs {
     pub(crate) memory: MemoryArgs,
     #[command(flatten)]
     pub(crate) new_store: NewStoreArgs,
-    /// Serve HTTPS with the files public.crt and private.key of this directory, as MinIO does
+    /// Serve HTTPS with public.crt and private.key from this directory, as MinIO does
     #[arg(long, short = 'S', value_name = "DIR", conflicts_with_all = ["tls_cert", "tls_key", "tls_self_signed"])]
     pub(crate) certs_dir: Option<PathBuf>,
-    /// Do not print the addresses of the server when it is ready
+    /// Do not print the server's addresses at startup
     #[arg(long)]
     pub(crate) quiet: bool,
-    /// Write the log as JSON
+    /// Write logs as JSON
     #[arg(long)]
     pub(crate) json: bool,
-    /// File with users, buckets and settings (TOML), applied at every start until the server is a member of a cluster
+    /// Bootstrap file (TOML) with users, buckets and settings. Applied at every start until the server becomes a
+    /// cluster member
     #[arg(long)]
     pub(crate) bootstrap: Option<PathBuf>,
-    /// Number of data and parity shards of a new store, for example 4+2. `cairn admin coding set` changes it later
+    /// Erasure-coding scheme for a new store as data+parity shards, for example 4+2. Use `cairn admin coding set` to
+    /// change it later
     #[arg(long, value_parser = parse::coding)]
     pub(crate) coding: Option<Coding>,
-    /// Failure domain of a new store: disk (the default), node or zone. The last two need --advertise, and their coding
-    /// is 1+2 by default
+    /// Failure domain for a new store: disk (the default), node or zone. Both node and zone require --advertise and
+    /// default to the scheme 1+2
     #[arg(long, value_name = "DOMAIN", value_parser = parse::level)]
     pub(crate) failure_domain: Option<DomainLevel>,
     #[command(flatten)]
@@ -509,10 +513,10 @@ impl ServerArgs {
 /// member.
 #[derive(Debug, Parser)]
 pub(crate) struct JoinArgs {
-    /// File with a join token. If it does not exist yet, the process waits for it
+    /// File containing a join token. The process waits until the file exists
     #[arg(long, value_name = "FILE", env = "CAIRN_JOIN_TOKEN_FILE", value_parser = setting::path())]
     token_file: Option<PathBuf>,
-    /// Join token, as `cairn token` prints it
+    /// Join token from `cairn token`
     #[arg(
         long,
         value_name = "TOKEN",
@@ -534,20 +538,20 @@ impl JoinArgs {
 
 #[derive(Debug, Parser)]
 pub(crate) struct StorageNodeArgs {
-    /// Data directories, one for each disk. The first one also holds the identity of the node and its metadata
+    /// Data directories, one per disk. The first directory also holds the node's identity and metadata
     #[arg(required = true)]
     pub(crate) dirs: Vec<PathBuf>,
-    /// UDP address on which the node listens for other members
+    /// UDP listen address for cluster traffic
     #[arg(long, default_value = "127.0.0.1:9100", env = "CAIRN_NODE_LISTEN", value_parser = Setting(typed::listen_address))]
     pub(crate) listen: SocketAddr,
-    /// TCP port for the bytes of objects: a number that a firewall permits, `any` free port, or `off`. What cannot use it
-    /// takes the UDP port, which needs more processor time
+    /// TCP port for object data: a port number, `any` for any free port, or `off`. Peers that cannot reach it fall back
+    /// to the UDP port, which uses more CPU time
     #[arg(long, value_name = "PORT", default_value = "any", env = "CAIRN_TCP_PORT", value_parser = Setting(parse::tcp_port))]
     pub(crate) tcp_port: TcpPort,
-    /// Address under which other members reach the node, if it differs from the one it listens on
+    /// Address at which other members reach this node, if different from the listen address
     #[arg(long, value_name = "HOST:PORT", env = "CAIRN_ADVERTISE", value_parser = setting::word())]
     pub(crate) advertise: Option<String>,
-    /// Zone of the node: a room, a rack or a data centre
+    /// Zone of this node, such as a rack, a room or a data center
     #[arg(long, default_value = "", env = "CAIRN_ZONE", value_parser = setting::word())]
     pub(crate) zone: String,
     #[command(flatten)]
@@ -558,7 +562,7 @@ pub(crate) struct StorageNodeArgs {
     pub(crate) memory: MemoryArgs,
     #[command(flatten)]
     pub(crate) fast_dirs: FastDirArgs,
-    /// Keep a replica of the metadata and vote
+    /// Host a metadata replica and act as a voter
     #[arg(long)]
     pub(crate) metadata: bool,
     #[command(flatten)]
@@ -571,20 +575,21 @@ pub(crate) struct StorageNodeArgs {
     pub(crate) new_store: NewStoreArgs,
     #[command(flatten)]
     pub(crate) proxy: proxy::ProxyArgs,
-    /// Found a new cluster if the directory belongs to none yet. Implies --metadata
+    /// Create a new cluster unless the directory already belongs to one. Implies --metadata
     #[arg(long)]
     pub(crate) init: bool,
-    /// Number of data and parity shards of the new cluster, 4+2 by default. With --init
+    /// Erasure-coding scheme for the new cluster as data+parity shards. Defaults to 4+2. Used with --init
     #[arg(long, value_parser = parse::coding)]
     pub(crate) coding: Option<Coding>,
-    /// Failure domain of the new cluster: disk, node (the default) or zone. No two shards of a chunk share one. With --init
+    /// Failure domain for the new cluster: disk, node (the default) or zone. Each shard of a chunk is placed in a
+    /// different domain. Used with --init
     #[arg(long = "failure-domain", visible_alias = "domain", value_parser = parse::level)]
     pub(crate) domain: Option<DomainLevel>,
-    /// File with users and settings of the new cluster (TOML). With --init
+    /// Bootstrap file (TOML) with users and settings for the new cluster. Requires --init
     #[arg(long, requires = "init")]
     pub(crate) bootstrap: Option<PathBuf>,
     /// Write a one-time join token for a node with these roles to a file, for example storage+metadata=FILE. Can be
-    /// given more than once. With --init
+    /// repeated. Requires --init
     #[arg(long, value_name = "ROLES=FILE", requires = "init", value_parser = parse::issue)]
     pub(crate) issue: Vec<TokenRequest>,
 }
@@ -640,13 +645,13 @@ impl StorageNodeArgs {
 
 #[derive(Debug, Parser)]
 pub(crate) struct GatewayArgs {
-    /// Directory for the identity of the gateway. It holds no data
+    /// Directory for the gateway's identity. No object data is stored here
     pub(crate) dir: PathBuf,
     #[command(flatten)]
     pub(crate) serve: ServeArgs,
     #[command(flatten)]
     pub(crate) memory: MemoryArgs,
-    /// Zone of the gateway
+    /// Zone of this gateway. Reads prefer shards in the same zone
     #[arg(long, default_value = "", env = "CAIRN_ZONE", value_parser = setting::word())]
     pub(crate) zone: String,
     #[command(flatten)]
@@ -670,129 +675,131 @@ impl GatewayArgs {
 
 #[derive(Debug, Parser)]
 pub(crate) struct TokenArgs {
-    /// Data directory of a server in a cluster, or the first one of a metadata node, that runs on this machine
+    /// Data directory of a cluster server, or first data directory of a metadata node, running on this machine
     pub(crate) dir: PathBuf,
-    /// Roles of the new node: server (all three), storage, storage+metadata or gateway. By default server if the
-    /// directory is that of a server, and storage otherwise
+    /// Roles of the new node: server (all three roles), storage, storage+metadata or gateway. Defaults to server if DIR
+    /// belongs to a server, otherwise to storage
     #[arg(long, value_parser = parse::roles)]
     pub(crate) roles: Option<Roles>,
-    /// Hours for which the token is valid
+    /// Lifetime of the token in hours
     #[arg(long, default_value = "1", value_parser = parse::token_hours)]
     pub(crate) hours: u64,
-    /// Write the token to this file, which only its owner can read, and not to the terminal
+    /// Write the token to this file, readable only by its owner, instead of printing it
     #[arg(long, short, value_name = "FILE")]
     pub(crate) output: Option<PathBuf>,
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct RootKeysArgs {
-    /// First data directory of a metadata node that runs on this machine. If `CAIRN_ROOT_ACCESS_KEY` and
-    /// `CAIRN_ROOT_SECRET_KEY` (or `_FILE`) are set, root gets these keys
+    /// First data directory of a metadata node running on this machine. If `CAIRN_ROOT_ACCESS_KEY` and
+    /// `CAIRN_ROOT_SECRET_KEY` (or their `_FILE` variants) are set, they become the new root credentials
     pub(crate) dir: PathBuf,
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct RestoreArgs {
-    /// First data directory of a stopped voter, or a copy of it. All other voters must have stopped for good: two
-    /// clusters with the same data would each lose what the other stores
+    /// First data directory of a stopped voter, or a copy of it. All other voters must be stopped permanently: two
+    /// clusters running on the same data would destroy each other's writes
     pub(crate) dir: PathBuf,
-    /// Lowest generation of the restored cluster; by default the next one after the directory's. If this backup was
-    /// restored before, choose a number above every generation that existed since
+    /// Minimum generation number of the restored cluster. Defaults to the directory's generation plus one. If this
+    /// backup has been restored before, choose a number higher than every generation used since
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) generation: u16,
-    /// Use the metadata in this file or directory, which `cairn admin backup` has written, instead of the voter's own
+    /// Restore the metadata from this file or directory, written by `cairn admin backup`, instead of using the voter's
+    /// own copy
     #[arg(long, value_name = "PATH", conflicts_with_all = ["look", "disks_only"])]
     pub(crate) backup: Option<PathBuf>,
-    /// Restore although the clock of this machine is behind the metadata. The time of the store then stands still until
-    /// the clock has caught up
+    /// Restore even if this machine's clock is behind the metadata. The store's time then stands still until the clock
+    /// catches up
     #[arg(long, conflicts_with_all = ["look", "disks_only"])]
     pub(crate) clock_is_behind: bool,
-    /// Change nothing, and show where the voter's log ends
+    /// Show where the voter's log ends, without changing anything
     #[arg(long, conflicts_with_all = ["generation", "disks_only"])]
     pub(crate) look: bool,
     #[command(flatten)]
     pub(crate) master_key: MasterKeyArgs,
-    /// Turn another voter of the old cluster into a storage node. Its shards are kept, and its metadata is put aside
+    /// Convert another voter of the old cluster into a plain storage node. Its shards are kept and its metadata is
+    /// moved aside
     #[arg(long, conflicts_with = "generation")]
     pub(crate) disks_only: bool,
-    /// Prepare a storage node or gateway that joined after the backup. At its next start it joins with a new token, and
-    /// keeps its identity and its shards
+    /// Prepare a storage node or gateway that joined after the backup was taken. At its next start it rejoins with a
+    /// new token, keeping its identity and shards
     #[arg(long, conflicts_with_all = ["generation", "backup", "clock_is_behind", "look", "disks_only"])]
     pub(crate) join_again: bool,
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct HealthArgs {
-    /// Address of a server or a gateway. By default the address in --dir, or http://127.0.0.1:9000
+    /// URL of a server or gateway. Defaults to the address stored in --dir, or http://127.0.0.1:9000
     #[arg(long, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
     pub(crate) endpoint: Option<String>,
-    /// Check only whether the process answers, not its metadata and disks
+    /// Check only that the process responds, ignoring its metadata and disks
     #[arg(long)]
     pub(crate) live: bool,
-    /// Check also whether the process accepts writes. Without this option, it is enough that it serves reads.
-    /// It also succeeds while a node is missing; `cairn admin cluster` tells whether another one may stop
+    /// Also check that the process accepts writes; by default, serving reads is enough. This check can pass while a
+    /// node is offline, so use `cairn admin cluster` to decide whether another node can be stopped
     #[arg(long, conflicts_with = "live")]
     pub(crate) writes: bool,
-    /// Trusted certificates for https (PEM). By default those that the system trusts
+    /// CA certificates for HTTPS (PEM). Defaults to the system's trusted certificates
     #[arg(long, value_name = "FILE", env = "CAIRN_CACERT", value_parser = setting::path())]
     pub(crate) cacert: Option<PathBuf>,
-    /// Accept any certificate. The check sends no secrets
+    /// Skip certificate verification. The health check sends no secrets
     #[arg(long)]
     pub(crate) insecure: bool,
-    /// Data directory of a server or gateway on this machine, which has its address and its self-signed certificate. By
-    /// default the one in `CAIRN_DIR`, or the current directory
+    /// Data directory of a local server or gateway, from which its address and self-signed certificate are read.
+    /// Defaults to `CAIRN_DIR` or the current directory
     #[arg(long)]
     pub(crate) dir: Option<PathBuf>,
-    /// Check the storage node with this first data directory, over QUIC
+    /// Check a storage node over QUIC, given its first data directory
     #[arg(long, value_name = "DIR", conflicts_with_all = ["live", "writes", "insecure", "dir"])]
     pub(crate) node: Option<PathBuf>,
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct DoctorArgs {
-    /// Data directories that `server` or `storage-node` will get
+    /// Data directories that you plan to pass to `server` or `storage-node`
     pub(crate) dirs: Vec<PathBuf>,
     #[command(flatten)]
     pub(crate) store: StoreArgs,
     #[command(flatten)]
     pub(crate) master_key: MasterKeyArgs,
-    /// Address of the S3 port.
+    /// Listen address for the S3 API
     #[arg(long, default_value = "127.0.0.1:9000", env = "CAIRN_LISTEN", value_parser = Setting(typed::listen_address))]
     pub(crate) listen: SocketAddr,
-    /// UDP address of a storage node, if one is to run here
+    /// UDP listen address to check, if this machine will run a storage node
     #[arg(long, env = "CAIRN_NODE_LISTEN", value_parser = Setting(typed::listen_address))]
     pub(crate) node_listen: Option<SocketAddr>,
-    /// Address of a running store whose clock is compared with the clock of this machine
+    /// URL of a running store to compare this machine's clock with
     #[arg(long, value_name = "URL")]
     pub(crate) endpoint: Option<String>,
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct ProfileArgs {
-    /// Name of the profile, as in aws --profile NAME
+    /// Profile name, as in aws --profile NAME
     #[arg(long, default_value = "cairn", value_parser = parse::profile)]
     pub(crate) name: String,
-    /// Address under which clients reach the store. By default the address in --dir, or http://127.0.0.1:9000
+    /// URL at which clients reach the store. Defaults to the address stored in --dir, or http://127.0.0.1:9000
     #[arg(long, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
     pub(crate) endpoint: Option<String>,
-    /// Certificates that clients have to trust for https (PEM). By default the self-signed one in --dir
+    /// CA certificates that clients need for HTTPS (PEM). Defaults to the self-signed certificate in --dir
     #[arg(long, value_name = "FILE", env = "CAIRN_CACERT", value_parser = setting::path())]
     pub(crate) cacert: Option<PathBuf>,
-    /// Data directory of the server, which has its keys and its address. By default the keys come from
-    /// `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY` (or `_FILE`)
+    /// Server data directory from which the address and credentials are read. By default, the credentials come from
+    /// `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY` (or their `_FILE` variants)
     #[arg(long, env = "CAIRN_DIR", value_parser = setting::path())]
     pub(crate) dir: Option<PathBuf>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DevCommand {
-    /// Run a whole cluster of processes on this machine until Ctrl-C
+    /// Run a multi-process cluster on this machine until you press Ctrl-C
     Cluster(DevClusterArgs),
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct DevClusterArgs {
-    /// Directory for all nodes. An existing cluster in it is started again
+    /// Directory for all nodes. If it already contains a cluster, that cluster is restarted
     pub(crate) dir: PathBuf,
     /// Number of storage nodes
     #[arg(long, default_value_t = 6, value_parser = clap::value_parser!(u16).range(1..=64))]
@@ -800,13 +807,13 @@ pub(crate) struct DevClusterArgs {
     /// Number of gateways
     #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=16))]
     pub(crate) gateways: u16,
-    /// Number of nodes that keep the metadata
+    /// Number of nodes with a metadata replica
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=7))]
     pub(crate) voters: u16,
-    /// Number of data and parity shards, for example 4+2
+    /// Erasure-coding scheme as data+parity shards, for example 4+2
     #[arg(long, value_parser = parse::coding, default_value = "4+2")]
     pub(crate) coding: Coding,
-    /// File with users and settings of the new cluster (TOML)
+    /// Bootstrap file (TOML) with users and settings for the new cluster
     #[arg(long)]
     pub(crate) bootstrap: Option<PathBuf>,
 }

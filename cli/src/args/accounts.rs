@@ -9,20 +9,20 @@ use super::parse;
 /// The account of a command.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct AccountArgs {
-    /// Account, by the id that `cairn admin user list` shows
+    /// Account ID, as shown by `cairn admin user list`
     #[arg(long, value_name = "ID")]
     pub(crate) account: String,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyCommand {
-    /// Create an access key. The secret key is shown once
+    /// Create an additional access key (a service account, in MinIO's terms). The secret key is shown only once
     Add(KeyOwnerArgs),
-    /// List the access keys of a user without their secret keys. Without --account, list the KMS keys
+    /// List a user's access keys, without secret keys. Without --account, list the KMS keys
     List(ListKeysArgs),
-    /// Stop an access key from working, until it is activated again
+    /// Deactivate an access key
     Deactivate(KeyArgs),
-    /// Make an access key work again
+    /// Reactivate an access key
     Activate(KeyArgs),
     /// Delete an access key
     Remove(KeyArgs),
@@ -33,17 +33,18 @@ pub(crate) enum KeyCommand {
 /// What can be done to a KMS key. `cairn admin key` has these commands too.
 #[derive(Debug, Subcommand)]
 pub(crate) enum KmsKeyCommand {
-    /// Create a KMS key, which encrypts objects
+    /// Create a KMS key for encrypting objects
     Create(KmsKeyArgs),
     /// Show a KMS key
     Show(KmsKeyArgs),
-    /// Encrypt new objects with a new version of a KMS key. Older objects stay readable, and no data is written again
+    /// Rotate a KMS key, so that new objects use a new key version. Existing objects stay readable and are not
+    /// rewritten
     Rotate(KmsKeyArgs),
-    /// Make the objects of a KMS key unreadable, until the key is enabled again
+    /// Disable a KMS key. Its objects are unreadable until the key is enabled again
     Disable(KmsKeyArgs),
-    /// Make a KMS key work again, also if it is to be deleted
+    /// Enable a KMS key and cancel any scheduled deletion
     Enable(KmsKeyArgs),
-    /// Disable a KMS key now and delete it later. Its objects are then lost
+    /// Disable a KMS key and schedule its deletion. Once the key is deleted, its objects are permanently unreadable
     Delete(DeleteKeyArgs),
 }
 
@@ -57,17 +58,17 @@ pub(crate) enum KmsKeysCommand {
 
 #[derive(Debug, Parser)]
 pub(crate) struct ListKeysArgs {
-    /// Account whose access keys are listed, by the id that `cairn admin user list` shows
+    /// Account to list access keys for, by the ID shown by `cairn admin user list`
     #[arg(long, value_name = "ID")]
     pub(crate) account: Option<String>,
-    /// User. By default the root user of the account
+    /// User name. Defaults to the account's root user
     #[arg(long, value_name = "NAME", requires = "account")]
     pub(crate) user: Option<String>,
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct KmsKeyArgs {
-    /// Id of the key, as requests name it in `x-amz-server-side-encryption-aws-kms-key-id`
+    /// Key ID, as used in the header `x-amz-server-side-encryption-aws-kms-key-id`
     pub(crate) id: String,
 }
 
@@ -75,7 +76,7 @@ pub(crate) struct KmsKeyArgs {
 pub(crate) struct DeleteKeyArgs {
     #[command(flatten)]
     pub(crate) key: KmsKeyArgs,
-    /// Days until the key is deleted. Enabling the key cancels this
+    /// Days until the key is deleted. Enabling the key cancels the deletion
     #[arg(long, value_name = "NUMBER", default_value = "30", value_parser = parse::days)]
     pub(crate) days: u64,
 }
@@ -84,7 +85,7 @@ pub(crate) struct DeleteKeyArgs {
 pub(crate) struct KeyOwnerArgs {
     #[command(flatten)]
     pub(crate) account: AccountArgs,
-    /// User. By default the root user of the account
+    /// User name. Defaults to the account's root user
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
 }
@@ -101,7 +102,7 @@ pub(crate) struct KeyArgs {
 pub(crate) struct NameArgs {
     #[command(flatten)]
     pub(crate) account: AccountArgs,
-    /// Name. A policy can also be given by its ARN
+    /// Name of the group, role or policy. A policy can also be given by ARN
     pub(crate) name: String,
 }
 
@@ -109,7 +110,7 @@ pub(crate) struct NameArgs {
 pub(crate) struct DocumentArgs {
     #[command(flatten)]
     pub(crate) name: NameArgs,
-    /// File with the policy document (JSON)
+    /// File containing the policy document (JSON)
     pub(crate) file: PathBuf,
 }
 
@@ -119,7 +120,7 @@ pub(crate) enum GroupCommand {
     Add(NameArgs),
     /// List the groups of an account
     List(AccountArgs),
-    /// Delete a group without users and policies
+    /// Delete a group that has no users or policies
     Remove(NameArgs),
     /// Add a user to a group
     Join(MemberArgs),
@@ -131,17 +132,17 @@ pub(crate) enum GroupCommand {
 pub(crate) struct MemberArgs {
     #[command(flatten)]
     pub(crate) group: NameArgs,
-    /// User
+    /// User name
     pub(crate) user: String,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum RoleCommand {
-    /// Create a role. The document names the callers that may assume it
+    /// Create a role. The document is the trust policy, which says which principals may assume the role
     Add(DocumentArgs),
     /// List the roles of an account
     List(AccountArgs),
-    /// Delete a role without policies
+    /// Delete a role that has no policies
     Remove(NameArgs),
 }
 
@@ -149,7 +150,7 @@ pub(crate) enum RoleCommand {
 pub(crate) enum PolicyCommand {
     /// Create a managed policy
     Add(DocumentArgs),
-    /// List the managed policies that an account can use
+    /// List the managed policies available to an account
     List(AccountArgs),
     /// Delete a managed policy that is not attached
     Remove(NameArgs),
@@ -170,13 +171,13 @@ pub(crate) struct HolderArgs {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = false)]
 pub(crate) struct Holder {
-    /// User
+    /// User name
     #[arg(long, value_name = "NAME")]
     pub(crate) user: Option<String>,
-    /// Group
+    /// Group name
     #[arg(long, value_name = "NAME")]
     pub(crate) group: Option<String>,
-    /// Role
+    /// Role name
     #[arg(long, value_name = "NAME")]
     pub(crate) role: Option<String>,
 }

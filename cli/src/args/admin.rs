@@ -25,15 +25,16 @@ pub(crate) struct AdminArgs<C: Subcommand = AdminCommand> {
 
 #[derive(Debug, Parser)]
 pub(crate) struct ConnectArgs {
-    /// Address of the store. By default the address in --dir, or http://127.0.0.1:9000
+    /// URL of the store. Defaults to the address stored in --dir, or http://127.0.0.1:9000
     #[arg(long, alias = "endpoint-url", global = true, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
     pub(crate) endpoint: Option<String>,
-    /// Trusted certificates for https (PEM). By default the self-signed one in --dir, or those that the system trusts
+    /// CA certificates for HTTPS (PEM). Defaults to the self-signed certificate in --dir, or the system's trusted
+    /// certificates
     #[arg(long, alias = "ca-bundle", global = true, value_name = "FILE", env = "CAIRN_CACERT", value_parser = setting::path())]
     pub(crate) cacert: Option<PathBuf>,
-    /// Data directory of the server, which has its address and the root credentials. By default the credentials come
-    /// from `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY` (or `_FILE`), or from `AWS_ACCESS_KEY_ID` and
-    /// `AWS_SECRET_ACCESS_KEY`
+    /// Server data directory from which the address and root credentials are read. By default, the credentials come
+    /// from `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY` (or their `_FILE` variants), or from
+    /// `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`
     #[arg(
         id = "data_dir",
         long = "dir",
@@ -47,13 +48,13 @@ pub(crate) struct ConnectArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AdminCommand {
-    /// Manage accounts with their root users, and the users of accounts
+    /// Manage accounts and their users
     #[command(subcommand)]
     User(UserCommand),
-    /// Manage the access keys of an account
+    /// Manage access keys and service accounts
     #[command(subcommand)]
     Key(KeyCommand),
-    /// Manage the KMS keys, which encrypt objects
+    /// Manage the KMS keys that encrypt objects
     #[command(subcommand)]
     KmsKey(KmsKeysCommand),
     /// Manage the groups of an account
@@ -65,81 +66,81 @@ pub(crate) enum AdminCommand {
     /// Manage the policies of an account
     #[command(subcommand)]
     Policy(PolicyCommand),
-    /// Limit the requests and bytes per second of accounts and access keys
+    /// Manage rate limits for accounts and access keys
     #[command(subcommand)]
     Limit(LimitCommand),
-    /// Show what buckets contain, limit it, and restore their objects
+    /// Manage bucket usage, quotas, compression and point-in-time restore
     #[command(subcommand)]
     Bucket(BucketCommand),
-    /// Submit work on many objects, and follow the background work of the store
+    /// Submit batch jobs and monitor background work
     #[command(subcommand)]
     Job(JobCommand),
-    /// Copy buckets from another S3 store. What is there already is not copied again
+    /// Migrate buckets from another S3 store. Objects that were already copied are skipped
     Import(Box<ImportArgs>),
-    /// Create the users, groups, policies and access keys of a MinIO deployment in an account
+    /// Import the users, groups, policies and access keys of a MinIO deployment into an account
     ImportIam(ImportIamArgs),
-    /// Manage the other S3 stores to which buckets can be replicated
+    /// Manage replication targets, the remote S3 stores that buckets replicate to
     #[command(subcommand)]
     Target(TargetCommand),
-    /// Show how far replication rules are, and deal with their failures
+    /// Show the status of bucket replication and handle failures
     Replication(ReplicationArgs),
-    /// Keep logs from which the changes of buckets and of the cluster can be proven
+    /// Manage the transparency logs from which receipts are issued
     #[command(subcommand)]
     Receipts(ReceiptsCommand),
-    /// Sign the checkpoints of the logs of other stores
+    /// Act as a witness for the transparency logs of other stores
     #[command(subcommand)]
     Witness(WitnessCommand),
-    /// Show or change the erasure coding of the store or of a storage class
+    /// Show or change the erasure-coding scheme of the store or a storage class
     #[command(subcommand)]
     Coding(CodingCommand),
-    /// Give storage classes an erasure coding of their own
+    /// Assign erasure-coding schemes to storage classes
     #[command(subcommand)]
     StorageClass(StorageClassCommand),
-    /// Inspect and accept the time of the store
+    /// Show the store's time, or accept it after a clock jump
     #[command(subcommand)]
     Clock(ClockCommand),
-    /// Show the change log, and choose how much it keeps
+    /// Show the change log's status and set its retention
     #[command(subcommand)]
     ChangeLog(ChangeLogCommand),
-    /// Copy the metadata to a file or directory while the store runs. `cairn restore --backup` makes a new cluster of it
+    /// Back up the metadata to a file or directory while the store is running. Restore it with `cairn restore --backup`
     Backup {
-        /// File to write, or - for standard output. With --incremental, a directory
+        /// Output file, or - for standard output. With --incremental, a directory
         #[arg(value_name = "PATH")]
         file: PathBuf,
-        /// Update the backup in a directory. Only new tables are transferred, and an interrupted run is continued
+        /// Update an existing backup directory. Only new tables are transferred, and an interrupted backup is resumed
         #[arg(long)]
         incremental: bool,
     },
-    /// Show what the store survives, its capacity, nodes and disks with their state, and the version of each process
+    /// Show cluster status: fault tolerance, capacity, and the state and version of nodes and disks
     Cluster {
-        /// Print the answer of the JSON API
+        /// Print the JSON API response
         #[arg(long)]
         json: bool,
     },
-    /// Show how much protection the data has and how far repair and balancing are, and choose their pace
+    /// Show data redundancy and the progress of repair and rebalancing, or throttle them
     Repair(RepairArgs),
-    /// Take disks out of the cluster
+    /// Drain disks, declare them lost or remove them
     #[command(subcommand)]
     Disk(DiskCommand),
-    /// Announce the maintenance of nodes, and remove nodes
+    /// Put nodes into maintenance mode or remove them
     #[command(subcommand)]
     Node(NodeCommand),
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum LimitCommand {
-    /// Set the limit of an account or of one of its access keys. It replaces the previous one
+    /// Set the rate limit of an account or access key, replacing the previous limit
     Set(NewLimitArgs),
-    /// Show the limits of an account
+    /// Show the rate limits of an account
     Show {
-        /// Id of the account, as `cairn admin user list` shows it in the second column
+        /// Account ID, from the second column of `cairn admin user list`
         account: String,
     },
-    /// Remove the limit of an account or of one of its access keys
+    /// Remove the rate limit of an account or access key
     Clear {
-        /// Id of the account, as `cairn admin user list` shows it in the second column
+        /// Account ID, from the second column of `cairn admin user list`
         account: String,
-        /// Remove the limit of this access key instead of that of the account
+        /// Remove the limit of this access key instead of the account's limit
         #[arg(long)]
         access_key: Option<String>,
     },
@@ -148,7 +149,7 @@ pub(crate) enum LimitCommand {
 #[derive(Debug, Parser)]
 #[command(group(ArgGroup::new("limit").required(true).multiple(true)))]
 pub(crate) struct NewLimitArgs {
-    /// Id of the account, as `cairn admin user list` shows it in the second column
+    /// Account ID, from the second column of `cairn admin user list`
     pub(crate) account: String,
     /// Limit only this access key
     #[arg(long)]
@@ -156,165 +157,167 @@ pub(crate) struct NewLimitArgs {
     /// Requests per second
     #[arg(long, value_name = "NUMBER", group = "limit")]
     pub(crate) requests: Option<u64>,
-    /// Bytes per second, uploads and downloads together, for example 50MB
+    /// Bytes per second for uploads and downloads combined, for example 50MB
     #[arg(long, value_name = "SIZE", group = "limit", value_parser = typed::size)]
     pub(crate) bytes: Option<u64>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BucketCommand {
-    /// Show what buckets contain, and their quotas
+    /// Show the usage and quotas of buckets
     Usage {
         /// Show only this bucket
         bucket: Option<String>,
     },
-    /// Limit what a bucket can contain. The quota replaces the previous one
+    /// Set a bucket's quota, replacing the previous quota
     Quota(BucketQuotaArgs),
-    /// Compress the objects of a bucket on the disks, or show what compression and deduplication save
+    /// Turn a bucket's compression on or off, or show the space saved by compression and deduplication
     Compression {
-        /// Name of the bucket. Without it the whole store is shown
+        /// Bucket name. If omitted, the savings of the whole store are shown
         bucket: Option<String>,
-        /// `on` or `off`. What is compressed already stays so
+        /// `on` or `off`. Turning compression off does not decompress existing data
         #[arg(value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
         state: Option<bool>,
     },
-    /// Give the objects of a versioned bucket the state that they had at a point in time. All versions are kept, so this
-    /// can be undone by restoring the present. The command can be interrupted and repeated
+    /// Restore a versioned bucket to a point in time. All versions are kept, so another restore can undo this one. The
+    /// command is safe to interrupt and rerun
     Restore(RestoreBucketArgs),
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct RestoreBucketArgs {
-    /// Name of the bucket
+    /// Bucket name
     pub(crate) bucket: String,
-    /// Point in time, for example 2026-12-22T16:25:03Z or 2026-12-22T17:25:03+01:00. An HTTP date or the seconds since
-    /// 1970 are accepted too
+    /// Point in time, for example 2026-12-22T16:25:03Z or 2026-12-22T17:25:03+01:00. An HTTP date or Unix time in
+    /// seconds also works
     #[arg(long, value_name = "TIME")]
     pub(crate) to: String,
-    /// Restore only objects whose keys begin with this text
+    /// Restore only keys with this prefix
     #[arg(long, default_value = "")]
     pub(crate) prefix: String,
-    /// Change nothing, and show what would be done
+    /// Show what would be done, without changing anything
     #[arg(long)]
     pub(crate) dry_run: bool,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum StorageClassCommand {
-    /// Show the storage classes that have a coding. The others are stored like STANDARD
+    /// List the storage classes that have their own erasure-coding scheme. All other classes use the scheme of STANDARD
     List,
-    /// Choose the coding of objects that are written to a storage class, copied or moved there from now on
+    /// Set the erasure-coding scheme for objects that are written, copied or transitioned to a storage class from now
+    /// on
     Set {
-        /// Name of the class, for example GLACIER
+        /// Storage class name, for example GLACIER
         name: String,
-        /// Erasure coding k+m, with at most as many shards as that of STANDARD
+        /// Erasure-coding scheme as data+parity shards, with no more shards than the scheme of STANDARD
         #[arg(long, value_name = "K+M", value_parser = parse::coding)]
         coding: Coding,
     },
-    /// Store new objects of a storage class like STANDARD again
+    /// Use the scheme of STANDARD again for new objects in a storage class
     Reset {
-        /// Name of the class
+        /// Storage class name
         name: String,
     },
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DiskCommand {
-    /// Move the data of a disk to the others, so that the disk can be taken out. It stays readable
+    /// Drain a disk: move its data to other disks so that it can be removed. The disk stays readable while it drains
     Leave {
-        /// Id of the disk, as `cairn admin cluster` shows it
+        /// Disk ID, as shown by `cairn admin cluster`
         id: String,
     },
-    /// Declare a disk lost and rebuild its data on the others. This cannot be undone
+    /// Declare a disk lost and rebuild its data on other disks. This cannot be undone
     Lost {
-        /// Id of the disk, as `cairn admin cluster` shows it
+        /// Disk ID, as shown by `cairn admin cluster`
         id: String,
         /// Declare the disk lost even if its node reports it as ready
         #[arg(long)]
         force: bool,
     },
-    /// Set the kind of a disk, if it was not detected or is wrong
+    /// Set a disk's type, if it was not detected correctly
     Kind {
-        /// Id of the disk, as `cairn admin cluster` shows it
+        /// Disk ID, as shown by `cairn admin cluster`
         id: String,
-        /// Its kind
+        /// Disk type
         #[arg(value_parser = ["ssd", "hdd"], ignore_case = true)]
         kind: String,
     },
-    /// Cancel `leave` and keep the disk in the cluster
+    /// Cancel a drain started with `leave` and keep the disk in the cluster
     Stay {
-        /// Id of the disk, as `cairn admin cluster` shows it
+        /// Disk ID, as shown by `cairn admin cluster`
         id: String,
     },
-    /// Remove an empty disk from the cluster
+    /// Remove a drained disk from the cluster
     Remove {
-        /// Id of the disk, as `cairn admin cluster` shows it
+        /// Disk ID, as shown by `cairn admin cluster`
         id: String,
     },
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum NodeCommand {
-    /// Announce that a node will be away. Until the maintenance ends, its shards are not rebuilt on other disks
+    /// Put a node into maintenance mode. While the mode lasts, the node can be offline without its shards being rebuilt
+    /// on other disks
     Maintenance(MaintenanceArgs),
-    /// Remove a node without disks from the cluster. It cannot connect any more
+    /// Remove a node that has no disks left. The node can no longer connect to the cluster
     Remove {
-        /// Id of the node, as `cairn admin cluster` shows it
+        /// Node ID, as shown by `cairn admin cluster`
         id: String,
     },
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ChangeLogCommand {
-    /// Show how many changes the log has, and how much it keeps
+    /// Show the size and retention of the change log
     Show,
-    /// Choose how much the log keeps. A change takes about 200 bytes on each metadata node
+    /// Set the retention of the change log. Each change takes about 200 bytes on every metadata node
     Keep(KeepChangesArgs),
 }
 
 #[derive(Debug, Parser)]
 #[group(required = true, multiple = true)]
 pub(crate) struct KeepChangesArgs {
-    /// Number of changes, at most 1,000,000,000. 0 stands for the default
+    /// Number of changes to keep, at most 1,000,000,000. 0 selects the default
     #[arg(long, value_name = "N")]
     pub(crate) changes: Option<u64>,
-    /// Time such as 14d, at most 366d. 0 stands for the default
+    /// How long to keep changes, such as 14d, at most 366d. 0 selects the default
     #[arg(long, value_name = "TIME", value_parser = |text: &str| cairn_model::typed::seconds(text, 86_400))]
     pub(crate) time: Option<u64>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ClockCommand {
-    /// Show the time of the store, and whether expiry is suspended
+    /// Show the store's time and whether expiry is suspended
     Show,
-    /// Confirm that the clock is right after a jump or a pause. Writes, lifecycle rules and expiry go on
+    /// Confirm that the clock is correct after a jump or a pause. Writes, lifecycle rules and expiry then resume
     Accept,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum UserCommand {
-    /// Add an account with its root user, or a user to an account. Keys that are not given are generated and shown once.
-    /// Repeating the command with the same keys changes nothing
+    /// Create an account with its root user, or add a user to an account. Unless you supply keys, they are generated
+    /// and shown only once. Rerunning the command with the same keys changes nothing
     Add(NewUserArgs),
-    /// List all accounts with their root users, or the users of an account, without secret keys
+    /// List all accounts with their root users, or the users of one account. Secret keys are not shown
     List {
-        /// Account of the users to list
+        /// List the users of this account
         #[arg(long, value_name = "ID")]
         account: Option<String>,
     },
-    /// Show what the buckets of accounts contain, and the quotas of the accounts
+    /// Show the usage and quotas of accounts
     Usage {
-        /// Show only the account with this id
+        /// Show only the account with this ID
         account: Option<String>,
     },
-    /// Limit what all buckets of an account together can contain. The quota replaces the previous one
+    /// Set a quota across all buckets of an account, replacing the previous quota
     Quota(AccountQuotaArgs),
-    /// Remove the access of an account or of one of its users. Buckets and objects stay
+    /// Revoke the access of an account or one of its users. Buckets and objects are kept
     Remove {
-        /// Id of the account, or access key of its root user. With --account the name of a user
+        /// Account ID, or the access key of its root user. With --account, a user name
         #[arg(value_name = "NAME")]
         access_key: String,
-        /// Account to which the user belongs
+        /// Account that the user belongs to
         #[arg(long, value_name = "ID")]
         account: Option<String>,
     },
@@ -322,19 +325,19 @@ pub(crate) enum UserCommand {
 
 #[derive(Debug, Parser)]
 pub(crate) struct NewUserArgs {
-    /// Id of the account, which owns the buckets and objects that its users create. With --account the name of a user
+    /// ID of the new account, which owns the buckets and objects that its users create. With --account, a user name
     pub(crate) id: String,
-    /// Account to which the user is added. The user may do nothing until it gets a policy
+    /// Add a user to this account. The user has no permissions until a policy is attached
     #[arg(
         long,
         value_name = "ID",
         conflicts_with_all = ["display_name", "email", "access_key", "replace_keys"]
     )]
     pub(crate) account: Option<String>,
-    /// Name in listings. By default the id
+    /// Display name in listings. Defaults to the ID
     #[arg(long)]
     pub(crate) display_name: Option<String>,
-    /// E-mail address
+    /// Email address
     #[arg(long, default_value = "")]
     pub(crate) email: String,
     /// Access key, 3 to 128 characters
@@ -349,7 +352,7 @@ pub(crate) struct NewUserArgs {
         hide_env_values = true
     )]
     pub(crate) secret_key: Option<String>,
-    /// Replace the keys of an existing user. The old ones stop working
+    /// Rotate the keys of an existing user. The old keys stop working
     #[arg(long)]
     pub(crate) replace_keys: bool,
 }

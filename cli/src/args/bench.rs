@@ -12,19 +12,19 @@ use super::setting::{self, Setting};
 pub(crate) enum Work {
     /// Create new objects
     Put,
-    /// Replace existing objects at random
+    /// Overwrite random existing objects
     Overwrite,
     /// Read whole objects
     Get,
     /// Read ranges of --range-size bytes at random offsets
     Range,
-    /// Read the metadata of objects
+    /// Read object metadata
     Head,
     /// List pages of up to 1,000 keys
     List,
     /// Delete existing objects
     Delete,
-    /// 45 % GET, 30 % HEAD, 15 % PUT, 10 % DELETE
+    /// 45% GET, 30% HEAD, 15% PUT, 10% DELETE
     Mixed,
 }
 
@@ -43,54 +43,55 @@ impl Work {
     }
 }
 
-/// Put load on an S3 endpoint and measure it from outside
+/// Options of a benchmark.
 #[derive(Clone, Debug, Parser)]
 pub(crate) struct BenchArgs {
-    /// Kinds of work, which run one after another
+    /// Workloads to run, in order
     #[arg(value_enum, required = true)]
     pub(crate) work: Vec<Work>,
-    /// Address of the store, http://HOST:PORT or https://HOST:PORT. By default the address in --dir, or
-    /// http://127.0.0.1:9000. The clients are spread over several addresses, which commas separate
+    /// URL of the store. Defaults to the address stored in --dir, or http://127.0.0.1:9000. With a comma-separated
+    /// list, the clients are spread across the URLs
     #[arg(long, value_name = "URL", env = "CAIRN_ENDPOINT", value_parser = setting::word())]
     pub(crate) endpoint: Option<String>,
-    /// Trusted certificates for https (PEM). By default the self-signed one in --dir, or those that the system trusts
+    /// CA certificates for HTTPS (PEM). Defaults to the self-signed certificate in --dir, or the system's trusted
+    /// certificates
     #[arg(long, value_name = "FILE", env = "CAIRN_CACERT", value_parser = setting::path())]
     pub(crate) cacert: Option<PathBuf>,
-    /// Region in the signature of the requests
+    /// Region used to sign requests
     #[arg(long, default_value = "us-east-1")]
     pub(crate) region: String,
-    /// Data directory of the server, which has the root credentials. By default they come from `CAIRN_ROOT_ACCESS_KEY`
-    /// and `CAIRN_ROOT_SECRET_KEY` (or `_FILE`)
+    /// Server data directory from which the root credentials are read. By default, they come from
+    /// `CAIRN_ROOT_ACCESS_KEY` and `CAIRN_ROOT_SECRET_KEY` (or their `_FILE` variants)
     #[arg(long)]
     pub(crate) dir: Option<PathBuf>,
-    /// Bucket for the objects. It is created if it does not exist
+    /// Bucket to use, created if it does not exist
     #[arg(long, default_value = "cairn-bench")]
     pub(crate) bucket: String,
-    /// Size of an object, for example 4096, 4KiB or 64MiB
+    /// Object size, for example 4096, 4KiB or 64MiB
     #[arg(long, value_parser = parse_size, default_value = "4KiB")]
     pub(crate) size: u64,
-    /// Give the objects sizes from --size up to this one, with equally many between each size and its double
+    /// Vary object sizes from --size up to this size, with a log-uniform distribution
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     pub(crate) max_size: Option<u64>,
-    /// Length of the ranges that the work range reads
+    /// Bytes per request in the range workload
     #[arg(long, value_name = "SIZE", value_parser = parse_size, default_value = "64KiB")]
     pub(crate) range_size: u64,
-    /// Number of connections, each with one request at a time
+    /// Number of concurrent connections, each with one request in flight
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).range(1..=4096))]
     pub(crate) clients: u16,
-    /// Number of objects that exist before the measurement, except for put
+    /// Number of objects to create before measuring. Not used by the put workload
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     pub(crate) objects: u64,
-    /// Seconds of the measurement
+    /// Duration of the measurement in seconds
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub(crate) seconds: u64,
-    /// Seconds of warm-up before the measurement
+    /// Duration of the warm-up in seconds
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(0..=3_600))]
     pub(crate) warm_up: u64,
-    /// Sign the hash of every body, as clients do over HTTP. By default it is `UNSIGNED-PAYLOAD`
+    /// Sign the hash of every request body, as clients do over plain HTTP, instead of sending `UNSIGNED-PAYLOAD`
     #[arg(long)]
     pub(crate) signed: bool,
-    /// Ids of the server's processes on this machine, to show their processor time and memory
+    /// Process IDs of the server on this machine, for reporting CPU time and memory
     #[arg(
         long,
         value_name = "PID",
@@ -99,10 +100,10 @@ pub(crate) struct BenchArgs {
         value_parser = Setting(clap::value_parser!(u32))
     )]
     pub(crate) server_pid: Vec<u32>,
-    /// Keep the objects. A later run with the same size and number uses them again
+    /// Keep the objects afterwards. A later run with the same object size and count reuses them
     #[arg(long)]
     pub(crate) keep: bool,
-    /// Print one JSON object for each kind of work instead of a table
+    /// Print one JSON object per workload instead of a table
     #[arg(long)]
     pub(crate) json: bool,
 }

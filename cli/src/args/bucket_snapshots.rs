@@ -6,11 +6,11 @@ use super::setting;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BucketSnapshotCommand {
-    /// Freeze a bucket with versioning, and print the bucket name under which S3 clients read the snapshot
+    /// Take a snapshot of a versioned bucket, and print the bucket name under which S3 clients can read it
     Create(BucketSnapshotArgs),
-    /// List the snapshots of a bucket, the oldest first
+    /// List a bucket's snapshots, oldest first
     List {
-        /// The bucket
+        /// Bucket name
         #[arg(value_parser = bucket)]
         bucket: String,
         /// Print the snapshots and the schedule as JSON
@@ -21,66 +21,66 @@ pub(crate) enum BucketSnapshotCommand {
     Diff {
         #[command(flatten)]
         snapshot: BucketSnapshotArgs,
-        /// The snapshot to compare it with. By default the bucket as it is now
+        /// Snapshot to compare with. Defaults to the current state of the bucket
         #[arg(value_parser = setting::word())]
         other: Option<String>,
-        /// Compare only the keys that begin with this text
+        /// Compare only keys with this prefix
         #[arg(long, default_value = "")]
         prefix: String,
-        /// Print a line of JSON for each object, with both versions
+        /// Print one JSON line per object, with both versions
         #[arg(long)]
         json: bool,
     },
-    /// Give the bucket the state of a snapshot. This only adds versions and delete markers
+    /// Restore a bucket to a snapshot. This only adds versions and delete markers
     Restore {
         #[command(flatten)]
         snapshot: BucketSnapshotArgs,
-        /// Restore only the keys that begin with this text
+        /// Restore only keys with this prefix
         #[arg(long, default_value = "")]
         prefix: String,
-        /// Print the name of the job, and do not wait for its end
+        /// Print the job name and return without waiting
         #[arg(long)]
         no_wait: bool,
     },
-    /// Create a writable bucket with the objects of a snapshot, which shares their data
+    /// Create a writable bucket from a snapshot, without copying object data
     Fork {
         #[command(flatten)]
         snapshot: BucketSnapshotArgs,
-        /// The new bucket
+        /// Name of the new bucket
         #[arg(value_name = "NEW_BUCKET", value_parser = bucket)]
         to: String,
-        /// Print the name of the job, and do not wait for its end
+        /// Print the job name and return without waiting
         #[arg(long)]
         no_wait: bool,
     },
-    /// Delete a snapshot, so that its versions can be deleted
+    /// Delete a snapshot, which allows the versions that it protects to be deleted
     Delete(BucketSnapshotArgs),
-    /// Show, set or end the schedule that makes snapshots and keeps the last ones
+    /// Show, set or remove a bucket's snapshot schedule
     Schedule(ScheduleArgs),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct BucketSnapshotArgs {
-    /// The bucket
+    /// Bucket name
     #[arg(value_parser = bucket)]
     pub(crate) bucket: String,
-    /// The name of the snapshot
+    /// Snapshot name
     #[arg(value_parser = setting::word())]
     pub(crate) name: String,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct ScheduleArgs {
-    /// The bucket
+    /// Bucket name
     #[arg(value_parser = bucket)]
     pub(crate) bucket: String,
-    /// Time between two snapshots, such as 15m, 1h or 7d
+    /// Interval between snapshots, such as 15m, 1h or 7d
     #[arg(long, value_name = "TIME", requires = "keep")]
     pub(crate) every: Option<String>,
-    /// Number of the schedule's snapshots that are kept. Older ones are deleted
+    /// Number of scheduled snapshots to keep. Older scheduled snapshots are deleted
     #[arg(long, value_name = "N", requires = "every")]
     pub(crate) keep: Option<u32>,
-    /// End the schedule. Its snapshots stay
+    /// Remove the schedule. Existing snapshots are kept
     #[arg(long, conflicts_with_all = ["every", "keep"])]
     pub(crate) off: bool,
 }

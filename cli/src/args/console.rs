@@ -12,15 +12,14 @@ use super::setting::{self, Setting};
 /// Options of the web console.
 #[derive(Debug, Parser)]
 pub(crate) struct ConsoleArgs {
-    /// Address of the web console, or `off`. By default a server has it on 127.0.0.1:9001 if this port is free, and a
-    /// gateway has none
+    /// Listen address for the web console, or `off`. By default, a server uses 127.0.0.1:9001 if that port is free, and
+    /// a gateway has no console
     #[arg(long = "console", visible_alias = "console-address", value_name = "ADDRESS", env = "CAIRN_CONSOLE", value_parser = Setting(address))]
     pub(super) address: Option<ConsoleAddress>,
-    /// URL under which browsers reach the console, if it is neither an IP address nor localhost
+    /// Public URL of the console. Required unless browsers reach the console by IP address or as localhost
     #[arg(long = "console-url", value_name = "URL", env = "CAIRN_CONSOLE_URL", value_parser = Setting(BaseUrl::parse))]
     url: Option<BaseUrl>,
-    /// URL under which clients reach S3, for the links that users of the console share. By default the host of the
-    /// console with the port of S3
+    /// Public URL of the S3 API, used in links shared from the console. Defaults to the console's host with the S3 port
     #[arg(
         long = "console-s3-url",
         value_name = "URL",
@@ -28,7 +27,7 @@ pub(crate) struct ConsoleArgs {
         value_parser = Setting(BaseUrl::parse)
     )]
     s3_url: Option<BaseUrl>,
-    /// URL of an OpenID Connect provider with which users can sign in to the console
+    /// URL of an OpenID Connect provider for single sign-on to the console
     #[arg(
         long = "console-oidc",
         value_name = "URL",
@@ -37,7 +36,7 @@ pub(crate) struct ConsoleArgs {
         value_parser = setting::word()
     )]
     provider: Option<String>,
-    /// Client ID of the console at the provider
+    /// Client ID of the console at the OpenID Connect provider
     #[arg(
         long = "console-oidc-client",
         value_name = "ID",
@@ -45,7 +44,7 @@ pub(crate) struct ConsoleArgs {
         value_parser = setting::word()
     )]
     client: Option<String>,
-    /// ARN of the role that these users assume
+    /// ARN of the role that single sign-on users assume
     #[arg(
         long = "console-oidc-role",
         value_name = "ARN",
@@ -53,8 +52,8 @@ pub(crate) struct ConsoleArgs {
         value_parser = setting::word()
     )]
     role: Option<String>,
-    /// Scopes that the console asks the provider for. Some providers keep users signed in for longer than an hour only
-    /// with `offline_access`
+    /// Scopes to request from the provider. Some providers need `offline_access` to keep users signed in for more than
+    /// an hour
     #[arg(
         long = "console-oidc-scopes",
         value_name = "SCOPES",
@@ -63,7 +62,8 @@ pub(crate) struct ConsoleArgs {
         value_parser = setting::word()
     )]
     scopes: String,
-    /// What the provider shows at each sign-in. Some providers accept `offline_access` only with `consent`
+    /// Prompt parameter to send to the provider at each sign-in. Some providers accept `offline_access` only with
+    /// `consent`
     #[arg(
         long = "console-oidc-prompt",
         value_name = "PROMPT",
@@ -71,7 +71,7 @@ pub(crate) struct ConsoleArgs {
         value_parser = setting::word()
     )]
     prompt: Option<String>,
-    /// File with the secret of the client, if the provider gave it one. It can also be in `CAIRN_CONSOLE_OIDC_SECRET`
+    /// File containing the client secret, if the provider issued one. Alternatively, set `CAIRN_CONSOLE_OIDC_SECRET`
     #[arg(
         long = "console-oidc-secret-file",
         value_name = "FILE",

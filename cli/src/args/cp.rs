@@ -12,13 +12,14 @@ use super::{ConnectArgs, parse};
 
 #[derive(Debug, Parser)]
 pub(crate) struct CpArgs {
-    /// A file, an object such as s3://models/large.bin, or - for standard input
+    /// Source: a file, an object such as s3://models/large.bin, or - for standard input
     #[arg(value_parser = place)]
     pub(crate) from: Place,
-    /// An object, a file, or - for standard output. A folder, or a key that ends with a slash, gets the name of the source
+    /// Destination: an object, a file, or - for standard output. For a folder or a key that ends with a slash, the
+    /// source's name is appended
     #[arg(value_parser = place)]
     pub(crate) to: Place,
-    /// Copy everything in a folder, or below a prefix
+    /// Copy everything in a folder or under a prefix
     #[arg(long, short)]
     pub(crate) recursive: bool,
     /// Download this version
@@ -30,16 +31,16 @@ pub(crate) struct CpArgs {
 
 #[derive(Debug, Parser)]
 pub(crate) struct SyncArgs {
-    /// A folder, or a prefix such as s3://photos/2026
+    /// Source: a folder, or a prefix such as s3://photos/2026
     #[arg(value_parser = place)]
     pub(crate) from: Place,
-    /// A prefix or a folder
+    /// Destination: a prefix or a folder
     #[arg(value_parser = place)]
     pub(crate) to: Place,
-    /// Delete what the source lacks, unless it is excluded or something has failed
+    /// Delete files or objects that are not in the source, except excluded names. Nothing is deleted after a failure
     #[arg(long)]
     pub(crate) delete: bool,
-    /// Also read the files that have not been written to since the last run
+    /// Compare the contents of all files, including files that have not been modified since the last run
     #[arg(long)]
     pub(crate) checksum: bool,
     #[command(flatten)]
@@ -49,16 +50,16 @@ pub(crate) struct SyncArgs {
 #[derive(Debug, Parser)]
 #[command(mut_arg("as_of", |option| option.hide(true)))]
 pub(crate) struct MvArgs {
-    /// An object such as s3://photos/draft.jpg, or with --recursive a folder
+    /// Source: an object such as s3://photos/draft.jpg, or a folder with --recursive
     #[arg(value_parser = place)]
     pub(crate) from: Place,
-    /// Its new name in the same bucket. If this ends with a slash, an object keeps the last part of its name
+    /// New name in the same bucket. If it ends with a slash, the object keeps its base name
     #[arg(value_parser = place)]
     pub(crate) to: Place,
-    /// Move everything in the first folder into the second one
+    /// Move everything in the source folder to the destination folder
     #[arg(long, short)]
     pub(crate) recursive: bool,
-    /// Leave an object where it is if its new name is taken
+    /// Do not overwrite existing objects
     #[arg(long, short)]
     pub(crate) no_clobber: bool,
     #[command(flatten)]
@@ -69,13 +70,13 @@ pub(crate) struct MvArgs {
 
 #[derive(Debug, Parser)]
 pub(crate) struct LsArgs {
-    /// A bucket or a prefix such as s3://photos/2026/. Without one, the buckets are listed
+    /// Bucket or prefix, such as s3://photos/2026/. If omitted, the buckets are listed
     #[arg(value_parser = listed_prefix, default_value = "s3://", hide_default_value = true)]
     pub(crate) prefix: ObjectName,
-    /// List all objects with the prefix, instead of folders
+    /// List all objects under the prefix instead of grouping them into folders
     #[arg(long, short)]
     pub(crate) recursive: bool,
-    /// Print a JSON object in each line, with the ETag and the storage class
+    /// Print one JSON object per line, including the ETag and storage class
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
@@ -84,31 +85,32 @@ pub(crate) struct LsArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct AccessArgs {
-    /// Read what the bucket had at this time, for example 2026-03-01T12:00:00Z
+    /// Read the bucket as it was at this time, for example 2026-03-01T12:00:00Z
     #[arg(long, value_name = "TIME", value_parser = setting::word())]
     pub(crate) as_of: Option<String>,
     #[command(flatten)]
     pub(crate) store: ConnectArgs,
-    /// Profile of aws-cli with the keys, the address and the certificates. By default `AWS_PROFILE`, or `default`
+    /// aws-cli profile to take the credentials, endpoint and CA certificates from. Defaults to `AWS_PROFILE`, or
+    /// `default`
     #[arg(long, value_name = "NAME")]
     pub(crate) profile: Option<String>,
-    /// Repeat a request whose connection is silent for this time
+    /// Retry a request if its connection is idle for this long
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = Setting(parse::seconds))]
     pub(crate) timeout: u64,
-    /// Repeat a failed request for this time
+    /// Keep retrying a failed request for this long
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = Setting(parse::seconds))]
     pub(crate) retry_for: u64,
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct OutputArgs {
-    /// Print only warnings and failures
+    /// Print only warnings and errors
     #[arg(long, short, alias = "only-show-errors")]
     pub(crate) quiet: bool,
-    /// Show the progress also if standard error is no terminal
+    /// Show progress even if standard error is not a terminal
     #[arg(long, conflicts_with_all = ["quiet", "no_progress"])]
     pub(crate) progress: bool,
-    /// Show no progress
+    /// Do not show progress
     #[arg(long)]
     pub(crate) no_progress: bool,
 }
@@ -117,39 +119,40 @@ pub(crate) struct OutputArgs {
 pub(crate) struct TransferArgs {
     #[command(flatten)]
     pub(crate) filter: FilterArgs,
-    /// Print the changes without making them
+    /// Show what would be done, without changing anything
     #[arg(long, alias = "dryrun")]
     pub(crate) dry_run: bool,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
-    /// Leave out the symbolic links in an uploaded folder
+    /// Skip symbolic links when uploading a folder
     #[arg(long)]
     pub(crate) no_follow_symlinks: bool,
-    /// Content type of the objects. By default it is guessed from the name
+    /// Content type of the uploaded objects. By default, it is guessed from the file name
     #[arg(long, value_name = "TYPE", value_parser = header_value)]
     content_type: Option<String>,
-    /// Cache-Control of the objects
+    /// Cache-Control header of the uploaded objects
     #[arg(long, value_name = "TEXT", value_parser = header_value)]
     cache_control: Option<String>,
-    /// Content-Disposition of the objects
+    /// Content-Disposition header of the uploaded objects
     #[arg(long, value_name = "TEXT", value_parser = header_value)]
     content_disposition: Option<String>,
-    /// Content-Encoding of the objects
+    /// Content-Encoding header of the uploaded objects
     #[arg(long, value_name = "TEXT", value_parser = header_value)]
     content_encoding: Option<String>,
-    /// Metadata of the objects: NAME=VALUE,NAME=VALUE or a JSON object. It may be given several times
+    /// User metadata of the uploaded objects: NAME=VALUE,NAME=VALUE or a JSON object. Can be repeated
     #[arg(long, value_name = "PAIRS", value_parser = metadata)]
     metadata: Vec<HeaderList>,
-    /// Storage class of the objects
+    /// Storage class of the uploaded objects
     #[arg(long, value_name = "CLASS", value_parser = header_value)]
     storage_class: Option<String>,
-    /// Encrypt the objects. By default an object keeps its encryption, and a new one gets that of its bucket
+    /// Server-side encryption method. By default, an existing object keeps its encryption and a new object uses the
+    /// bucket's default
     #[arg(long, value_name = "KIND", num_args = 0..=1, default_missing_value = "AES256", value_parser = ["AES256", "aws:kms"])]
     sse: Option<String>,
     /// Encrypt the objects with this KMS key
     #[arg(long, value_name = "ID", value_parser = header_value)]
     sse_kms_key_id: Option<String>,
-    /// Write or read the objects with the key in this file (SSE-C): 32 bytes, or their base64
+    /// File containing the customer-provided key (SSE-C) for writing or reading the objects: 32 bytes, raw or in base64
     #[arg(long, value_name = "FILE", conflicts_with_all = ["sse", "sse_kms_key_id"])]
     pub(crate) sse_c_key: Option<PathBuf>,
     #[command(flatten)]
@@ -212,12 +215,10 @@ impl Args for FilterArgs {
                 .value_parser(move |text: &str| NameRule::new(text, name == "include"))
         };
         command
-            .arg(
-                option("exclude").help(
-                    "Leave out the names in a folder that match, such as '*.tmp' or 'logs/*'",
-                ),
-            )
-            .arg(option("include").help("Take names that an earlier --exclude has left out"))
+            .arg(option("exclude").help(
+                "Skip names in a folder that match this pattern, such as '*.tmp' or 'logs/*'",
+            ))
+            .arg(option("include").help("Include names that an earlier --exclude would skip"))
     }
 
     fn augment_args_for_update(command: Command) -> Command {

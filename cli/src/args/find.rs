@@ -9,16 +9,16 @@ use super::cp::{AccessArgs, listed_prefix};
 
 #[derive(Debug, Parser)]
 pub(crate) struct FindArgs {
-    /// The order of the objects
+    /// Sort order
     #[arg(long, value_name = "ORDER", default_value = "name", value_parser = ["name", "time", "size"])]
     pub(crate) sort: String,
-    /// Begin with the last name, the newest or the largest object
+    /// Reverse the sort order
     #[arg(long)]
     pub(crate) reverse: bool,
-    /// Print at most so many objects
+    /// Print at most N objects
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) limit: Option<u32>,
-    /// Print a JSON object in each line, also with the ETag, the type, the tags and the metadata
+    /// Print one JSON object per line, including the ETag, content type, tags and metadata
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
@@ -30,7 +30,7 @@ pub(crate) struct DuArgs {
     /// Print only the total
     #[arg(long, short)]
     pub(crate) summarize: bool,
-    /// Print a JSON object in each line, with exact sizes
+    /// Print one JSON object per line, with exact sizes
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
@@ -39,13 +39,14 @@ pub(crate) struct DuArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct SearchArgs {
-    /// A bucket or a prefix such as s3://photos/2026/. Without one, all buckets
+    /// Bucket or prefix, such as s3://photos/2026/. Defaults to all buckets
     #[arg(value_parser = listed_prefix, default_value = "s3://", hide_default_value = true)]
     pub(crate) prefix: ObjectName,
-    /// Only keys that match as a whole, such as '*.jpg'. * and ? also match a slash
+    /// Only objects with a full key that matches this pattern, such as '*.jpg'. The wildcards * and ? also match
+    /// slashes
     #[arg(long, value_name = "PATTERN", value_parser = filled())]
     name: Option<String>,
-    /// Let --name match in any letter case
+    /// Make --name case-insensitive
     #[arg(long, short, requires = "name")]
     ignore_case: bool,
     /// Only objects of at least this size, such as 10MiB
@@ -54,31 +55,31 @@ pub(crate) struct SearchArgs {
     /// Only objects of at most this size
     #[arg(long, value_name = "SIZE", value_parser = typed::size)]
     max_size: Option<u64>,
-    /// Only objects written at this time or later, such as 2026-03-01 or 2026-03-01T12:00:00Z
+    /// Only objects written at or after this time, such as 2026-03-01 or 2026-03-01T12:00:00Z
     #[arg(long, value_name = "TIME", value_parser = filled())]
     after: Option<String>,
     /// Only objects written before this time
     #[arg(long, value_name = "TIME", value_parser = filled())]
     before: Option<String>,
-    /// Only objects of this storage class
+    /// Only objects in this storage class
     #[arg(long, value_name = "CLASS", value_parser = filled())]
     storage_class: Option<String>,
-    /// Only objects of this content type, such as 'image/*'
+    /// Only objects with this content type, such as 'image/*'
     #[arg(long, value_name = "PATTERN", value_parser = filled())]
     content_type: Option<String>,
-    /// Only objects with this tag: KEY or KEY=VALUE. It may be given several times
+    /// Only objects with this tag: KEY or KEY=VALUE. Can be repeated
     #[arg(long, value_name = "PAIR", value_parser = filled())]
     tag: Vec<String>,
-    /// Only objects with this metadata: NAME or NAME=VALUE. It may be given several times
+    /// Only objects with this metadata: NAME or NAME=VALUE. Can be repeated
     #[arg(long, value_name = "PAIR", value_parser = filled())]
     metadata: Vec<String>,
     /// Only objects with this ETag
     #[arg(long, value_parser = filled())]
     etag: Option<String>,
-    /// Only objects that are known to have this SHA-256
+    /// Only objects with this SHA-256, if the store has recorded one
     #[arg(long, value_name = "HASH", value_parser = filled())]
     sha256: Option<String>,
-    /// Include older versions and delete markers
+    /// Include noncurrent versions and delete markers
     #[arg(long, conflicts_with = "as_of")]
     versions: bool,
     #[command(flatten)]

@@ -10,11 +10,11 @@ use super::parse;
 
 #[derive(Debug, Parser)]
 pub(crate) struct ImportArgs {
-    /// URL of the other store, for example https://minio.example:9000. The server connects to it, with the keys in
-    /// `CAIRN_SOURCE_ACCESS_KEY` and `CAIRN_SOURCE_SECRET_KEY`
+    /// URL of the source store, for example https://minio.example:9000. The server connects to it with the credentials
+    /// in `CAIRN_SOURCE_ACCESS_KEY` and `CAIRN_SOURCE_SECRET_KEY`
     #[arg(long, value_name = "URL")]
     pub(crate) from: String,
-    /// Bucket to copy. Can be given more than once
+    /// Bucket to copy. Can be repeated
     #[arg(
         long = "bucket",
         value_name = "BUCKET",
@@ -23,31 +23,30 @@ pub(crate) struct ImportArgs {
     pub(crate) buckets: Vec<String>,
     #[command(flatten)]
     pub(crate) scope: ScopeArgs,
-    /// Name of the new bucket, if it is another one. Only for a single bucket
+    /// Name of the destination bucket, if different from the source. Only for a single bucket
     #[arg(long, value_name = "BUCKET")]
     pub(crate) to: Option<String>,
-    /// Copy only objects whose keys begin with this, and no settings of the bucket
+    /// Copy only keys with this prefix, and skip the bucket's settings
     #[arg(long, default_value = "", hide_default_value = true)]
     pub(crate) prefix: String,
-    /// Let applications use the bucket at once. What is not copied yet is read from the other store, as long as it can be
-    /// reached
+    /// Live migration: make the bucket usable immediately. Objects that have not been copied yet are read from the
+    /// source store, which must stay reachable
     #[arg(long, conflicts_with = "prefix")]
     pub(crate) live: bool,
-    /// Region of the buckets in the other store
+    /// Region of the source buckets
     #[arg(long, default_value = "us-east-1")]
     pub(crate) region: String,
-    /// SHA-1 fingerprint of a certificate that the server trusts, for a store without a public one. Can be given more than
-    /// once
+    /// SHA-1 fingerprint of a certificate to trust, for a store without a publicly trusted certificate. Can be repeated
     #[arg(long = "thumbprint", value_name = "SHA-1")]
     pub(crate) thumbprints: Vec<String>,
-    /// What to do if the bucket or its objects are encrypted with KMS keys that do not exist here. By default, the command
-    /// asks at a terminal, and creates them in a script
+    /// What to do if the bucket or its objects use KMS keys that do not exist here. By default, the command prompts on
+    /// a terminal and otherwise creates the keys
     #[arg(long, value_name = "WHAT", conflicts_with = "compare")]
     pub(crate) missing_keys: Option<MissingKeys>,
-    /// Part of the time in which the import works. It pauses for the rest, so that requests do not wait
+    /// Throttle the import to run for this percentage of the time, leaving capacity for client requests
     #[arg(long, value_name = "PERCENT", value_parser = parse::share)]
     pub(crate) share: Option<u32>,
-    /// Do not wait for the end. `cairn admin job show` shows the progress
+    /// Return without waiting. Follow the progress with `cairn admin job show`
     #[arg(long)]
     pub(crate) detach: bool,
 }
@@ -57,7 +56,7 @@ pub(crate) struct ImportArgs {
 pub(crate) enum MissingKeys {
     /// Create keys with the same names
     Create,
-    /// Leave out the objects and the setting of the bucket, and list them as failures
+    /// Skip the affected objects and bucket setting, and report them as failures
     Skip,
 }
 
@@ -75,7 +74,7 @@ impl MissingKeys {
 pub(crate) struct ImportIamArgs {
     #[command(flatten)]
     pub(crate) account: AccountArgs,
-    /// Directory `iam-assets` from the archive that `mc admin cluster iam export` writes. Unpack the archive first
+    /// The `iam-assets` directory from the unpacked archive of `mc admin cluster iam export`
     pub(crate) dir: PathBuf,
 }
 

@@ -4,10 +4,10 @@ use clap::Args;
 
 #[derive(Debug, Args)]
 pub(crate) struct ScopeArgs {
-    /// Copy all buckets with their settings, compare every version afterwards, and show what is left to do
+    /// Copy all buckets with their settings, then compare every version and show the remaining steps
     #[arg(long, conflicts_with_all = ["buckets", "to", "prefix", "live", "detach"])]
     pub(crate) all: bool,
-    /// Copy nothing. Read the objects from both stores and show what differs
+    /// Compare the objects in both stores and show the differences, without copying anything
     #[arg(long, conflicts_with_all = ["live", "detach"])]
     pub(crate) compare: bool,
 }

@@ -6,9 +6,9 @@ use super::parse;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum JobCommand {
-    /// Submit a job that works on many objects. It goes on until it is done, whatever process is lost
+    /// Submit a batch job. The job runs to completion even if processes fail or restart
     Submit(Box<SubmitArgs>),
-    /// List the jobs, the newest first
+    /// List jobs, newest first
     List {
         /// List the cluster's own jobs and all background tasks, with their progress and last error
         #[arg(long)]
@@ -16,25 +16,25 @@ pub(crate) enum JobCommand {
     },
     /// Show a job
     Show {
-        /// Name of the job
+        /// Job name
         name: String,
-        /// Show the objects for which it has failed instead, as CSV
+        /// List the objects that failed instead, as CSV
         #[arg(long)]
         failures: bool,
     },
-    /// Let a job stop after its current step. Data movement can be paused too
+    /// Pause a job after its current step. Also works for data-movement
     Pause {
-        /// Name of the job
+        /// Job name
         name: String,
     },
-    /// Let a job go on that was paused or has failed
+    /// Resume a paused or failed job
     Resume {
-        /// Name of the job
+        /// Job name
         name: String,
     },
-    /// End a job after its current step. What it has done stays
+    /// Cancel a job after its current step. Completed work is not undone
     Cancel {
-        /// Name of the job
+        /// Job name
         name: String,
     },
 }
@@ -47,21 +47,21 @@ pub(crate) struct SubmitArgs {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Operation {
-    /// Copy objects. Objects that the target already has are skipped
+    /// Copy objects, skipping objects that the destination already has
     Copy {
         #[command(flatten)]
         job: JobArgs,
-        /// Where the copies go, for example s3://archive/2026/
+        /// Destination, for example s3://archive/2026/
         #[arg(value_parser = parse::location)]
         to: Location,
-        /// Keep the objects that the target already has, even if they differ
+        /// Never overwrite objects in the destination, even if they differ
         #[arg(long)]
         keep_existing: bool,
-        /// Storage class of the copies. By default that of the target
+        /// Storage class of the copies. Defaults to the destination's storage class
         #[arg(long, value_name = "CLASS")]
         storage_class: Option<String>,
     },
-    /// Rename the objects with a prefix inside of their bucket
+    /// Move objects from one prefix to another within their bucket
     #[command(
         mut_arg("list", |option| option.hide(true)),
         mut_arg("keys", |option| option.hide(true))
@@ -69,21 +69,21 @@ pub(crate) enum Operation {
     Move {
         #[command(flatten)]
         job: JobArgs,
-        /// The new prefix, for example s3://photos/archive/2026/
+        /// New prefix, for example s3://photos/archive/2026/
         #[arg(value_parser = parse::location)]
         to: Location,
-        /// Leave an object where it is if its new name is taken. It counts as skipped
+        /// Skip an object if its new name already exists
         #[arg(long)]
         keep_existing: bool,
     },
-    /// Delete objects. What is written after the submission stays
+    /// Delete objects. Objects written after the job was submitted are kept
     Delete {
         #[command(flatten)]
         job: JobArgs,
-        /// Versions that are deleted for good. By default a versioned bucket keeps them all behind delete markers
+        /// Versions to delete permanently. By default, a versioned bucket keeps all versions and gets delete markers
         #[arg(long)]
         versions: Option<Versions>,
-        /// Also delete versions with a retention in governance mode
+        /// Also delete versions under governance-mode retention
         #[arg(long)]
         bypass_governance: bool,
     },
@@ -101,7 +101,7 @@ pub(crate) enum Operation {
         #[arg(long)]
         replace: bool,
     },
-    /// Give objects of a versioned bucket the state that they had at a point in time
+    /// Restore objects in a versioned bucket to a point in time
     Restore {
         #[command(flatten)]
         job: JobArgs,
@@ -109,11 +109,11 @@ pub(crate) enum Operation {
         #[arg(long, value_name = "TIME")]
         time: String,
     },
-    /// Read all bytes of objects and check them
+    /// Read objects in full and verify their checksums
     Verify {
         #[command(flatten)]
         job: JobArgs,
-        /// Versions to check. By default only the newest ones
+        /// Versions to verify. Defaults to current versions only
         #[arg(long)]
         versions: Option<Versions>,
     },
@@ -122,25 +122,26 @@ pub(crate) enum Operation {
 /// What all jobs have in common.
 #[derive(Debug, Args)]
 pub(crate) struct JobArgs {
-    /// Objects, for example s3://photos/2026/. With --list only the bucket
+    /// Bucket and prefix of the objects, for example s3://photos/2026/. With --list, only the bucket
     #[arg(value_parser = parse::location)]
     pub(crate) objects: Location,
-    /// CSV file with the keys, or with bucket, key and version as in an S3 inventory. It can be an object: s3://lists/a.csv
+    /// CSV file that lists keys, or bucket, key and version as in an S3 inventory. Can be an object, such as
+    /// s3://lists/a.csv
     #[arg(long, value_name = "FILE")]
     pub(crate) list: Option<String>,
-    /// How the keys in the list are written, if that is not clear
+    /// Encoding of the keys in the list, if it is ambiguous
     #[arg(long, requires = "list")]
     pub(crate) keys: Option<Keys>,
-    /// Name of the job. By default its kind and some random letters
+    /// Job name. Defaults to the job type plus a random suffix
     #[arg(long)]
     pub(crate) name: Option<String>,
-    /// Part of the time in which the job works. It pauses for the rest, so that requests do not wait
+    /// Throttle the job to run for this percentage of the time, leaving capacity for client requests
     #[arg(long, value_name = "PERCENT", value_parser = parse::share)]
     pub(crate) share: Option<u32>,
-    /// Prefix of the objects to which the list of failures is written, for example s3://reports/jobs/
+    /// Prefix to write the failure report to, for example s3://reports/jobs/
     #[arg(long, value_name = "S3-URL", value_parser = parse::location)]
     pub(crate) report: Option<Location>,
-    /// Wait until the job has ended
+    /// Wait for the job to finish
     #[arg(long)]
     pub(crate) wait: bool,
 }
@@ -156,13 +157,13 @@ pub(crate) struct Location {
 pub(crate) enum Versions {
     /// All versions and delete markers
     All,
-    /// All but the newest versions
+    /// All versions except the current ones
     Noncurrent,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum Keys {
-    /// As they are
+    /// Not encoded
     Plain,
     /// Percent-encoded, as in an S3 inventory
     Encoded,

@@ -14,24 +14,24 @@ use super::{JoinArgs, parse};
 /// Options with which a server takes part in a cluster.
 #[derive(Debug, Parser)]
 pub(crate) struct MachineArgs {
-    /// Address under which other machines reach this one (UDP). With it, the store becomes the first node of a cluster,
-    /// for good. With a token too, empty directories join a cluster
+    /// UDP address at which other machines reach this server. Without a join token, this permanently makes the store
+    /// the first node of a cluster. With a token, a server with empty directories joins an existing cluster
     #[arg(long, value_name = "HOST:PORT", env = "CAIRN_ADVERTISE", value_parser = Setting(advertised))]
     advertise: Option<String>,
-    /// UDP address on which a member listens for other machines; by default the port of --advertise. It has no effect on
-    /// a server that is alone
+    /// UDP listen address for cluster traffic. Defaults to the port of --advertise. Ignored by a standalone server
     #[arg(long, value_name = "ADDRESS", env = "CAIRN_NODE_LISTEN", value_parser = Setting(typed::listen_address))]
     node_listen: Option<SocketAddr>,
-    /// TCP port of a member for the bytes of objects: a number that a firewall permits, `any` free port, or `off`
+    /// TCP port for object data between cluster members: a port number, `any` for any free port, or `off`
     #[arg(long, value_name = "PORT", default_value = "any", env = "CAIRN_TCP_PORT", value_parser = Setting(parse::tcp_port))]
     tcp_port: TcpPort,
-    /// Zone of the machine: a room, a rack or a data centre. It counts when the server becomes a member
+    /// Zone of this machine, such as a rack, a room or a data center. Read once, when the server becomes a cluster
+    /// member
     #[arg(long, env = "CAIRN_ZONE", value_parser = Setting(zone))]
     zone: Option<String>,
     #[command(flatten)]
     join: JoinArgs,
-    /// Write a one-time join token to a file when the server becomes the first node, for example server=FILE. Can be
-    /// given more than once
+    /// Write a one-time join token to a file when this server creates the cluster, for example server=FILE. Can be
+    /// repeated
     #[arg(long, value_name = "ROLES=FILE", conflicts_with_all = ["token", "token_file"], value_parser = parse::issue)]
     issue: Vec<TokenRequest>,
 }
@@ -79,12 +79,12 @@ fn zone(text: &str) -> Result<String, String> {
 /// Options for directories on fast disks.
 #[derive(Debug, Parser)]
 pub(crate) struct FastDirArgs {
-    /// Directory on an SSD for the metadata. The start moves it there, and keeps copies of its log in the data
-    /// directories. Later starts remember the directory; `off` moves the metadata back
+    /// Directory on an SSD for the metadata. The metadata is moved there at startup, and copies of its log are kept in
+    /// the data directories. The setting persists across restarts; `off` moves the metadata back
     #[arg(long, value_name = "DIR", env = "CAIRN_METADATA_DIR", value_parser = setting::path())]
     metadata_dir: Option<PathBuf>,
-    /// Directory on an SSD for the indexes of all data directories, which may be that of --metadata-dir. Later starts
-    /// remember it; `off` moves the indexes back
+    /// Directory on an SSD for the indexes of all data directories. Can be the same as --metadata-dir. The setting
+    /// persists across restarts; `off` moves the indexes back
     #[arg(long, value_name = "DIR", env = "CAIRN_INDEX_DIR", value_parser = setting::path())]
     index_dir: Option<PathBuf>,
 }

@@ -10,11 +10,11 @@ use super::setting::Setting;
 /// Options for the creation of a store.
 #[derive(Debug, Parser)]
 pub(crate) struct NewStoreArgs {
-    /// Refuse to start on empty directories, as when the disks are not mounted. Set it after the first start
+    /// Refuse to start on empty directories, which guards against unmounted disks. Set this after the first start
     #[arg(long = "no-new-store", env = "CAIRN_NO_NEW_STORE", action = ArgAction::SetTrue, value_parser = Setting(typed::switch))]
     pub(super) is_forbidden: bool,
-    /// Buckets of root that are created unless they exist: by a server at every start, by a storage node when it founds
-    /// a cluster
+    /// Buckets to create for the root user if they do not exist. A server does this at every start, a storage node only
+    /// when it creates a cluster
     #[arg(long, visible_alias = "bucket", value_name = "NAME,...", env = "CAIRN_BUCKETS", value_parser = Setting(bucket_list))]
     buckets: Vec<BucketList>,
 }

@@ -10,8 +10,9 @@ use crate::Fatal;
 /// The option of all processes that call servers outside of the cluster.
 #[derive(Debug, Parser)]
 pub(crate) struct ProxyArgs {
-    /// Proxy for HTTP and HTTPS requests to other servers: `http://HOST:PORT`, or `env` for the variables `https_proxy`,
-    /// `http_proxy` and `no_proxy`. Loopback addresses, brokers, the cluster and its sites are always called directly
+    /// Proxy for outbound HTTP and HTTPS requests: `http://HOST:PORT`, or `env` to use `https_proxy`, `http_proxy` and
+    /// `no_proxy`. Connections to loopback addresses, message brokers, cluster members and other sites always bypass
+    /// the proxy
     #[arg(long, value_name = "URL", env = "CAIRN_OUTBOUND_PROXY", hide_env_values = true, value_parser = setting::word())]
     outbound_proxy: Option<String>,
 }

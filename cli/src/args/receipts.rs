@@ -13,55 +13,55 @@ use super::setting::{self, Setting};
 /// The bucket of a log.
 #[derive(Debug, Parser)]
 pub(crate) struct LogArgs {
-    /// The bucket whose changes the log has
+    /// Bucket that the log records
     #[arg(required_unless_present = "cluster", value_parser = setting::word())]
     pub(crate) bucket: Option<String>,
-    /// The log of accounts, keys, nodes, clock decisions and restores instead of that of a bucket
+    /// Use the cluster's log (accounts, keys, nodes, clock decisions and restores) instead of a bucket's log
     #[arg(long, conflicts_with = "bucket")]
     pub(crate) cluster: bool,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ReceiptsCommand {
-    /// Begin a log with the next change and print its public key, or change the settings of a log
+    /// Start a log at the next change and print its public key, or change the settings of an existing log
     Enable {
         #[command(flatten)]
         log: LogArgs,
-        /// Another bucket of the same account, which gets the files of the log
+        /// Bucket that stores the log's files. Must be a different bucket of the same account
         #[arg(long, value_name = "BUCKET", value_parser = setting::word())]
         to: String,
-        /// Time between two checkpoints. At first it is 10s
+        /// Interval between checkpoints. Initially 10s
         #[arg(long, value_name = "TIME", value_parser = Setting(parse::seconds))]
         every: Option<u64>,
-        /// Age at which entries are removed. At first it is 0, which means never
+        /// Retention of log entries in days. Initially 0, which keeps entries forever
         #[arg(long, value_name = "DAYS", value_parser = Setting(parse::days))]
         keep: Option<u64>,
     },
-    /// Show the logs of a bucket with their keys, and what does not work
+    /// Show a bucket's logs with their keys and any problems
     Show(LogArgs),
     /// List the current logs of all buckets
     List,
-    /// End a log. Its files and receipts stay
+    /// Close a log. Its files are kept and its receipts stay valid
     Disable(LogArgs),
-    /// Remove all entries about an object from the logs of its bucket. Their receipts stay valid
+    /// Erase all entries about an object from its bucket's logs. Existing receipts stay valid
     Erase {
-        /// The bucket
+        /// Bucket name
         #[arg(value_parser = setting::word())]
         bucket: String,
-        /// The key of the object
+        /// Object key
         key: String,
     },
-    /// Begin the next log after a restore now instead of after an hour, and print its public key
+    /// After a restore, start the next log now instead of in an hour, and print its public key
     Resume {
         #[command(flatten)]
         log: LogArgs,
-        /// The newest checkpoint or receipt of the old log that you have
+        /// Your most recent checkpoint or receipt from the old log
         #[arg(long, value_name = "FILE", value_parser = setting::path())]
         checkpoint: Option<PathBuf>,
     },
-    /// Show or replace the witnesses that sign the checkpoints of all logs
+    /// Show or replace the witnesses that cosign the checkpoints of all logs
     Witnesses {
-        /// A policy file in which every witness has a URL
+        /// Policy file with a URL for every witness
         #[arg(value_parser = setting::path())]
         policy: Option<PathBuf>,
     },
@@ -69,22 +69,23 @@ pub(crate) enum ReceiptsCommand {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum WitnessCommand {
-    /// Let the gateways sign as a witness below /v1/witness, and print the public key. After a restore it is a new one
+    /// Enable the witness endpoint /v1/witness on the gateways and print its public key. The key changes after a
+    /// restore
     Enable {
-        /// Name in the signatures, for example east.example.com
+        /// Witness name used in signatures, for example east.example.com
         #[arg(value_parser = setting::word())]
         name: String,
     },
-    /// Show the public key, and the logs with the size of their last checkpoint
+    /// Show the witness's public key, and each log with the size of its latest checkpoint
     Show,
-    /// Sign the checkpoints of a log from now on
+    /// Start cosigning the checkpoints of a log
     Add {
-        /// The public key of the log
+        /// Public key of the log
         key: String,
     },
-    /// Stop signing the checkpoints of a log
+    /// Stop cosigning the checkpoints of a log
     Remove {
-        /// The public key of the log
+        /// Public key of the log
         key: String,
     },
 }
@@ -93,21 +94,21 @@ pub(crate) enum WitnessCommand {
 pub(crate) enum ReceiptCommand {
     /// Print a receipt from the store, or from a copy of its log
     Get(GetReceiptArgs),
-    /// Print the salt with which a file is compared with the receipt of an encrypted object
+    /// Print the salt needed to verify a file against the receipt of an encrypted object
     Salt(SaltArgs),
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct SaltArgs {
-    /// The bucket
+    /// Bucket name
     #[arg(value_parser = setting::word())]
     pub(crate) bucket: String,
-    /// The key of the object, which you must be allowed to read
+    /// Object key. You need read permission for the object
     pub(crate) key: String,
-    /// Ask for this version instead of the current one
+    /// Use this version instead of the current version
     #[arg(long, value_name = "ID", value_parser = setting::word())]
     pub(crate) version_id: Option<String>,
-    /// A file with the key of an object with SSE-C
+    /// File containing the object's SSE-C key
     #[arg(long, value_name = "FILE", value_parser = setting::path())]
     pub(crate) sse_c_key: Option<PathBuf>,
 }
@@ -122,22 +123,22 @@ fn salt(text: &str) -> Result<[u8; 32], String> {
 pub(crate) struct GetReceiptArgs {
     #[command(flatten)]
     pub(crate) log: LogArgs,
-    /// Prove that the current version of the object with this key was written
+    /// Object key. The receipt proves that the current version was written
     #[arg(group = "proof", conflicts_with = "cluster")]
     pub(crate) key: Option<String>,
-    /// Prove this version instead
+    /// Prove this version instead of the current version
     #[arg(long, value_name = "ID", requires = "key", conflicts_with_all = ["position", "extends"], value_parser = setting::word())]
     pub(crate) version_id: Option<String>,
-    /// Prove the change at this position, which the header x-cairn-position and the change log name
+    /// Prove the change at this position, taken from the x-cairn-position header or the change log
     #[arg(long, group = "proof", value_parser = setting::word())]
     pub(crate) position: Option<String>,
-    /// Prove that the log still has the entries of this earlier checkpoint or receipt
+    /// Prove that the log is consistent with this earlier checkpoint or receipt
     #[arg(long, group = "proof", value_name = "FILE", value_parser = setting::path())]
     pub(crate) extends: Option<PathBuf>,
-    /// How long to wait for a receipt that is not there yet
+    /// How long to wait for the receipt to become available
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = Setting(parse::seconds))]
     pub(crate) wait: u64,
-    /// Work offline, with a folder that `aws s3 sync` has filled from the bucket with the logs
+    /// Work offline from a local copy of the log bucket, made with `aws s3 sync`
     #[arg(long, value_name = "DIR", conflicts_with = "wait", value_parser = setting::path())]
     pub(crate) copy: Option<PathBuf>,
 }
@@ -145,56 +146,58 @@ pub(crate) struct GetReceiptArgs {
 #[derive(Debug, Parser)]
 #[command(group(ArgGroup::new("trust").required(true).multiple(true)))]
 pub(crate) struct VerifyArgs {
-    /// A receipt, a checkpoint, the folder of a log, or the folder with all logs of a bucket. All files of a folder are checked
+    /// A receipt, a checkpoint, the folder of one log, or the folder with all logs of a bucket. All files in a folder
+    /// are verified
     #[arg(required_unless_present = "conflict", value_parser = setting::path())]
     pub(crate) receipt: Option<PathBuf>,
-    /// A file that must have the content which the receipt names
+    /// File to verify against the content recorded in the receipt
     #[arg(value_parser = setting::path())]
     pub(crate) file: Option<PathBuf>,
-    /// The public key of the log. Can be given more than once
+    /// Public key of the log. Can be repeated
     #[arg(long = "key", value_name = "KEY", group = "trust")]
     pub(crate) keys: Vec<String>,
-    /// A policy file with the keys of logs, and with the witnesses whose signatures are needed
+    /// Policy file with the log keys and the required witnesses
     #[arg(long, value_name = "FILE", group = "trust", value_parser = setting::path())]
     pub(crate) policy: Option<PathBuf>,
-    /// The length of the parts in which the file was uploaded, if the entry has no digest_kind. By default the usual ones are tried
+    /// Part size used to upload the file, for entries without `digest_kind`. By default, common part sizes are tried
     #[arg(long, value_name = "SIZE", requires = "file", value_parser = Setting(parse::part_size))]
     pub(crate) part_size: Option<u64>,
-    /// The salt of the digest of an encrypted object, from `cairn receipt salt`
+    /// Digest salt of an encrypted object, from `cairn receipt salt`
     #[arg(long, requires = "file", value_parser = Setting(salt))]
     pub(crate) salt: Option<[u8; 32]>,
-    /// An earlier checkpoint or receipt whose entries the log must still have
+    /// Earlier checkpoint or receipt that the log must be consistent with
     #[arg(long, value_name = "FILE", value_parser = setting::path())]
     pub(crate) extends: Option<PathBuf>,
-    /// Accept a folder that lacks entries or logs for which no signed erasure or expiry accounts
+    /// Accept a folder with missing entries or logs that no signed erasure or expiry explains
     #[arg(long, conflicts_with = "conflict")]
     pub(crate) allow_removed: bool,
-    /// Accept a folder that shows signed entries which a restore has lost
+    /// Accept a folder that shows that signed entries were lost in a restore
     #[arg(long, conflicts_with = "conflict")]
     pub(crate) allow_lost: bool,
-    /// Accept a folder with files that are newer than its checkpoint. They are not checked
+    /// Accept a folder with files newer than its checkpoint. These files are not verified
     #[arg(long, conflicts_with = "conflict")]
     pub(crate) allow_newer_files: bool,
-    /// Prove that a log has signed two histories, with two receipts, checkpoints or folders, or with saved evidence
+    /// Prove that a log has signed two conflicting histories, given two receipts, checkpoints or folders, or saved
+    /// evidence
     #[arg(long, value_name = "PATH", num_args = 1..=2, action = clap::ArgAction::Set, conflicts_with_all = ["receipt", "extends"], value_parser = setting::path())]
     pub(crate) conflict: Vec<PathBuf>,
-    /// Save the evidence of the conflict in this file
+    /// Save the evidence of the conflict to this file
     #[arg(long, value_name = "FILE", requires = "conflict", conflicts_with = "receipt", value_parser = setting::path())]
     pub(crate) evidence: Option<PathBuf>,
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct WitnessArgs {
-    /// Directory for the key and the checkpoints. Never restore it from a backup
+    /// Directory for the witness's key and checkpoints. Never restore it from a backup
     #[arg(value_parser = setting::path())]
     dir: PathBuf,
-    /// Name in the signatures, for example auditor.example.com
+    /// Witness name used in signatures, for example auditor.example.com
     #[arg(long, value_parser = setting::word())]
     name: String,
-    /// File with a line "log KEY" for each log. Changes take effect at once
+    /// File with one "log KEY" line per log. Changes take effect immediately
     #[arg(long, value_name = "FILE", value_parser = setting::path())]
     logs: PathBuf,
-    /// Address of the HTTP port
+    /// HTTP listen address
     #[arg(long, default_value = "127.0.0.1:9300", value_parser = Setting(typed::listen_address))]
     listen: SocketAddr,
 }

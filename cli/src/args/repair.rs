@@ -7,30 +7,31 @@ const HOUR: u64 = 3_600;
 
 #[derive(Debug, Parser)]
 pub(crate) struct RepairArgs {
-    /// Limit repair and balancing to this many bytes per second, for example 200MB, or `unlimited`. A limit replaces a deadline
+    /// Limit repair and rebalancing to this many bytes per second, for example 200MB, or `unlimited`. Replaces any
+    /// deadline
     #[arg(long, value_name = "SIZE", value_parser = rate)]
     pub(crate) rate: Option<String>,
-    /// Pace the work so that it ends within this time, for example 12h, or `none`. It replaces a rate. Data without
-    /// protection left is not slowed
+    /// Pace the work to finish within this time, for example 12h, or `none`. Replaces any rate limit. Data with no
+    /// redundancy left is not throttled
     #[arg(long, value_name = "TIME", value_parser = deadline)]
     pub(crate) deadline: Option<String>,
-    /// How long a disk may be silent before its shards are rebuilt on others: a time such as 30m, `never`, or `default`,
-    /// which is 1h
+    /// How long a disk can be offline before its shards are rebuilt on other disks: a duration such as 30m, `never`, or
+    /// `default` (1h)
     #[arg(long, value_name = "TIME", value_parser = wait)]
     pub(crate) begin_after: Option<String>,
-    /// Print the answer of the JSON API
+    /// Print the JSON API response
     #[arg(long)]
     pub(crate) json: bool,
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct MaintenanceArgs {
-    /// Id of the node, as `cairn admin cluster` shows it for the node and its disks
+    /// Node ID, as shown by `cairn admin cluster`
     pub(crate) id: String,
-    /// How long the maintenance lasts from now on, at most 366d
+    /// Duration of the maintenance window, starting now. At most 366d
     #[arg(long = "for", value_name = "TIME", default_value = "4h", value_parser = seconds)]
     pub(crate) seconds: u64,
-    /// End the maintenance
+    /// End maintenance mode
     #[arg(long, conflicts_with = "seconds")]
     pub(crate) end: bool,
 }

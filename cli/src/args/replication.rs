@@ -5,86 +5,85 @@ use clap::{Parser, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum TargetCommand {
-    /// Add a store, or replace the settings of the one with this name. The keys for it come from
+    /// Add a replication target, or replace the settings of an existing target. The credentials come from
     /// `CAIRN_TARGET_ACCESS_KEY` and `CAIRN_TARGET_SECRET_KEY`
     Add(NewTargetArgs),
-    /// Show the targets
+    /// List the replication targets
     List,
-    /// Remove a target that no rule names
+    /// Remove a target that no replication rule uses
     Remove {
-        /// Name of the target
+        /// Target name
         name: String,
     },
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct NewTargetArgs {
-    /// Name of the target. Rules name its buckets as `arn:aws:s3:::NAME/BUCKET`
+    /// Target name. Rules refer to its buckets as `arn:aws:s3:::NAME/BUCKET`
     pub(crate) name: String,
-    /// URL of the store, for example https://s3.example:9000. The server connects to it
+    /// URL at which the server reaches the target, for example https://s3.example:9000
     pub(crate) url: String,
-    /// Region of the buckets in the store
+    /// Region of the target's buckets
     #[arg(long, default_value = "us-east-1")]
     pub(crate) region: String,
-    /// SHA-1 fingerprint of a certificate that the server trusts, for a store without a public one. Can be given more than
-    /// once
+    /// SHA-1 fingerprint of a certificate to trust, for a store without a publicly trusted certificate. Can be repeated
     #[arg(long = "thumbprint", value_name = "SHA-1")]
     pub(crate) thumbprints: Vec<String>,
-    /// Bytes per second that the whole cluster sends to the store, for example 50MB
+    /// Cluster-wide bandwidth limit for this target in bytes per second, for example 50MB
     #[arg(long, value_name = "SIZE", value_parser = typed::size)]
     pub(crate) bandwidth: Option<u64>,
-    /// Send no tags, for a store that refuses them
+    /// Do not send object tags, for targets that reject them
     #[arg(long)]
     pub(crate) omit_tags: bool,
-    /// All sites have this store under this name. Rules that are stored for it from now on go on if a site is lost
+    /// Declare that every site has this target under the same name. Rules saved from now on fail over to another site
+    /// if a site is lost
     #[arg(long)]
     pub(crate) shared: bool,
-    /// Id of an account whose users may name the target in rules. Can be given more than once. By default the account of
-    /// the operator
+    /// ID of an account that may use this target in its rules. Can be repeated. Defaults to the operator's account
     #[arg(long = "account", value_name = "ACCOUNT")]
     pub(crate) accounts: Vec<String>,
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct ReplicationArgs {
-    /// By default, the numbers of all rules are shown
+    /// Defaults to showing the status of all rules
     #[command(subcommand)]
     pub(crate) command: Option<ReplicationCommand>,
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ReplicationCommand {
-    /// Show what waits for each rule, its lag, its failures and its speed
+    /// Show the backlog, lag, failures and throughput of each rule
     Show {
         /// Show only the rules of this bucket
         bucket: Option<String>,
     },
-    /// List the versions that could not be copied, with the reasons
+    /// List the versions that failed to replicate, with the reasons
     Failures {
-        /// Name of the source bucket
+        /// Source bucket name
         bucket: String,
     },
-    /// Try the versions again that could not be copied
+    /// Retry the versions that failed to replicate
     Retry {
-        /// Name of the source bucket
+        /// Source bucket name
         bucket: String,
     },
-    /// Copy the objects that are older than their rules. What is there already is not copied again
+    /// Replicate objects that existed before their rule was created. Objects already in the destination are skipped
     CopyExisting {
-        /// Name of the source bucket
+        /// Source bucket name
         bucket: String,
     },
-    /// Compare a bucket with its destinations, and list the versions that differ. Fails if there are any
+    /// Compare a bucket with its destinations and list the versions that differ. Exits with 1 if there are differences
     Verify {
-        /// Name of the source bucket
+        /// Source bucket name
         bucket: String,
-        /// First send the missing versions, as far as that hides nothing in the destination. Nothing is deleted
+        /// Send missing versions first, unless they would hide a version in the destination. Nothing is deleted
         #[arg(long)]
         repair: bool,
-        /// Only the destination with this ARN
+        /// Verify only the destination with this ARN
         #[arg(long, value_name = "ARN")]
         destination: Option<String>,
-        /// Continue an interrupted comparison at the place that it has named
+        /// Resume an interrupted comparison from the token that it printed
         #[arg(
             long,
             value_name = "TOKEN",
@@ -93,26 +92,27 @@ pub(crate) enum ReplicationCommand {
         )]
         after: Option<String>,
     },
-    /// Mark the access keys with which other stores replicate to this one. What they write is stored as a replica
+    /// Manage the access keys that other stores use to replicate to this store. Objects written with these keys are
+    /// stored as replicas
     #[command(subcommand)]
     Key(ReplicatingKeyCommand),
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ReplicatingKeyCommand {
-    /// Mark an access key as replicating
+    /// Mark an access key as a replication key
     Add {
-        /// The access key, as the other store has it for its target
+        /// Access key that the other store uses for its target
         access_key: String,
-        /// Name that the other store has as a target here. Its replicas are never sent back to it
+        /// Target name of the other store on this store. Replicas received from it are never sent back to it
         #[arg(long, value_name = "TARGET")]
         from: Option<String>,
     },
-    /// Show the marked access keys
+    /// List the replication keys
     List,
-    /// Remove the mark of an access key. The key itself stays
+    /// Stop treating an access key as a replication key. The key itself is not deleted
     Remove {
-        /// The access key
+        /// Access key
         access_key: String,
     },
 }

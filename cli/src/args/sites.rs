@@ -7,17 +7,17 @@ use super::setting::{self, Setting};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum SiteCommand {
-    /// Print a token with which one cluster can join this one within an hour. The first token makes this cluster a
-    /// site, which shares all buckets except the local ones
+    /// Print a token, valid for one hour, for another cluster to join this one. The first token turns this cluster into
+    /// a site, which shares all buckets except local buckets
     Token {
-        /// Name of this site. Only the first token needs it
+        /// Name of this site. Required only for the first token
         #[arg(long, value_parser = setting::word())]
         name: Option<String>,
-        /// Where other sites reach this one: HOST:PORT of --site-listen, or the URL of an S3 port with --sites.
-        /// Can be given more than once
+        /// Address at which other sites reach this site: the HOST:PORT of --site-listen, or the S3 URL of a gateway
+        /// with --sites. Can be repeated
         #[arg(long = "address", value_name = "ADDRESS", value_delimiter = ',')]
         addresses: Vec<String>,
-        /// For a site without an address: where it calls the joining cluster. Can be given more than once
+        /// Address of the joining cluster, if this site has no address and must connect outward. Can be repeated
         #[arg(
             long,
             value_name = "ADDRESS",
@@ -28,72 +28,74 @@ pub(crate) enum SiteCommand {
         #[command(flatten)]
         buckets: FirstBuckets,
     },
-    /// Join other sites. This cluster can be empty, have data of its own, or be a site that they have removed
+    /// Join a multi-site deployment. This cluster can be empty, hold its own data, or be a previously removed site
     Join(SiteJoinArgs),
-    /// Make this site an ordinary store, which keeps all buckets, accounts and keys. It cannot return
+    /// Leave the multi-site deployment and become an independent store, keeping all buckets, accounts and keys. The
+    /// store cannot rejoin
     Leave {
-        /// Leave although changes are on their way, or another site does not answer
+        /// Leave even if changes are still pending or another site is unreachable
         #[arg(long)]
         force: bool,
     },
-    /// Show the sites, what each lacks of this one, and why changes do not arrive
+    /// List the sites with their replication lag and any problems
     List,
-    /// Remove another site. It need not be reachable, and what only it has is not copied unless it returns
+    /// Remove another site, even if it is unreachable. Data that exists only at that site is not replicated unless the
+    /// site rejoins
     Remove {
-        /// Its name or ID
+        /// Site name or ID
         #[arg(value_parser = setting::word())]
         site: String,
     },
-    /// Replace the addresses of this site or of another one
+    /// Replace the addresses of this site or another site
     Address {
-        /// Its name or ID
+        /// Site name or ID
         #[arg(value_parser = setting::word())]
         site: String,
-        /// Where other sites reach its gateways, as HOST:PORT or URL. With `none`, it calls them instead
+        /// Addresses of the site's gateways, as HOST:PORT or URL. With `none`, the site only connects outward
         #[arg(value_name = "HOST:PORT", value_delimiter = ',', required = true)]
         addresses: Vec<String>,
     },
-    /// Compare buckets with those of the other sites, and list the differences. Exit code 1 if there are any
+    /// Compare buckets across sites and list the differences. Exits with 1 if there are differences
     Compare {
-        /// The buckets. By default all that this site has
+        /// Buckets to compare. Defaults to all buckets at this site
         #[arg(value_name = "BUCKET", value_parser = setting::word())]
         buckets: Vec<String>,
         /// Compare only with this site
         #[arg(long, value_name = "SITE", value_parser = setting::word())]
         with: Option<String>,
-        /// First make the sites fetch what they lack of each other, and wait for that. A version comes back if one site has
-        /// missed its deletion and the other one has forgotten it
+        /// First make the sites fetch missing data from each other, and wait for them to finish. A deleted version
+        /// reappears if one site missed the deletion and the other site's tombstone has expired
         #[arg(long)]
         repair: bool,
     },
-    /// List the keys of a bucket that two sites have written without knowing of each other
+    /// List the keys in a bucket that were written concurrently at two sites
     Conflicts {
-        /// The bucket
+        /// Bucket name
         #[arg(value_parser = setting::word())]
         bucket: String,
     },
-    /// Share a local bucket with all other sites, for good
+    /// Share a local bucket with all other sites. This cannot be undone
     Share {
-        /// The bucket
+        /// Bucket name
         #[arg(value_parser = setting::word())]
         bucket: String,
     },
-    /// Show or change what the buckets are like that clients create at this site
+    /// Show or change the defaults for buckets created at this site
     Defaults {
-        /// Whether they get versioning: on or off
+        /// Enable versioning on new buckets: on or off
         #[arg(long, value_name = "SWITCH", value_parser = Setting(typed::switch))]
         versioning: Option<bool>,
-        /// Whether they stay at this site until `cairn site share`: on or off
+        /// Keep new buckets local to this site until `cairn site share`: on or off
         #[arg(long, value_name = "SWITCH", value_parser = Setting(typed::switch))]
         local: Option<bool>,
     },
-    /// Show or change how sites treat the changes of a bucket
+    /// Show or change a bucket's multi-site options
     Options(SiteOptionsArgs),
-    /// Show or replace the limits for what this site receives from all others
+    /// Show or set the limit on inbound replication bandwidth from all other sites
     Bandwidth {
-        /// Bytes a second outside of all periods, such as 10MB, or `none`
+        /// Bytes per second outside the scheduled periods, such as 10MB, or `none`
         limit: Option<String>,
-        /// A period in UTC with a limit of its own, such as "mon-fri 08:00-18:00 1MB". Can be given more than once
+        /// Period in UTC with its own limit, such as "mon-fri 08:00-18:00 1MB". Can be repeated
         #[arg(long = "during", value_name = "PERIOD", requires = "limit")]
         schedule: Vec<String>,
     },
@@ -101,64 +103,64 @@ pub(crate) enum SiteCommand {
 
 #[derive(Debug, Parser)]
 pub(crate) struct SiteJoinArgs {
-    /// What `cairn site token` has printed at another site. By default it is read from standard input
+    /// Token printed by `cairn site token` at another site. If omitted, the token is read from standard input
     pub(crate) token: Option<String>,
     /// Name of this site
     #[arg(long, value_parser = setting::word())]
     pub(crate) name: String,
-    /// Where other sites reach this one: HOST:PORT of --site-listen, or the URL of an S3 port with --sites.
-    /// Can be given more than once.
-    /// A site without an address calls the others, and needs no open port
+    /// Address at which other sites reach this site: the HOST:PORT of --site-listen, or the S3 URL of a gateway with
+    /// --sites. Can be repeated. A site without an address only connects outward and needs no open port
     #[arg(long = "address", value_name = "ADDRESS", value_delimiter = ',')]
     pub(crate) addresses: Vec<String>,
-    /// A bucket of this store that stays at this site. Can be given more than once
+    /// Existing bucket to keep local to this site. Can be repeated
     #[arg(long, value_name = "BUCKET", value_delimiter = ',')]
     pub(crate) local: Vec<String>,
-    /// Only list the names that collide, the access that the join may give, and what it would change or delete.
-    /// Exit code 1 if it would be refused
+    /// List name collisions, access that the join may grant, and anything it would change or delete, without joining.
+    /// Exits with 1 if the join would be refused
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Accept that users of one store get the access to the other one that --dry-run lists
+    /// Accept that users of one store gain the access to the other store that --dry-run lists
     #[arg(long)]
     pub(crate) allow_access: bool,
-    /// Let a site that returns after a long time delete what the others once had and no longer have
+    /// When rejoining after a long absence, delete data that the other sites once had and no longer have
     #[arg(long)]
     pub(crate) drop_forgotten: bool,
-    /// Give accounts of this store new numbers, and so new ARNs, if the other store uses theirs
+    /// Assign new account numbers, and therefore new ARNs, to this store's accounts if their numbers collide with the
+    /// other store's
     #[arg(long)]
     pub(crate) renumber: bool,
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct FirstBuckets {
-    /// A bucket that stays at this site. Only the first token can choose that. Can be given more than once
+    /// Bucket to keep local to this site. Only accepted for the first token. Can be repeated
     #[arg(long, value_name = "BUCKET", value_delimiter = ',')]
     pub(crate) local: Vec<String>,
-    /// Whether new buckets get versioning: on or off. By default they do not
+    /// Enable versioning on new buckets: on or off. Defaults to off
     #[arg(long, value_name = "SWITCH", value_parser = Setting(typed::switch))]
     pub(crate) versioning: Option<bool>,
 }
 
 #[derive(Debug, Parser)]
 pub(crate) struct SiteOptionsArgs {
-    /// The bucket
+    /// Bucket name
     #[arg(value_parser = setting::word())]
     pub(crate) bucket: String,
-    /// Whether the changes of a site keep their order, so that no small object passes a large one
+    /// Apply each site's changes in order, so that a small object never overtakes a large object
     #[arg(long, value_name = "on|off", value_parser = Setting(typed::switch))]
     pub(crate) ordered: Option<bool>,
-    /// Who decides conflicts
+    /// Conflict resolution policy
     #[arg(long, value_name = "POLICY", ignore_case = true)]
     pub(crate) conflicts: Option<ConflictPolicy>,
-    /// The site whose versions win conflicts
+    /// Site that wins conflicts
     #[arg(long, value_name = "SITE", conflicts_with = "conflicts", value_parser = setting::word())]
     pub(crate) prefer: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum ConflictPolicy {
-    /// The newer version is the current one
+    /// The newer version becomes the current version
     LastWriter,
-    /// The same, but the conflict counts as undecided until the key is written again
+    /// Like last-writer, but the conflict is reported as unresolved until the key is written again
     Manual,
 }

@@ -5,7 +5,7 @@ use clap::{Args, Parser};
 
 #[derive(Debug, Parser)]
 pub(crate) struct BucketQuotaArgs {
-    /// Name of the bucket
+    /// Bucket name
     pub(crate) bucket: String,
     #[command(flatten)]
     pub(crate) quota: QuotaArgs,
@@ -13,7 +13,7 @@ pub(crate) struct BucketQuotaArgs {
 
 #[derive(Debug, Parser)]
 pub(crate) struct AccountQuotaArgs {
-    /// Id of the account, as `cairn admin user list` shows it in the second column
+    /// Account ID, from the second column of `cairn admin user list`
     pub(crate) account: String,
     #[command(flatten)]
     pub(crate) quota: QuotaArgs,
@@ -22,10 +22,10 @@ pub(crate) struct AccountQuotaArgs {
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 pub(crate) struct QuotaArgs {
-    /// Total size of all objects with their older versions, for example 500MB or 10TiB
+    /// Maximum total size, including noncurrent versions, for example 500MB or 10TiB
     #[arg(long, value_name = "SIZE", value_parser = typed::size)]
     pub(crate) bytes: Option<u64>,
-    /// Number of objects with their older versions
+    /// Maximum number of objects, including noncurrent versions
     #[arg(long, value_name = "NUMBER")]
     pub(crate) versions: Option<u64>,
     /// Remove the quota
