@@ -112,7 +112,7 @@ fn a_user_signs_in_uploads_a_file_and_restores_a_version() {
     let console = format!("http://{address}/");
     browser.resize(1_120, 700);
     sign_in(&browser, &console, ACCESS_KEY, "wrong-secret");
-    browser.find("//*[@role='alert'][contains(., 'is wrong')]");
+    browser.find("//*[@role='alert'][contains(., 'is incorrect')]");
     check_accessible(&browser);
     sign_in(&browser, &console, ACCESS_KEY, SECRET_KEY);
     browser.click("//main//a[normalize-space()='photos']");
@@ -198,7 +198,7 @@ fn sign_in_as_new_user(browser: &Browser, server: &Server<'_>, console: &str) {
         found.expect("the keys are printed").trim().to_owned()
     };
     sign_in(browser, console, &value("access key"), &value("secret key"));
-    browser.find("//main[contains(., 'You may not list buckets.')]");
+    browser.find("//main[contains(., 'You do not have permission to list buckets.')]");
 }
 
 /// Checks that the pages offer nothing to a user without policies that the server would refuse.
@@ -220,15 +220,20 @@ fn check_words(browser: &Browser) {
     let said = browser.run(script, &json!([policy]));
     let expected = json!([
         "Everybody may read objects – objects in photos that begin with public/",
-        "Everybody may never do anything – all objects in photos – if the address of the client is in 192.0.2.0/24",
+        "Everybody may never do anything – all objects in photos – if the client IP address is in 192.0.2.0/24",
     ]);
     assert_eq!(said, expected);
     let disk =
         json!({"id": "ab", "node": "1", "ready": false, "leaving": null, "detail": "I/O error"});
-    let cluster = json!({"nodes": [], "disks": [disk], "frozen_since": null, "mark": null});
+    let cluster =
+        json!({"nodes": [], "disks": [disk], "coding": "1+0", "frozen_since": null, "mark": null});
     let script = "return import('/warnings.js').then(({warnings}) => warnings(...arguments).map(({command}) => command))";
     let commands = browser.run(script, &json!([cluster, {"suspended": true}]));
-    let expected = json!(["cairn admin disk lost ab", "cairn admin clock accept"]);
+    let expected = json!([
+        "cairn admin disk lost ab",
+        "cairn admin coding set 2+1 --dry-run",
+        "cairn admin clock accept"
+    ]);
     assert_eq!(commands, expected);
 }
 

@@ -107,7 +107,7 @@ fn check_past(browser: &Browser, console: &str, client: &Client) {
     browser.find("//*[@role='status'][contains(., '1 object restored')]");
     assert_eq!(text(client, "photos/readme.md"), "readme.md");
     browser.press("Back to the present");
-    browser.find("//button[normalize-space()='Past'][@aria-pressed='false']");
+    browser.find("//button[normalize-space()='Time travel'][@aria-pressed='false']");
 }
 
 /// Checks that a legal hold protects the version for which it was set.
@@ -133,7 +133,7 @@ fn check_end(browser: &Browser, console: &str, client: &Client) {
     browser.press("Delete the bucket");
     browser.find("//dialog[contains(., 'only an empty bucket can be deleted')]");
     browser.press("Empty the bucket…");
-    browser.write("Type the name of the bucket to confirm", "photos");
+    browser.write("Type the bucket name to confirm", "photos");
     browser.press("Delete everything");
     browser.find("//dialog[contains(., 'The bucket is empty.')]");
     browser.click("//dialog//button[normalize-space()='Delete']");

@@ -31,7 +31,7 @@ fn a_user_sees_the_sizes_of_folders_and_finds_objects_in_all_of_them() {
         box.value = '*.jpg'
         box.dispatchEvent(new Event('input'))";
     browser.run(typed, &json!([]));
-    browser.find("//*[@role='status'][contains(., '3 objects with 3 KiB')]");
+    browser.find("//*[@role='status'][contains(., '3 objects, 3 KiB')]");
     browser.click("//button[@title='Sort by size']");
     browser.click("//button[@title='Sorted by size'][not(@aria-disabled)]");
     browser.find("//*[@id='row-0'][contains(., '2025/summer/Beach.JPG')]");

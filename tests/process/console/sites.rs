@@ -27,7 +27,7 @@ fn the_operator_sees_the_other_site_and_keeps_the_older_version_of_a_conflict() 
     browser.resize(1_120, 700);
     sign_in(&browser, &console, ACCESS_KEY, SECRET_KEY);
     browser.click("//nav//a[normalize-space()='Sites']");
-    browser.find("//main[contains(., 'This cluster is no site')]");
+    browser.find("//main[contains(., 'Multi-site replication is not set up')]");
     browser.open(&format!("{console}#/settings?bucket=photos"));
     browser.find("//nav[@aria-label='Settings'][not(contains(., 'Conflicts'))]");
 
@@ -42,7 +42,7 @@ fn the_operator_sees_the_other_site_and_keeps_the_older_version_of_a_conflict() 
     check_accessible(&browser);
 
     browser.open(&format!("{console}#/settings?bucket=photos&part=sites"));
-    browser.click("//label[contains(., 'keep their order')]");
+    browser.click("//label[contains(., 'Apply changes in order')]");
     check_accessible(&browser);
     browser.press("Save");
     browser.find("//*[@role='status'][contains(., 'Sites: saved')]");
@@ -54,7 +54,7 @@ fn the_operator_sees_the_other_site_and_keeps_the_older_version_of_a_conflict() 
     browser.click("//nav//a[normalize-space()='Conflicts']");
     browser.find(&format!("//tr[td[1]='{KEY}'][td[4]='open']"));
     check_accessible(&browser);
-    browser.press("Keep the older one");
-    browser.find("//tr[td[4]='written since'][not(.//button)]");
+    browser.press("Keep the older version");
+    browser.find("//tr[td[4]='superseded'][not(.//button)]");
     assert_eq!(text(pair.here(), &format!("photos/{KEY}")), "east");
 }

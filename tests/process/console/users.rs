@@ -8,7 +8,7 @@ use super::{check_accessible, fill, sign_in};
 
 /// Returns the access key and the secret key that a dialog shows.
 fn shown_keys(browser: &Browser) -> [String; 2] {
-    browser.find("//h2[normalize-space()='The new access key']");
+    browser.find("//h2[normalize-space()='New access key']");
     let script =
         "return [...document.querySelectorAll('dialog code')].map((one) => one.textContent)";
     let shown = browser.run(script, &json!([]));
@@ -39,7 +39,7 @@ fn one_form_creates_a_user_who_reads_a_bucket_and_manages_own_keys() {
     browser.click("//dialog//button[normalize-space()='Create']");
     let [access_key, secret] = shown_keys(&browser);
     browser.press("Close");
-    browser.find("//aside[@aria-label='anna'][contains(., 'Rights on buckets')]");
+    browser.find("//aside[@aria-label='anna'][contains(., 'Bucket permissions')]");
     browser.press("Sign out");
     browser.find("//*[@role='status'][contains(., 'You have signed out.')]");
 

@@ -7,7 +7,7 @@ const OWN = { 'x-cairn-console': '1' }
 
 export class ServerError extends Error {
   constructor(status, code, message, details = {}) {
-    super(message || code || `The server answered with the status ${status}.`)
+    super(message || code || `The server responded with status ${status}.`)
     this.status = status
     this.code = code
     this.details = details
@@ -87,7 +87,7 @@ export const plain = async (path, signal) => (await send(path, { signal })).text
 export const path = (bucket, key = '') => {
   const parts = key.split('/')
   if (parts.some((part) => part === '.' || part === '..')) {
-    throw new Error(`A browser cannot address ${key}, because a part of its name is "." or "..". Use another client.`)
+    throw new Error(`A browser cannot access ${key}, because a segment of its name is "." or "..". Use another client.`)
   }
   return `/s3/${encodeURIComponent(bucket)}${key && '/'}${parts.map(encodeURIComponent).join('/')}`
 }

@@ -18,7 +18,7 @@ const refusal = async () => {
   const response = await fetch('/archive', { method: 'POST', body: asked, signal: control.signal })
   if (!response.ok) return errorOf(response.status, await response.text()).message
   control.abort()
-  return 'The download could not begin. Try again.'
+  return 'The download could not start. Try again.'
 }
 
 // Asks for an archive with a form, whose answer the browser saves.
@@ -38,12 +38,12 @@ const send = (selection) => {
 // Downloads the objects and folders with these names below `folder`. An empty name among the folders means all of it.
 export const downloadArchive = async ({ bucket, folder, objects = [], folders = [], asOf }) => {
   const selection = { bucket, folder, objects, folders, as_of: asOf }
-  if (JSON.stringify(selection).length > LENGTH_MAX) throw new Error('These are too many names. Download the whole folder instead.')
+  if (JSON.stringify(selection).length > LENGTH_MAX) throw new Error('Too many items are selected. Download the whole folder instead.')
   const { objects: count, proof } = await json('POST', '/archive/count', selection)
   if (!count) {
-    tell('There are no objects in it.')
+    tell('There are no objects to download.')
     return
   }
   send({ ...selection, proof })
-  tell(`Downloading ${plural(count, 'object')}. If one of them cannot be read, the browser reports that the download has failed.`)
+  tell(`Downloading ${plural(count, 'object')}. If any object cannot be read, the browser reports a failed download.`)
 }

@@ -48,7 +48,7 @@ const create = (buckets) => {
   const content = [
     field('Name', name, '3 to 63 lower-case letters, digits, dots and hyphens'),
     check('Versioning: keep objects that are overwritten or deleted', { name: 'versions', checked: true }),
-    check('Object Lock: versions can be protected from being deleted', { name: 'locks' }),
+    check('Object Lock: allow versions to be protected from deletion', { name: 'locks' }),
   ]
   return ask({
     title: 'Create a bucket',
@@ -56,7 +56,7 @@ const create = (buckets) => {
     confirm: 'Create',
     submit: async (form) => {
       // S3 would accept the name of an own bucket, and the options would change it.
-      if (buckets.some((bucket) => bucket.name === name.value)) throw new Error('There is a bucket with this name.')
+      if (buckets.some((bucket) => bucket.name === name.value)) throw new Error('A bucket with this name already exists.')
       const locks = form.elements.locks.checked
       await s3('PUT', name.value, '', { headers: locks ? { 'x-amz-bucket-object-lock-enabled': 'true' } : {} })
       // A bucket with Object Lock has versioning.
@@ -82,28 +82,28 @@ const columns = (buckets, { caller }) => [
   ['Size', usage, 'number'],
   buckets.some((bucket) => bucket.created) && ['Created', (bucket) => time(bucket.created)],
   caller.arn.endsWith(':root') && ['Settings', ({ name }) => h('a', {
-    class: 'button plain', href: address('settings', name), 'aria-label': `Settings of ${name}`,
+    class: 'button plain', href: address('settings', name), 'aria-label': `Settings for ${name}`,
   }, icon('settings')), 'number'],
 ].filter(Boolean)
 
 const showSavings = async (place) => {
   const saved = await json('GET', '/v1/savings')
-  place.textContent = `All versions have ${bytes(saved.object_bytes)}. Deduplication saves at least ${bytes(saved.saved_by_deduplication)}, and compression saves ${bytes(saved.saved_by_compression)}.`
+  place.textContent = `Total size of all versions: ${bytes(saved.object_bytes)}. Deduplication saves at least ${bytes(saved.saved_by_deduplication)}, and compression saves ${bytes(saved.saved_by_compression)}.`
 }
 
 export const open = async ({ main, session, signal }) => {
   const { buckets: mayList, newBuckets: mayCreate } = session.allowed
   const found = await buckets(session)
-  const search = h('input', { type: 'search', placeholder: 'Name of a bucket', 'aria-label': 'Name of a bucket', spellcheck: 'false', autocapitalize: 'off' })
+  const search = h('input', { type: 'search', placeholder: 'Bucket name', 'aria-label': 'Bucket name', spellcheck: 'false', autocapitalize: 'off' })
   const place = h('div')
   const savings = h('p', { class: 'quiet' })
   const matching = () => found.filter(({ name }) => name.includes(search.value.trim().toLowerCase()))
   // A policy can give access to a bucket that is not in the list.
   const other = () => {
     const name = search.value.trim()
-    const hint = mayList ? 'No bucket in the list has this name.' : 'You may not list buckets.'
-    return name ? [hint, h('a', { class: 'button', href: address('objects', name) }, `Open the bucket ${name}`)]
-      : [mayList ? 'There are no buckets yet.' : 'You may not list buckets. Type the name of one that you can use.']
+    const hint = mayList ? 'No listed bucket matches this name.' : 'You do not have permission to list buckets.'
+    return name ? [hint, h('a', { class: 'button', href: address('objects', name) }, `Open bucket ${name}`)]
+      : [mayList ? 'There are no buckets yet.' : 'You do not have permission to list buckets. Type the name of a bucket that you can access.']
   }
   const draw = () => {
     const shown = matching()

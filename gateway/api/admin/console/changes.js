@@ -11,7 +11,7 @@ const PAGE = 1_000
 
 const EVENTS = {
   'ObjectCreated:Put': 'written', 'ObjectCreated:Post': 'written', 'ObjectCreated:Copy': 'copied',
-  'ObjectCreated:CompleteMultipartUpload': 'written', 'ObjectRemoved:Delete': 'deleted for good',
+  'ObjectCreated:CompleteMultipartUpload': 'written', 'ObjectRemoved:Delete': 'permanently deleted',
   'ObjectRemoved:DeleteMarkerCreated': 'deleted', 'ObjectTagging:Put': 'tagged', 'ObjectTagging:Delete': 'tags removed',
   'LifecycleExpiration:Delete': 'expired', 'LifecycleExpiration:DeleteMarkerCreated': 'expired', BucketCreated: 'bucket created',
   BucketRemoved: 'bucket deleted', BucketChanged: 'settings changed', Gap: 'some changes are missing here',
@@ -44,7 +44,7 @@ export const open = async ({ main, session, signal, parameters }) => {
   const wanted = parameters.get('bucket')
   const names = await choices(session, wanted)
   const chosen = select(names, names.some(([name]) => name === wanted) ? wanted : names[0]?.[0], { 'aria-label': 'Bucket' })
-  const since = select([['now', 'From now on'], ['', 'All that the log has']], 'now', { 'aria-label': 'Beginning' })
+  const since = select([['now', 'From now on'], ['', 'Entire change log']], 'now', { 'aria-label': 'Starting point' })
   const body = h('tbody')
   const state = h('p', { class: 'quiet', role: 'status' })
   const nothing = empty(names.length ? 'New changes appear here.' : 'There are no buckets yet.')
@@ -66,7 +66,7 @@ export const open = async ({ main, session, signal, parameters }) => {
         state.textContent = error.message
         // A refusal would only be repeated.
         if (error.status >= 400 && error.status < 500 && error.status !== 429) return
-        state.textContent += ' Trying again…'
+        state.textContent += ' Retrying…'
         await new Promise((resolve) => setTimeout(resolve, 3_000))
         continue
       }
@@ -88,7 +88,7 @@ export const open = async ({ main, session, signal, parameters }) => {
   }
   const pause = button('Pause', () => {
     isPaused = !isPaused
-    pause.textContent = isPaused ? 'Continue' : 'Pause'
+    pause.textContent = isPaused ? 'Resume' : 'Pause'
     state.textContent = isPaused ? 'Paused' : ''
     start()
   })

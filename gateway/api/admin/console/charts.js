@@ -47,7 +47,7 @@ export const chart = (title, write) => {
       lines.map(([, values], index) => svg('path', { class: index ? 'line dot second' : 'line dot', d: dots(values) })))
     const latest = lines.map(([name, values]) => `${name} ${values.at(-1) === null || !values.length ? '–' : write(values.at(-1))}`.trim())
     show(now, latest.map((text, index) => h('span', {}, h('span', { class: index ? 'sample second' : 'sample', 'aria-hidden': 'true' }), text)))
-    picture.setAttribute('aria-label', `${title}: now ${latest.join(', ')}, at most ${write(Math.max(0, ...known))} in this time`)
+    picture.setAttribute('aria-label', `${title}: now ${latest.join(', ')}, peak ${write(Math.max(0, ...known))}`)
     show(ends, h('span', {}, times.length ? clock(times[0]) : ''), h('span', {}, `up to ${write(top)}`), h('span', {}, times.length ? clock(times.at(-1)) : ''))
   }
   return { element, draw }

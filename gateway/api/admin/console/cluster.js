@@ -20,12 +20,12 @@ const repair = (cluster, load) => {
   if (cluster.repair && !cluster.repair.counting) return missing(cluster.repair)
   const owed = load.samples.at(-1)?.chunks_owed
   // The shards of a disk that is lost or away are not counted as chunks.
-  if (!owed && isDegraded(cluster.survival)) return tile('Missing replicas', 'some', 'see the warning on this page', 'warn')
-  if (owed === undefined || owed === null) return tile('Missing replicas', '–', 'not known yet')
-  if (owed === 0) return tile('Missing replicas', 'none', 'everything is complete', 'good')
+  if (!owed && isDegraded(cluster.survival)) return tile('Degraded data', 'some', 'see the warning on this page', 'warn')
+  if (owed === undefined || owed === null) return tile('Degraded data', '–', 'not known yet')
+  if (owed === 0) return tile('Degraded data', 'none', 'all data is healthy', 'good')
   const seconds = (new Date(load.repair_ends) - Date.now()) / 1000
-  const left = load.repair_ends ? `repaired in about ${duration(seconds)}` : 'the end of the repair is not known yet'
-  return tile('Missing replicas', owed >= 10_000 ? 'over 10,000 chunks' : plural(owed, 'chunk'), left, 'warn')
+  const left = load.repair_ends ? `repair ends in about ${duration(seconds)}` : 'no repair estimate yet'
+  return tile('Degraded data', owed >= 10_000 ? 'over 10,000 chunks' : plural(owed, 'chunk'), left, 'warn')
 }
 
 // Returns the shards of the coding: those with data, and those that can be lost.
@@ -35,12 +35,12 @@ const room = (cluster) => {
   const { capacity } = cluster
   if (capacity) {
     const all = `${capacity.estimated ? 'about ' : ''}${bytes(capacity.object_bytes)}`
-    return tile('Room for objects', bytes(capacity.free_bytes), `of ${all}, on disks of ${bytes(capacity.disk_bytes)}`)
+    return tile('Free space for objects', bytes(capacity.free_bytes), `of ${all}; raw capacity ${bytes(capacity.disk_bytes)}`)
   }
   // A gateway of 0.1.0 behind the same load balancer reports only the disks.
   const [free, total] = space(cluster.disks)
   const [data, parity] = shards(cluster)
-  return tile('Room for objects', bytes(data ? (free * data) / (data + parity) : free), `${bytes(free)} of ${bytes(total)} are free on all disks`)
+  return tile('Free space for objects', bytes(data ? (free * data) / (data + parity) : free), `${bytes(free)} of ${bytes(total)} free across all disks`)
 }
 
 const tiles = (cluster, load) => {
@@ -49,16 +49,16 @@ const tiles = (cluster, load) => {
   const [, parity] = shards(cluster)
   return h('dl', { class: 'tiles' },
     room(cluster),
-    tile('Disks', `${ready} of ${all}`, 'are in use', ready < all ? 'bad' : undefined),
-    tile('Coding', cluster.coding ?? '–', cluster.failure_domain && `over ${cluster.failure_domain}s`),
-    parity === 0 ? tile('Missing replicas', 'none', 'each byte is stored only once') : repair(cluster, load))
+    tile('Disks', `${ready} of ${all}`, 'online', ready < all ? 'bad' : undefined),
+    tile('Erasure coding', cluster.coding ?? '–', cluster.failure_domain && `across ${cluster.failure_domain}s`),
+    parity === 0 ? tile('Degraded data', 'none', 'stored without redundancy') : repair(cluster, load))
 }
 
 // Says what the store survives, and what is missing for it.
 const survival = ({ survival: known }) => {
   if (!known) return undefined
   const kind = known.losses_now === null ? 'bad' : known.losses_now === 0 || isDegraded(known) ? 'warn' : 'good'
-  return h('section', { class: `card padded stack tight survival ${kind}`, 'aria-label': 'What the store survives' },
+  return h('section', { class: `card padded stack tight survival ${kind}`, 'aria-label': 'Fault tolerance' },
     [known.data, known.metadata].filter(Boolean).map((text) => h('p', {}, sentence(text))),
     [...known.warnings, known.advice].filter(Boolean).map((text) => h('p', { class: 'small' }, sentence(text))))
 }
@@ -68,8 +68,8 @@ const warning = ({ title, text, command: line, isBad }) =>
 
 const WITHOUT_VERSION = {
   unreported: 'not reported: 0.1.0 or older',
-  away: 'unknown: the process is away',
-  unknown: 'unknown: a metadata node of 0.1.0 or older answered',
+  away: 'unknown: the process is offline',
+  unknown: 'unknown: a metadata node runs 0.1.0 or older',
 }
 
 // A gateway of 0.1.0 behind the same load balancer says nothing about builds.
@@ -79,17 +79,17 @@ const version = ({ build }) => {
 }
 
 const NODES = [
-  ['Node', (node) => [node.address || 'without an address', h('div', { class: 'quiet small' }, h('code', {}, node.id))], 'name'],
+  ['Node', (node) => [node.address || 'no address', h('div', { class: 'quiet small' }, h('code', {}, node.id))], 'name'],
   ['Zone', (node) => node.zone || '–'],
   ['Roles', (node) => node.roles.join(', ')],
-  ['Metadata', (node) => (node.leads ? h('span', { class: 'badge good' }, 'leader') : node.votes ? 'votes' : '–')],
+  ['Metadata', (node) => (node.leads ? h('span', { class: 'badge good' }, 'leader') : node.votes ? 'voter' : '–')],
   ['Version', version],
   ['Last report', (node) => (node.silent_ms === null ? '–' : `${duration(node.silent_ms / 1000)} ago`), 'number'],
 ]
 
 const state = (disk) => {
   if (disk.leaving) return h('span', { class: 'badge warn' }, disk.leaving)
-  return disk.ready ? h('span', { class: 'badge good' }, 'ready') : h('span', { class: 'badge bad' }, disk.ready === false ? 'failed' : 'silent')
+  return disk.ready ? h('span', { class: 'badge good' }, 'ready') : h('span', { class: 'badge bad' }, disk.ready === false ? 'failed' : 'offline')
 }
 
 // A server has all disks itself, so its table does not name a node.
@@ -112,15 +112,15 @@ const drawLoad = (charts, { samples }) => {
   const times = samples.slice(1).map((sample) => sample.time)
   const millis = (name) => samples.slice(1).map((sample) => (sample[name] === null ? null : sample[name] / 1000))
   charts.requests.draw(times, [['', rate('requests')], ['errors', rate('errors')]])
-  charts.latency.draw(times, [['half within', millis('median_us')], ['99 % within', millis('p99_us')]])
+  charts.latency.draw(times, [['p50', millis('median_us')], ['p99', millis('p99_us')]])
   charts.bytes.draw(times, [['in', rate('received')], ['out', rate('sent')]])
 }
 
 export const open = async ({ main, signal }) => {
   const charts = {
     requests: chart('Requests per second', (value) => value.toLocaleString(undefined, { maximumFractionDigits: 1 })),
-    latency: chart('Time to the response', (value) => `${value.toLocaleString(undefined, { maximumFractionDigits: value < 10 ? 1 : 0 })} ms`),
-    bytes: chart('Object data per second', bytes),
+    latency: chart('Latency', (value) => `${value.toLocaleString(undefined, { maximumFractionDigits: value < 10 ? 1 : 0 })} ms`),
+    bytes: chart('Object bytes per second', bytes),
   }
   const [attention, summary, nodes, disks] = [
     h('ul', { class: 'stack tight', 'aria-label': 'Warnings' }), h('div', { class: 'stack' }), h('section', { class: 'stack tight' }), h('div'),
@@ -135,7 +135,7 @@ export const open = async ({ main, signal }) => {
     drawLoad(charts, load)
   }
   show(main, h('h1', {}, 'Cluster'), attention, summary,
-    h('section', { class: 'stack tight' }, h('h2', {}, 'Load of this gateway in the last hour'),
+    h('section', { class: 'stack tight' }, h('h2', {}, 'Load on this gateway in the last hour'),
       h('div', { class: 'charts' }, Object.values(charts).map((one) => one.element))),
     h('section', { class: 'stack tight' }, h('h2', {}, 'Disks'), disks), nodes)
   await draw()

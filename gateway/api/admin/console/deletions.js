@@ -39,7 +39,7 @@ const follow = async (name, what, noun, signal) => {
   const job = await jobEnd(name, signal)
   const isDone = job?.status === 'done' && !job.failures
   if (isDone) tell(`${plural(job.objects, noun)} deleted`)
-  else if (job) tell(`${what} could not be deleted completely. The job ${name} has the reasons.`, 'bad')
+  else if (job) tell(`${what} could not be deleted completely. See the failures of job ${name}.`, 'bad')
   return isDone
 }
 
@@ -52,19 +52,19 @@ const deletePrefix = async (bucket, prefix, versions, { caller, allowed }, signa
   }
   const objects = { bucket, prefix, versions: versions ? 'all' : 'current' }
   const { name } = await json('POST', '/v1/jobs', { kind: 'delete', specification: { objects } })
-  tell(`Deleting ${what}. This continues without the page.`)
+  tell(`Deleting ${what}. You can close this page.`)
   return follow(name, what, noun, signal)
 }
 
 // Says what a deletion means.
 const consequence = async (bucket, may) => {
-  if (!may.has('s3:GetBucketVersioning')) return 'They can be restored if the bucket has versioning.'
+  if (!may.has('s3:GetBucketVersioning')) return 'Deleted objects can be restored only if versioning is enabled.'
   const status = text(await xml('GET', bucket, '', { query: { versioning: true } }), 'Status')
   const texts = {
-    Enabled: 'They can be restored, because the bucket has versioning.',
-    Suspended: 'Versioning is suspended, so the newest versions may be lost for good.',
+    Enabled: 'Versioning is enabled, so deleted objects can be restored.',
+    Suspended: 'Versioning is suspended, so the newest versions may be lost permanently.',
   }
-  return texts[status] ?? 'They cannot be restored, because the bucket has no versioning.'
+  return texts[status] ?? 'Versioning is not enabled, so deleted objects cannot be restored.'
 }
 
 const amount = ({ objects, versions, more }, hasVersions) => {
@@ -94,20 +94,20 @@ export const deleteObjects = async (bucket, items, { session, may, signal, chang
   const named = items.length === 1 ? first.folder ?? first.key : what.filter(Boolean).join(' and ')
   const explained = await consequence(bucket, may)
   const canDeleteVersions = may.has('s3:DeleteObjectVersion') && may.has('s3:ListBucketVersions')
-  const forGood = canDeleteVersions && check('Delete all versions too', { name: 'versions' })
+  const forGood = canDeleteVersions && check('Also delete all versions', { name: 'versions' })
   const size = h('p', { role: 'status' })
   const meaning = h('p')
   const isForGood = () => Boolean(forGood && forGood.querySelector('input').checked)
   const draw = () => {
-    show(meaning, isForGood() ? 'Nothing can be restored.' : explained).className = isForGood() ? 'note bad' : ''
+    show(meaning, isForGood() ? 'This cannot be undone.' : explained).className = isForGood() ? 'note bad' : ''
   }
   if (forGood) forGood.addEventListener('change', draw)
   draw()
   if (folders.length) {
-    show(size, 'Counting the objects…')
+    show(size, 'Counting objects…')
     const hasVersions = canDeleteVersions && !objects.length
-    countAll(bucket, folders, objects, hasVersions, signal).then((sum) => show(size, `The selection has ${amount(sum, hasVersions)}.`),
-      () => show(size, 'A folder is deleted with everything in it.'))
+    countAll(bucket, folders, objects, hasVersions, signal).then((sum) => show(size, `The selection contains ${amount(sum, hasVersions)}.`),
+      () => show(size, 'Deleting a folder deletes everything in it.'))
   }
   const submit = async () => {
     const versions = isForGood()
@@ -140,11 +140,11 @@ export const emptyBucket = async (bucket, { session, may, signal }) => {
   const name = h('input', { required: true, spellcheck: 'false', autocapitalize: 'off', autocomplete: 'off' })
   const confirmed = await ask({
     title: `Empty ${bucket}?`,
-    content: [h('p', { class: 'note bad' }, `This deletes ${size}. Nothing can be restored.`), field('Type the name of the bucket to confirm', name)],
+    content: [h('p', { class: 'note bad' }, `This deletes ${size}. This cannot be undone.`), field('Type the bucket name to confirm', name)],
     confirm: 'Delete everything',
     danger: true,
     submit: () => {
-      if (name.value.trim() !== bucket) throw new Error('This is not the name of the bucket.')
+      if (name.value.trim() !== bucket) throw new Error('The name does not match.')
       return true
     },
   })
@@ -158,8 +158,8 @@ export const deleteBucket = async (bucket, context) => {
     await s3('DELETE', bucket)
     location.hash = '#/buckets'
   }
-  if (!size) return sure(`Delete ${bucket}?`, 'The bucket is empty. Its settings are deleted with it.', 'Delete', drop)
-  const explained = `The bucket has ${size}, and only an empty bucket can be deleted. Empty it first, or delete it with a lifecycle rule.`
+  if (!size) return sure(`Delete ${bucket}?`, 'The bucket is empty. Its settings will be deleted too.', 'Delete', drop)
+  const explained = `The bucket contains ${size}, and only an empty bucket can be deleted. Empty it first, or let a lifecycle rule expire its objects.`
   if (!await sure(`Delete ${bucket}?`, explained, 'Empty the bucket…', () => true)) return undefined
   return await emptyBucket(bucket, context) && deleteBucket(bucket, context)
 }

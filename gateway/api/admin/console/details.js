@@ -56,7 +56,7 @@ const facts = (pairs) => h('dl', { class: 'facts' },
 
 const overview = async (object, { may, changed, rename, remove }) => {
   const { bucket, key, version } = object
-  if (!may.has(version ? 's3:GetObjectVersion' : 's3:GetObject')) return h('p', { class: 'quiet' }, 'You may not read this object.')
+  if (!may.has(version ? 's3:GetObjectVersion' : 's3:GetObject')) return h('p', { class: 'quiet' }, 'You do not have permission to read this object.')
   const { headers } = await s3('HEAD', bucket, key, { query: { versionId: version } })
   const of = (name) => headers.get(name)
   const known = facts([
@@ -93,7 +93,7 @@ const tags = async ({ bucket, key, version }, may) => {
     await store(bucket, query, write('Tagging', { TagSet: { Tag: set } }), key)
     tell('Tags saved')
   }
-  return h('section', { class: 'stack tight' }, field('Tags', lines, 'One in each line, written name = value'),
+  return h('section', { class: 'stack tight' }, field('Tags', lines, 'One per line, as name = value'),
     canWrite && h('div', {}, button('Save tags', save)))
 }
 
@@ -129,7 +129,7 @@ const metadata = ({ bucket, key, version }, headers, { may, changed }) => {
     await changed()
   }
   return h('section', { class: 'stack tight' }, field('Content type', type),
-    field('Metadata', lines, canWrite ? 'One in each line, written name = value. A change writes the object again.' : undefined),
+    field('Metadata', lines, canWrite ? 'One per line, as name = value. Saving rewrites the object.' : undefined),
     canWrite && h('div', {}, button('Save metadata', save)))
 }
 
@@ -141,8 +141,8 @@ const versions = async ({ bucket, key }, { may, changed, inspect }) => {
     await changed()
   }
   const remove = ({ version, gone }) => {
-    const title = gone ? 'Remove the delete marker?' : 'Delete this version for good?'
-    const what = gone ? 'The version below it becomes the current one again.' : 'It cannot be restored.'
+    const title = gone ? 'Remove the delete marker?' : 'Permanently delete this version?'
+    const what = gone ? 'The previous version becomes current again.' : 'This cannot be undone.'
     return sure(title, what, gone ? 'Remove' : 'Delete', async () => {
       await deleteKeys(bucket, [{ key, version }])
       await changed()
@@ -165,14 +165,14 @@ const share = ({ bucket, key, version }, { caller }) => {
   const seconds = select(LIFETIMES, '86400')
   const url = h('textarea', { rows: '5', readonly: true, 'aria-label': 'Link' })
   const result = h('div', { class: 'stack tight', hidden: true }, url, h('div', {}, button('Copy', () => copy(url.value), { picture: 'copy' })))
-  const fixed = version && check('Always this version', { checked: true })
+  const fixed = version && check('Link to this specific version', { checked: true })
   const create = async () => {
     const isFixed = fixed?.querySelector('input').checked
     url.value = await link('share', bucket, key, { seconds: Number(seconds.value), version: isFixed ? version : undefined })
     result.hidden = false
   }
-  return [h('p', {}, 'Everybody who has the link can read the object until it expires.'),
-    caller.temporary && h('p', { class: 'note warn' }, 'You use temporary credentials. The link ends with them, if that is earlier.'),
+  return [h('p', {}, 'Anyone with the link can read the object until the link expires.'),
+    caller.temporary && h('p', { class: 'note warn' }, 'You are using temporary credentials. The link stops working when they expire.'),
     field('Valid for', seconds), fixed, h('div', {}, button('Create a link', create, { kind: 'main' })), result]
 }
 

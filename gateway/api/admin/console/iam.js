@@ -30,9 +30,9 @@ export class Account {
 export const showKey = ({ AccessKeyId, SecretAccessKey }) => {
   const line = (name, value) => h('div', { class: 'field' }, h('span', { class: 'label' }, name), command(value))
   return ask({
-    title: 'The new access key',
+    title: 'New access key',
     confirm: '',
-    content: [h('p', { class: 'note warn' }, 'Keep the secret key now. It cannot be shown again.'), line('Access key', AccessKeyId), line('Secret key', SecretAccessKey)],
+    content: [h('p', { class: 'note warn' }, 'Save the secret key now. It cannot be shown again.'), line('Access key', AccessKeyId), line('Secret key', SecretAccessKey)],
   })
 }
 

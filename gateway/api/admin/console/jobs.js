@@ -41,7 +41,7 @@ const wait = (signal) => new Promise((resolve) => {
 const toGo = (job) => {
   const rate = job.status === 'running' && job.bytes_left > 0 && `${bytes(job.bytes_per_second)} per second`
   const left = job.seconds_left !== null && `${duration(job.seconds_left)} left`
-  return h('div', { class: 'usage' }, h('span', {}, [`${bytes(job.bytes_left)} to go`, rate, left].filter(Boolean).join(' · ')),
+  return h('div', { class: 'usage' }, h('span', {}, [`${bytes(job.bytes_left)} remaining`, rate, left].filter(Boolean).join(' · ')),
     job.problem && h('span', { class: 'small bad wrap' }, job.problem))
 }
 
@@ -71,7 +71,7 @@ const details = (job) => ask({
   wide: true,
   confirm: '',
   content: [h('dl', { class: 'facts' }, [
-    ['Submitted', time(job.submitted)], ['By', job.submitter ?? 'the cluster'], ['Ended', time(job.ended)], ['Works on', job.gateway ?? '–'],
+    ['Submitted', time(job.submitted)], ['By', job.submitter ?? 'the cluster'], ['Ended', time(job.ended)], ['Gateway', job.gateway ?? '–'],
   ].map(([name, value]) => [h('dt', {}, name), h('dd', {}, value)])),
   h('pre', { class: 'preview', tabindex: '0', 'aria-label': 'Specification' }, JSON.stringify(job.specification, null, 2))],
 })
@@ -90,11 +90,11 @@ export const open = async ({ main, signal }) => {
       job.failures > 0 && button('Failures', () => failures(job), { kind: 'plain' }),
       (job.status === 'paused' || job.status === 'failed') && button('Resume', () => steer(job, 'resume'), { kind: 'plain' }),
       canPause && button('Pause', () => steer(job, 'pause'), { kind: 'plain' }),
-      isOpen && job.submitter && button('Cancel', () => sure(`Cancel ${job.name}?`, 'What it has done stays.', 'Cancel the job', () => steer(job, 'cancel')), { kind: 'plain danger' }))
+      isOpen && job.submitter && button('Cancel', () => sure(`Cancel ${job.name}?`, 'Completed work is not undone.', 'Cancel the job', () => steer(job, 'cancel')), { kind: 'plain danger' }))
   }
   const columns = [
     ['Name', (job) => button(job.name, () => details(job), { kind: 'link' }), 'name'],
-    ['Kind', kind],
+    ['Type', kind],
     ['State', state],
     ['Progress', progress],
     ['Actions', actions, 'number'],
@@ -108,7 +108,7 @@ export const open = async ({ main, signal }) => {
     refresh(place, jobs.length ? table('Jobs', columns, jobs) : h('div', { class: 'card' }, empty('There are no jobs.')))
   }
   show(main, h('div', { class: 'head' }, h('div', {}, h('h1', {}, 'Jobs'),
-    h('p', { class: 'quiet' }, 'Work on many objects. It continues when this page is closed.'))), place)
+    h('p', { class: 'quiet' }, 'Batch operations and background work. Jobs keep running when you close this page.'))), place)
   await draw()
   const follow = async () => {
     for (await wait(signal); !signal.aborted; await wait(signal)) {

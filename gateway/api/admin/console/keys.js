@@ -29,7 +29,7 @@ export const accessKeys = async (account, owner, redraw) => {
     await account.run('UpdateAccessKey', { ...owner, AccessKeyId, Status: Status === 'Active' ? 'Inactive' : 'Active' })
     await redraw()
   }
-  const remove = ({ AccessKeyId }) => sure(`Delete ${AccessKeyId}?`, 'Programs and people that use it lose access at once.', 'Delete', async () => {
+  const remove = ({ AccessKeyId }) => sure(`Delete ${AccessKeyId}?`, 'Applications and people that use this key lose access immediately.', 'Delete', async () => {
     await account.run('DeleteAccessKey', { ...owner, AccessKeyId })
     await redraw()
   })
@@ -41,7 +41,7 @@ export const accessKeys = async (account, owner, redraw) => {
   const isFull = found.length >= KEYS_MAX
   return [found.length > 0 && h('ul', { class: 'card sentences tall' }, found.map(row)),
     h('div', { class: 'actions' }, button('Create an access key', create, { disabled: isFull }),
-      isFull && h('span', { class: 'quiet small' }, `A user has at most ${KEYS_MAX} keys.`))]
+      isFull && h('span', { class: 'quiet small' }, `A user can have at most ${KEYS_MAX} keys.`))]
 }
 
 export const open = async ({ main, session }) => {
@@ -52,12 +52,12 @@ export const open = async ({ main, session }) => {
       refresh(place, await accessKeys(account, {}, draw))
     } catch (error) {
       if (error.code !== 'AccessDenied') throw error
-      show(place, h('p', { class: 'note' }, 'Your policies do not let you manage your own access keys. An administrator can allow it on the page Users, with "Rights on buckets".'))
+      show(place, h('p', { class: 'note' }, 'You do not have permission to manage your own access keys. An administrator can grant it on the Users page, under "Bucket permissions".'))
     }
   }
   const isRoot = session.caller.arn.endsWith(':root')
   show(main, h('div', {}, h('h1', {}, 'Access keys'),
-    h('p', { class: 'quiet' }, 'Your own keys, with which programs use the store in your name. To replace a key, create another one, change your programs, and delete the old one.'),
-    isRoot && h('p', { class: 'quiet' }, 'The first key of the root user always exists, so it is not in the list.')), place)
+    h('p', { class: 'quiet' }, 'Access keys (service accounts) let applications use the store on your behalf. To rotate a key, create a new key, update your applications, then delete the old key.'),
+    isRoot && h('p', { class: 'quiet' }, 'The primary key of the root user cannot be deleted and is not listed here.')), place)
   await draw()
 }

@@ -37,7 +37,7 @@ const changeTheme = () => {
   const now = document.documentElement.dataset.theme ?? ''
   const next = THEMES[(THEMES.indexOf(now) + 1) % THEMES.length]
   setTheme(next)
-  tell({ '': 'The theme follows the system', dark: 'Dark theme', light: 'Light theme' }[next])
+  tell({ '': 'System theme', dark: 'Dark theme', light: 'Light theme' }[next])
 }
 
 // Opens the page that the address names: #/PAGE?PARAMETERS
@@ -112,7 +112,7 @@ const frame = () => {
       h('p', { class: 'who' }, h('strong', {}, name === 'root' ? 'Root user' : name), `Account ${caller.account}`, h('br'), caller.account_number)))
   main = h('main', { id: 'main', tabindex: '-1' })
   const skip = h('a', { class: 'skip', href: '#main', onclick: (event) => { event.preventDefault(); main.focus() } },
-    'Skip to the content')
+    'Skip to content')
   show(document.body, skip, h('div', { class: 'shell' }, side, main))
 }
 
@@ -141,7 +141,7 @@ const signIn = ({ problem, done } = {}) => {
   const key = h('input', { name: 'access_key', autocomplete: 'username', required: true, spellcheck: 'false', autocapitalize: 'off' })
   const secret = h('input', { name: 'secret_key', type: 'password', autocomplete: 'current-password', required: true })
   const token = h('input', { name: 'session_token', spellcheck: 'false', autocomplete: 'off' })
-  const more = h('div', { hidden: true }, field('Session token', token, 'Only temporary credentials have one.'))
+  const more = h('div', { hidden: true }, field('Session token', token, 'Needed only for temporary credentials.'))
   const trouble = h('div', { class: problem ? 'note warn' : 'note bad', role: 'alert', hidden: !problem }, problem)
   const enter = h('button', { type: 'submit', class: 'main' }, 'Sign in')
   const submit = async (event) => {
@@ -154,7 +154,7 @@ const signIn = ({ problem, done } = {}) => {
     } catch (error) {
       const isWrong = ['InvalidAccessKeyId', 'SignatureDoesNotMatch'].includes(error.code)
       trouble.className = 'note bad'
-      show(trouble, isWrong ? 'The access key or the secret key is wrong.' : error.message).hidden = false
+      show(trouble, isWrong ? 'The access key or secret key is incorrect.' : error.message).hidden = false
       secret.select()
     } finally {
       enter.disabled = false
@@ -200,7 +200,7 @@ window.addEventListener('signedout', () => {
   const isFromProvider = session.provider && session.caller.temporary
   session = { ...session, caller: null }
   leaving.abort()
-  const what = isFromProvider ? 'The sign-in with your organisation has expired.' : 'The session has ended.'
+  const what = isFromProvider ? 'Your single sign-on session has expired.' : 'Your session has ended.'
   signIn({ problem: `${what} Sign in again to continue on this page.` })
 })
 // A file that is dropped beside its target would replace the page.

@@ -156,15 +156,15 @@ class Browser {
     const isEmpty = !this.list.items.length && !this.busy && !names.next
     this.nothing.hidden = !isEmpty && !problem
     if (problem?.code === 'AccessDenied' && this.isDeep) {
-      show(this.nothing, empty('You may not list all subfolders of this folder.'))
+      show(this.nothing, empty('You do not have permission to list all subfolders of this folder.'))
     } else if (problem?.code === 'AccessDenied') {
-      show(this.nothing, empty('You may not list these objects. If you may list some of them, type the beginning of their names.'))
+      show(this.nothing, empty('You do not have permission to list this folder. If your access is limited to a prefix, type that prefix.'))
     } else if (problem) {
       show(this.nothing, empty(problem.message, button('Try again', () => this.reload())))
     } else if (isEmpty) {
       const place = this.folder ? 'This folder is empty.' : 'This bucket is empty.'
       const hint = this.may.has('s3:PutObject') && !this.asOf ? ' Drop files or folders here to upload them.' : ''
-      const then = this.asOf ? 'There was nothing here at this time.' : place + hint
+      const then = this.asOf ? 'There was nothing here at the selected time.' : place + hint
       show(this.nothing, empty(text ? `No name ${names.isLong ? 'begins with' : 'contains'} this text.` : then))
     }
   }
@@ -187,7 +187,7 @@ class Browser {
     const sizes = files.reduce((sum, { size }) => sum + size, 0)
     const mayRead = may.has(asOf ? 's3:GetObjectVersion' : 's3:GetObject')
     return [
-      h('span', { class: 'grow', role: 'status' }, `${plural(found.length, 'item')} selected${sizes ? `, files with ${bytes(sizes)}` : ''}`),
+      h('span', { class: 'grow', role: 'status' }, `${plural(found.length, 'item')} selected${sizes ? `, ${bytes(sizes)} in files` : ''}`),
       stored.length > 0 && mayRead && button('Download', () => this.download(stored), { picture: 'download' }),
       asOf && files.length > 0 && may.has('s3:PutObject') && button('Restore', () => this.restoreOld(files)),
       gone.length > 0 && may.has('s3:DeleteObjectVersion') && button('Restore', () => this.restore(gone)),
@@ -201,11 +201,11 @@ class Browser {
     const { names, list, may, asOf, session } = this
     const { length } = list.items
     const count = `${plural(length, 'item')}${names.next ? ' so far' : ''}`
-    const total = names.total && `${plural(names.total.count, 'object')} with ${bytes(names.total.bytes)}`
+    const total = names.total && `${plural(names.total.count, 'object')}, ${bytes(names.total.bytes)}`
     const isFull = length >= NAMES_MAX && names.next
     const loading = this.loaded ? `Loading… ${number(this.loaded)}` : 'Loading…'
-    const hint = isFull ? `The first ${count.replace(' so far', '')}. Type a part of a name to see others.` : this.busy ? loading : total ?? count
-    const lacking = names.isImporting ? ' (only those that are imported)' : ''
+    const hint = isFull ? `Showing the first ${count.replace(' so far', '')}. Type part of a name to find others.` : this.busy ? loading : total ?? count
+    const lacking = names.isImporting ? ' (imported objects only)' : ''
     const mayRead = may.has(asOf ? 's3:GetObjectVersion' : 's3:GetObject')
     const canRestore = asOf && may.has('s3:PutObject') && session.allowed.newJobs && !session.caller.temporary
     return [
@@ -281,7 +281,7 @@ class Browser {
   }
 
   restore(items) {
-    const question = `The newest version of ${items.length === 1 ? 'the object' : 'each object'} becomes the current one again.`
+    const question = `The newest version of ${items.length === 1 ? 'the object' : 'each object'} becomes current again.`
     return sure(`Restore ${plural(items.length, 'object')}?`, question, 'Restore', async () => {
       await restoreObjects(this.bucket, items)
       await this.reload()
@@ -289,13 +289,13 @@ class Browser {
   }
 
   restoreOld(files) {
-    const question = `${files.length === 1 ? 'It gets' : 'They get'} the state of ${exactTime(this.asOf)}. The present versions are kept.`
+    const question = `${files.length === 1 ? 'The object is' : 'The objects are'} restored as of ${exactTime(this.asOf)}. Existing versions are kept.`
     return sure(`Restore ${plural(files.length, 'object')}?`, question, 'Restore', () => restoreObjectsAt(this.bucket, files, this.asOf), { danger: false })
   }
 
   upload(files) {
-    if (this.asOf) return tell('Files cannot be uploaded to the past.', 'bad')
-    if (!files.length) return tell('There are no files in it.')
+    if (this.asOf) return tell('You cannot upload while viewing an earlier point in time.', 'bad')
+    if (!files.length) return tell('There are no files to upload.')
     return upload(this.bucket, this.folder, files, this.session.caller.arn)
   }
 
@@ -362,7 +362,7 @@ class Browser {
       deep.setAttribute('aria-pressed', this.isDeep)
       return this.readNames()
     }, { 'aria-pressed': 'false', kind: 'plain toggle', picture: 'tree', title: 'Find in all subfolders' })
-    const before = button(label('Past'), () => this.togglePast(before), { 'aria-pressed': 'false', kind: 'plain toggle', picture: 'clock', title: 'Past' })
+    const before = button(label('Time travel'), () => this.togglePast(before), { 'aria-pressed': 'false', kind: 'plain toggle', picture: 'clock', title: 'Time travel' })
     const pick = (folders) => async () => {
       if (this.asOf) return this.upload([])
       const files = await chosenFiles(folders)

@@ -20,7 +20,7 @@ export const source = (bucket, key, version) =>
 
 // Makes a version the current one again. The copy shares its data.
 export const restoreVersion = async (bucket, key, { version, size }) => {
-  if (size > COPY_MAX) throw new Error('A version of more than 5 GiB is restored with a job: cairn admin job submit restore')
+  if (size > COPY_MAX) throw new Error('To restore a version larger than 5 GiB, use a job: cairn admin job submit restore')
   await s3('PUT', bucket, key, { headers: { 'x-amz-copy-source': source(bucket, key, version) } })
 }
 
@@ -47,7 +47,7 @@ const local = (time) => new Date(time - new Date(time).getTimezoneOffset() * 60_
 export const timeChooser = async (bucket, { at, changed, close }) => {
   const first = await beginning(bucket)
   if (!first) {
-    tell('The bucket has no past, because it has no versioning or has had it only for a moment.')
+    tell('This bucket has no history yet: versioning is off or was only just enabled.')
     return undefined
   }
   const begin = first.getTime()
@@ -72,7 +72,7 @@ export const timeChooser = async (bucket, { at, changed, close }) => {
     slider.value = step(time)
     choose(time)
   })
-  return h('section', { class: 'note past', 'aria-label': 'Past of the bucket' },
+  return h('section', { class: 'note past', 'aria-label': 'Point in time' },
     h('span', { class: 'quiet small' }, exactTime(first)), slider, h('span', { class: 'quiet small' }, 'now'), exact,
     button('Back to the present', close))
 }
@@ -88,10 +88,10 @@ export const restoreObjectsAt = async (bucket, objects, asOf) => {
 
 // Asks, and submits a job that restores everything below a prefix.
 export const restoreFolderAt = (bucket, prefix, asOf) => {
-  const text = `Everything gets the state of ${exactTime(asOf)}. Objects that did not exist then are deleted. All present versions are kept, so this can be undone.`
+  const text = `All objects are restored as of ${exactTime(asOf)}. Objects that did not exist then are deleted. Existing versions are kept, so this can be undone.`
   return sure(`Restore ${prefix || bucket}?`, text, 'Restore', async () => {
     const { name } = await json('POST', '/v1/jobs', { kind: 'restore', specification: { objects: { bucket, prefix }, to: asOf } })
-    tell(`The job ${name} restores it. This continues without the page.`)
+    tell(`Job ${name} is restoring the objects. You can close this page.`)
     return true
   }, { danger: false })
 }

@@ -55,7 +55,7 @@ export const policies = async (account, kind, name, redraw) => {
       await saveRights(account, kind, name, form.read(), own)
       await redraw()
     }
-    return ask({ title: `Rights of ${name}`, content: form.element, submit: save })
+    return ask({ title: `Permissions for ${name}`, content: form.element, submit: save })
   }
   const free = managed.filter(({ Arn }) => !attached.some(({ PolicyArn }) => PolicyArn === Arn))
   const chosen = select([['', 'Attach a policy…'], ...free.map(({ Arn, PolicyName }) => [Arn, PolicyName])], '', { 'aria-label': 'Attach a policy' })
@@ -67,12 +67,12 @@ export const policies = async (account, kind, name, redraw) => {
     button('Remove', async () => { await remove(); await redraw() }, { kind: 'plain danger' }))
   const lines = [
     ...attached.map(({ PolicyName, PolicyArn }) => line(PolicyName, undefined, () => account.run(`Detach${kind}Policy`, { ...owner, PolicyArn }))),
-    ...own.map((PolicyName) => line(PolicyName === RIGHTS ? 'Rights on buckets' : PolicyName, () => (PolicyName === RIGHTS ? editRights() : edit(PolicyName)), () => account.run(`Delete${kind}Policy`, { ...owner, PolicyName }))),
+    ...own.map((PolicyName) => line(PolicyName === RIGHTS ? 'Bucket permissions' : PolicyName, () => (PolicyName === RIGHTS ? editRights() : edit(PolicyName)), () => account.run(`Delete${kind}Policy`, { ...owner, PolicyName }))),
   ]
   return h('section', { class: 'stack tight' }, h('h3', {}, 'Policies'),
     lines.length ? h('ul', { class: 'card sentences' }, lines)
-      : h('p', { class: 'quiet' }, kind === 'User' ? 'The user has no policies besides those of its groups.' : 'Without a policy, a group allows nothing.'),
-    h('div', { class: 'actions' }, !own.includes(RIGHTS) && button('Rights on buckets', editRights), chosen, button('Write a policy', () => edit())))
+      : h('p', { class: 'quiet' }, kind === 'User' ? 'No policies are attached directly to this user. Group policies still apply.' : 'This group has no policies, so it grants no permissions.'),
+    h('div', { class: 'actions' }, !own.includes(RIGHTS) && button('Bucket permissions', editRights), chosen, button('Write a policy', () => edit())))
 }
 
 // Stores the rights of a user or a group, or removes them if nothing is left.
@@ -116,7 +116,7 @@ export const policiesOf = (account) => {
       await editPolicy(PolicyName, pretty(PolicyVersion.Document), isOwn(policy) && save)
       await draw()
     }
-    const remove = (policy) => sure(`Delete ${policy.PolicyName}?`, 'A policy can be deleted when no user, group or role has it.', 'Delete', async () => {
+    const remove = (policy) => sure(`Delete ${policy.PolicyName}?`, 'A policy can be deleted only if it is not attached to any user, group or role.', 'Delete', async () => {
       for (const version of await old(policy)) await drop(policy, version)
       await account.run('DeletePolicy', { PolicyArn: policy.Arn })
       await draw()

@@ -6,21 +6,21 @@ const ACTIONS = {
   's3:getobject': 'read objects',
   's3:getobjectversion': 'read versions of objects',
   's3:listallmybuckets': 'see the names of all buckets',
-  's3:getbucketversioning': 'see whether the bucket has versioning',
+  's3:getbucketversioning': 'read the versioning status',
   's3:listbucketmultipartuploads': 'list uploads',
   's3:putobject': 'write objects',
   's3:deleteobject': 'delete objects',
-  's3:deleteobjectversion': 'delete versions for good',
+  's3:deleteobjectversion': 'permanently delete versions',
   's3:listbucket': 'list objects',
   's3:listbucketversions': 'list versions',
-  's3:getbucketlocation': 'ask where the bucket is',
+  's3:getbucketlocation': 'read the bucket location',
   's3:get*': 'read objects and settings',
   's3:list*': 'list objects, versions and uploads',
   's3:put*': 'write objects and settings',
   's3:abortmultipartupload': 'abort uploads',
   's3:listmultipartuploadparts': 'list parts of uploads',
   'cairn:readchanges': 'follow changes',
-  'cairn:readusage': 'see how much the bucket contains',
+  'cairn:readusage': 'read bucket usage',
 }
 
 const list = (value) => (value === undefined ? [] : [value].flat())
@@ -72,13 +72,13 @@ const where = (statement) => {
 }
 
 const OPERATORS = [
-  [/^NotIpAddress$/, 'is outside of'], [/^IpAddress$/, 'is in'], [/^Null$/, 'is missing:'],
+  [/^NotIpAddress$/, 'is not in'], [/^IpAddress$/, 'is in'], [/^Null$/, 'is missing:'],
   [/^(String|Arn|Numeric|Date|Binary)?(Not)(Equals|Like)/, 'is not'], [/(Equals|Like)/, 'is'], [/^Bool$/, 'is'],
   [/LessThanEquals$/, 'is at most'], [/LessThan$/, 'is less than'], [/GreaterThanEquals$/, 'is at least'], [/GreaterThan$/, 'is more than'],
 ]
 const KEYS = {
-  'aws:sourceip': 'the address of the client', 'aws:securetransport': 'HTTPS', 's3:prefix': 'the listed prefix',
-  'aws:currenttime': 'the time', 'aws:referer': 'the linking page', 'aws:username': 'the name of the user',
+  'aws:sourceip': 'the client IP address', 'aws:securetransport': 'HTTPS', 's3:prefix': 'the listed prefix',
+  'aws:currenttime': 'the time', 'aws:referer': 'the referrer', 'aws:username': 'the user name',
 }
 
 const condition = (operator, key, values) => {

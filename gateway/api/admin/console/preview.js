@@ -12,7 +12,7 @@ if (shown.localName === 'img') shown.alt = asked.get('name') ?? ''
 else shown.controls = true
 shown.addEventListener('error', () => {
   const message = document.createElement('p')
-  message.textContent = 'The browser cannot show this object.'
+  message.textContent = 'The browser cannot display this object.'
   shown.replaceWith(message)
 })
 document.body.append(shown)

@@ -6,8 +6,8 @@ import { exactTime } from './format.js'
 import { text, write } from './xml.js'
 
 export const MODES = [
-  ['GOVERNANCE', 'Governance: users with a special permission can end it'],
-  ['COMPLIANCE', 'Compliance: nobody can end it'],
+  ['GOVERNANCE', 'Governance: users with the bypass permission can remove it'],
+  ['COMPLIANCE', 'Compliance: no user can remove it'],
 ]
 
 const local = (time) => (time ? new Date(new Date(time) - new Date(time).getTimezoneOffset() * 60_000).toISOString().slice(0, 16) : '')
@@ -34,8 +34,8 @@ export const protection = async (object, headers, { may, changed }) => {
   const isHeld = headers.get('x-amz-object-lock-legal-hold') === 'ON'
   const mode = select([['', 'No retention'], ...MODES], present, { disabled: !mayRetain })
   const until = h('input', { type: 'datetime-local', value: local(end), disabled: !mayRetain })
-  const hold = check('Legal hold: protected until somebody removes it', { checked: isHeld, disabled: !mayHold })
-  const shorter = present === 'GOVERNANCE' && may.has('s3:BypassGovernanceRetention') && check('Allow an earlier end than now set')
+  const hold = check('Legal hold: protected until the hold is removed', { checked: isHeld, disabled: !mayHold })
+  const shorter = present === 'GOVERNANCE' && may.has('s3:BypassGovernanceRetention') && check('Allow shortening the retention period')
   const date = field('Protected until', until)
   const draw = () => { date.hidden = !mode.value }
   mode.addEventListener('change', draw)
@@ -43,9 +43,9 @@ export const protection = async (object, headers, { may, changed }) => {
   const save = async () => {
     const isChanged = mode.value !== present || (mode.value && until.value !== local(end))
     if (isChanged) {
-      if (mode.value && !until.value) throw new Error('Choose the end of the retention.')
+      if (mode.value && !until.value) throw new Error('Choose when the retention period ends.')
       const wanted = { mode: mode.value, until: new Date(until.value), isShorter: shorter && shorter.querySelector('input').checked }
-      const question = `Nobody can delete this version before ${exactTime(wanted.until)}, not even the operator of the cluster.`
+      const question = `This version cannot be deleted before ${exactTime(wanted.until)}, not even by the cluster operator.`
       const isSure = mode.value !== 'COMPLIANCE' || await sure('Protect this version?', question, 'Protect', () => true, { danger: false })
       if (!isSure) return
       await saveRetention(object, wanted)

@@ -26,8 +26,8 @@ const nameInput = (name, isFolder) => {
 }
 
 const checkName = (bucket, from, to) => {
-  if (to === from) throw new Error('This is the name that it has now.')
-  if (to.startsWith('/')) throw new Error('Write the name without a slash at its beginning.')
+  if (to === from) throw new Error('The new name is the same as the current name.')
+  if (to.startsWith('/')) throw new Error('The name must not start with a slash.')
   // This refuses names that the console could not open afterwards.
   path(bucket, to)
 }
@@ -50,7 +50,7 @@ export const renameObject = async (bucket, from) => {
     submit: async () => await unless(['PreconditionFailed'], rename({ 'if-none-match': '*' })) ?? 'taken',
   })
   if (outcome === 'taken') {
-    const warning = 'An object with this name exists. It can be restored only if the bucket has versioning.'
+    const warning = 'An object with this name already exists. Once replaced, it can be restored only if versioning is enabled.'
     outcome = await sure(`Replace ${newKey()}?`, warning, 'Replace', () => rename({}))
   }
   return outcome === 'renamed'
@@ -86,7 +86,7 @@ const follow = async (name, signal) => {
   const job = await jobEnd(name, signal)
   if (!job) return undefined
   const isDone = job.status === 'done' && !job.failures
-  return { objects: job.objects, problem: isDone ? undefined : `The job ${name} has the reasons.` }
+  return { objects: job.objects, problem: isDone ? undefined : `See the failures of job ${name}.` }
 }
 
 // Says how a move has ended. Only a listing shows all that has stayed behind.
@@ -94,7 +94,7 @@ const report = async ({ bucket, from, to, overwrite }, { objects, problem }) => 
   const left = await count({ bucket, prefix: from })
   const moved = `${plural(objects, 'object')} moved to ${to}`
   if (!left.objects) return tell(moved)
-  const cause = overwrite ? 'What is written meanwhile can stay.' : 'An object stays if its new name is taken.'
+  const cause = overwrite ? 'Objects written during the move may be left behind.' : 'An object is skipped if its new name already exists.'
   return tell(`${moved}, but ${left.more ? 'more than ' : ''}${plural(left.objects, 'object')} stayed in ${from}. ${problem ?? cause}`, 'bad')
 }
 
@@ -107,8 +107,8 @@ const mayRunJobs = async ({ caller, region }) => {
 export const renameFolder = async (bucket, from, { session, signal, changed }) => {
   const isJob = await mayRunJobs(session)
   const input = nameInput(from.slice(0, -1), true)
-  const replaces = check('Replace objects that have one of the new names')
-  const duration = isJob ? 'This continues without the page.' : 'Keep the console open until this is done.'
+  const replaces = check('Overwrite existing objects')
+  const duration = isJob ? 'You can close this page.' : 'Keep the console open until this is done.'
   const submit = async () => {
     const to = input.value.endsWith('/') ? input.value : `${input.value}/`
     checkName(bucket, from, to)
@@ -119,10 +119,10 @@ export const renameFolder = async (bucket, from, { session, signal, changed }) =
     tell(`Moving ${from}. ${duration}`)
     const end = job ? follow(job.name, signal) : renameBelow(move)
     end.then((result) => result && report(move, result))
-      .catch((error) => error.name === 'AbortError' || tell(`${from} may not be moved completely. ${error.message}`, 'bad'))
+      .catch((error) => error.name === 'AbortError' || tell(`${from} may not have been moved completely. ${error.message}`, 'bad'))
       .then(changed).catch(fail)
     return true
   }
-  const content = [field('New name', input, `The objects get their new names one after the other. ${duration}`), replaces]
+  const content = [field('New name', input, `Objects are renamed one by one. ${duration}`), replaces]
   return ask({ title: `Rename ${from}`, content, confirm: 'Rename', submit })
 }

@@ -12,57 +12,57 @@ const isDegraded = (data) => data.lacks_shards || data.spare < data.parity
 // Sums up the data that lacks shards. `repair` has been counted.
 export const missing = (repair) => {
   const degraded = repair.protection.filter(isDegraded)
-  if (!degraded.length) return tile('Missing replicas', 'none', 'everything is complete', 'good')
-  const end = repair.waiting_bytes ? 'waits for disks that are away'
-    : repair.repair_seconds_left === null ? 'the end of the repair is not known yet' : `repaired in about ${duration(repair.repair_seconds_left)}`
+  if (!degraded.length) return tile('Degraded data', 'none', 'all data is healthy', 'good')
+  const end = repair.waiting_bytes ? 'waiting for offline disks'
+    : repair.repair_seconds_left === null ? 'no repair estimate yet' : `repair ends in about ${duration(repair.repair_seconds_left)}`
   const all = degraded.reduce((sum, data) => sum + data.bytes, 0)
-  return tile('Missing replicas', `of ${bytes(all)}`, end, repair.least_spare > 0 ? 'warn' : 'bad')
+  return tile('Degraded data', bytes(all), end, repair.least_spare > 0 ? 'warn' : 'bad')
 }
 
 const protection = (data) => {
-  if (data.spare < 0) return h('span', { class: 'badge bad' }, 'cannot be read')
+  if (data.spare < 0) return h('span', { class: 'badge bad' }, 'unreadable')
   if (data.spare === 0 && data.spare_disks > 0) return h('span', { class: 'badge warn' }, `survives only the loss of ${plural(data.spare_disks, 'disk', 'disks')}`)
-  if (!isDegraded(data)) return h('span', { class: 'badge good' }, data.spare ? `whole, survives ${plural(data.spare, 'loss', 'losses')}` : 'whole, stored once')
-  return data.spare === 0 ? h('span', { class: 'badge bad' }, 'no protection left')
-    : h('span', { class: 'badge warn' }, `survives ${plural(data.spare, 'more loss', 'more losses')}`)
+  if (!isDegraded(data)) return h('span', { class: 'badge good' }, data.spare ? `healthy, survives ${plural(data.spare, 'loss', 'losses')}` : 'healthy, no redundancy')
+  return data.spare === 0 ? h('span', { class: 'badge bad' }, 'no redundancy left')
+    : h('span', { class: 'badge warn' }, `degraded, survives ${plural(data.spare, 'more loss', 'more losses')}`)
 }
 
 const PROTECTION = [
-  ['Protection', protection],
+  ['Redundancy', protection],
   ['Data', (data) => bytes(data.bytes), 'number'],
   ['Chunks', (data) => number(data.chunks), 'number'],
 ]
 
 const AWAY = [
-  ['Disk that is away', (disk) => [disk.place ?? '–', h('div', { class: 'quiet small' }, h('code', {}, disk.disk))], 'name'],
-  ['State', (disk) => (disk.lost ? 'lost' : `away for ${duration(disk.away_seconds)}`)],
-  ['What happens', (disk) => h('span', { class: 'wrap' }, sentence(disk.explanation))],
+  ['Offline disk', (disk) => [disk.place ?? '–', h('div', { class: 'quiet small' }, h('code', {}, disk.disk))], 'name'],
+  ['State', (disk) => (disk.lost ? 'lost' : `offline for ${duration(disk.away_seconds)}`)],
+  ['Repair status', (disk) => h('span', { class: 'wrap' }, sentence(disk.explanation))],
 ]
 
 const settings = ({ settings: { rate, deadline, begin_after_seconds: wait } }) => [
   rate ? `The rate is limited to ${bytes(rate)} per second.` : deadline ? `The deadline is ${time(deadline)}.` : 'The rate is not limited.',
-  wait === null ? 'A silent disk is never emptied.' : `A disk is emptied when it has been silent for ${duration(wait)}.`,
+  wait === null ? 'Offline disks are never rebuilt automatically.' : `A disk is rebuilt on other disks after it has been offline for ${duration(wait)}.`,
 ].join(' ')
 
 // Describes repair and balancing. A leader of 0.1.0 says nothing about them.
-export const work = ({ repair }) => repair && section('Repair and balancing',
+export const work = ({ repair }) => repair && section('Repair and rebalancing',
   h('div', { class: 'card padded stack tight' },
-    h('p', {}, repair.progress ? sentence(repair.progress) : repair.counting ? 'The chunks have not been counted yet.' : 'There are no bytes to go.'),
+    h('p', {}, repair.progress ? sentence(repair.progress) : repair.counting ? 'The chunks have not been counted yet.' : 'Nothing needs to be repaired or moved.'),
     repair.moving_slots + repair.planned_slots + repair.releasing_slots > 0 && h('p', { class: 'small' },
-      `Slots: ${number(repair.moving_slots)} moving, ${number(repair.planned_slots)} planned, ${number(repair.releasing_slots)} waiting for their release`),
+      `Slots: ${number(repair.moving_slots)} moving, ${number(repair.planned_slots)} planned, ${number(repair.releasing_slots)} waiting for cleanup`),
     repair.maintenance.map((node) => h('p', { class: 'small' }, `${node.address ?? `Node ${node.node}`} is in maintenance until ${time(node.until)}.`)),
     repair.warnings.map((text) => h('p', { class: 'note warn' }, sentence(text))),
     h('p', { class: 'quiet small' }, settings(repair))),
-  repair.protection.length > 0 && table('Protection of the data', PROTECTION, repair.protection),
-  repair.away.length > 0 && table('Disks that are away', AWAY, repair.away))
+  repair.protection.length > 0 && table('Data redundancy', PROTECTION, repair.protection),
+  repair.away.length > 0 && table('Offline disks', AWAY, repair.away))
 
 const UNUSABLE = [
   ['Reason', (room) => h('span', { class: 'wrap' }, sentence(room.explanation))],
-  ['Room', (room) => bytes(room.bytes), 'number'],
+  ['Space', (room) => bytes(room.bytes), 'number'],
 ]
 
 // Lists the room that cannot be used. Less than 1 % of the disks is not worth a line.
 export const unusable = ({ capacity }) => {
   const rooms = capacity?.unusable.filter((room) => room.bytes >= capacity.disk_bytes / 100)
-  return rooms?.length > 0 && section('Room that cannot be used', table('Room that cannot be used', UNUSABLE, rooms))
+  return rooms?.length > 0 && section('Unusable space', table('Unusable space', UNUSABLE, rooms))
 }

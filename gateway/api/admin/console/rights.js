@@ -42,19 +42,19 @@ export const rightsForm = (rights, known) => {
   const options = h('datalist', { id: 'known-buckets' }, known.map((value) => h('option', { value })))
   const list = h('div', { class: 'stack tight' })
   const add = ([name, right] = ['', 'read']) => {
-    const bucket = h('input', { value: name, list: options.id, placeholder: 'Name of a bucket', 'aria-label': 'Bucket', spellcheck: 'false', autocapitalize: 'off' })
-    const chosen = select([['read', 'Read'], ['write', 'Read and write']], right, { 'aria-label': 'Right' })
+    const bucket = h('input', { value: name, list: options.id, placeholder: 'Bucket name', 'aria-label': 'Bucket', spellcheck: 'false', autocapitalize: 'off' })
+    const chosen = select([['read', 'Read'], ['write', 'Read and write']], right, { 'aria-label': 'Permission' })
     const row = h('div', { class: 'right' }, bucket, chosen, button('', () => row.remove(), { kind: 'plain', picture: 'close', title: 'Remove this bucket' }))
     list.append(row)
     return bucket
   }
   rights.buckets.forEach(add)
   if (!rights.buckets.length) add()
-  const names = check('See the names of all buckets of the account', { checked: rights.names })
-  const keys = check('Create and delete own access keys', { checked: rights.keys })
+  const names = check('List all buckets in the account', { checked: rights.names })
+  const keys = check('Manage their own access keys', { checked: rights.keys })
   const isChecked = (box) => box.querySelector('input').checked
-  const element = h('fieldset', { class: 'stack tight' }, h('legend', {}, 'Rights on buckets'), options, list,
-    h('div', {}, button('Another bucket', () => add().focus(), { kind: 'link' })), names, keys)
+  const element = h('fieldset', { class: 'stack tight' }, h('legend', {}, 'Bucket permissions'), options, list,
+    h('div', {}, button('Add a bucket', () => add().focus(), { kind: 'link' })), names, keys)
   const read = () => {
     const rows = [...list.children].map((row) => [row.querySelector('input').value.trim(), row.querySelector('select').value])
     return { buckets: rows.filter(([name]) => name), names: isChecked(names), keys: isChecked(keys) }

@@ -79,12 +79,12 @@ class Editor {
       this.area = h('textarea', { rows: String(rows), spellcheck: 'false', 'aria-label': `${section.title}, ${section.format}`, value: this.text, readonly: !context.canWrite })
       show(this.place, this.area)
     } else if (model === undefined) {
-      show(this.place, h('p', { class: 'note' }, `This setting has parts that the form does not show. Change its ${section.format}.`))
+      show(this.place, h('p', { class: 'note' }, `This setting uses options that the form cannot show. Edit the ${section.format} instead.`))
     } else {
       this.form = section.form(model, { ...context, bucket: this.bucket })
       show(this.place, h('fieldset', { class: 'stack', disabled: !context.canWrite }, this.form.element))
     }
-    if (!context.canWrite) this.place.append(h('p', { class: 'quiet' }, 'You can read this setting, but not change it.'))
+    if (!context.canWrite) this.place.append(h('p', { class: 'quiet' }, 'You can view this setting, but not change it.'))
     else this.place.append(this.actions())
   }
 
@@ -98,7 +98,7 @@ class Editor {
       tell(`${section.title}: saved`)
       await this.load()
     }
-    const remove = () => sure(`${section.title}: remove the setting?`, 'The bucket then behaves as if it had never been set.', 'Remove', async () => {
+    const remove = () => sure(`${section.title}: remove the setting?`, 'The bucket returns to its default behavior.', 'Remove', async () => {
       await section.remove(bucket)
       await this.load()
     })
@@ -142,7 +142,7 @@ export const open = async ({ main, session, signal, parameters }) => {
         h('li', {}, h('a', { href: `#/objects?${new URLSearchParams({ bucket })}` }, bucket)), h('li', {}, h('h1', {}, 'Settings'))),
       ending(bucket, { session, may, signal })))
   if (!section) {
-    main.append(h('p', { class: 'note' }, 'You may not see the settings of this bucket.'))
+    main.append(h('p', { class: 'note' }, 'You do not have permission to view the settings of this bucket.'))
     return
   }
   const canWrite = section.write ? may.has(section.write) : operator

@@ -12,10 +12,10 @@ const OFFSET_MS = 30_000
 // The name of a state, its meaning, and its class.
 const STATES = {
   ready: ['ready', 'accepts writes', 'good'],
-  joining: ['joining', 'answers no clients until it has everything of the others', 'warn'],
-  uniting: ['uniting', 'serves its own buckets, while the sites copy those of each other', 'warn'],
-  removed: ['removed', 'accepts no writes, and gets no changes', 'bad'],
-  'catching-up': ['catching up', 'was restored, and accepts no writes until it has heard from all others', 'warn'],
+  joining: ['joining', 'serves no requests until the initial sync is complete', 'warn'],
+  uniting: ['merging', 'serves its own buckets while the sites exchange their data', 'warn'],
+  removed: ['removed', 'accepts no writes and receives no changes', 'bad'],
+  'catching-up': ['catching up', 'was restored; accepts no writes until it has synced with all other sites', 'warn'],
 }
 
 const below = (...content) => h('div', { class: 'quiet small' }, content)
@@ -24,8 +24,8 @@ const tiles = ({ state, site, undecided_conflicts: undecided }) =>
   h('dl', { class: 'tiles wrap' },
     tile('This site', site.name, site.addresses.join(', ') || 'no address'),
     tile('State', ...STATES[state] ?? [state]),
-    tile('Undecided conflicts', undecided ? number(undecided) : 'none',
-      undecided ? 'are listed in the settings of their buckets' : 'in buckets whose owners decide them', undecided ? 'warn' : undefined))
+    tile('Unresolved conflicts', undecided ? number(undecided) : 'none',
+      undecided ? 'listed in the settings of each bucket' : 'in buckets with manual conflict resolution', undecided ? 'warn' : undefined))
 
 // The numbers are null while the other site has to compare all rows, and it can lack anything then.
 const lag = ({ lag_seconds: seconds, pending_changes: changes, pending_bytes: length }) => {
@@ -42,20 +42,20 @@ const offset = ({ clock_offset_ms: millis }) => {
 }
 
 const receiving = ({ waiting_versions: versions, waiting_bytes: length, received_bytes: received }) =>
-  [versions ? `${plural(versions, 'version')}, ${bytes(length)}` : 'nothing', below(`${bytes(received)} have arrived`)]
+  [versions ? `${plural(versions, 'version')}, ${bytes(length)}` : 'nothing', below(`${bytes(received)} received`)]
 
 const PEERS = [
   ['Site', (peer) => [peer.name, below(peer.addresses.join(', ') || 'no address')], 'name'],
   ['Lag behind this site', lag, 'number'],
   ['Clock offset', offset, 'number'],
   ['Last contact', (peer) => (peer.last_contact ? moment(peer.last_contact) : 'never'), 'number'],
-  ['Being received', receiving, 'number'],
+  ['Inbound transfers', receiving, 'number'],
   ['Problem', (peer) => (peer.problem ? h('span', { class: 'bad' }, peer.problem) : '–'), 'name'],
 ]
 
 const SHADOWED = [['Bucket', (bucket) => bucket.name, 'name'], ['Owner', (bucket) => bucket.owner, 'wrap']]
 const LOCAL = [['Bucket', (bucket) => bucket.name, 'name'], ['Site', (bucket) => bucket.site, 'wrap']]
-const RESTRICTED = [['Time', (one) => moment(one.time), 'number'], ['What has happened', (one) => one.message, 'wrap']]
+const RESTRICTED = [['Time', (one) => moment(one.time), 'number'], ['Event', (one) => one.message, 'wrap']]
 
 const part = (title, ...content) => h('section', { class: 'stack tight' }, h('h2', {}, title), content)
 
@@ -67,18 +67,18 @@ const ofSite = (report) => [
   tiles(report),
   part('Other sites', report.peers.length
     ? table('Other sites', PEERS, report.peers)
-    : h('p', { class: 'note' }, 'There is no other site. A cluster joins with a token from ', h('code', {}, 'cairn site token'), '.')),
+    : h('p', { class: 'note' }, 'There are no other sites. To add a cluster, create a token with ', h('code', {}, 'cairn site token'), '.')),
   report.sharing_buckets?.length > 0 && h('p', { class: 'note' }, `The lag is unknown while these buckets are being shared: ${report.sharing_buckets.join(', ')}.`),
   report.local_buckets?.length > 0 && part('Local buckets', table('Local buckets', LOCAL, report.local_buckets)),
   report.shadowed_buckets.length > 0 && part('Shadowed buckets',
-    h('p', { class: 'note warn' }, 'Clients cannot reach these buckets of other sites here, because a local bucket or one of another owner has their name. Delete one bucket of each name.'),
+    h('p', { class: 'note warn' }, 'These buckets from other sites are not accessible here, because their names collide with a local bucket or a bucket of another owner. Delete one bucket of each colliding pair.'),
     table('Shadowed buckets', SHADOWED, report.shadowed_buckets)),
   report.restrictions?.length > 0 && part('Restricted by merges', table('Restricted by merges', RESTRICTED, report.restrictions)),
-  part('Bandwidth', h('p', { class: 'quiet' }, 'The bytes per second that this site receives at most from all others.'), limits(report.bandwidth)),
+  part('Bandwidth', h('p', { class: 'quiet' }, 'The limit on inbound replication from all other sites, in bytes per second.'), limits(report.bandwidth)),
 ]
 
-const alone = () => h('p', { class: 'note' }, 'This cluster is no site: ', h('code', {}, 'cairn site token'), ' makes it the first one, and ',
-  h('code', {}, 'cairn site join'), ' adds it to others.')
+const alone = () => h('p', { class: 'note' }, 'Multi-site replication is not set up. Run ', h('code', {}, 'cairn site token'), ' to make this cluster the first site, or ',
+  h('code', {}, 'cairn site join'), ' to join existing sites.')
 
 export const open = async ({ main, signal }) => {
   const [outdated, place] = [h('p', { class: 'note warn', role: 'alert', hidden: true }), h('div', { class: 'stack' })]

@@ -7,8 +7,8 @@ import { bytes, exactTime, number, plural, time } from './format.js'
 
 const STATES = {
   complete: { kind: 'good' },
-  unconfirmed: { kind: 'warn', hint: 'Not all sites have heard of it yet.' },
-  arriving: { kind: 'warn', hint: 'Its versions are on their way from another site.', isUnreadable: true },
+  unconfirmed: { kind: 'warn', hint: 'Not all sites have confirmed this snapshot yet.' },
+  arriving: { kind: 'warn', hint: 'Its versions are still being replicated from another site.', isUnreadable: true },
   incomplete: { kind: 'bad', hint: 'Another site has deleted some of its versions.' },
   shadowed: { kind: '', hint: 'Another snapshot has this name at this site.', isUnreadable: true },
 }
@@ -60,7 +60,7 @@ class SnapshotPage {
   }
 
   remove({ name }) {
-    const text = 'This cannot be undone. Its versions stay in the bucket, but clients and lifecycle rules can then delete them.'
+    const text = 'This cannot be undone. The versions in the snapshot stay in the bucket, but are no longer protected from clients and lifecycle rules.'
     return sure(`Delete the snapshot ${name}?`, text, 'Delete', () => this.change('DELETE', this.pathOf(name)))
   }
 
@@ -80,7 +80,7 @@ class SnapshotPage {
     ]
     const isPart = after !== null || keys.length > DIFFERENCES_MAX
     const content = [
-      isPart && h('p', { class: 'note' }, 'Only the first objects were compared. For all of them, run ', h('code', {}, `cairn snapshot diff ${this.bucket} ${name}`)),
+      isPart && h('p', { class: 'note' }, 'Only the first objects were compared. For a full comparison, run ', h('code', {}, `cairn snapshot diff ${this.bucket} ${name}`)),
       keys.length ? table('Differences', columns, keys.slice(0, DIFFERENCES_MAX)) : empty('No differences were found.'),
     ]
     await ask({ title: `Changes since ${name}`, wide: true, confirm: '', content })
@@ -88,15 +88,15 @@ class SnapshotPage {
 
   restore(snapshot) {
     const prefix = textInput({ required: false })
-    const text = 'Objects get the state of the snapshot, and those that did not exist then are deleted. All present versions are kept.'
+    const text = 'Objects are restored to their state in the snapshot, and objects created since then are deleted. Existing versions are kept.'
     return ask({
       title: `Restore ${snapshot.name}?`,
       confirm: 'Restore',
-      content: [h('p', {}, text), warning(snapshot), field('Only names that begin with', prefix, 'Leave it empty for the whole bucket.')],
+      content: [h('p', {}, text), warning(snapshot), field('Prefix', prefix, 'Leave empty to restore the whole bucket.')],
       submit: async () => {
         const specification = { objects: { bucket: this.bucket, prefix: prefix.value }, snapshot: snapshot.name }
         const job = await json('POST', '/v1/jobs', { kind: 'restore', specification })
-        tell(`The job ${job.name} restores it. This continues without the page.`)
+        tell(`Job ${job.name} is restoring the snapshot. You can close this page.`)
       },
     })
   }
@@ -106,10 +106,10 @@ class SnapshotPage {
     return ask({
       title: `Fork ${snapshot.name}`,
       confirm: 'Fork',
-      content: [warning(snapshot), field('New bucket', to, 'It shares the data of the snapshot, and can be changed on its own.')],
+      content: [warning(snapshot), field('New bucket', to, 'The new bucket shares its data with the snapshot, and can be changed independently.')],
       submit: async () => {
         const job = await json('POST', `${this.pathOf(snapshot.name)}/fork`, { to: to.value.trim() })
-        tell(`The job ${job.name} fills the bucket. This continues without the page.`)
+        tell(`Job ${job.name} is filling the new bucket. You can close this page.`)
       },
     })
   }
@@ -119,23 +119,23 @@ class SnapshotPage {
     const keep = h('input', { type: 'number', min: '1', required: true, value: String(schedule?.keep ?? 7) })
     return ask({
       title: 'Schedule',
-      content: [field('Every', every, 'For example 15m, 1h or 7d.'), field('Keep the last', keep, 'Older snapshots of the schedule are deleted at once. Those that you have created stay.')],
+      content: [field('Every', every, 'For example 15m, 1h or 7d.'), field('Keep the last', keep, 'Older scheduled snapshots are deleted immediately. Manual snapshots are kept.')],
       submit: () => this.change('PUT', `${this.path}/snapshot-schedule`, { every: every.value, keep: keep.value }),
     })
   }
 
   schedule(schedule) {
     const text = schedule
-      ? `A snapshot is made every ${period(schedule.every_seconds).words}, and the schedule keeps the last ${number(schedule.keep)}. Next: ${time(schedule.next)}.`
+      ? `A snapshot is taken every ${period(schedule.every_seconds).words}, and the schedule keeps the last ${number(schedule.keep)}. Next: ${time(schedule.next)}.`
       : 'The bucket has no schedule.'
-    const end = () => sure('End the schedule?', 'Its snapshots stay until you delete them.', 'End', () => this.change('DELETE', `${this.path}/snapshot-schedule`))
+    const end = () => sure('Remove the schedule?', 'Existing snapshots are kept until you delete them.', 'Remove', () => this.change('DELETE', `${this.path}/snapshot-schedule`))
     const mayChange = this.may.has('cairn:CreateSnapshot') && this.may.has('cairn:DeleteSnapshot')
     return [
       h('div', { class: 'actions' }, h('span', { class: 'quiet' }, text), mayChange && [
         button(schedule ? 'Change the schedule' : 'Set a schedule', () => this.editSchedule(schedule), { picture: 'clock' }),
-        schedule && button('End the schedule', end, { kind: 'plain danger' }),
+        schedule && button('Remove the schedule', end, { kind: 'plain danger' }),
       ]),
-      schedule?.problem && h('p', { class: 'note bad', role: 'alert' }, `The schedule fails: ${schedule.problem}`),
+      schedule?.problem && h('p', { class: 'note bad', role: 'alert' }, `Scheduled snapshots are failing: ${schedule.problem}`),
     ]
   }
 
@@ -163,7 +163,7 @@ class SnapshotPage {
       ['State', badge],
       ['Actions', (one) => this.actions(one), 'number'],
     ]
-    const none = h('div', { class: 'card' }, empty('There are no snapshots. A snapshot keeps the present state of a bucket with versioning.'))
+    const none = h('div', { class: 'card' }, empty('There are no snapshots. A snapshot preserves the current state of a versioned bucket.'))
     refresh(this.place, this.schedule(schedule), snapshots.length ? table('Snapshots', columns, snapshots.reverse()) : none)
   }
 }

@@ -102,7 +102,7 @@ class Upload {
     const rest = rate > 0 && seconds > 1 ? `, ${duration((this.file.size - this.loaded) / rate)} left` : ''
     const texts = {
       waiting: 'Waiting', done: bytes(this.file.size), paused: `Paused at ${bytes(this.loaded)}`, failed: this.problem,
-      running: this.obstacle ? `${this.obstacle} Trying again…` : `${bytes(this.loaded)} of ${bytes(this.file.size)}${rest}`,
+      running: this.obstacle ? `${this.obstacle} Retrying…` : `${bytes(this.loaded)} of ${bytes(this.file.size)}${rest}`,
     }
     this.status.textContent = texts[this.state]
     this.status.className = this.state === 'failed' || this.obstacle ? 'bad small' : 'quiet small'
@@ -111,7 +111,7 @@ class Upload {
   enter(state) {
     this.state = state
     if (!this.row) return
-    const go = { paused: 'Continue', failed: 'Try again' }[state]
+    const go = { paused: 'Resume', failed: 'Try again' }[state]
     show(this.buttons,
       state === 'running' && button('', () => this.control.abort(), { kind: 'plain', picture: 'pause', title: `Pause ${this.key}` }),
       go && button('', () => { this.enter('waiting'); queue.work() }, { kind: 'plain', picture: 'play', title: `${go}: ${this.key}` }),
@@ -358,7 +358,7 @@ window.addEventListener('signedin', ({ detail: user }) => {
 // Stops all uploads before a sign-out. Returns false if the user wants to wait for them.
 export const endUploads = async () => {
   const open = queue.uploads.filter((upload) => upload.isOpen)
-  const question = 'Uploads that are not finished stop. They continue when the same files are chosen again.'
+  const question = 'Unfinished uploads will stop. To resume them, select the same files again.'
   if (open.length && !await sure('Sign out?', question, 'Sign out', () => true)) return false
   for (const upload of open) upload.control?.abort()
   queue.clear()

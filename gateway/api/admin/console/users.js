@@ -37,7 +37,7 @@ const register = ({ noun, names, describe, create, remove, parts }) => {
   const openOne = async (name) => {
     const body = h('div', { class: 'stack', tabindex: '-1' })
     const redraw = async () => refresh(body, await parts(name, redraw), h('div', {}, button(`Delete the ${noun}`, drop, { kind: 'danger' })))
-    const drop = () => sure(`Delete ${name}?`, `The ${noun} loses its policies at once.`, 'Delete', async () => {
+    const drop = () => sure(`Delete ${name}?`, `The ${noun} loses its permissions immediately.`, 'Delete', async () => {
       await remove(name)
       await draw()
     })
@@ -81,7 +81,7 @@ const register = ({ noun, names, describe, create, remove, parts }) => {
 // Creates a user with its rights and its first access key.
 const createUser = async (account) => {
   const name = nameInput()
-  const key = check('Create an access key, with which the user signs in', { checked: true })
+  const key = check('Create an access key for signing in', { checked: true })
   const form = rightsForm(USUAL, account.buckets)
   let isCreated = false
   const submit = async () => {
@@ -151,7 +151,7 @@ const createAccount = () => {
   const id = h('input', { required: true, maxlength: '128' })
   return ask({
     title: 'Create an account',
-    content: field('Name', id, 'An account owns buckets. Its root user may do everything in it.'),
+    content: field('Name', id, 'An account owns buckets. Its root user has full access to the account.'),
     confirm: 'Create',
     submit: async () => {
       const key = { access_key: random(20).toUpperCase().replace(/[-_]/g, 'X'), secret_key: random(40) }
@@ -169,7 +169,7 @@ export const open = async ({ main, session }) => {
     const account = new Account(id, caller.account)
     // The operator sees the buckets of all accounts.
     account.buckets = known.filter((bucket) => !bucket.account || bucket.account === id).map(({ name }) => name)
-    const parts = tabs('Kinds', [['users', 'Users', usersOf(account)], ['groups', 'Groups', groupsOf(account)], ['policies', 'Policies', policiesOf(account)]])
+    const parts = tabs('Categories', [['users', 'Users', usersOf(account)], ['groups', 'Groups', groupsOf(account)], ['policies', 'Policies', policiesOf(account)]])
     show(place, parts.list, parts.panel)
   }
   const accounts = caller.operator && await unless(['AccessDenied'], json('GET', '/v1/users'))

@@ -21,25 +21,25 @@ const ofDisk = (disk, cluster) => {
   if (disk.leaving === 'lost') return undefined
   if (disk.ready !== true) {
     const away = cluster.repair?.away.find((one) => one.disk === disk.id)
-    const remedy = away ? `Now ${away.explanation}. If it is gone for good, declare it lost.`
-      : 'If it comes back, do nothing. If it is gone for good, declare it lost: its shards are then rebuilt elsewhere.'
+    const remedy = away ? `Now ${away.explanation}. If the disk has failed permanently, declare it lost.`
+      : 'If the disk comes back, no action is needed. If it has failed permanently, declare it lost to rebuild its shards on other disks.'
     return {
-      title: `A disk does not work: ${place(disk, cluster)}`,
-      text: `${disk.detail ?? 'Its node does not report it.'} ${remedy}`,
+      title: `Disk failed or offline: ${place(disk, cluster)}`,
+      text: `${disk.detail ?? 'Its node is not reporting on it.'} ${remedy}`,
       command: `cairn admin disk lost ${disk.id}`,
       isBad: true,
     }
   }
   if (disk.total && disk.free / disk.total < LOW) {
     return {
-      title: `A disk is almost full: ${place(disk, cluster)}`,
-      text: `${bytes(disk.free)} of ${bytes(disk.total)} are free. Delete old objects and versions, or add ${isServer(cluster) ? 'a directory on another disk' : 'a machine, which joins with a token'}.`,
+      title: `Disk almost full: ${place(disk, cluster)}`,
+      text: `${bytes(disk.free)} of ${bytes(disk.total)} free. Delete old objects and versions, or add ${isServer(cluster) ? 'a directory on another disk' : 'a machine, which joins with a token'}.`,
       command: isServer(cluster) ? 'cairn server DIR... NEW-DIR' : 'cairn token DIR --roles storage',
     }
   }
   if (disk.leaving === 'emptied') {
     return {
-      title: `A disk is empty and can be removed: ${place(disk, cluster)}`,
+      title: `Disk drained and ready to be removed: ${place(disk, cluster)}`,
       text: 'All of its data is on other disks.',
       command: `cairn admin disk remove ${disk.id}`,
     }
@@ -50,8 +50,8 @@ const ofDisk = (disk, cluster) => {
 const ofNode = (node) => {
   if (!node.roles.includes('storage') || node.silent_ms === null || node.silent_ms < MINUTE) return undefined
   return {
-    title: `A machine does not answer: ${node.address || node.id}`,
-    text: `The cluster has not heard from it for ${duration(node.silent_ms / 1000)}. Start it again, or replace it.`,
+    title: `Node offline: ${node.address || node.id}`,
+    text: `The node has not responded for ${duration(node.silent_ms / 1000)}. Restart it or replace it.`,
     command: 'cairn health --node DIR',
     isBad: true,
   }
@@ -62,28 +62,29 @@ export const warnings = (cluster, clock) => {
   const found = [...cluster.nodes.map(ofNode), ...cluster.disks.map((disk) => ofDisk(disk, cluster))].filter(Boolean)
   if (cluster.coding?.endsWith('+0')) {
     found.push({
-      title: 'The loss of a disk is a loss of data',
-      text: `The store was founded with the coding ${cluster.coding}, which keeps each byte only once. For data that matters, found a store with at least three directories on different disks, and copy the buckets to it.`,
+      title: 'No redundancy: a disk failure will lose data',
+      text: `The erasure-coding scheme ${cluster.coding} stores each byte only once. To protect the data, add directories on other disks or more machines, then set a scheme with parity. Existing data is re-encoded while the store stays online. With three disks, preview the change with this command.`,
+      command: 'cairn admin coding set 2+1 --dry-run',
     })
   }
   if (clock.suspended) {
     found.push({
       title: 'The clock has jumped',
-      text: clock.notice ?? 'Deletions that depend on time are suspended. If the clocks of all machines are right, accept the time.',
+      text: clock.notice ?? 'Time-based deletions are suspended. If the clocks of all machines are correct, accept the new time.',
       command: 'cairn admin clock accept',
     })
   }
   if (cluster.frozen_since !== null) {
     found.push({
-      title: 'Nothing is deleted after the restore from a backup',
-      text: 'Deletion goes on by itself when all disks have been checked. Declare disks lost that are gone.',
+      title: 'Garbage collection is paused after a restore',
+      text: 'Garbage collection resumes automatically once all disks have been checked. If a disk is permanently gone, declare it lost.',
       command: 'cairn admin cluster',
     })
   }
   if (cluster.mark?.discrepancies) {
     found.push({
-      title: 'The audit of the metadata found wrong counts',
-      text: `${cluster.mark.discrepancies} rows do not agree. Nothing was changed. Report it with the error lines in the log of the leader.`,
+      title: 'The metadata audit found discrepancies',
+      text: `${cluster.mark.discrepancies} rows are inconsistent. Nothing was changed. Please report this as a bug, with the error lines from the log of the metadata leader.`,
       isBad: true,
     })
   }

@@ -6,7 +6,7 @@ const source = (enabled) => JSON.stringify({ enabled }, null, 2)
 
 const progress = (state) => [
   `${bytes(state.bytes_before)} have been compressed to ${bytes(state.bytes_after)}.`,
-  state.scanning && 'Existing objects are still being looked at.',
+  state.scanning && 'Existing objects are still being scanned.',
   state.unreadable_chunks > 0 && `Chunks that could not be read: ${number(state.unreadable_chunks)}.`,
   state.problem,
 ].filter(Boolean).join(' ')
@@ -15,7 +15,7 @@ export default {
   name: 'compression',
   title: 'Compression',
   format: 'JSON',
-  about: 'Objects without encryption are compressed on the disks an hour after they were written. Clients see no difference.',
+  about: 'Unencrypted objects are compressed on disk an hour after they are written. Compression is transparent to clients.',
   load: async (bucket, context) => {
     context.present = await json('GET', `/v1/buckets/${bucket}/compression`)
     return source(context.present.enabled)

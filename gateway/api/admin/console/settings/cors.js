@@ -33,13 +33,13 @@ const row = (rule) => {
   const origins = list(rule.origins, 'https://app.example.com')
   const headers = list(rule.headers, '*')
   const exposed = list(rule.exposed, 'ETag')
-  const seconds = h('input', { type: 'number', min: '0', value: rule.seconds, placeholder: 'not at all' })
+  const seconds = h('input', { type: 'number', min: '0', value: rule.seconds, placeholder: 'browser default' })
   const methods = METHODS.map((method) => check(method, { value: method, checked: rule.methods.includes(method) }))
   const element = h('div', { class: 'stack' },
-    field('Allowed origins', origins, 'One in each line. * stands for any text.'),
+    field('Allowed origins', origins, 'One per line. * matches any text.'),
     h('fieldset', {}, h('legend', {}, 'Allowed methods'), h('div', { class: 'choices' }, methods)),
     h('div', { class: 'pair' }, field('Allowed headers', headers), field('Exposed headers', exposed)),
-    field('Seconds for which browsers remember the answer', seconds))
+    field('Preflight cache time in seconds', seconds))
   const read = () => ({
     id: rule.id,
     origins: lines(origins),
@@ -54,7 +54,7 @@ const row = (rule) => {
 export default section({
   name: 'cors',
   title: 'CORS',
-  about: 'Browsers let pages of other origins use the bucket only if a rule allows it.',
+  about: 'Web pages from other origins can access the bucket only if a rule allows it.',
   read: 's3:GetBucketCORS',
   write: 's3:PutBucketCORS',
   query: 'cors',
@@ -63,7 +63,7 @@ export default section({
   source,
   form: (models) => {
     const create = () => ({ id: '', origins: [], methods: ['GET'], headers: [], exposed: [] })
-    const form = rules({ models, create, row, title: 'Rule', add: 'Add a rule', none: 'There are no rules. Pages of other origins cannot use the bucket.' })
+    const form = rules({ models, create, row, title: 'Rule', add: 'Add a rule', none: 'There are no rules. Web pages from other origins cannot access the bucket.' })
     return { element: form.element, source: () => source(form.read()) }
   },
 })

@@ -27,7 +27,7 @@ const source = ({ algorithm, key, isShared, hasShared }) => {
 const base = section({
   name: 'encryption',
   title: 'Encryption',
-  about: 'How new objects are encrypted if the request does not say it. Stored objects stay as they are.',
+  about: 'Default encryption for new objects, used when the request specifies none. Existing objects are not changed.',
   read: 's3:GetEncryptionConfiguration',
   write: 's3:PutEncryptionConfiguration',
   query: 'encryption',
@@ -41,8 +41,8 @@ const base = section({
     const shared = check('Bucket key: fewer requests to the KMS', { checked: model.isShared })
     const own = h('div', { class: 'stack' }, field('KMS key', key), known, shared)
     const element = h('div', { class: 'stack tight' },
-      choice('', 'As the server is configured'), choice('AES256', 'With a key of the cluster (SSE-S3)'),
-      choice('aws:kms', 'With a KMS key, which an administrator can disable (SSE-KMS)'), own)
+      choice('', 'Server default'), choice('AES256', 'Cluster-managed key (SSE-S3)'),
+      choice('aws:kms', 'KMS key, which an administrator can disable (SSE-KMS)'), own)
     const chosen = () => element.querySelector('input[name=algorithm]:checked').value
     const draw = () => { own.hidden = chosen() !== 'aws:kms' }
     element.addEventListener('change', draw)

@@ -45,12 +45,12 @@ const row = (rule) => {
   const moveClass = h('input', { value: rule.moveClass, placeholder: 'STANDARD_IA', spellcheck: 'false' })
   const kept = h('input', { type: 'number', min: '0', value: rule.kept, placeholder: 'none' })
   const enabled = check('Enabled', { checked: rule.isEnabled })
-  const markers = check('Remove delete markers without other versions', { checked: rule.markers })
+  const markers = check('Remove expired delete markers', { checked: rule.markers })
   const element = h('div', { class: 'stack' },
-    h('div', { class: 'pair' }, field('Name of the rule', id), field('Prefix of the objects', prefix)),
-    h('div', { class: 'pair' }, field('Delete objects after days', expire), field('Abort incomplete uploads after days', uploads)),
-    h('div', { class: 'pair' }, field('Change the storage class after days', moveDays), field('to', moveClass)),
-    h('div', { class: 'pair' }, field('Delete noncurrent versions after days', old), field('But keep this many of them (without days: only this many)', kept)),
+    h('div', { class: 'pair' }, field('Rule name', id), field('Prefix', prefix)),
+    h('div', { class: 'pair' }, field('Delete objects after (days)', expire), field('Abort incomplete uploads after (days)', uploads)),
+    h('div', { class: 'pair' }, field('Transition after (days)', moveDays), field('To storage class', moveClass)),
+    h('div', { class: 'pair' }, field('Delete noncurrent versions after (days)', old), field('Noncurrent versions to keep', kept, 'If no days are set, all further versions are deleted.')),
     markers, enabled)
   const isChecked = (box) => box.querySelector('input').checked
   const read = () => ({
@@ -64,7 +64,7 @@ const row = (rule) => {
 export default section({
   name: 'lifecycle',
   title: 'Lifecycle rules',
-  about: 'Rules delete objects, noncurrent versions and incomplete uploads after some days.',
+  about: 'Rules delete objects, noncurrent versions and incomplete uploads after a number of days.',
   read: 's3:GetLifecycleConfiguration',
   write: 's3:PutLifecycleConfiguration',
   query: 'lifecycle',
@@ -73,7 +73,7 @@ export default section({
   source,
   form: (models) => {
     const create = () => ({ id: '', prefix: '', isEnabled: true, markers: false })
-    const form = rules({ models, create, row, title: 'Rule', add: 'Add a rule', none: 'There are no rules. Objects stay until somebody deletes them.' })
+    const form = rules({ models, create, row, title: 'Rule', add: 'Add a rule', none: 'There are no rules. Objects are kept until they are deleted.' })
     return { element: form.element, source: () => source(form.read()) }
   },
 })

@@ -18,7 +18,7 @@ const source = ({ isEnabled, mode, unit, length }) => {
 export default section({
   name: 'lock',
   title: 'Object Lock',
-  about: 'Keeps versions from being deleted: for a time, or until a legal hold is removed.',
+  about: 'Protects versions from deletion for a retention period, or until a legal hold is removed.',
   read: 's3:GetBucketObjectLockConfiguration',
   write: 's3:PutBucketObjectLockConfiguration',
   query: 'object-lock',
@@ -27,23 +27,23 @@ export default section({
   model,
   source,
   form: (model) => {
-    const enabled = check('Versions can be protected. This cannot be undone, and needs versioning.', { checked: model.isEnabled, disabled: model.isEnabled })
+    const enabled = check('Enable Object Lock. This requires versioning and cannot be undone.', { checked: model.isEnabled, disabled: model.isEnabled })
     const mode = select([['', 'New objects are not protected'], ...MODES], model.mode)
     const length = h('input', { type: 'number', min: '1', value: model.length, required: true })
     const unit = select([['Days', 'days'], ['Years', 'years']], model.unit)
-    const time = h('div', { class: 'pair' }, field('For', length), field('Unit', unit))
-    const standard = h('div', { class: 'stack' }, field('Default retention of new objects', mode), time)
+    const time = h('div', { class: 'pair' }, field('Period', length), field('Unit', unit))
+    const standard = h('div', { class: 'stack' }, field('Default retention for new objects', mode), time)
     const isEnabled = () => enabled.querySelector('input').checked
     const draw = () => {
       standard.hidden = !isEnabled()
       time.hidden = !mode.value
     }
     const element = h('div', { class: 'stack', onchange: draw }, enabled, standard,
-      h('p', { class: 'quiet' }, 'The details of an object protect a single version.'))
+      h('p', { class: 'quiet' }, 'To protect a single version, open the details of the object.'))
     draw()
     const read = () => {
       if (!isEnabled()) throw new Error('Object Lock is not enabled, so there is nothing to save.')
-      if (mode.value && !count(length)) throw new Error('Say for how long new objects are protected.')
+      if (mode.value && !count(length)) throw new Error('Enter the default retention period.')
       return { isEnabled: true, mode: mode.value, unit: unit.value, length: length.value }
     }
     return { element, source: () => source(read()) }

@@ -44,9 +44,9 @@ const row = (targets) => (rule) => {
   const others = rule.events.filter((event) => !EVENTS.some(([known]) => known === event)).map((event) => [event, event])
   const events = [...EVENTS, ...others].map(([event, label]) => check(label, { value: event, checked: rule.events.includes(event) }))
   const element = h('div', { class: 'stack' },
-    field('Target', target, known.length ? undefined : 'There is none yet. The operator of the cluster defines targets with --notify.'),
+    field('Target', target, known.length ? undefined : 'There are no targets yet. The cluster operator defines targets with --notify.'),
     h('fieldset', {}, h('legend', {}, 'Events: an object was'), h('div', { class: 'choices' }, events)),
-    h('div', { class: 'pair' }, field('Prefix of the objects', prefix), field('Suffix', suffix)))
+    h('div', { class: 'pair' }, field('Prefix', prefix), field('Suffix', suffix)))
   const chosen = () => events.map((event) => event.querySelector('input')).filter((box) => box.checked)
   const read = () => ({ id: rule.id, target: target.value, events: chosen().map((box) => box.value), prefix: prefix.value, suffix: suffix.value })
   return { element, read }
@@ -55,7 +55,7 @@ const row = (targets) => (rule) => {
 const base = section({
   name: 'notifications',
   title: 'Notifications',
-  about: 'Messages to applications about new, changed and deleted objects.',
+  about: 'Notify applications of new, changed and deleted objects.',
   read: 's3:GetBucketNotification',
   write: 's3:PutBucketNotification',
   query: 'notification',

@@ -14,19 +14,19 @@ const source = (policy) => (statements(policy).length ? JSON.stringify(policy, n
 
 // Asks for a new permission, and returns its statements.
 const create = (bucket) => {
-  const who = select([['other', 'An account, a user or a role'], ['*', 'Everybody, also without signing in']], 'other')
+  const who = select([['other', 'An account, a user or a role'], ['*', 'Everybody, including anonymous users']], 'other')
   const name = h('input', { placeholder: '111122223333, or arn:aws:iam::111122223333:user/anna' })
-  const named = field('Number of the account, or ARN', name)
+  const named = field('Account number or ARN', name)
   who.addEventListener('change', () => { named.hidden = who.value === '*' })
   const right = select(Object.entries(RIGHTS).map(([id, [label]]) => [id, label]), 'read')
   const prefix = h('input', { placeholder: 'all objects' })
   return ask({
     title: 'Add a permission',
-    content: [field('Who', who), named, field('May', right), field('Prefix of the objects', prefix)],
+    content: [field('Principal', who), named, field('Permission', right), field('Prefix', prefix)],
     confirm: 'Add',
     submit: () => {
       const principal = who.value === '*' ? '*' : { AWS: name.value.trim() }
-      if (who.value !== '*' && !name.value.trim()) throw new Error('Name an account, a user or a role.')
+      if (who.value !== '*' && !name.value.trim()) throw new Error('Enter an account, a user or a role.')
       const [, objects, buckets] = RIGHTS[right.value]
       const arn = `arn:aws:s3:::${bucket}`
       const begins = prefix.value && { Condition: { StringLike: { 's3:prefix': `${prefix.value}*` } } }
@@ -50,7 +50,7 @@ export default {
   name: 'policy',
   title: 'Policy',
   format: 'JSON',
-  about: 'Who may use the bucket besides the account that owns it.',
+  about: 'Controls access to the bucket, including access from other accounts.',
   read: 's3:GetBucketPolicy',
   write: 's3:PutBucketPolicy',
   load: async (bucket, context) => {
@@ -68,13 +68,13 @@ export default {
     const draw = () => show(place, all.length
       ? h('ul', { class: 'card sentences' }, all.map((statement) => h('li', {}, shown(statement),
         canWrite && button('Remove', () => { all.splice(all.indexOf(statement), 1); draw() }, { kind: 'plain danger' }))))
-      : h('p', { class: 'quiet' }, 'Only the account that owns the bucket has access, and those to whom it gives policies.'))
+      : h('p', { class: 'quiet' }, 'Only the owning account and the users that it authorizes have access.'))
     const add = async () => {
       all.push(...await create(bucket) ?? [])
       draw()
     }
     draw()
-    const warning = isPublic && h('p', { class: 'note warn' }, h('strong', {}, 'Public. '), 'The stored policy gives access to people without an account.')
+    const warning = isPublic && h('p', { class: 'note warn' }, h('strong', {}, 'Public. '), 'The stored policy allows anonymous access.')
     const element = h('div', { class: 'stack' }, warning, place, canWrite && h('div', {}, button('Add a permission', add)))
     return { element, source: () => source({ ...policy, Statement: all }) }
   },

@@ -11,7 +11,7 @@ export default {
   name: 'quota',
   title: 'Quota',
   format: 'JSON',
-  about: 'The operator of the cluster can limit what the bucket contains.',
+  about: 'The cluster operator can limit the size of the bucket and its number of versions.',
   read: 'cairn:ReadUsage',
   load: async (bucket, context) => {
     context.present = await json('GET', `/v1/buckets/${bucket}/usage`)
@@ -23,8 +23,8 @@ export default {
     const size = h('input', { type: 'number', min: '0', step: 'any', value: quota.bytes && quota.bytes / GIB, placeholder: 'no limit' })
     const versions = h('input', { type: 'number', min: '1', value: quota.versions, placeholder: 'no limit' })
     const element = h('div', { class: 'stack' },
-      h('p', {}, `The bucket has ${number(present.versions)} versions of ${number(present.objects)} objects, ${bytes(present.bytes)} together.`),
-      h('div', { class: 'pair' }, field('GiB', size), field('Versions of objects', versions)))
+      h('p', {}, `The bucket has ${number(present.versions)} versions of ${number(present.objects)} objects, ${bytes(present.bytes)} in total.`),
+      h('div', { class: 'pair' }, field('GiB', size), field('Object versions', versions)))
     const read = () => ({ bytes: size.value ? Math.round(count(size) * GIB) : null, versions: count(versions) ?? null })
     return { element, source: () => source(read()) }
   },

@@ -55,7 +55,7 @@ const failures = async (path, signal) => {
       page.next && h('div', {}, button('Next page', () => draw(page.next))))
   }
   await draw()
-  await ask({ title: 'Versions that could not be copied', wide: true, confirm: '', content: place })
+  await ask({ title: 'Versions that failed to replicate', wide: true, confirm: '', content: place })
 }
 
 const open = async (place, bucket, { canWrite, may, signal }) => {
@@ -63,15 +63,15 @@ const open = async (place, bucket, { canWrite, may, signal }) => {
   const [cards, actions] = [h('div', { class: 'stack' }), h('div', { class: 'actions' })]
   const retry = async () => {
     await json('POST', `${path}/retry`)
-    tell('The failures are repeated.')
+    tell('Retrying the failed versions.')
   }
-  const copy = () => sure('Copy the existing objects?', 'The rules then copy the versions that are older than they are. What is there already is not copied again.', 'Copy', async () => {
+  const copy = () => sure('Copy the existing objects?', 'Versions that existed before the rules were created will be replicated. Versions already in the destination are skipped.', 'Copy', async () => {
     await json('POST', `${path}/existing`)
-    tell('The existing objects are copied.')
+    tell('Copying existing objects.')
   }, { danger: false })
   // The buttons stay the same elements while the numbers change, so that no click is lost.
-  const list = may.has(LIST) && button('Show the failures', () => failures(path, signal))
-  const repeat = canWrite && button('Repeat the failures', retry)
+  const list = may.has(LIST) && button('Show failures', () => failures(path, signal))
+  const repeat = canWrite && button('Retry failures', retry)
   const existing = canWrite && button('Copy existing objects', copy)
   let last
   const draw = async () => {
@@ -81,7 +81,7 @@ const open = async (place, bucket, { canWrite, may, signal }) => {
     if (now === last) return
     last = now
     show(cards, rules.length ? rules.map(card) : h('div', { class: 'card' },
-      empty('The bucket has no replication rules.', h('p', { class: 'quiet' }, 'An S3 client sets them with PutBucketReplication.'))))
+      empty('The bucket has no replication rules.', h('p', { class: 'quiet' }, 'Set rules from an S3 client with PutBucketReplication.'))))
     const hasFailures = rules.some((rule) => rule.failures > 0)
     const offered = [hasFailures && list, hasFailures && repeat, rules.length > 0 && existing].filter(Boolean)
     if (offered.length !== actions.children.length) refresh(actions, offered)

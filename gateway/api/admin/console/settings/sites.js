@@ -8,7 +8,7 @@ import { COPY_MAX, restoreVersion } from '../past.js'
 const POLICIES = [
   ['last-writer', 'The newer version wins'],
   ['preferred-site', 'The version of a preferred site wins'],
-  ['manual', 'The newer version is the current one until somebody decides'],
+  ['manual', 'Manual: the newer version is current until the conflict is resolved'],
 ]
 // What the user needs to keep a version, and to keep a delete marker.
 const COPY = ['s3:GetObjectVersion', 's3:PutObject']
@@ -22,7 +22,7 @@ export const siteOptions = {
   name: 'sites',
   title: 'Sites',
   format: 'JSON',
-  about: 'How the sites treat the changes of this bucket. The options are the same at all sites.',
+  about: 'Multi-site replication options for this bucket. They apply at all sites.',
   read: 's3:GetReplicationConfiguration',
   write: 's3:PutReplicationConfiguration',
   needsSite: true,
@@ -30,18 +30,18 @@ export const siteOptions = {
   save: (bucket, text) => json('PUT', path(bucket, 'site-options'), JSON.parse(text)),
   parse: (text) => JSON.parse(text || '{}'),
   form: (options) => {
-    const ordered = check('The changes of a site keep their order, so that no small object passes a large one', { checked: options.ordered })
+    const ordered = check('Apply changes in order, so that a small object never overtakes a large object', { checked: options.ordered })
     const policy = select(POLICIES, options.conflicts ?? (options.preferred_site ? 'preferred-site' : undefined))
     // Only the operator can list the sites.
     const site = h('input', { value: options.preferred_site, spellcheck: 'false', autocapitalize: 'off' })
     const preferred = field('Preferred site', site, 'The name of the site.')
     const draw = () => { preferred.hidden = policy.value !== 'preferred-site' }
     const element = h('div', { class: 'stack', onchange: draw }, ordered,
-      field('Conflicts', policy, 'Two sites have written a key without knowing of each other. Both versions are kept.'), preferred)
+      field('Conflicts', policy, 'A conflict occurs when two sites write the same key concurrently. Both versions are kept.'), preferred)
     draw()
     const read = () => {
       const name = preferred.hidden ? null : site.value.trim()
-      if (name === '') throw new Error('Name the preferred site.')
+      if (name === '') throw new Error('Enter the preferred site.')
       return { ordered: ordered.querySelector('input').checked, conflicts: policy.value, preferred_site: name }
     }
     return { element, source: () => source(read()) }
@@ -57,19 +57,19 @@ const page = async (bucket, after, signal) => {
 // Writes a version of a conflict once more, which settles it. `after` is the position of its page.
 const keep = async (bucket, { key, older, current }, kept, after) => {
   if (kept.size > COPY_MAX) {
-    throw new Error('A version of more than 5 GiB cannot be copied here. Delete the other version in the details of the object.')
+    throw new Error('A version larger than 5 GiB cannot be copied here. Delete the other version in the details of the object.')
   }
   // A decision about an old list would replace what somebody has written since.
   const isUnchanged = (now) =>
     now.open && now.key === key && now.older.version_id === older.version_id && now.current.version_id === current.version_id &&
     now.current.time === current.time
-  if (!(await page(bucket, after)).conflicts.some(isUnchanged)) throw new Error('The conflict has changed meanwhile, so nothing was written.')
+  if (!(await page(bucket, after)).conflicts.some(isUnchanged)) throw new Error('The conflict has changed since this page was loaded, so nothing was written.')
   // A delete marker cannot be copied.
   if (kept.delete_marker) await s3('DELETE', bucket, key)
   else await restoreVersion(bucket, key, { version: kept.version_id, size: kept.size })
 }
 
-const state = ({ open, same_content: isSame }) => (open ? 'open' : isSame ? 'same content' : 'written since')
+const state = ({ open, same_content: isSame }) => (open ? 'open' : isSame ? 'same content' : 'superseded')
 
 const described = (version) => [
   `${version.site ?? 'a removed site'} · ${version.delete_marker ? 'delete marker' : bytes(version.size)}`,
@@ -103,7 +103,7 @@ const open = async (place, bucket, { signal }) => {
         }
       }
       const canKeep = conflict.open && (kept.delete_marker ? DELETE : COPY).every((action) => may.get(conflict.key).has(action))
-      return h('div', { class: 'stack tight' }, h('div', {}, described(kept)), canKeep && h('div', {}, button(`Keep the ${which} one`, settle)))
+      return h('div', { class: 'stack tight' }, h('div', {}, described(kept)), canKeep && h('div', {}, button(`Keep the ${which} version`, settle)))
     }
     const columns = [
       ['Object', (conflict) => conflict.key, 'name'],
@@ -121,7 +121,7 @@ const open = async (place, bucket, { signal }) => {
 export const conflicts = {
   name: 'conflicts',
   title: 'Conflicts',
-  about: 'Keys that two sites have written without knowing of each other. Keeping a version writes it once more, and deletes the other one only in a bucket without versioning.',
+  about: 'Keys that were written concurrently at two sites. Keeping a version writes it again as the current version. The other version is deleted only if the bucket is unversioned.',
   read: 's3:ListBucketVersions',
   needsSite: true,
   open,

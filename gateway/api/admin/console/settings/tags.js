@@ -10,7 +10,7 @@ const source = (found) => (found.length ? write('Tagging', { TagSet: { Tag: foun
 export default section({
   name: 'tags',
   title: 'Tags',
-  about: 'Names with values that describe the bucket, for example for your accounting.',
+  about: 'Key-value pairs that describe the bucket, for example for cost allocation.',
   read: 's3:GetBucketTagging',
   write: 's3:PutBucketTagging',
   query: 'tagging',
@@ -19,7 +19,7 @@ export default section({
   source,
   form: (found) => {
     const lines = pairs(found, { placeholder: 'project = atlas' })
-    const element = h('div', { class: 'stack' }, field('Tags', lines, 'One in each line, written name = value'))
+    const element = h('div', { class: 'stack' }, field('Tags', lines, 'One per line, as name = value'))
     return { element, source: () => source(readPairs(lines)) }
   },
 })

@@ -7,7 +7,7 @@ const source = (status) => (status ? write('VersioningConfiguration', { Status: 
 export default section({
   name: 'versioning',
   title: 'Versioning',
-  about: 'A bucket with versioning keeps objects that are overwritten or deleted as noncurrent versions.',
+  about: 'A versioned bucket keeps overwritten and deleted objects as noncurrent versions.',
   read: 's3:GetBucketVersioning',
   write: 's3:PutBucketVersioning',
   query: 'versioning',
