@@ -19,7 +19,7 @@ use cairn_model::limits;
 use cairn_s3::{S3Error, Timestamp};
 use cairn_service::Service;
 use cairn_service::access_logs::LoggedBucket;
-use cairn_telemetry::{Counter, Registry};
+use cairn_telemetry::{Counter, Registry, catalog};
 use cairn_world::{Clock, StepOutcome, lock};
 use tokio::sync::Notify;
 
@@ -67,13 +67,12 @@ impl std::fmt::Debug for AccessLogs {
 
 impl AccessLogs {
     pub(crate) fn new(clock: Arc<dyn Clock>, registry: &Registry) -> Self {
-        let help = "Lines of the access logs of buckets that could not be written.";
         Self {
             clock,
             waiting: Mutex::default(),
             grown: Notify::new(),
             writing: tokio::sync::Mutex::default(),
-            dropped: registry.counter("cairn_access_log_lines_dropped_total", help, &[]),
+            dropped: catalog::ACCESS_LOG_LINES_DROPPED_TOTAL.series(registry, []),
         }
     }
 

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use cairn_requests::trail::Trail;
 use cairn_s3::{Hosts, Timestamp};
-use cairn_telemetry::{Counter, Registry};
+use cairn_telemetry::{Counter, Registry, catalog};
 use cairn_world::{Clock, StepOutcome, TaskBoard, lock};
 use http::StatusCode;
 use tokio::sync::Notify;
@@ -65,13 +65,12 @@ impl Audit {
         clock: Arc<dyn Clock>,
         registry: &Registry,
     ) -> Self {
-        let help = "Lines of the audit log that could not be written.";
         Self {
             clock,
             waiting: Mutex::default(),
             added: Notify::new(),
             file: Arc::new(Mutex::new(Box::new(file))),
-            dropped: registry.counter("cairn_audit_lines_dropped_total", help, &[]),
+            dropped: catalog::AUDIT_LINES_DROPPED_TOTAL.series(registry, []),
         }
     }
 

@@ -22,7 +22,7 @@ use cairn_model::NodeId;
 use cairn_s3::Timestamp;
 use cairn_service::cluster::ClusterInfo;
 use cairn_service::usage::{Holders, Usage};
-use cairn_telemetry::{Buckets, Counter, Gauge, Histogram, Registry};
+use cairn_telemetry::{Buckets, Counter, Gauge, Histogram, Registry, catalog};
 use cairn_world::{read_lock, write_lock};
 
 use cairn_wire::metadata::StatusAnswer;
@@ -55,18 +55,12 @@ struct Answers {
 
 impl Metrics {
     pub(crate) fn new(registry: Arc<Registry>) -> Self {
-        let open = "Open client connections.";
-        let sessions = "Open sessions of this gateway.";
-        let held = "Bytes that requests in open sessions are reading or have written.";
-        let oldest = "Age of the oldest open session. Chunks that were condemned since then are kept until it ends.";
-        let oldest_held =
-            "Bytes that requests in the oldest open session are reading or have written.";
         Self {
-            connections: registry.gauge("cairn_connections", open, &[]),
-            sessions: registry.gauge("cairn_sessions_open", sessions, &[]),
-            held: registry.gauge("cairn_session_bytes", held, &[]),
-            oldest: registry.gauge("cairn_session_oldest_seconds", oldest, &[]),
-            oldest_held: registry.gauge("cairn_session_oldest_bytes", oldest_held, &[]),
+            connections: catalog::CONNECTIONS.series(&registry, []),
+            sessions: catalog::SESSIONS_OPEN.series(&registry, []),
+            held: catalog::SESSION_BYTES.series(&registry, []),
+            oldest: catalog::SESSION_OLDEST_SECONDS.series(&registry, []),
+            oldest_held: catalog::SESSION_OLDEST_BYTES.series(&registry, []),
             answers: RwLock::default(),
             history: Arc::default(),
             registry,
@@ -91,15 +85,11 @@ impl Metrics {
     }
 
     fn answers_of(&self, operation: &'static str, status: u16) -> Answers {
-        let counted = "Requests answered, by operation and status.";
-        let timed = "Time from the head of a request to the head of its response, by operation.";
         let status = status.to_string();
-        let labels = [("operation", operation), ("status", status.as_str())];
-        let of = [("operation", operation)];
         let registry = &self.registry;
         Answers {
-            count: registry.counter("cairn_requests_total", counted, &labels),
-            took: registry.histogram("cairn_request_seconds", timed, Buckets::LATENCY, &of),
+            count: catalog::REQUESTS_TOTAL.series(registry, [operation, &status]),
+            took: catalog::REQUEST_SECONDS.series(registry, Buckets::LATENCY, [operation]),
         }
     }
 

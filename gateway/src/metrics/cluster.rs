@@ -9,81 +9,40 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_model::NodeId;
 use cairn_service::cluster::is_ready;
-use cairn_telemetry::Registry;
+use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 use cairn_wire::metadata::{
     ChangeLogStatus, CheckKind, CheckProgress, ClockStatus, DiskStatus, MarkStatus, NodeStatus,
     RaftStatus, StatusAnswer, WorkStatus,
 };
 
-/// The name, the help text and the value of a gauge.
-type Plain = (&'static str, &'static str, u64);
+/// A gauge without labels, and its value.
+type Plain = (Metric<Gauge, 0>, u64);
 
 /// The gauges of a disk: ready, free and total.
-const DISKS: [(&str, &str); 3] = [
-    (
-        "cairn_disk_ready",
-        "1 if the disk is in use, 0 if it failed or its node does not report.",
-    ),
-    (
-        "cairn_disk_free_bytes",
-        "Space that clients can still fill, which is the free space without the reserve.",
-    ),
-    ("cairn_disk_total_bytes", "Size of the disk's file system."),
+const DISKS: [Metric<Gauge, 2>; 3] = [
+    catalog::DISK_READY,
+    catalog::DISK_FREE_BYTES,
+    catalog::DISK_TOTAL_BYTES,
 ];
 /// The gauges of the scrubbing of a disk: age, period, bytes left, damaged and inaccessible records.
-const SCRUBS: [(&str, &str); 5] = [
-    (
-        "cairn_disk_scrub_age_seconds",
-        "Age of the oldest unchecked data: every record was verified or written within this time.",
-    ),
-    (
-        "cairn_disk_scrub_period_seconds",
-        "Time within which every record of the disk should be verified.",
-    ),
-    (
-        "cairn_disk_scrub_left_bytes",
-        "Bytes that the current scrub pass has yet to read, or 0 between two passes.",
-    ),
-    (
-        "cairn_disk_scrub_damaged_records",
-        "Damaged records that the latest scrub pass has found so far.",
-    ),
-    (
-        "cairn_disk_scrub_inaccessible_records",
-        "Records that the latest scrub pass could not access.",
-    ),
+const SCRUBS: [Metric<Gauge, 2>; 5] = [
+    catalog::DISK_SCRUB_AGE_SECONDS,
+    catalog::DISK_SCRUB_PERIOD_SECONDS,
+    catalog::DISK_SCRUB_LEFT_BYTES,
+    catalog::DISK_SCRUB_DAMAGED_RECORDS,
+    catalog::DISK_SCRUB_INACCESSIBLE_RECORDS,
 ];
 /// The gauges of a check: running, done and expected.
-const CHECKS: [(&str, &str); 3] = [
-    ("cairn_check_running", "1 while the check is under way."),
-    (
-        "cairn_check_done",
-        "Chunks that the running check has passed, or rows for the audit.",
-    ),
-    (
-        "cairn_check_expected",
-        "What the running check has to pass in all, or 0 if that is not known.",
-    ),
+const CHECKS: [Metric<Gauge, 1>; 3] = [
+    catalog::CHECK_RUNNING,
+    catalog::CHECK_DONE,
+    catalog::CHECK_EXPECTED,
 ];
-const DISK_INFO: (&str, &str) = (
-    "cairn_disk_info",
-    "Always 1. The labels tell where the disk is: its directory, and the address of its node.",
-);
-const SILENT: (&str, &str) = (
-    "cairn_node_silent_seconds",
-    "Time since the metadata replica last heard from the node.",
-);
-
-const HAS_LEADER: (&str, &str) = (
-    "cairn_raft_has_leader",
-    "1 if the metadata responds and has a leader.",
-);
 
 /// Records that the metadata does not respond. The metrics of nodes and disks keep their last
 /// values.
 pub(super) fn show_none(registry: &Registry) {
-    let (name, help) = HAS_LEADER;
-    registry.gauge(name, help, &[]).set(0);
+    catalog::RAFT_HAS_LEADER.series(registry, []).set(0);
 }
 
 /// Updates the metrics from a status. Values that are missing in it stay as they are.
@@ -100,8 +59,8 @@ pub(super) fn show(
     // A voter begins its first audit an hour after its start. Until then the previous result
     // stays, with its time.
     plain.extend(status.mark.as_ref().into_iter().flat_map(mark));
-    for (name, help, value) in plain {
-        registry.gauge(name, help, &[]).set(shown(value));
+    for (metric, value) in plain {
+        metric.series(registry, []).set(shown(value));
     }
     show_checks(registry, &status.checks);
     show_nodes(registry, &status.nodes);
@@ -115,106 +74,41 @@ fn shown(number: u64) -> i64 {
 
 fn members(status: &StatusAnswer) -> Vec<Plain> {
     vec![
-        (HAS_LEADER.0, HAS_LEADER.1, u64::from(status.leader != 0)),
-        (
-            "cairn_raft_voters",
-            "Members of the metadata group that vote.",
-            status.voters.len() as u64,
-        ),
-        (
-            "cairn_raft_learners",
-            "Members of the metadata group that do not vote.",
-            status.learners.len() as u64,
-        ),
+        (catalog::RAFT_HAS_LEADER, u64::from(status.leader != 0)),
+        (catalog::RAFT_VOTERS, status.voters.len() as u64),
+        (catalog::RAFT_LEARNERS, status.learners.len() as u64),
     ]
 }
 
 fn raft(raft: &RaftStatus) -> [Plain; 7] {
     [
-        (
-            "cairn_raft_term",
-            "Raft term of the metadata group.",
-            raft.term,
-        ),
-        (
-            "cairn_raft_last_index",
-            "Index of the last entry in the log.",
-            raft.last,
-        ),
-        (
-            "cairn_raft_applied_index",
-            "Index of the last applied entry.",
-            raft.applied,
-        ),
-        (
-            "cairn_raft_snapshot_index",
-            "Index of the last entry in the newest snapshot.",
-            raft.snapshot,
-        ),
-        (
-            "cairn_raft_purged_index",
-            "Index of the last entry that was removed from the log.",
-            raft.purged,
-        ),
-        (
-            "cairn_journal_segments",
-            "Segment files of the journal.",
-            raft.journal_segments,
-        ),
-        (
-            "cairn_journal_groups",
-            "Groups of entries written since the replica started, with one flush each.",
-            raft.journal_groups,
-        ),
+        (catalog::RAFT_TERM, raft.term),
+        (catalog::RAFT_LAST_INDEX, raft.last),
+        (catalog::RAFT_APPLIED_INDEX, raft.applied),
+        (catalog::RAFT_SNAPSHOT_INDEX, raft.snapshot),
+        (catalog::RAFT_PURGED_INDEX, raft.purged),
+        (catalog::JOURNAL_SEGMENTS, raft.journal_segments),
+        (catalog::JOURNAL_GROUPS, raft.journal_groups),
     ]
 }
 
 fn work(work: &WorkStatus) -> [Plain; 7] {
     [
-        (
-            "cairn_cluster_sessions_open",
-            "Open sessions of all gateways.",
-            work.sessions,
-        ),
-        (
-            "cairn_chunks_owed",
-            "Suspect chunks and chunks with missing shards, which wait for repair. Counted up to 10000.",
-            work.owed,
-        ),
-        (
-            "cairn_slots_lost",
-            "Slots of partitions on lost disks, whose shards are not all rebuilt yet.",
-            work.lost_slots,
-        ),
-        (
-            "cairn_chunks_condemned",
-            "Condemned chunks, which wait for the end of sessions. Counted up to 10000.",
-            work.condemned,
-        ),
-        (
-            "cairn_chunks_deleting",
-            "Chunks whose deletion is committed but not finished on all disks.",
-            work.deleting,
-        ),
-        (
-            "cairn_manifests_releasing",
-            "Manifests of large objects that are being released.",
-            work.releases,
-        ),
-        (
-            "cairn_uploads_aborting",
-            "Aborted multipart uploads that still hold parts.",
-            work.uploads,
-        ),
+        (catalog::CLUSTER_SESSIONS_OPEN, work.sessions),
+        (catalog::CHUNKS_OWED, work.owed),
+        (catalog::SLOTS_LOST, work.lost_slots),
+        (catalog::CHUNKS_CONDEMNED, work.condemned),
+        (catalog::CHUNKS_DELETING, work.deleting),
+        (catalog::MANIFESTS_RELEASING, work.releases),
+        (catalog::UPLOADS_ABORTING, work.uploads),
     ]
 }
 
 fn change_log(log: &ChangeLogStatus) -> [Plain; 2] {
     [
-        ("cairn_changes", "Changes in the change log.", log.changes),
+        (catalog::CHANGES, log.changes),
         (
-            "cairn_change_oldest_timestamp_seconds",
-            "Time of the oldest change in the change log, in Unix time.",
+            catalog::CHANGE_OLDEST_TIMESTAMP_SECONDS,
             log.oldest_ms / 1_000,
         ),
     ]
@@ -222,41 +116,20 @@ fn change_log(log: &ChangeLogStatus) -> [Plain; 2] {
 
 fn clock(clock: &ClockStatus) -> [Plain; 3] {
     [
+        (catalog::CLOCK_SUSPENDED, u64::from(clock.suspended)),
         (
-            "cairn_clock_suspended",
-            "1 if lifecycle rules and the ends of retentions and leases wait because of the clock.",
-            u64::from(clock.suspended),
-        ),
-        (
-            "cairn_clock_refuses_writes",
-            "1 if writes are refused, because they could get a wrong date.",
+            catalog::CLOCK_REFUSES_WRITES,
             u64::from(clock.refuses_writes),
         ),
-        (
-            "cairn_clock_store_ahead_seconds",
-            "By how much the time of the store is ahead of the clock.",
-            clock.ahead_ms / 1_000,
-        ),
+        (catalog::CLOCK_STORE_AHEAD_SECONDS, clock.ahead_ms / 1_000),
     ]
 }
 
 fn mark(mark: &MarkStatus) -> [Plain; 3] {
     [
-        (
-            "cairn_mark_discrepancies",
-            "Discrepancies that the last metadata audit found. The log lists them.",
-            mark.discrepancies,
-        ),
-        (
-            "cairn_mark_rows",
-            "Rows that the last metadata audit read.",
-            mark.rows,
-        ),
-        (
-            "cairn_mark_timestamp_seconds",
-            "Time at which the last metadata audit ended, in Unix time.",
-            mark.finished_ms / 1_000,
-        ),
+        (catalog::MARK_DISCREPANCIES, mark.discrepancies),
+        (catalog::MARK_ROWS, mark.rows),
+        (catalog::MARK_TIMESTAMP_SECONDS, mark.finished_ms / 1_000),
     ]
 }
 
@@ -270,10 +143,8 @@ fn show_checks(registry: &Registry, checks: &[CheckProgress]) {
     ] {
         let running = checks.iter().find(|check| check.kind() == kind);
         let values = running.map_or([0; 3], |check| [1, check.done, check.total]);
-        for ((series, help), value) in CHECKS.into_iter().zip(values) {
-            registry
-                .gauge(series, help, &[("check", name)])
-                .set(shown(value));
+        for (metric, value) in CHECKS.into_iter().zip(values) {
+            metric.series(registry, [name]).set(shown(value));
         }
     }
 }
@@ -283,24 +154,22 @@ fn show_nodes(registry: &Registry, nodes: &[NodeStatus]) {
     let (mut named, mut held) = (BTreeSet::new(), BTreeSet::new());
     for node in nodes {
         let name = format!("{:016x}", node.node);
-        let (series, help) = SILENT;
-        let silent = registry.gauge(series, help, &[("node", &name)]);
+        let silent = catalog::NODE_SILENT_SECONDS.series(registry, [&name]);
         silent.set(shown(node.silent_ms / 1_000));
         for disk in node.disks.iter().filter(|disk| !disk.disk.is_empty()) {
             let id = hex(disk);
             let is_ready = is_ready(node, disk).unwrap_or_default();
             let values = [u64::from(is_ready), disk.free, disk.total];
-            for ((series, help), value) in DISKS.into_iter().zip(values) {
-                let labels = [("node", name.as_str()), ("disk", id.as_str())];
-                registry.gauge(series, help, &labels).set(shown(value));
+            for (metric, value) in DISKS.into_iter().zip(values) {
+                metric.series(registry, [&name, &id]).set(shown(value));
             }
             held.insert(vec![name.clone(), id]);
         }
         named.insert(vec![name]);
     }
-    registry.retain(SILENT.0, &named);
-    for (series, _) in DISKS {
-        registry.retain(series, &held);
+    catalog::NODE_SILENT_SECONDS.retain(registry, &named);
+    for metric in DISKS {
+        metric.retain(registry, &held);
     }
 }
 
@@ -322,21 +191,19 @@ fn show_scrubs(registry: &Registry, nodes: &[NodeStatus]) {
                 scrub.damaged,
                 scrub.inaccessible,
             ];
-            for ((series, help), value) in SCRUBS.into_iter().zip(values) {
-                let labels = [("node", name.as_str()), ("disk", id.as_str())];
-                registry.gauge(series, help, &labels).set(shown(value));
+            for (metric, value) in SCRUBS.into_iter().zip(values) {
+                metric.series(registry, [&name, &id]).set(shown(value));
             }
             held.insert(vec![name.clone(), id]);
         }
     }
-    for (series, _) in SCRUBS {
-        registry.retain(series, &held);
+    for metric in SCRUBS {
+        metric.retain(registry, &held);
     }
 }
 
 /// Updates the places of the disks. The directory of an unreported disk is unknown.
 fn show_places(registry: &Registry, nodes: &[NodeStatus], addresses: &BTreeMap<NodeId, String>) {
-    let (series, help) = DISK_INFO;
     let mut held = BTreeSet::new();
     for node in nodes {
         let name = format!("{:016x}", node.node);
@@ -344,17 +211,12 @@ fn show_places(registry: &Registry, nodes: &[NodeStatus], addresses: &BTreeMap<N
         let address = address.map(String::as_str).unwrap_or_default();
         for disk in node.disks.iter().filter(|disk| !disk.disk.is_empty()) {
             let id = hex(disk);
-            let labels = [
-                ("node", name.as_str()),
-                ("disk", id.as_str()),
-                ("directory", disk.directory.as_str()),
-                ("address", address),
-            ];
-            registry.gauge(series, help, &labels).set(1);
-            held.insert(labels.map(|(_, value)| value.to_owned()).to_vec());
+            let labels = [name.as_str(), &id, &disk.directory, address];
+            catalog::DISK_INFO.series(registry, labels).set(1);
+            held.insert(labels.map(str::to_owned).to_vec());
         }
     }
-    registry.retain(series, &held);
+    catalog::DISK_INFO.retain(registry, &held);
 }
 
 fn hex(disk: &DiskStatus) -> String {
@@ -468,7 +330,8 @@ mod tests {
         show(&registry, &reported);
         let text = rendered(&registry);
         let labels = format!("{{node=\"000000000000002a\",disk=\"{}\"}}", "01".repeat(16));
-        for ((series, _), value) in SCRUBS.into_iter().zip([109, 200, 300, 4, 5]) {
+        for (metric, value) in SCRUBS.into_iter().zip([109, 200, 300, 4, 5]) {
+            let series = metric.name();
             assert!(
                 text.contains(&format!("{series}{labels} {value}\n")),
                 "{text}"

@@ -5,115 +5,59 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_service::cluster::{CapacityInfo, REMEDIES, RepairInfo, UnusableReason};
-use cairn_telemetry::Registry;
+use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 use cairn_wire::metadata::RepairAnswer;
 
-/// The gauges with one name.
-struct GaugeFamily {
-    name: &'static str,
-    help: &'static str,
-    labels: &'static [&'static str],
+/// Replaces all series of a metric. Each has the values of its labels and its number.
+fn replace<const N: usize>(
+    registry: &Registry,
+    metric: &Metric<Gauge, N>,
+    series: impl IntoIterator<Item = ([String; N], u64)>,
+) {
+    let mut kept = BTreeSet::new();
+    for (values, number) in series {
+        let gauge = metric.series(registry, values.each_ref().map(String::as_str));
+        gauge.set(i64::try_from(number).unwrap_or(i64::MAX));
+        kept.insert(Vec::from(values));
+    }
+    metric.retain(registry, &kept);
 }
 
-const KNOWN: GaugeFamily = GaugeFamily {
-    name: "cairn_repair_state_known",
-    help: "1 if the protection of the data and the bytes to go are known.",
-    labels: &[],
-};
-const PROTECTION: GaugeFamily = GaugeFamily {
-    name: "cairn_protection_bytes",
-    help: "Data by the number of failure domains that it can still lose. With -1 it cannot be read.",
-    labels: &["spare", "state"],
-};
-const LEFT_BYTES: GaugeFamily = GaugeFamily {
-    name: "cairn_repair_left_bytes",
-    help: "Shards that are being rebuilt, that wait for a disk that is away, that move for balance, or that a change of a coding has yet to write.",
-    labels: &["kind"],
-};
-const LEFT_SECONDS: GaugeFamily = GaugeFamily {
-    name: "cairn_repair_left_seconds",
-    help: "Expected time until the end of the repair, or of all work with balancing.",
-    labels: &["kind"],
-};
-const RATE: GaugeFamily = GaugeFamily {
-    name: "cairn_repair_bytes_per_second",
-    help: "Recent rate of repair and balancing.",
-    labels: &[],
-};
-const DEADLINE_MISSED: GaugeFamily = GaugeFamily {
-    name: "cairn_repair_deadline_missed",
-    help: "1 if the work will not end by the deadline that an operator has set.",
-    labels: &[],
-};
-const METADATA_FULL: GaugeFamily = GaugeFamily {
-    name: "cairn_metadata_full",
-    help: "1 if new objects are refused because a disk with the metadata lacks room.",
-    labels: &[],
-};
-const AWAY: GaugeFamily = GaugeFamily {
-    name: "cairn_disks_away",
-    help: "Disks that are lost, have failed or are silent, by what happens to their data.",
-    labels: &["remedy"],
-};
-const SLOTS: GaugeFamily = GaugeFamily {
-    name: "cairn_slots_pending",
-    help: "Slots that will move, that move, or whose old disk has not released their shards yet.",
-    labels: &["state"],
-};
-const CAPACITY: GaugeFamily = GaugeFamily {
-    name: "cairn_capacity_bytes",
-    help: "Length of the objects that fit into the store, those that it has included.",
-    labels: &[],
-};
-const CAPACITY_FREE: GaugeFamily = GaugeFamily {
-    name: "cairn_capacity_free_bytes",
-    help: "Length of the objects that can be added until the first disk is full.",
-    labels: &[],
-};
-const UNUSABLE: GaugeFamily = GaugeFamily {
-    name: "cairn_capacity_unusable_bytes",
-    help: "Room of the disks that shards cannot use, by reason.",
-    labels: &["reason"],
-};
+/// Replaces the series of a metric without labels.
+fn set(registry: &Registry, metric: &Metric<Gauge, 0>, number: Option<u64>) {
+    replace(registry, metric, number.map(|number| ([], number)));
+}
 
-impl GaugeFamily {
-    /// Replaces all series. Each has the values of its labels and its number.
-    fn replace(&self, registry: &Registry, series: impl IntoIterator<Item = (Vec<String>, u64)>) {
-        let mut kept = BTreeSet::new();
-        for (values, number) in series {
-            let labels = self.labels.iter().copied();
-            let labels: Vec<_> = labels.zip(values.iter().map(String::as_str)).collect();
-            let gauge = registry.gauge(self.name, self.help, &labels);
-            gauge.set(i64::try_from(number).unwrap_or(i64::MAX));
-            kept.insert(values);
-        }
-        registry.retain(self.name, &kept);
-    }
-
-    /// Replaces the series of a family without labels.
-    fn set(&self, registry: &Registry, number: Option<u64>) {
-        self.replace(registry, number.map(|number| (Vec::new(), number)));
-    }
-
-    /// Replaces the series of a family with one label.
-    fn set_each<const N: usize>(&self, registry: &Registry, series: [(&str, Option<u64>); N]) {
-        let known = |(value, number): (&str, Option<u64>)| Some((vec![value.to_owned()], number?));
-        self.replace(registry, series.into_iter().filter_map(known));
-    }
+/// Replaces the series of a metric with one label.
+fn set_each<const N: usize>(
+    registry: &Registry,
+    metric: &Metric<Gauge, 1>,
+    series: [(&str, Option<u64>); N],
+) {
+    let known = |(value, number): (&str, Option<u64>)| Some(([value.to_owned()], number?));
+    replace(registry, metric, series.into_iter().filter_map(known));
 }
 
 /// Updates the metrics of the repair. `answer` is `None` if the leader has not given one.
 pub(super) fn show(registry: &Registry, answer: Option<&RepairAnswer>) {
     let counted = answer.filter(|answer| !answer.counting);
-    KNOWN.set(registry, Some(counted.is_some().into()));
-    PROTECTION.replace(registry, counted.map(protection).unwrap_or_default());
+    set(
+        registry,
+        &catalog::REPAIR_STATE_KNOWN,
+        Some(counted.is_some().into()),
+    );
+    replace(
+        registry,
+        &catalog::PROTECTION_BYTES,
+        counted.map(protection).unwrap_or_default(),
+    );
     let bytes = [
         ("repair", counted.map(|state| state.repair_bytes)),
         ("waiting", counted.map(|state| state.waiting_bytes)),
         ("balance", counted.map(|state| state.balance_bytes)),
         ("recoding", counted.map(RepairInfo::recoding_bytes)),
     ];
-    LEFT_BYTES.set_each(registry, bytes);
+    set_each(registry, &catalog::REPAIR_LEFT_BYTES, bytes);
     let repair = counted.and_then(|state| {
         let bytes = state.repair_bytes.saturating_add(state.waiting_bytes);
         seconds_left(bytes, state.repair_ends_in_ms)
@@ -123,11 +67,24 @@ pub(super) fn show(registry: &Registry, answer: Option<&RepairAnswer>) {
         let bytes = bytes.saturating_add(state.balance_bytes + RepairInfo::recoding_bytes(state));
         seconds_left(bytes, state.all_ends_in_ms)
     });
-    LEFT_SECONDS.set_each(registry, [("repair", repair), ("all", all)]);
-    RATE.set(registry, counted.map(|state| state.rate));
-    DEADLINE_MISSED.set(registry, counted.map(|state| state.misses_deadline.into()));
-    METADATA_FULL.set(
+    set_each(
         registry,
+        &catalog::REPAIR_LEFT_SECONDS,
+        [("repair", repair), ("all", all)],
+    );
+    set(
+        registry,
+        &catalog::REPAIR_BYTES_PER_SECOND,
+        counted.map(|state| state.rate),
+    );
+    set(
+        registry,
+        &catalog::REPAIR_DEADLINE_MISSED,
+        counted.map(|state| state.misses_deadline.into()),
+    );
+    set(
+        registry,
+        &catalog::METADATA_FULL,
         answer.map(|state| state.refuses_small_objects.into()),
     );
     let away = REMEDIES.map(|(remedy, name)| {
@@ -137,7 +94,7 @@ pub(super) fn show(registry: &Registry, answer: Option<&RepairAnswer>) {
         };
         (name, answer.map(count))
     });
-    AWAY.set_each(registry, away);
+    set_each(registry, &catalog::DISKS_AWAY, away);
     let slots = [
         ("planned", answer.map(|state| state.planned_slots.into())),
         ("moving", answer.map(|state| state.moving_slots.into())),
@@ -146,7 +103,7 @@ pub(super) fn show(registry: &Registry, answer: Option<&RepairAnswer>) {
             answer.map(|state| state.releasing_slots.into()),
         ),
     ];
-    SLOTS.set_each(registry, slots);
+    set_each(registry, &catalog::SLOTS_PENDING, slots);
 }
 
 fn seconds_left(bytes: u64, ends_in_ms: Option<u64>) -> Option<u64> {
@@ -158,8 +115,8 @@ fn seconds_left(bytes: u64, ends_in_ms: Option<u64>) -> Option<u64> {
 
 /// The bytes by `spare` and `state`. There are at most two series for each parity shard, and those that alerts watch
 /// always exist.
-fn protection(answer: &RepairAnswer) -> BTreeMap<Vec<String>, u64> {
-    let labels = |spare: i32, state: &str| vec![spare.max(-1).to_string(), state.to_owned()];
+fn protection(answer: &RepairAnswer) -> BTreeMap<[String; 2], u64> {
+    let labels = |spare: i32, state: &str| [spare.max(-1).to_string(), state.to_owned()];
     let mut series = BTreeMap::from([(labels(-1, "degraded"), 0), (labels(0, "degraded"), 0)]);
     for data in &answer.protection {
         let is_whole = !RepairInfo::lacks_shards(data);
@@ -173,8 +130,16 @@ fn protection(answer: &RepairAnswer) -> BTreeMap<Vec<String>, u64> {
 /// Updates the metrics of the capacity.
 pub(super) fn show_capacity(registry: &Registry, capacity: Option<&CapacityInfo>) {
     let room = capacity.map(|capacity| &capacity.room);
-    CAPACITY.set(registry, room.map(|room| room.objects));
-    CAPACITY_FREE.set(registry, room.map(|room| room.free));
+    set(
+        registry,
+        &catalog::CAPACITY_BYTES,
+        room.map(|room| room.objects),
+    );
+    set(
+        registry,
+        &catalog::CAPACITY_FREE_BYTES,
+        room.map(|room| room.free),
+    );
     let unusable = UnusableReason::ALL.map(|reason| {
         let bytes = room.map(|room| {
             let found = room.unusable.iter().find(|one| one.reason == reason);
@@ -182,7 +147,7 @@ pub(super) fn show_capacity(registry: &Registry, capacity: Option<&CapacityInfo>
         });
         (reason.name(), bytes)
     });
-    UNUSABLE.set_each(registry, unusable);
+    set_each(registry, &catalog::CAPACITY_UNUSABLE_BYTES, unusable);
 }
 
 #[cfg(test)]
@@ -256,7 +221,11 @@ mod tests {
         };
         show(&registry, Some(&counting));
         let mut found = series(&registry);
-        let known_at_once = [AWAY.name, SLOTS.name, METADATA_FULL.name];
+        let known_at_once = [
+            catalog::DISKS_AWAY.name(),
+            catalog::SLOTS_PENDING.name(),
+            catalog::METADATA_FULL.name(),
+        ];
         found.retain(|line| !known_at_once.iter().any(|name| line.starts_with(name)));
         assert_eq!(found, ["cairn_repair_state_known 0"]);
         show(&registry, None);

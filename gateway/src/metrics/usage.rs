@@ -5,77 +5,45 @@
 use std::collections::BTreeSet;
 
 use cairn_service::usage::{Holders, Usage};
-use cairn_telemetry::Registry;
+use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 
-/// The name and the help text of a gauge, and how to read its value. Without a value there is no series.
-type Series = (&'static str, &'static str, fn(&Usage) -> Option<u64>);
+/// A gauge, and how to read its value. Without a value there is no series.
+type Series = (Metric<Gauge, 1>, fn(&Usage) -> Option<u64>);
 
 const OF_BUCKETS: [Series; 4] = [
-    (
-        "cairn_bucket_bytes",
-        "Length of all versions in the bucket. Only the largest buckets are shown.",
-        |usage| Some(usage.bytes),
-    ),
-    ("cairn_bucket_objects", "Objects in the bucket.", |usage| {
-        Some(usage.objects)
-    }),
-    (
-        "cairn_bucket_versions",
-        "Versions in the bucket, without delete markers.",
-        |usage| Some(usage.versions),
-    ),
-    (
-        "cairn_bucket_quota_bytes",
-        "Quota of the bucket, if it has one.",
-        |usage| usage.quota.bytes,
-    ),
+    (catalog::BUCKET_BYTES, |usage| Some(usage.bytes)),
+    (catalog::BUCKET_OBJECTS, |usage| Some(usage.objects)),
+    (catalog::BUCKET_VERSIONS, |usage| Some(usage.versions)),
+    (catalog::BUCKET_QUOTA_BYTES, |usage| usage.quota.bytes),
 ];
 
 const OF_ACCOUNTS: [Series; 5] = [
-    (
-        "cairn_account_leased_bytes",
-        "Length of the uploaded chunks of the account that belong to no object.",
-        |usage| Some(usage.leased_bytes),
-    ),
-    (
-        "cairn_account_bytes",
-        "Length of all versions in the buckets of the account. Only the largest accounts are shown.",
-        |usage| Some(usage.bytes),
-    ),
-    (
-        "cairn_account_objects",
-        "Objects in the buckets of the account.",
-        |usage| Some(usage.objects),
-    ),
-    (
-        "cairn_account_versions",
-        "Versions in the buckets of the account, without delete markers.",
-        |usage| Some(usage.versions),
-    ),
-    (
-        "cairn_account_quota_bytes",
-        "Quota of the account, if it has one.",
-        |usage| usage.quota.bytes,
-    ),
+    (catalog::ACCOUNT_LEASED_BYTES, |usage| {
+        Some(usage.leased_bytes)
+    }),
+    (catalog::ACCOUNT_BYTES, |usage| Some(usage.bytes)),
+    (catalog::ACCOUNT_OBJECTS, |usage| Some(usage.objects)),
+    (catalog::ACCOUNT_VERSIONS, |usage| Some(usage.versions)),
+    (catalog::ACCOUNT_QUOTA_BYTES, |usage| usage.quota.bytes),
 ];
 
 /// Replaces the series of the buckets or accounts.
 pub(super) fn show(registry: &Registry, holders: Holders, usages: &[Usage]) {
-    let (label, series) = match holders {
-        Holders::Buckets => ("bucket", OF_BUCKETS.as_slice()),
-        Holders::Accounts => ("account", OF_ACCOUNTS.as_slice()),
+    let series = match holders {
+        Holders::Buckets => OF_BUCKETS.as_slice(),
+        Holders::Accounts => OF_ACCOUNTS.as_slice(),
     };
-    for &(name, help, value) in series {
+    for (metric, value) in series {
         let mut shown = BTreeSet::new();
         for usage in usages {
             let Some(value) = value(usage) else {
                 continue;
             };
-            let gauge = registry.gauge(name, help, &[(label, &usage.name)]);
+            let gauge = metric.series(registry, [&usage.name]);
             gauge.set(i64::try_from(value).unwrap_or(i64::MAX));
             shown.insert(vec![usage.name.clone()]);
         }
-        registry.retain(name, &shown);
+        metric.retain(registry, &shown);
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use cairn_gateway::Gateway;
 use cairn_gateway::tls::ValidityPeriod;
+use cairn_telemetry::catalog;
 use cairn_world::Clock;
 use tokio::task::spawn_blocking;
 
@@ -47,9 +48,8 @@ impl Certificate {
     }
 
     async fn report_end(&self, gateway: &Gateway, clock: &dyn Clock) -> Infallible {
-        let name = "cairn_tls_certificate_expiry_timestamp_seconds";
-        let help = "When the certificate of the S3 port expires, in Unix time.";
-        let metric = gateway.registry().gauge(name, help, &[]);
+        let metric =
+            catalog::TLS_CERTIFICATE_EXPIRY_TIMESTAMP_SECONDS.series(gateway.registry(), []);
         let remedy = if self.is_self_signed {
             "delete the file, restart the server and give the new one to the clients"
         } else {

@@ -14,6 +14,7 @@ use cairn_model::DiskId;
 use cairn_rpc::quic::Role;
 use cairn_rpc::{DiskRoute, MetadataService, ShardInventory, ShardRoutes, ShardService};
 use cairn_storage_node::{Rebuilder, StorageNode, upkeep};
+use cairn_telemetry::catalog;
 use cairn_world::Clock;
 
 use super::survival;
@@ -227,9 +228,7 @@ impl Parts {
     /// Updates the metric of metadata copies until the journal or the store fails. The process then has to end, so that
     /// the next start repairs what can be repaired.
     pub(super) async fn until_failed(&self, gateway: &Gateway) -> Fatal {
-        let help =
-            "Directories that hold all metadata of this server: one, or up to three of several.";
-        let shown = gateway.registry().gauge("cairn_metadata_copies", help, &[]);
+        let shown = catalog::METADATA_COPIES.series(gateway.registry(), []);
         loop {
             shown.set(i64::try_from(self.dirs.copies.count()).unwrap_or(i64::MAX));
             if let Some(reason) = self.metadata.host().metrics().failure {

@@ -339,6 +339,10 @@ impl Registry {
         let names: Vec<&'static str> = labels.iter().map(|(name, _)| *name).collect();
         let mut families = self.families();
         let family = families.entry(name).or_insert_with(|| {
+            debug_assert!(
+                !name.starts_with("cairn_") || crate::catalog::contains(name),
+                "{name} is not in the catalog, so the reference would omit it"
+            );
             assert!(
                 names.iter().all(|label| is_label(label)),
                 "invalid label names: {names:?}"

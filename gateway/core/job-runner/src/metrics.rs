@@ -1,6 +1,6 @@
 //! What the jobs of a kind have done on this gateway.
 
-use cairn_telemetry::{Counter, Gauge, Registry};
+use cairn_telemetry::{Counter, Gauge, Registry, catalog};
 
 use super::kind::Tally;
 
@@ -16,16 +16,11 @@ pub(super) struct Metrics {
 
 impl Metrics {
     pub(super) fn new(registry: &Registry, kind: &str) -> Self {
-        let labels = [("kind", kind)];
-        let active = "Jobs that this gateway works on.";
-        let objects = "Objects that jobs have processed on this gateway.";
-        let bytes = "Length of the objects that jobs have processed on this gateway.";
-        let failures = "Objects for which jobs have failed on this gateway.";
         Self {
-            active: registry.gauge("cairn_jobs_active", active, &labels),
-            objects: registry.counter("cairn_job_objects_total", objects, &labels),
-            bytes: registry.counter("cairn_job_bytes_total", bytes, &labels),
-            failures: registry.counter("cairn_job_failures_total", failures, &labels),
+            active: catalog::JOBS_ACTIVE.series(registry, [kind]),
+            objects: catalog::JOB_OBJECTS_TOTAL.series(registry, [kind]),
+            bytes: catalog::JOB_BYTES_TOTAL.series(registry, [kind]),
+            failures: catalog::JOB_FAILURES_TOTAL.series(registry, [kind]),
         }
     }
 

@@ -87,7 +87,7 @@ use cairn_identity::cache::Cache;
 use cairn_objects::S3Error;
 use cairn_objects::digest::EtagKind;
 use cairn_rpc::{MetadataService, ShardRoutes};
-use cairn_telemetry::{Counter, Registry};
+use cairn_telemetry::{Counter, Registry, catalog};
 use cairn_wire::metadata as wire;
 use cairn_world::{Clock, Entropy, TaskBoard};
 
@@ -156,11 +156,9 @@ struct Traffic {
 
 impl Traffic {
     fn new(registry: &Registry) -> Self {
-        let received = "Object bytes received.";
-        let sent = "Object bytes announced in answers.";
         Self {
-            received: registry.counter("cairn_received_bytes_total", received, &[]),
-            sent: registry.counter("cairn_sent_bytes_total", sent, &[]),
+            received: catalog::RECEIVED_BYTES_TOTAL.series(registry, []),
+            sent: catalog::SENT_BYTES_TOTAL.series(registry, []),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_objects::{BucketName, Code, S3Error, Timestamp};
-use cairn_telemetry::{Counter, Gauge, Registry};
+use cairn_telemetry::{Counter, Gauge, Registry, catalog};
 use cairn_tlog::tile::Tile;
 use futures_util::{StreamExt as _, stream};
 use tokio::sync::Mutex;
@@ -78,13 +78,11 @@ struct LogWork {
 
 impl WriterState {
     pub(crate) fn new(registry: &Registry) -> Self {
-        let entries = "Entries that this gateway has added to logs of receipts.";
-        let failing = "Logs of receipts that do not grow, wait after a restore, or lack the signature of a witness. Only the gateway that writes them counts them.";
         Self {
             progress: Mutex::default(),
             silent: SilentWitnesses::default(),
-            entries: registry.counter("cairn_receipt_entries_total", entries, &[]),
-            failing: registry.gauge("cairn_receipt_logs_failing", failing, &[]),
+            entries: catalog::RECEIPT_ENTRIES_TOTAL.series(registry, []),
+            failing: catalog::RECEIPT_LOGS_FAILING.series(registry, []),
         }
     }
 }

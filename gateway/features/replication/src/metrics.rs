@@ -2,56 +2,48 @@
 
 use std::collections::BTreeSet;
 
-use cairn_telemetry::Registry;
+use cairn_telemetry::{Counter, Gauge, Metric, Registry, catalog};
 
 use crate::report::RuleReport;
 use crate::{Replicator, tuning};
 
 /// A metric of each rule.
-struct Series {
-    name: &'static str,
-    help: &'static str,
+struct Series<S> {
+    metric: Metric<S, 2>,
     /// Without a value there is no series.
     value: fn(&RuleReport) -> Option<u64>,
 }
 
-const GAUGES: [Series; 4] = [
+const GAUGES: [Series<Gauge>; 4] = [
     Series {
-        name: "cairn_replication_pending_changes",
-        help: "Changes that wait for the replication rule. There is no series while this is not known.",
+        metric: catalog::REPLICATION_PENDING_CHANGES,
         value: |rule| rule.pending_changes,
     },
     Series {
-        name: "cairn_replication_pending_bytes",
-        help: "Bytes that wait for the replication rule.",
+        metric: catalog::REPLICATION_PENDING_BYTES,
         value: |rule| rule.pending_bytes,
     },
     Series {
-        name: "cairn_replication_lag_seconds",
-        help: "Age of the oldest change that waits for the replication rule, or 0.",
+        metric: catalog::REPLICATION_LAG_SECONDS,
         value: |rule| Some(rule.lag_seconds),
     },
     Series {
-        name: "cairn_replication_failures",
-        help: "Versions that the replication rule could not copy.",
+        metric: catalog::REPLICATION_FAILURES,
         value: |rule| Some(rule.failures),
     },
 ];
 
-const COUNTERS: [Series; 3] = [
+const COUNTERS: [Series<Counter>; 3] = [
     Series {
-        name: "cairn_replication_skipped_versions_total",
-        help: "Versions and delete markers that the replication rule selects and has left out.",
+        metric: catalog::REPLICATION_SKIPPED_VERSIONS_TOTAL,
         value: |rule| Some(rule.skipped_versions),
     },
     Series {
-        name: "cairn_replication_copied_versions_total",
-        help: "Versions and delete markers that the replication rule has copied.",
+        metric: catalog::REPLICATION_COPIED_VERSIONS_TOTAL,
         value: |rule| Some(rule.copied_versions),
     },
     Series {
-        name: "cairn_replication_copied_bytes_total",
-        help: "Bytes that the replication rule has copied.",
+        metric: catalog::REPLICATION_COPIED_BYTES_TOTAL,
         value: |rule| Some(rule.copied_bytes),
     },
 ];
@@ -65,40 +57,40 @@ fn show(registry: &Registry, rules: &[RuleReport]) {
     // These have no names of buckets, so every client of the metrics sees them.
     let lags = rules.iter().map(|one| one.lag_seconds);
     let failures = rules.iter().map(|one| one.failures);
-    let help = "Age of the oldest change that waits for any replication rule, or 0.";
-    registry
-        .gauge("cairn_replication_highest_lag_seconds", help, &[])
+    catalog::REPLICATION_HIGHEST_LAG_SECONDS
+        .series(registry, [])
         .set(signed(lags.max().unwrap_or(0)));
-    let help = "Versions that replication rules could not copy.";
-    registry
-        .gauge("cairn_replication_all_failures", help, &[])
+    catalog::REPLICATION_ALL_FAILURES
+        .series(registry, [])
         .set(signed(failures.sum()));
-    let gauges = GAUGES.iter().map(|series| (series, false));
-    for (Series { name, help, value }, is_counter) in
-        gauges.chain(COUNTERS.iter().map(|series| (series, true)))
-    {
+    let rules = rules.iter().take(tuning::METRICS_RULES);
+    for Series { metric, value } in GAUGES {
         let mut shown = BTreeSet::new();
-        for rule in rules.iter().take(tuning::METRICS_RULES) {
+        for rule in rules.clone() {
             let Some(value) = value(rule) else {
                 continue;
             };
-            let labels = [
-                ("bucket", rule.bucket.as_str()),
-                ("rule", rule.rule.as_str()),
-            ];
-            if is_counter {
-                let counter = registry.counter(name, help, &labels);
-                // A rule that was created again counts from 0. Its series is dropped, and begins again with the next look.
-                let Some(more) = value.checked_sub(counter.get()) else {
-                    continue;
-                };
-                counter.add(more);
-            } else {
-                registry.gauge(name, help, &labels).set(signed(value));
-            }
+            let gauge = metric.series(registry, [&rule.bucket, &rule.rule]);
+            gauge.set(signed(value));
             shown.insert(vec![rule.bucket.clone(), rule.rule.clone()]);
         }
-        registry.retain(name, &shown);
+        metric.retain(registry, &shown);
+    }
+    for Series { metric, value } in COUNTERS {
+        let mut shown = BTreeSet::new();
+        for rule in rules.clone() {
+            let Some(value) = value(rule) else {
+                continue;
+            };
+            let counter = metric.series(registry, [&rule.bucket, &rule.rule]);
+            // A rule that was created again counts from 0. Its series is dropped, and begins again with the next look.
+            let Some(more) = value.checked_sub(counter.get()) else {
+                continue;
+            };
+            counter.add(more);
+            shown.insert(vec![rule.bucket.clone(), rule.rule.clone()]);
+        }
+        metric.retain(registry, &shown);
     }
 }
 

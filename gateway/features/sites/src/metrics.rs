@@ -2,114 +2,95 @@
 
 use std::collections::BTreeSet;
 
-use cairn_telemetry::Registry;
+use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 
 use crate::{Exchange, PeerReport, Report, State, tuning};
 
 /// A metric, and how to read its value. Without a value there is no series.
-struct Series<T> {
-    name: &'static str,
-    help: &'static str,
+struct Series<T, const LABELS: usize> {
+    metric: Metric<Gauge, LABELS>,
     value: fn(&T) -> Option<i64>,
 }
 
-const OF_SITE: [Series<Report>; 5] = [
+const OF_SITE: [Series<Report, 0>; 5] = [
     Series {
-        name: "cairn_site_restrictions",
-        help: "Buckets, policies, names and accounts that merges have restricted in the last week.",
+        metric: catalog::SITE_RESTRICTIONS,
         value: |site| site.restrictions.len().try_into().ok(),
     },
     Series {
-        name: "cairn_site_catching_up",
-        help: "1 while this site accepts no writes, because it is joining or was restored.",
+        metric: catalog::SITE_CATCHING_UP,
         value: |site| Some(matches!(site.state, State::Joining | State::CatchingUp).into()),
     },
     Series {
-        name: "cairn_site_tombstones",
-        help: "Deletions that this site remembers for the others.",
+        metric: catalog::SITE_TOMBSTONES,
         value: |site| site.tombstones.try_into().ok(),
     },
     Series {
-        name: "cairn_site_undecided_conflicts",
-        help: "Open conflicts in buckets whose owners decide them.",
+        metric: catalog::SITE_UNDECIDED_CONFLICTS,
         value: |site| site.undecided_conflicts.try_into().ok(),
     },
     Series {
-        name: "cairn_site_shadowed_buckets",
-        help: "Buckets of other sites whose name a bucket of another owner has here.",
+        metric: catalog::SITE_SHADOWED_BUCKETS,
         value: |site| site.shadowed_buckets.len().try_into().ok(),
     },
 ];
 
-const OF_PEERS: [Series<PeerReport>; 8] = [
+const OF_PEERS: [Series<PeerReport, 1>; 8] = [
     Series {
-        name: "cairn_site_accounts_differ",
-        help: "1 if accounts, users, policies or access keys differ from those of the other site.",
+        metric: catalog::SITE_ACCOUNTS_DIFFER,
         value: |peer| Some(peer.accounts_differ.into()),
     },
     Series {
-        name: "cairn_site_different_buckets",
-        help: "Buckets that differ from those of the other site, apart from changes on their way.",
+        metric: catalog::SITE_DIFFERENT_BUCKETS,
         value: |peer| peer.different_buckets.try_into().ok(),
     },
     Series {
-        name: "cairn_site_pending_changes",
-        help: "Changes of this site that the other one lacks. There is no series while this is not known.",
+        metric: catalog::SITE_PENDING_CHANGES,
         value: |peer| peer.pending_changes?.try_into().ok(),
     },
     Series {
-        name: "cairn_site_pending_bytes",
-        help: "Bytes of this site that the other one lacks.",
+        metric: catalog::SITE_PENDING_BYTES,
         value: |peer| peer.pending_bytes?.try_into().ok(),
     },
     Series {
-        name: "cairn_site_lag_seconds",
-        help: "Age of the oldest change of this site that the other one lacks, or 0.",
+        metric: catalog::SITE_LAG_SECONDS,
         value: |peer| peer.lag_seconds?.try_into().ok(),
     },
     Series {
-        name: "cairn_site_clock_offset_milliseconds",
-        help: "How far the clock of the other site is ahead.",
+        metric: catalog::SITE_CLOCK_OFFSET_MILLISECONDS,
         value: |peer| peer.clock_offset_ms,
     },
     Series {
-        name: "cairn_site_waiting_bytes",
-        help: "Length of the versions that are being transferred from the other site.",
+        metric: catalog::SITE_WAITING_BYTES,
         value: |peer| peer.waiting_bytes.try_into().ok(),
     },
     Series {
-        name: "cairn_site_failing",
-        help: "1 while changes of the other site do not arrive.",
+        metric: catalog::SITE_FAILING,
         value: |peer| Some(peer.problem.is_some().into()),
     },
 ];
 
-const RECEIVED: &str = "cairn_site_received_bytes_total";
-const RECEIVED_HELP: &str = "Bytes of deltas and chunks that have arrived from the other site.";
-
 fn show(registry: &Registry, report: &Report) {
-    for Series { name, help, value } in OF_SITE {
-        registry
-            .gauge(name, help, &[])
+    for Series { metric, value } in OF_SITE {
+        metric
+            .series(registry, [])
             .set(value(report).unwrap_or_default());
     }
-    for Series { name, help, value } in OF_PEERS {
+    for Series { metric, value } in OF_PEERS {
         let mut shown = BTreeSet::new();
         for peer in &report.peers {
             let Some(value) = value(peer) else { continue };
-            registry
-                .gauge(name, help, &[("site", &peer.site.name)])
-                .set(value);
+            metric.series(registry, [&peer.site.name]).set(value);
             shown.insert(vec![peer.site.name.clone()]);
         }
-        registry.retain(name, &shown);
+        metric.retain(registry, &shown);
     }
     for peer in &report.peers {
-        let counter = registry.counter(RECEIVED, RECEIVED_HELP, &[("site", &peer.site.name)]);
+        let counter = catalog::SITE_RECEIVED_BYTES_TOTAL.series(registry, [&peer.site.name]);
         counter.add(peer.received_bytes.saturating_sub(counter.get()));
     }
-    registry.retain(
-        RECEIVED,
+    catalog::SITE_RECEIVED_BYTES_TOTAL.retain(
+        registry,
         &report
             .peers
             .iter()
@@ -119,11 +100,10 @@ fn show(registry: &Registry, report: &Report) {
 }
 
 fn show_lifecycle_delay(registry: &Registry, seconds: Option<u64>) {
-    let name = "cairn_site_lifecycle_delay_seconds";
-    let help = "How long lifecycle rules have been waiting for the changes of other sites.";
+    let metric = catalog::SITE_LIFECYCLE_DELAY_SECONDS;
     match seconds {
-        Some(seconds) => registry.gauge(name, help, &[]).set(seconds.cast_signed()),
-        None => registry.retain(name, &BTreeSet::new()),
+        Some(seconds) => metric.series(registry, []).set(seconds.cast_signed()),
+        None => metric.retain(registry, &BTreeSet::new()),
     }
 }
 

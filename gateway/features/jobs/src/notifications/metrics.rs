@@ -1,6 +1,6 @@
 //! The metrics of a target.
 
-use cairn_telemetry::{Counter, Gauge, Registry};
+use cairn_telemetry::{Counter, Gauge, Registry, catalog};
 
 /// The metrics of a target.
 #[derive(Debug)]
@@ -17,17 +17,11 @@ pub(super) struct Metrics {
 
 impl Metrics {
     pub(super) fn new(registry: &Registry, target: &str) -> Self {
-        let labels = [("target", target)];
-        let delivered = "Notifications that a target has taken.";
-        let failed = "Attempts to deliver a notification that failed.";
-        let gaps =
-            "Times that notifications were lost because the change log did not have them any more.";
-        let lag = "Age of the oldest notification that this gateway still has to deliver.";
         Self {
-            delivered: registry.counter("cairn_notifications_delivered_total", delivered, &labels),
-            failed: registry.counter("cairn_notifications_failed_total", failed, &labels),
-            gaps: registry.counter("cairn_notification_gaps_total", gaps, &labels),
-            lag: registry.gauge("cairn_notification_lag_seconds", lag, &labels),
+            delivered: catalog::NOTIFICATIONS_DELIVERED_TOTAL.series(registry, [target]),
+            failed: catalog::NOTIFICATIONS_FAILED_TOTAL.series(registry, [target]),
+            gaps: catalog::NOTIFICATION_GAPS_TOTAL.series(registry, [target]),
+            lag: catalog::NOTIFICATION_LAG_SECONDS.series(registry, [target]),
         }
     }
 }
