@@ -22,6 +22,8 @@ mod notices;
 mod open_files;
 mod output_queue;
 mod profile;
+#[cfg(test)]
+mod reference;
 mod repeated_lines;
 mod restore;
 mod systemd;

@@ -31,6 +31,7 @@ const WITHOUT_OPTION: [&str; 18] = [
 
 /// Variables of `docker/compose.yaml`, of the build and of the project's own tests.
 const OF_OTHERS: &[&str] = &[
+    "CAIRN_ACCEPT",
     "CAIRN_BIN",
     "CAIRN_CLIENTS",
     "CAIRN_COMMIT",
@@ -79,7 +80,7 @@ pub(crate) fn warn_of_unknown() {
 }
 
 /// Returns the names of all variables that Cairn reads.
-fn known() -> BTreeSet<String> {
+pub(crate) fn known() -> BTreeSet<String> {
     let mut known: BTreeSet<String> = WITHOUT_OPTION.map(str::to_owned).into();
     let mut commands = vec![Args::command()];
     while let Some(command) = commands.pop() {
