@@ -27,14 +27,9 @@ pub(super) const SETTINGS: &str = "etc/cairn";
 const EXAMPLES: &str = "usr/share/doc/cairn/examples";
 pub(super) const DOCUMENTS: &str = "usr/share/doc/cairn";
 
-/// The manual and the pages that it refers to.
-const MANUAL: [&str; 5] = [
-    "docs/operations",
-    "docs/reference/limits.md",
-    "docs/reference/s3-compatibility.md",
-    "docs/reference/s3-operations.md",
-    "docs/reference/semantics.md",
-];
+/// The folder of the manual. It keeps its name, so that the paths in the README, in messages and in alerts are valid
+/// below [`DOCUMENTS`].
+const MANUAL: &str = "docs";
 
 /// Shells, and the file with the completions for each.
 const COMPLETIONS: [(&str, &str); 3] = [
@@ -60,10 +55,7 @@ pub(super) fn lay_out(release: &Release, repository: &Path, binary: &Path) -> Do
     let generator = tree.join("usr/lib/systemd/system-generators/cairn-mounts");
     let script = repository.join("packaging/systemd/cairn-mounts");
     copy(&script, &generator, 0o755)?;
-    for page in MANUAL {
-        let name = Path::new(page).file_name().unwrap_or_default();
-        copy_all(&repository.join(page), &tree.join(DOCUMENTS).join(name))?;
-    }
+    copy_all(&repository.join(MANUAL), &tree.join(DOCUMENTS).join(MANUAL))?;
     for (shell, file) in COMPLETIONS {
         let script = output(Command::new(&program).args(["completions", shell]), &tree)?;
         write(&tree.join(file), format!("{script}\n"))?;
