@@ -1,19 +1,24 @@
-//! Checks that the index lists every page under `docs/` and that no reference to a file is broken.
+//! Checks that the table of contents lists every page under `docs/`, and that no reference to a file or a heading is broken.
+//!
+//! The manual is read in a repository browser and as a site that mdBook builds from `docs/` alone, so a link must work in both.
 
-use std::collections::BTreeSet;
+mod markdown;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::violation::Violation;
 use crate::repository::SourceFile;
 
 const RULE: &str = "documents";
-const README: &str = "README.md";
-/// The page that links all others under `docs/`.
-const INDEX: &str = "docs/README.md";
+const MANUAL: &str = "docs/";
+/// The table of contents. mdBook leaves out every page that it does not link.
+const SUMMARY: &str = "docs/SUMMARY.md";
 
-/// Pages that readers expect: the index, and those in the root folder.
-const ROOT_PAGES: [&str; 7] = [
-    README,
-    INDEX,
+/// Pages that readers expect.
+const ROOT_PAGES: [&str; 8] = [
+    "README.md",
+    "docs/README.md",
+    SUMMARY,
     "ARCHITECTURE.md",
     "CHANGELOG.md",
     "LICENSE",
@@ -21,16 +26,27 @@ const ROOT_PAGES: [&str; 7] = [
     "SECURITY.md",
 ];
 
-/// File types that are scanned, each with the mark that starts a comment. Pages are scanned whole.
-pub(crate) const SCANNED: [(&str, &str); 7] = [
+/// File types that are scanned, each with the mark that starts a comment. Types without a mark are scanned whole.
+pub(crate) const SCANNED: [(&str, &str); 9] = [
     ("md", ""),
+    ("json", ""),
     ("rs", "//"),
+    ("js", "//"),
     ("mjs", "//"),
     ("proto", "//"),
     ("py", "#"),
     ("toml", "#"),
     ("yaml", "#"),
 ];
+
+/// A mention of a file.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Reference {
+    line: usize,
+    /// Relative to the root.
+    path: String,
+    anchor: Option<String>,
+}
 
 /// Checks `files`, which are those of the types in [`SCANNED`]. `paths` has every file and folder of the tree.
 pub(crate) fn violations(files: &[SourceFile], paths: &[String]) -> Vec<Violation> {
@@ -40,20 +56,31 @@ pub(crate) fn violations(files: &[SourceFile], paths: &[String]) -> Vec<Violatio
         .filter(|page| !paths.contains(*page))
         .map(|page| breach(page, 0, "the page is missing".to_owned(), "write it"))
         .collect();
-    let index = files.iter().find(|file| file.path == INDEX);
-    let listed = index.map(listed_pages).unwrap_or_default();
-    for page in paths.iter().filter(|path| is_documentation(path)) {
-        if !listed.contains(*page) {
-            let what = format!("the table of pages does not link {page}");
-            found.push(breach(INDEX, 0, what, "add a row for it"));
-        }
-    }
+    found.extend(unlisted_pages(files, &paths));
+    let anchors: BTreeMap<&str, BTreeSet<String>> = files
+        .iter()
+        .filter(|file| is_page(&file.path))
+        .map(|page| (page.path.as_str(), markdown::anchors(&page.text)))
+        .collect();
     for file in files {
-        for (line, target) in references(file) {
-            if !target.is_empty() && !paths.contains(target.as_str()) {
-                let what = format!("{target} does not exist");
-                found.push(breach(&file.path, line, what, "correct the reference"));
-            }
+        let mut references = links(file);
+        found.extend(
+            references
+                .iter()
+                .filter_map(|link| dead_on_site(file, link)),
+        );
+        references.extend(named_paths(file));
+        for Reference { line, path, anchor } in references {
+            let what = match (anchor, anchors.get(path.as_str())) {
+                _ if !path.is_empty() && !paths.contains(path.as_str()) => {
+                    format!("{path} does not exist")
+                }
+                (Some(anchor), Some(known)) if !known.contains(&anchor) => {
+                    format!("{path} has no heading #{anchor}")
+                }
+                _ => continue,
+            };
+            found.push(breach(&file.path, line, what, "correct the reference"));
         }
     }
     found
@@ -69,61 +96,66 @@ fn breach(path: &str, line: usize, found: String, mend: &str) -> Violation {
     }
 }
 
-fn is_documentation(path: &str) -> bool {
-    path.starts_with("docs/") && path.ends_with(".md") && path != INDEX
+fn is_page(path: &str) -> bool {
+    path.ends_with(".md")
 }
 
-/// Pages that the rows of a table link.
-fn listed_pages(index: &SourceFile) -> BTreeSet<String> {
-    let rows = index.text.lines().filter(|line| line.starts_with('|'));
-    rows.flat_map(links)
-        .map(|target| resolved(&index.path, target))
+fn unlisted_pages(files: &[SourceFile], paths: &BTreeSet<&str>) -> Vec<Violation> {
+    let summary = files.iter().filter(|file| file.path == SUMMARY);
+    let listed: BTreeSet<String> = summary.flat_map(links).map(|link| link.path).collect();
+    let pages = paths.iter().copied();
+    pages
+        .filter(|path| path.starts_with(MANUAL) && is_page(path))
+        .filter(|page| *page != SUMMARY && !listed.contains(*page))
+        .map(|page| breach(SUMMARY, 0, format!("{page} is not listed"), "add it"))
         .collect()
 }
 
-/// Files that this one refers to, relative to the root, each with its line.
-fn references(file: &SourceFile) -> BTreeSet<(usize, String)> {
-    let extension = file.path.rsplit('.').next().unwrap_or_default();
-    let comment = SCANNED.iter().find(|(name, _)| *name == extension);
-    let comment = comment.map_or("", |(_, mark)| *mark);
-    let mut found = BTreeSet::new();
-    let mut in_code = false;
-    for (index, line) in file.text.lines().enumerate() {
-        let text = if comment.is_empty() {
-            in_code ^= line.trim_start().starts_with("```");
-            if !in_code {
-                let targets = links(line).map(|target| resolved(&file.path, target));
-                found.extend(targets.map(|target| (index + 1, target)));
-            }
-            line
-        } else {
-            comment_in(line, comment)
-        };
-        found.extend(named_paths(text).map(|path| (index + 1, path.to_owned())));
+/// The violation of a link in the manual that works only in a repository browser.
+fn dead_on_site(file: &SourceFile, link: &Reference) -> Option<Violation> {
+    if !file.path.starts_with(MANUAL) || file.path == SUMMARY || link.path == file.path {
+        return None;
     }
-    found
+    let name = link.path.rsplit('/').next().unwrap_or_default();
+    // mdBook has no page for a folder or for the summary, and renames README.md without changing the links to it.
+    let is_on_site = link.path.starts_with(MANUAL)
+        && name.contains('.')
+        && !["README.md", "SUMMARY.md"].contains(&name);
+    (!is_on_site).then(|| {
+        let what = format!("the link to {} does not work on the site", link.path);
+        breach(&file.path, link.line, what, "name the file in backticks")
+    })
 }
 
-/// The comment in a line of code, or an empty text. A mark in a URL or a string does not follow a space.
-fn comment_in<'l>(line: &'l str, mark: &str) -> &'l str {
-    let mut marks = line.match_indices(mark).map(|(at, _)| line.split_at(at));
-    marks
-        .find(|(before, _)| before.is_empty() || before.ends_with(char::is_whitespace))
-        .map_or("", |(_, comment)| comment)
-}
-
-/// Targets of the relative Markdown links in a line, without their anchors.
-fn links(line: &str) -> impl Iterator<Item = &str> {
-    let targets = line.split("](").skip(1);
+/// The relative links of a page.
+fn links(file: &SourceFile) -> BTreeSet<Reference> {
+    if !is_page(&file.path) {
+        return BTreeSet::new();
+    }
+    let reference = |(line, target): (usize, String)| {
+        let (path, anchor) = split_anchor(&target);
+        let path = resolved(&file.path, path);
+        Reference { line, path, anchor }
+    };
+    let targets = markdown::link_targets(&file.text).into_iter();
     targets
-        .filter_map(|rest| rest.split([')', ' ']).next())
-        .filter(|target| !target.contains("://") && !target.starts_with("mailto:"))
-        .filter_map(|target| target.split('#').next())
-        .filter(|target| !target.is_empty())
+        .filter(|(_, target)| !target.contains("://") && !target.starts_with("mailto:"))
+        .map(reference)
+        .collect()
+}
+
+fn split_anchor(target: &str) -> (&str, Option<String>) {
+    match target.split_once('#') {
+        Some((path, anchor)) => (path, Some(anchor.to_owned())),
+        None => (target, None),
+    }
 }
 
 /// The target of a link in `page`, relative to the root.
 fn resolved(page: &str, target: &str) -> String {
+    if target.is_empty() {
+        return page.to_owned();
+    }
     let mut parts: Vec<&str> = page.split('/').collect();
     parts.pop();
     for part in target.split('/') {
@@ -138,14 +170,42 @@ fn resolved(page: &str, target: &str) -> String {
     parts.join("/")
 }
 
-/// Every `docs/...` path in a text.
-fn named_paths(text: &str) -> impl Iterator<Item = &str> {
-    let joins = |c: char| c.is_alphanumeric() || "_-./".contains(c);
-    text.match_indices("docs/").filter_map(move |(at, _)| {
+/// The `docs/...` paths in pages and comments, and the pages that messages and alerts name.
+fn named_paths(file: &SourceFile) -> Vec<Reference> {
+    let extension = file.path.rsplit('.').next().unwrap_or_default();
+    let mark = SCANNED.iter().find(|(name, _)| *name == extension);
+    let mark = mark.map_or("", |(_, mark)| *mark);
+    let mut found = Vec::new();
+    let mut in_tests = false;
+    for (line, text) in (1..).zip(file.text.lines()) {
+        in_tests |= text == "mod tests {";
+        let (code, comment) = split_comment(text, mark);
+        // Other strings with this prefix are keys of objects, and unit tests make up pages.
+        let in_code = paths_in(code).filter(|(path, _)| is_page(path) && !in_tests);
+        for (path, anchor) in in_code.chain(paths_in(comment)) {
+            let path = path.to_owned();
+            found.push(Reference { line, path, anchor });
+        }
+    }
+    found
+}
+
+/// Splits a line into code and comment. A mark in a URL or a string does not follow a space.
+fn split_comment<'l>(line: &'l str, mark: &str) -> (&'l str, &'l str) {
+    let mut marks = line.match_indices(mark).map(|(at, _)| line.split_at(at));
+    marks
+        .find(|(before, _)| before.is_empty() || before.ends_with(char::is_whitespace))
+        .unwrap_or((line, ""))
+}
+
+/// Every `docs/...` path in a text, with its anchor.
+fn paths_in(text: &str) -> impl Iterator<Item = (&str, Option<String>)> {
+    let joins = |c: char| c.is_alphanumeric() || "_-./#".contains(c);
+    text.match_indices(MANUAL).filter_map(move |(at, _)| {
         let (before, rest) = text.split_at(at);
         let end = rest.find(|c| !joins(c)).unwrap_or(rest.len());
-        let path = rest.get(..end)?.trim_end_matches(['.', '/']);
-        (!before.ends_with(joins)).then_some(path)
+        let target = rest.get(..end)?.trim_end_matches(['.', '/']);
+        (!before.ends_with(joins)).then(|| split_anchor(target))
     })
 }
 
@@ -153,49 +213,49 @@ fn named_paths(text: &str) -> impl Iterator<Item = &str> {
 mod tests {
     use super::*;
 
-    const PATHS: [&str; 12] = [
-        README,
-        INDEX,
-        "ARCHITECTURE.md",
-        "CHANGELOG.md",
-        "LICENSE",
-        "CONTRIBUTING.md",
-        "SECURITY.md",
+    const OTHER_PATHS: [&str; 5] = [
         "docs",
         "docs/design",
         "docs/design/terms.md",
         "docs/limits.md",
         "docs/performance-guard.tsv",
     ];
-    const TABLE: &str = "| [Limits](limits.md) | x |\n| [Terms](./design/terms.md#a) | y |\n";
+    const CONTENTS: &str =
+        "[Start](README.md)\n- [Limits](limits.md)\n- [Terms](./design/terms.md)\n";
 
-    /// Violations of a tree with this index and one more file.
-    fn found(index: &str, path: &str, text: &str) -> Vec<String> {
-        let files = [SourceFile::new(INDEX, index), SourceFile::new(path, text)];
-        let paths = PATHS.map(str::to_owned);
+    /// Violations of a tree with this summary and one more file.
+    fn found(summary: &str, path: &str, text: &str) -> Vec<String> {
+        let files = [
+            SourceFile::new(SUMMARY, summary),
+            SourceFile::new("docs/limits.md", "# Limits\n## Object size\n"),
+            SourceFile::new(path, text),
+        ];
+        let paths = ROOT_PAGES.iter().chain(&OTHER_PATHS);
+        let paths: Vec<String> = paths.map(|path| (*path).to_owned()).collect();
         let found = violations(&files, &paths);
         found.iter().map(ToString::to_string).collect()
     }
 
     #[test]
-    fn accepts_a_complete_table_and_valid_references() {
-        let page = "[a](../limits.md) [b](terms.md) [c](#here) [d](https://x.y/z) docs/limits.md.\n\
+    fn accepts_a_complete_summary_and_valid_references() {
+        let page = "# Here\n[a](../limits.md#object-size) [b](terms.md) [c](#here) [d](https://x.y/z#a) docs/limits.md.\n\
                     ```\nlist[1](nothing)\n```\nall of `docs/design/`, docs.rs, x/docs/gone.md\n";
-        assert_eq!(found(TABLE, "docs/design/terms.md", page), [""; 0]);
+        assert_eq!(found(CONTENTS, "docs/design/terms.md", page), [""; 0]);
+        let readme = "[a](docs/README.md) [b](docs/design) [c](LICENSE)";
+        assert_eq!(found(CONTENTS, "README.md", readme), [""; 0]);
     }
 
     #[test]
-    fn refuses_a_page_that_the_table_does_not_link() {
-        let text = "| [Limits](limits.md) | x |\nSee [Terms](design/terms.md).\n";
-        let all = found(text, "docs/limits.md", "");
+    fn refuses_a_page_that_the_summary_does_not_list() {
+        let all = found("[Start](README.md)\n- [Limits](limits.md)\n", "a.md", "");
         assert_eq!(all.len(), 1, "{all:?}");
-        assert!(all[0].contains("does not link docs/design/terms.md"));
+        assert!(all[0].contains("docs/design/terms.md is not listed"));
     }
 
     #[test]
     fn refuses_a_missing_root_page() {
-        let files = [SourceFile::new(INDEX, TABLE)];
-        let present = PATHS.iter().filter(|path| **path != "SECURITY.md");
+        let files = [SourceFile::new(SUMMARY, "[Start](README.md)")];
+        let present = ROOT_PAGES.iter().filter(|path| **path != "SECURITY.md");
         let paths: Vec<String> = present.map(|path| (*path).to_owned()).collect();
         let all = violations(&files, &paths);
         assert_eq!(all.len(), 1, "{all:?}");
@@ -203,21 +263,47 @@ mod tests {
     }
 
     #[test]
-    fn refuses_broken_references_in_pages_and_comments() {
+    fn refuses_missing_files_in_pages_comments_messages_and_alerts() {
         for (path, text) in [
-            ("docs/limits.md", "\n[x](gone.md)"),
-            ("docs/limits.md", "\nas docs/gone.md says"),
+            ("docs/design/terms.md", "\n[x](../gone.md)"),
+            ("README.md", "\nas docs/gone.md says"),
+            ("README.md", "\n[x](docs/gone.md)"),
             ("a/src/lib.rs", "\n//! See docs/gone.md."),
+            ("a/src/lib.rs", "\nfail(\"see docs/gone.md\")"),
             ("a/run.py", "\nx = 1  # see docs/gone.md"),
+            ("a/alerts.yaml", "\n  runbook: docs/gone.md"),
+            (
+                "a/dashboard.json",
+                "\n\"description\": \"See docs/gone.md.\"",
+            ),
         ] {
-            let all = found(TABLE, path, text);
-            assert_eq!(
-                all,
-                [format!(
-                    "{path}:2: [documents] docs/gone.md does not exist; correct the reference"
-                )]
-            );
+            let expected =
+                format!("{path}:2: [documents] docs/gone.md does not exist; correct the reference");
+            assert_eq!(found(CONTENTS, path, text), [expected]);
         }
-        assert_eq!(found(TABLE, "a/src/lib.rs", "f(\"docs/gone.md\")"), [""; 0]);
+        let made_up = "put(\"docs/index.html\")\nmod tests {\nf(\"docs/gone.md\")";
+        assert_eq!(found(CONTENTS, "a/src/lib.rs", made_up), [""; 0]);
+    }
+
+    #[test]
+    fn refuses_missing_headings() {
+        for (path, text) in [
+            ("docs/design/terms.md", "[x](../limits.md#size)"),
+            ("docs/design/terms.md", "[x](#size)"),
+            ("a/alerts.yaml", "runbook: docs/limits.md#size"),
+        ] {
+            let all = found(CONTENTS, path, text);
+            assert_eq!(all.len(), 1, "{text}: {all:?}");
+            assert!(all[0].contains("has no heading #size"), "{all:?}");
+        }
+    }
+
+    #[test]
+    fn refuses_links_that_work_only_in_the_repository() {
+        for target in ["../../CHANGELOG.md", "../README.md", "../design"] {
+            let all = found(CONTENTS, "docs/design/terms.md", &format!("[x]({target})"));
+            assert_eq!(all.len(), 1, "{target}: {all:?}");
+            assert!(all[0].contains("does not work on the site"), "{all:?}");
+        }
     }
 }
