@@ -10,11 +10,12 @@ use std::process::Command;
 use std::time::Duration;
 
 use cairn_compat_suite::Call;
-use cairn_tests::binary;
+use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::must_run;
+use cairn_tests::{binary, skip};
 use serde_json::Value;
 
 use crate::release;
@@ -123,7 +124,11 @@ fn the_copies_that_moves_of_the_release_left_behind_are_freed() {
     use_directories(&mut site, &NAMES[..3]);
     let server = site.start();
     write(&server);
+    let level = number(&admin(&server, &["cluster"]), "/feature_level");
     server.stop();
+    if level >= u64::from(LEVEL_OF_GROWTH) {
+        return skip::machine("the released build frees the copies of moved slots itself");
+    }
     use_directories(&mut site, &NAMES);
     let server = site.start();
     wait_for_balance(&server);

@@ -1,10 +1,10 @@
 //! Checks that this build can use the data, the interfaces and the protocol of a released build.
 //!
-//! The upgrade tests need the program of the newest release in `CAIRN_RELEASED`, which `cargo xtask test` sets. One of them
-//! always runs, and the others with `--long`. This runs all of them:
+//! The upgrade tests need the program of a release in `CAIRN_RELEASED`, which `cargo xtask test` sets. One of them
+//! always runs. This runs the others, from the newest release and from the oldest:
 //!
 //! ```text
-//! cargo xtask test --long --only cairn-tests/released
+//! cargo xtask test --long upgrade upgrade-oldest
 //! ```
 
 mod additions;

@@ -29,12 +29,14 @@ use self::lists::ReleaseList;
 use self::routes::Ports;
 
 #[test]
-fn every_release_has_all_lists() {
-    let commits = lists::released_commits();
-    assert!(!commits.is_empty(), "releases.tsv names no release");
-    for commit in commits {
+fn every_release_has_all_lists_and_stored_data() {
+    let releases = lists::releases();
+    assert!(!releases.is_empty(), "releases.tsv names no release");
+    for release in releases {
+        let commit = &release.commit;
+        assert!(release.has_stored_data(), "{commit} has no stored data");
         for list in ReleaseList::ALL {
-            let lines = list.of_release(&commit);
+            let lines = list.of_release(commit);
             assert!(lines.len() > 20, "{commit} lacks the list {list:?}");
         }
     }

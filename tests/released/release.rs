@@ -1,8 +1,8 @@
 //! Data and interfaces of releases, which every later build must support.
 //!
-//! `2e85582` is the first build that was released, before releases had the names in `releases.tsv`. All feature levels up
-//! to 13 have been released: what their entries do never changes, and the directories at these levels must open. A new row,
-//! field or command needs a later level with a directory of its own.
+//! `2e85582` is the first build that was released, before releases had the names in `releases.tsv`. That table says which
+//! feature levels are released. The directories at these levels must open, and a new row, field or command needs a later level
+//! with a directory of its own.
 //! [`row_versions`](crate::row_versions) describes the directory of level 8, and [`replication`](crate::replication) that
 //! of level 9.
 //!

@@ -25,9 +25,10 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// a target. Level 14: pools, so that codings can change, and kinds of disks. Level 15: snapshots are checkpoints of the
 /// store, checks store their positions, and there is a catalog. Level 16: renames, atomic changes, and snapshots of buckets.
 /// Level 17: compressed chunks. Level 18: sites have local buckets and buckets without versioning, need one open port, and take
-/// over from each other.
+/// over from each other. Level 19: a store with data can join sites, and a site can leave and return.
 ///
-/// All levels up to 18 have been released, so whatever changes the outcome of their entries needs a new level.
+/// `tests/released/releases.tsv` says which levels are released. Whatever changes the outcome of their entries needs a new
+/// level.
 pub const FEATURE_LEVEL: u32 = 19;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;

@@ -81,16 +81,31 @@ pub(super) fn is_recording() -> bool {
     std::env::var_os(RECORD).is_some()
 }
 
-/// The commits in `releases.tsv`.
-pub(super) fn released_commits() -> Vec<String> {
+/// A row of `releases.tsv`.
+pub(super) struct Release {
+    pub(super) commit: String,
+    pub(super) feature_level: u32,
+}
+
+impl Release {
+    pub(super) fn has_stored_data(&self) -> bool {
+        folders().contains(&format!("level-{}", self.feature_level))
+    }
+}
+
+pub(super) fn releases() -> Vec<Release> {
     let table = std::fs::read_to_string(root().join("releases.tsv"));
     let table = table.expect("the table of releases is readable");
     let rows = table.lines().filter(|line| !line.starts_with('#'));
-    let commit = |row: &str| {
-        let (_, commit) = row.split_once('\t').expect("a row has two columns");
-        commit.to_owned()
+    let release = |row: &str| {
+        let mut columns = row.split('\t').skip(1);
+        let mut column = || columns.next().expect("a row has three columns");
+        Release {
+            commit: column().to_owned(),
+            feature_level: column().parse().expect("a level is a number"),
+        }
     };
-    rows.map(commit).collect()
+    rows.map(release).collect()
 }
 
 fn root() -> PathBuf {
