@@ -8,19 +8,18 @@ use cairn_compat_suite::{Call, Client, Signing};
 use cairn_tests::binary;
 use cairn_tests::cluster::{Cluster, GATEWAYS, VOTERS};
 use cairn_tests::objects::{LENGTHS, Objects};
-use cairn_tests::patience::{Stopwatch, eventually};
+use cairn_tests::patience::{HANG_LIMIT, Stopwatch, eventually};
 use cairn_tests::s3::make_bucket;
 
 use crate::Build;
 use crate::cluster_upgrade::upgrade_node;
 
-const PATIENCE: Duration = Duration::from_secs(60);
 const BUCKET: &str = "filling";
 const THREADS: usize = 8;
 /// More entries than a leader keeps for followers that are slightly behind.
 const SMALL_ENTRIES: usize = 6_000;
 /// Time limit until the leader has purged the entries that the follower needs.
-const FILL_PATIENCE: Duration = Duration::from_mins(10);
+const FILL_LIMIT: Duration = HANG_LIMIT.saturating_mul(4);
 /// Number of keys in a DeleteObjects request, which needs about 1 MiB of the journal.
 const KEYS: usize = 1_000;
 const KEY_LEN: usize = 1_000;
@@ -61,7 +60,7 @@ fn sent_by(build: Build) {
         !generation.exists(),
         "the voter has already installed a snapshot"
     );
-    let missed = eventually("the metrics contain the last index", PATIENCE, || {
+    let missed = eventually("the metrics contain the last index", HANG_LIMIT, || {
         let last = metric(&clients[0], "cairn_raft_last_index");
         last.ok_or_else(|| "the metric is missing".to_owned())
     });
@@ -73,7 +72,7 @@ fn sent_by(build: Build) {
         process.change_binary(binary::cairn());
     }
     process.start();
-    eventually("the snapshot is installed", PATIENCE, || {
+    eventually("the snapshot is installed", HANG_LIMIT, || {
         let is_there = generation.exists();
         let still = || "the voter still uses its old store".to_owned();
         is_there.then_some(()).ok_or_else(still)
@@ -84,7 +83,7 @@ fn sent_by(build: Build) {
     for client in &clients {
         objects.must_be_there(
             client,
-            PATIENCE,
+            HANG_LIMIT,
             "after the voter with the snapshot became the leader",
         );
     }
@@ -127,19 +126,15 @@ fn a_voter_gets_a_checkpoint_and_a_backup_stays_incremental_under_another_leader
     let source = back_up(&cluster);
     cluster.node(away).process.start();
     let metadata = cluster.node(away).directory.join("metadata");
-    eventually(
-        "the checkpoint has replaced the store",
-        2 * PATIENCE,
-        || {
-            let is_replaced = metadata.join("gen-2").exists() && !metadata.join("gen-1").exists();
-            is_replaced
-                .then_some(())
-                .ok_or_else(|| "the old store is there".to_owned())
-        },
-    );
+    eventually("the checkpoint has replaced the store", HANG_LIMIT, || {
+        let is_replaced = metadata.join("gen-2").exists() && !metadata.join("gen-1").exists();
+        is_replaced
+            .then_some(())
+            .ok_or_else(|| "the old store is there".to_owned())
+    });
     cluster.make_leader(away);
     cluster.wait_whole();
-    objects.must_be_there(&clients[1], PATIENCE, "from the checkpoint");
+    objects.must_be_there(&clients[1], HANG_LIMIT, "from the checkpoint");
     assert_eq!(
         back_up(&cluster),
         source,
@@ -164,7 +159,7 @@ fn fill_log_beyond(clients: &[Client; GATEWAYS], missed: u64) {
     on_all_threads(clients, |client| {
         while metric(client, "cairn_raft_purged_index").is_none_or(|purged| purged <= missed) {
             assert!(
-                watch.elapsed() < FILL_PATIENCE,
+                watch.elapsed() < FILL_LIMIT,
                 "the leader does not purge its log"
             );
             send(client, &delete_of_many(), 200);
@@ -182,8 +177,8 @@ fn on_all_threads(clients: &[Client], work: impl Fn(&Client) + Sync) {
 }
 
 fn send(client: &Client, call: &Call, expected: u16) {
-    let client = client.with_patience(PATIENCE);
-    eventually("the request succeeds", PATIENCE, || {
+    let client = client.with_patience(HANG_LIMIT);
+    eventually("the request succeeds", HANG_LIMIT, || {
         let response = client.send(call).map_err(|why| why.to_string())?;
         let is_right = response.status == expected;
         is_right.then_some(()).ok_or_else(|| response.text())

@@ -1,7 +1,6 @@
 //! The processes of a released cluster are upgraded one after the other while clients write and read.
 
 use std::path::Path;
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client};
 use cairn_model::format_version::FEATURE_LEVEL;
@@ -10,7 +9,7 @@ use cairn_tests::cluster::{Cluster, Member, VOTERS};
 use cairn_tests::content::{Content, Piece};
 use cairn_tests::objects::{LENGTHS, Objects};
 use cairn_tests::oracle::{Answer, Observation};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3;
 use cairn_tests::steady_load::{BEFORE_RETRY, SDK_ATTEMPTS, SteadyLoad};
 
@@ -18,7 +17,6 @@ use crate::Build;
 use crate::cluster_versions::MixedBuilds;
 
 const CLIENTS: u64 = 4;
-const PATIENCE: Duration = Duration::from_secs(60);
 
 #[test]
 fn every_process_is_replaced_under_load_and_nothing_is_lost() {
@@ -45,19 +43,19 @@ fn every_process_is_replaced_under_load_and_nothing_is_lost() {
     assert_eq!(gone.expect("the server answers").status, 204);
     for client in &clients {
         load.must_be_there(client);
-        objects.must_be_there(client, PATIENCE, "after the upgrade");
+        objects.must_be_there(client, HANG_LIMIT, "after the upgrade");
     }
     // If the release knows the level of this build, there is nothing to wait for.
     eventually(
         "the feature level is raised automatically",
-        PATIENCE,
+        HANG_LIMIT,
         || match cluster.feature_level()? {
             FEATURE_LEVEL => Ok(()),
             level => Err(format!("the level is {level} instead of {FEATURE_LEVEL}")),
         },
     );
     objects.write(&clients[1], &LENGTHS);
-    objects.must_be_there(&clients[0], PATIENCE, "written by the new build");
+    objects.must_be_there(&clients[0], HANG_LIMIT, "written by the new build");
 }
 
 /// Upgrades one gateway first and the other one last, so that gateways and nodes of both builds are combined.

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, Signing};
 use cairn_tests::binary;
-use cairn_tests::patience::Stopwatch;
+use cairn_tests::patience::{HANG_LIMIT, Stopwatch};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{Site, free_port};
 use serde_json::{Value, json};
 
 use crate::versions::{send, versioning};
 
-/// Time limit until all metrics have appeared. The last ones need 15 seconds on an idle machine.
-const PATIENCE: Duration = Duration::from_secs(80);
+/// How long the metrics of a new release are collected. The last ones need 15 seconds on an idle machine.
+const RECORDING: Duration = Duration::from_secs(80);
 const READ_EVERY: Duration = Duration::from_millis(250);
 /// Without it, the metrics with names of buckets and accounts are left out.
 const TOKEN: &str = "the-token-of-prometheus";
@@ -29,7 +29,7 @@ const REPLICATION: &str = "<ReplicationConfiguration><Role>none</Role><Rule>\
     </Rule></ReplicationConfiguration>";
 
 /// Returns the exported metrics in the form of `metrics.txt`, as soon as the `awaited` ones have appeared, and otherwise
-/// after [`PATIENCE`].
+/// after [`RECORDING`].
 pub(super) fn exported(awaited: Option<&BTreeSet<String>>) -> BTreeSet<String> {
     let mut sites = [Site::new(1), Site::new(1), Site::new(1)];
     let addresses = sites.each_mut().map(configure);
@@ -44,7 +44,8 @@ pub(super) fn exported(awaited: Option<&BTreeSet<String>>) -> BTreeSet<String> {
 
     let watch = Stopwatch::start();
     let mut exported = BTreeSet::new();
-    while watch.elapsed() < PATIENCE {
+    let limit = awaited.map_or(RECORDING, |_| HANG_LIMIT);
+    while watch.elapsed() < limit {
         exported.extend([alone, east, west].into_iter().flat_map(read));
         let is_there = |line: &String| exported.contains(line) || line.starts_with(OF_AUDIT);
         if awaited.is_some_and(|awaited| awaited.iter().all(is_there)) {

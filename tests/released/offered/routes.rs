@@ -10,11 +10,10 @@
 
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use cairn_compat_suite::{Call, Client, Response, Signing};
 use cairn_tests::binary;
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Server, Site, free_port};
 use cairn_tests::tools::{command, must_run};
 use serde_json::Value;
@@ -37,7 +36,6 @@ pub(super) const INVENTED: [&str; 14] = [
     "GRPC /cairn.v1.Invented/GetJob",
 ];
 
-const PATIENCE: Duration = Duration::from_secs(60);
 const CHUNK: &str = "a listed chunk";
 const CHUNK_SHA256: &str = "334e338903d687333fc4767f7c047720394db17958fc1905d3e48a7b5e53e63a";
 /// What the JSON API, the chunk API, the console and the witness say about an unknown path.
@@ -142,7 +140,12 @@ impl<'s> Ports<'s> {
         curl.args(["--silent", "--include", "--http2-prior-knowledge"]);
         curl.args(["--header", "content-type: application/grpc"]);
         curl.args(["--header", &format!("authorization: Bearer {token}")]);
-        curl.args(["--data", "", "--max-time", "60"]);
+        curl.args([
+            "--data",
+            "",
+            "--max-time",
+            &HANG_LIMIT.as_secs().to_string(),
+        ]);
         let answer = must_run(curl.arg(format!("{}{path}", self.server.endpoint)));
         answer.contains("content-type: application/grpc") && !answer.contains(UNIMPLEMENTED)
     }
@@ -229,7 +232,7 @@ impl WitnessProcess {
                 .expect("the witness starts"),
             client: client_of(&address),
         };
-        eventually("the witness listens", PATIENCE, || {
+        eventually("the witness listens", HANG_LIMIT, || {
             let answer = witness.client.send(&Call::new("GET", "/"));
             answer.map_err(|why| why.to_string())
         });
