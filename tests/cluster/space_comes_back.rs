@@ -28,12 +28,14 @@ const LENGTHS: [usize; 13] = [
 
 #[test]
 fn the_space_of_deleted_objects_is_freed() {
-    let cluster = Cluster::start();
+    let mut cluster = Cluster::start();
     let client = cluster.client(0);
     let mut objects = Objects::new(&client, "space");
     objects.write(&client, &LENGTHS);
     let written: Vec<Usage> = directories(&cluster).map(Usage::of).collect();
     objects.delete(&client);
+    // Deleted data waits for all sessions that were open at the deletion. A stop ends them a minute earlier.
+    cluster.gateway(0).process.stop();
     let bytes = LENGTHS.iter().map(|length| *length as u64).sum::<u64>();
     // Each object has six shards of a quarter of its size. A tenth of the space may be shared with other
     // data.

@@ -10,8 +10,7 @@ use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::must_run;
 
 const LENGTHS: [usize; 5] = [5_000, 65_536, 300_001, 3 << 20, 17 << 20];
-/// Slightly more than the ten seconds after which a gateway reads the partition table again.
-const VIEWS_ARE_NEW: Duration = Duration::from_secs(12);
+
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 fn admin(server: &Server<'_>, words: &[&str]) -> String {
@@ -49,6 +48,9 @@ fn a_new_directory_gets_its_share_of_the_data() {
     site.directories.push(second);
     let server = site.start();
     objects.must_be_there(&server.client, HANG_LIMIT, "directly after the start");
+    // The moves would wait a minute for the session of these reads.
+    server.stop();
+    let server = site.start();
     eventually(
         "half of the partitions move to the new directory",
         HANG_LIMIT,
@@ -59,9 +61,7 @@ fn a_new_directory_gets_its_share_of_the_data() {
             other => Err(format!("{other:?}")),
         },
     );
-    // An upload with the old partition table is refused with an error that SDKs repeat. Wait until the
-    // gateway has the new table.
-    std::thread::sleep(VIEWS_ARE_NEW);
+
     objects.write(&server.client, &LENGTHS);
     objects.must_be_there(&server.client, HANG_LIMIT, "after the move");
     server.stop();
