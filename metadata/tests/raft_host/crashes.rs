@@ -72,7 +72,8 @@ fn fail_at_any_point(allows_checkpoints: fn(&dyn cairn_store::View) -> bool) {
 #[test]
 fn after_a_failed_sync_no_proposal_is_acknowledged() {
     for nth in [1, 4, 9] {
-        let machine = Machine::new(60 + nth);
+        let mut machine = Machine::new(60 + nth);
+        machine.settings.propose_timeout = Duration::from_secs(2);
 
         let acknowledged = boot(async {
             let host = machine.start().await.unwrap();
