@@ -232,6 +232,7 @@ async fn a_long_audit_reads_one_point_in_time_step_by_step_across_elections() {
     let mut audit = world.audit();
     assert!(!audit.is_busy().await, "an hour first");
     tokio::time::advance(FIRST).await;
+    let begun = world.clock.monotonic();
     assert!(audit.is_busy().await, "begun");
     world.damage();
     world.metadata.propose(0, 0, begin()).await.unwrap();
@@ -255,7 +256,8 @@ async fn a_long_audit_reads_one_point_in_time_step_by_step_across_elections() {
         (reported.rows, reported.discrepancies),
         (rows.rows_seen(), 0)
     );
-    assert_eq!(u128::from(reported.took_ms), 2 * PAUSE.as_millis());
+    let took = world.clock.monotonic() - begun;
+    assert_eq!(u128::from(reported.took_ms), took.as_millis());
     assert!(!audit.is_busy().await, "done for a day");
 }
 

@@ -29,7 +29,7 @@ fn text(key: &str) -> String {
     (0..12_500).map(|line| hex::encode(digest(line))).collect()
 }
 
-/// A store with the coding 2+1, the class `SAFE` with 1+2, and an object of one chunk for each of [`KEYS`].
+/// A store with the coding 2+1, the class `STANDARD_IA` with 1+2, and an object of one chunk for each of [`KEYS`].
 struct Store {
     gateway: TestGateway,
     jobs: Arc<Jobs>,
@@ -41,7 +41,7 @@ impl Store {
         let gateway = TestGateway::over(FakeMetadata::new(Coding::new(2, 1).unwrap(), 3), 1);
         let tasks = gateway.let_time_run();
         let cluster = gateway.service.cluster();
-        let safe = cluster.set_class_coding("SAFE", Coding::new(1, 2).ok());
+        let safe = cluster.set_class_coding("STANDARD_IA", Coding::new(1, 2).ok());
         safe.await.unwrap();
         gateway.create_bucket(BUCKET).await;
         for key in KEYS {
@@ -95,7 +95,7 @@ impl Store {
             tags: None,
             annotations: false,
             lock: ObjectLock::default(),
-            storage_class: Some("SAFE"),
+            storage_class: Some("STANDARD_IA"),
             checksum: None,
             conditions: &WriteConditions::default(),
             acl: None,
