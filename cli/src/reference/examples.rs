@@ -1,6 +1,7 @@
 //! Finds the `cairn` commands in a Markdown page, and checks that their subcommands and options exist.
 //!
 //! Examples are fragments with placeholders, so missing arguments and the values of options are not checked.
+//! Inline code that begins with `cairn` but is not a command, such as a log line, needs quotes inside the backticks.
 
 mod shell;
 
