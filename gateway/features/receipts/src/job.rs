@@ -3,13 +3,19 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use cairn_job_runner::{Kind, Step, Tally, Work};
-use cairn_objects::{S3Error, Timestamp};
+use cairn_job_runner::{AfterRest, Kind, Step, Tally, Work};
+use cairn_objects::{Code, S3Error, Timestamp};
+use cairn_service::Service;
+use serde_json::Value;
 
-use crate::{JOB_NAME, Receipts};
+use crate::{JOB_NAME, ReceiptError, Receipts};
 
-/// How long the job rests while no bucket has a log.
-const REST_MS: u64 = 5_000;
+/// How long the job rests before a gateway looks for work again.
+const REST_MS: u64 = 1_000;
+
+fn unavailable(error: &ReceiptError) -> S3Error {
+    S3Error::because(Code::ServiceUnavailable, error.to_string())
+}
 
 /// The kind of the job.
 #[derive(Debug)]
@@ -29,17 +35,26 @@ impl Kind for ReceiptsJob {
         true
     }
 
+    async fn after_rest(&self, _service: &Service, _cursor: &Value) -> Result<AfterRest, S3Error> {
+        let has_work = self.0.has_work().await;
+        let has_work = has_work.map_err(|error| unavailable(&error))?;
+        Ok(AfterRest::work_or_wait(has_work, REST_MS))
+    }
+
     async fn step(&self, work: &Work<'_>) -> Result<Step, S3Error> {
         let mut tally = Tally::default();
-        loop {
-            let Some(entries) = self.0.write().await? else {
-                let until = Timestamp::from_millis(work.service.clock.wall() + REST_MS);
-                return Step::rest(&(), until, tally);
-            };
+        while let Some(entries) = self.0.write().await? {
             tally.objects += entries;
-            if !work.goes_on().await {
-                return Step::onward(&(), tally);
+            if work.goes_on().await {
+                continue;
             }
+            let may_rest = self.0.may_rest().await;
+            if may_rest.map_err(|error| unavailable(&error))? {
+                break;
+            }
+            return Step::onward(&(), tally);
         }
+        let until = Timestamp::from_millis(work.service.clock.wall() + REST_MS);
+        Step::rest(&(), until, tally)
     }
 }

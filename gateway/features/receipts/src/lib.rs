@@ -25,6 +25,7 @@ mod prove;
 mod publish;
 mod removal;
 mod report;
+mod rest;
 mod restore;
 mod row;
 #[cfg(test)]
@@ -85,6 +86,7 @@ pub struct Receipts {
     network: OnceLock<Arc<dyn WitnessNetwork>>,
     over_http: OverHttp,
     writer: writer::WriterState,
+    quiet: tokio::sync::Mutex<Option<rest::QuietState>>,
 }
 
 impl Receipts {
@@ -96,6 +98,7 @@ impl Receipts {
             network: OnceLock::new(),
             over_http: OverHttp { allows_private },
             writer: writer::WriterState::new(registry),
+            quiet: tokio::sync::Mutex::default(),
         }
     }
 

@@ -2,5 +2,6 @@
 
 mod fixture;
 mod removal;
+mod resting;
 mod witnesses;
 mod writing;

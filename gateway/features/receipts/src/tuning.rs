@@ -18,6 +18,8 @@ pub(crate) const FILES_AT_ONCE: usize = 8;
 pub(crate) const STORE_POSITION_EVERY: Duration = Duration::from_secs(30);
 /// How often the writer looks for expired entries and deleted buckets, as a part of a day.
 pub(crate) const TIDY_PER_DAY: u32 = 24;
+/// How long the writer waits for further changes before the job rests.
+pub(crate) const LINGER: Duration = Duration::from_secs(60);
 /// The bundles of one log from which entries are removed in one round.
 pub(crate) const REMOVAL_BUNDLES: usize = 32;
 /// How long the writer waits for a witness.

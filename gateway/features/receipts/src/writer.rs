@@ -85,6 +85,21 @@ impl WriterState {
             failing: catalog::RECEIPT_LOGS_FAILING.series(registry, []),
         }
     }
+
+    /// Returns whether nothing is left of the work that the rows do not show: publishing, and removing expired entries.
+    pub(crate) async fn has_finished(&self, rows: &[LogRow], policy_revision: &Bytes) -> bool {
+        let memory = self.progress.lock().await;
+        rows.iter().all(|row| {
+            let wanted = Publication {
+                size: row.log.size,
+                policy_revision: policy_revision.clone(),
+            };
+            memory.get(&row.log.id).is_some_and(|progress| {
+                let is_published = !row.grows() || progress.published == Some(wanted);
+                is_published && !progress.removes_expired
+            })
+        })
+    }
 }
 
 impl LogWork {
