@@ -138,11 +138,13 @@ impl JobInfo {
     ///
     /// # Errors
     /// `InvalidArgument` if a newer release has written its row.
-    pub(super) fn new(job: wire::Job, order: Order) -> Result<Self, S3Error> {
+    pub(super) fn new(job: wire::Job, order: Order, now_ms: u64) -> Result<Self, S3Error> {
         let progress: Progress = progress::read(&job.progress)?;
         let status = JobStatus::of(&job);
         let time = |millis| Some(Timestamp::from_millis(millis)).filter(|_| millis != 0);
         let is_running = status == JobStatus::Running;
+        // A permanent job without work rests beyond the time in its row.
+        let is_rest_known = order.submitter.is_some() || job.rests_until_ms > now_ms;
         let rate = |rate: f64| if is_running { rate } else { 0.0 };
         let report = |number| {
             let report = order.report.as_ref()?;
@@ -155,7 +157,8 @@ impl JobInfo {
             submitted: time(job.submitted_ms),
             changed: time(job.changed_ms),
             ended: time(job.ended_ms),
-            rests_until: time(job.rests_until_ms).filter(|_| status == JobStatus::Resting),
+            rests_until: time(job.rests_until_ms)
+                .filter(|_| status == JobStatus::Resting && is_rest_known),
             objects: progress.objects,
             bytes: progress.bytes,
             skipped: progress.skipped,

@@ -166,7 +166,7 @@ impl Jobs {
         self.news.notify_one();
         // The job runs now, so the answer must not need another permission.
         let (job, order) = self.visible_job(origin, "s3:CreateJob", &name).await?;
-        Ok(JobInfo::new(job, order)?)
+        Ok(JobInfo::new(job, order, self.service.clock.wall())?)
     }
 
     fn name_for(&self, kind: &str) -> String {
@@ -263,7 +263,7 @@ impl Jobs {
         for job in jobs {
             let order: Order = progress::read(&job.specification)?;
             if !system::is_system(&job.name) && is_visible(origin, order.submitter.as_ref()) {
-                listed.push(JobInfo::new(job, order)?);
+                listed.push(JobInfo::new(job, order, self.service.clock.wall())?);
             }
         }
         Ok(listed)
@@ -281,7 +281,7 @@ impl Jobs {
             return found.ok_or(JobError::NoSuchJob);
         }
         let (job, order) = self.visible_job(origin, "s3:DescribeJob", name).await?;
-        Ok(JobInfo::new(job, order)?)
+        Ok(JobInfo::new(job, order, self.service.clock.wall())?)
     }
 
     /// Returns the list of the objects for which a job has failed as CSV, without what was written to objects.
@@ -324,7 +324,7 @@ impl Jobs {
             clean_up(&self.service, known.kind.as_ref(), name, &order).await;
         }
         let (job, order) = self.visible_job(origin, "s3:UpdateJobStatus", name).await?;
-        Ok(JobInfo::new(job, order)?)
+        Ok(JobInfo::new(job, order, self.service.clock.wall())?)
     }
 
     pub(super) async fn put_job_state(&self, name: &str, steer: Steer) -> Result<(), JobError> {

@@ -93,7 +93,7 @@ pub async fn describe_unchecked(service: &Service, name: &str) -> Result<Option<
         return Ok(None);
     };
     let order = progress::read(&job.specification)?;
-    JobInfo::new(job, order).map(Some)
+    JobInfo::new(job, order, service.clock.wall()).map(Some)
 }
 
 /// Returns a job that is neither complete nor cancelled. One that has failed can be resumed.

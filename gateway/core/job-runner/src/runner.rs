@@ -96,7 +96,7 @@ impl Jobs {
 
     /// Returns whether this gateway should take a job, and notes that it does. Permanent jobs do not wait for those of
     /// users.
-    fn begin(&self, job: &wire::Job, now: u64) -> bool {
+    fn begin(&self, job: &wire::Job) -> bool {
         let Some(known) = self.kind(&job.kind) else {
             return false;
         };
@@ -104,7 +104,7 @@ impl Jobs {
         let mut active = self.active();
         let submitted = active.values().filter(|is_permanent| !**is_permanent);
         let has_place = is_permanent || submitted.count() < tuning::JOBS_AT_ONCE;
-        let is_free = job.rests_until_ms <= now && !active.contains_key(&job.name);
+        let is_free = !active.contains_key(&job.name);
         if has_place && is_free {
             active.insert(job.name.clone(), is_permanent);
         }
@@ -167,16 +167,34 @@ impl Jobs {
             *has_permanent = true;
         }
         for job in rows::all(&self.service, true).await? {
-            let now = self.service.clock.wall();
-            let has_rested = (1..=now).contains(&job.rests_until_ms);
-            if has_rested && !self.has_work(&job).await {
-                continue;
-            }
-            if self.begin(&job, now) && found.send(job).is_err() {
+            if self.is_due(&job).await && self.begin(&job) && found.send(job).is_err() {
                 break;
             }
         }
         Ok(true)
+    }
+
+    /// Returns whether a job that no gateway holds should be taken now.
+    async fn is_due(&self, job: &wire::Job) -> bool {
+        let clock = &self.service.clock;
+        let known = self.kind(&job.kind);
+        let is_permanent = known.is_some_and(|known| known.kind.is_permanent());
+        let left_ms = job.rests_until_ms.saturating_sub(clock.wall());
+        if is_permanent && left_ms > tuning::REST_MAX_MS {
+            let has_work = self.has_work(job).await;
+            if has_work {
+                // The next rest may end as late, and the job must not be taken again at once.
+                let until = clock.monotonic() + tuning::JOB_PAUSE_MAX;
+                lock(&self.waiting).insert(job.name.clone(), until);
+            }
+            return has_work;
+        }
+        if job.rests_until_ms == 0 || left_ms > 0 {
+            // The job was woken or has worked, so an earlier answer of its kind no longer holds.
+            lock(&self.waiting).remove(&job.name);
+            return left_ms == 0;
+        }
+        self.has_work(job).await
     }
 
     /// Returns whether a job whose rest has ended should be taken.
