@@ -101,6 +101,16 @@ impl Held<'_> {
                 "The gateway was lost before it had stored the whole job. Submit it again.";
             return Err(S3Error::because(Code::InvalidRequest, message).into());
         }
+        if self.kind.waits_for_clock()
+            && let Err(error) = self.service.require_followed_clock().await
+        {
+            // This is no failed step: some kinds give up after a few of those.
+            let earlier = self.progress.problem.replace(error.to_string());
+            let goes_on = self.store_progress(wire::StepJob::default()).await;
+            self.service.clock.sleep(tuning::JOBS_EVERY).await;
+            self.progress.problem = earlier;
+            return Ok(goes_on);
+        }
         let is_complete = self.progress.is_complete;
         if (is_complete || self.report.is_full()) && !self.hand_in_report().await? {
             return Ok(false);

@@ -63,6 +63,12 @@ pub trait Kind: Debug + Send + Sync {
         Err(S3Error::not_implemented("A second permanent job"))
     }
 
+    /// Returns whether the job waits while the store has not followed a jump of the clock. A job may go on only if none
+    /// of its commands takes the store's time to that clock.
+    fn waits_for_clock(&self) -> bool {
+        true
+    }
+
     /// Decides whether a job whose rest has ended has work. Taking a job and ending its step both write to the metadata, so
     /// a permanent job that only looks for work would keep the disks of an idle store awake. This method must only read.
     ///

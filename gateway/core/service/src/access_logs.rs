@@ -164,6 +164,7 @@ impl Service {
         let Some(target) = target(&logged.settings) else {
             return Ok(());
         };
+        self.require_followed_clock().await?;
         let writing = async {
             let (access, key) = self.log_delivery(&logged.bucket, target, event).await?;
             let has_acls = self.has_acls(access.settings()).await?;

@@ -1,11 +1,10 @@
 //! The inventories of buckets: their configurations. `cairn_jobs` writes the reports.
 
 use cairn_boxed::boxed;
-use cairn_data::error;
 use cairn_identity::owner_of;
 use cairn_model::format_version::LEVEL_OF_JOBS;
 use cairn_model::limits::INVENTORIES_MAX;
-use cairn_objects::settings::{Inventories, Inventory, InventoryConfiguration, Kind, Setting};
+use cairn_objects::settings::{Inventories, Inventory, InventoryConfiguration, Setting};
 use cairn_objects::{BucketName, Code, ObjectKey, S3Error};
 use cairn_wire::metadata as wire;
 
@@ -101,18 +100,6 @@ impl Service {
             }
         };
         self.change_inventories(access, delete).await
-    }
-
-    /// Returns the time of the last entry of the metadata, which also decides when reports are due. The clock of a
-    /// gateway may be wrong.
-    async fn metadata_time(&self) -> Result<u64, S3Error> {
-        // No bucket has a higher ID, so the answer has only the time.
-        let query = wire::ListConfigured {
-            kind: Kind::Inventories.number(),
-            after: u64::MAX,
-        };
-        let answer = self.path.metadata.configured(query).await;
-        Ok(answer.map_err(error::of_query)?.time_ms)
     }
 
     /// Changes the inventories of a bucket. All of them are one setting.

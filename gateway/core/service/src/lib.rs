@@ -63,6 +63,7 @@ mod settings_in_part;
 #[cfg(debug_assertions)]
 mod simulated;
 pub mod storage_classes;
+mod store_time;
 mod tags;
 mod tags_and_lock;
 #[cfg(any(test, feature = "testing"))]

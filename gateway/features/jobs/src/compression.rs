@@ -101,6 +101,10 @@ impl Kind for Compression {
         25
     }
 
+    fn waits_for_clock(&self) -> bool {
+        false
+    }
+
     async fn after_rest(&self, service: &Service, cursor: &Value) -> Result<AfterRest, S3Error> {
         let cursor = Cursor::deserialize(cursor).unwrap_or_default();
         let view = service.path.views.get().await.map_err(error::of_query)?;

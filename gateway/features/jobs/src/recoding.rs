@@ -53,6 +53,10 @@ impl Kind for Recoding {
         25
     }
 
+    fn waits_for_clock(&self) -> bool {
+        false
+    }
+
     async fn after_rest(&self, service: &Service, _cursor: &Value) -> Result<AfterRest, S3Error> {
         let waiting = service
             .path

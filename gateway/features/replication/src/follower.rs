@@ -91,6 +91,11 @@ impl Follower<'_> {
             }
             return Ok(true);
         }
+        if let Err(error) = runner.require_clock_for(row).await {
+            tracing::debug!(bucket = row.bucket_name, %error, "replication waits");
+            runner.rest(tuning::IDLE).await;
+            return Ok(true);
+        }
         let begin = self.begin(&snapshot);
         let end = match DestinationTurn::new(runner, snapshot, begin).await? {
             Some(mut turn) => {

@@ -172,6 +172,14 @@ impl GatewayRunner {
         }
     }
 
+    /// Fails if the replicas of a destination would take the time of this store to a doubtful clock.
+    pub(crate) async fn require_clock_for(&self, row: &wire::Destination) -> Result<(), S3Error> {
+        if row.target.is_empty() {
+            self.replicator.service.require_followed_clock().await?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn hold(&self, id: &Bytes) -> HeldDestination<'_> {
         lock(&self.held).insert(id.clone());
         HeldDestination {

@@ -260,6 +260,7 @@ impl<'a> DestinationTurn<'a> {
         if let Some(reason) = self.runner.replicator.reason_to_rest(row).await? {
             return Err(S3Error::because(Code::InvalidRequest, reason));
         }
+        self.runner.require_clock_for(row).await?;
         if let Some((bucket, rules)) = rows::rules(service, row).await? {
             self.link
                 .update(rules, self.runner.line(&bucket, &row.target).await?);
