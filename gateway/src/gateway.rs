@@ -267,6 +267,13 @@ impl Gateway {
         self.inner.metrics.registry()
     }
 
+    /// Returns the tasks that `cairn admin job list --system` shows for this gateway. Other parts of the process can add
+    /// their own.
+    #[must_use]
+    pub fn tasks(&self) -> &cairn_world::TaskBoard {
+        &self.inner.service.tasks
+    }
+
     /// Replaces and ends sessions, refreshes the view of the cluster, records the use of access keys, delivers
     /// notifications, stays logged in to Vault, works on jobs, replicates, exchanges with other sites, updates metrics, and
     /// writes the audit log and the access logs of buckets, for as long as the future is polled.

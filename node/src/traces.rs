@@ -5,6 +5,7 @@ use std::sync::Arc;
 use cairn_gateway::{Gateway, TraceExporter};
 use cairn_model::NodeId;
 use cairn_rpc::trace::Recorder;
+use cairn_world::TaskStatus;
 use tokio::task::JoinHandle;
 
 use crate::member::World;
@@ -27,7 +28,15 @@ impl Traces {
         node: NodeId,
         world: &World,
     ) -> Option<Self> {
-        let settings = settings?;
+        Some(Self::with_status(settings?, (service, node), world, None))
+    }
+
+    fn with_status(
+        settings: &TraceSettings,
+        (service, node): (&str, NodeId),
+        world: &World,
+        status: Option<TaskStatus>,
+    ) -> Self {
         let clock = || Arc::clone(&world.clock);
         let recorder = Recorder::new(clock(), world.entropy.as_ref(), settings.share);
         let recorder = Arc::new(recorder);
@@ -37,13 +46,13 @@ impl Traces {
         let exporter = Arc::new(exporter);
         let sending = tokio::spawn({
             let exporter = Arc::clone(&exporter);
-            async move { exporter.keep().await }
+            async move { exporter.keep(status).await }
         });
-        Some(Self {
+        Self {
             exporter,
             sending,
             recorder,
-        })
+        }
     }
 
     /// Begins to send the traces of the requests that `gateway` answers.
@@ -53,7 +62,9 @@ impl Traces {
         (service, node): (&str, NodeId),
         world: &World,
     ) -> Option<Self> {
-        let traces = Self::start(settings.traces.as_ref(), service, node, world)?;
+        let settings = settings.traces.as_ref()?;
+        let status = gateway.tasks().task("trace-export");
+        let traces = Self::with_status(settings, (service, node), world, Some(status));
         gateway.trace_to(Arc::clone(&traces.recorder));
         Some(traces)
     }

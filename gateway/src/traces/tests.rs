@@ -109,7 +109,7 @@ async fn a_collector_that_is_busy_gets_the_spans_later() {
         }
     };
     tokio::select! {
-        _ = exporter.keep() => unreachable!(),
+        _ = exporter.keep(None) => unreachable!(),
         () = time => unreachable!(),
         () = async { while asked.load(Ordering::Relaxed) < 3 { tokio::task::yield_now().await } } => {}
     }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_rpc::trace::{Batch, Kind, Recorder, Span, Value};
 use cairn_wire::traces as wire;
-use cairn_world::Clock;
+use cairn_world::{Clock, TaskStatus};
 use http::header::{CONTENT_TYPE, USER_AGENT};
 use http::{Request, StatusCode, Uri};
 use http_body_util::Full;
@@ -148,12 +148,17 @@ impl TraceExporter {
     }
 
     /// Sends the spans regularly, for as long as the future is polled. Spans are lost if the collector does not take
-    /// them within a few seconds.
+    /// them within a few seconds. A process that lists its background tasks passes a `status`.
     #[boxed]
-    pub async fn keep(&self) {
+    pub async fn keep(&self, status: Option<TaskStatus>) {
         loop {
             self.clock.sleep(EVERY).await;
-            if let Err(why) = self.send_with(&PAUSES).await {
+            let sent = self.send_with(&PAUSES).await;
+            // A turn without spans says nothing about the collector.
+            if let Some(status) = status.as_ref().filter(|_| sent != Ok(0)) {
+                status.end_with(&sent);
+            }
+            if let Err(why) = sent {
                 tracing::warn!(
                     why,
                     collector = self.collector.host,
@@ -169,11 +174,12 @@ impl TraceExporter {
     /// Why the collector did not take them.
     #[boxed]
     pub async fn send(&self) -> Result<(), String> {
-        self.send_with(&[]).await
+        self.send_with(&[]).await.map(drop)
     }
 
     /// Sends the spans, and sends them again after each of the pauses if the collector cannot take them now.
-    async fn send_with(&self, pauses: &[Duration]) -> Result<(), String> {
+    /// Returns their number.
+    async fn send_with(&self, pauses: &[Duration]) -> Result<usize, String> {
         let batch = self.recorder.take();
         if batch.dropped > 0 {
             tracing::warn!(
@@ -181,8 +187,9 @@ impl TraceExporter {
                 "there were more spans than are kept: sample fewer requests"
             );
         }
-        if batch.spans.is_empty() {
-            return Ok(());
+        let spans = batch.spans.len();
+        if spans == 0 {
+            return Ok(0);
         }
         let request = Bytes::from(encode(&self.process, batch).encode_to_vec());
         let mut pauses = pauses.iter();
@@ -191,7 +198,9 @@ impl TraceExporter {
                 posted = self.collector.post(request.clone()) => posted,
                 () = self.clock.sleep(PATIENCE) => Err("it did not answer in time".to_owned().into()),
             };
-            let Err(refusal) = posted else { return Ok(()) };
+            let Err(refusal) = posted else {
+                return Ok(spans);
+            };
             match pauses.next().filter(|_| refusal.is_temporary) {
                 Some(pause) => self.clock.sleep(*pause).await,
                 None => return Err(refusal.why),

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
+use cairn_world::StepOutcome;
 
 use crate::{Exchange, PeerReport, Report, State, tuning};
 
@@ -109,13 +110,20 @@ fn show_lifecycle_delay(registry: &Registry, seconds: Option<u64>) {
 
 /// Updates the metrics regularly.
 pub(crate) async fn run(exchange: &Exchange, registry: &Registry) {
+    let status = exchange.service.tasks.task("site-metrics");
     loop {
-        match exchange.report().await {
-            Ok(report) => show(registry, &report),
+        let report = exchange.report().await;
+        match &report {
+            Ok(report) => show(registry, report),
             Err(error) => tracing::debug!(?error, "the numbers of sites cannot be read now"),
         }
-        if let Ok(delay) = exchange.service.lifecycle_delay().await {
+        let delay = exchange.service.lifecycle_delay().await;
+        if let Ok(delay) = delay {
             show_lifecycle_delay(registry, delay);
+        }
+        match &report {
+            Ok(_) => status.end_with(&delay),
+            Err(error) => status.end(StepOutcome::Failed(error.message().to_owned())),
         }
         exchange.service.clock.sleep(tuning::METRICS_EVERY).await;
     }

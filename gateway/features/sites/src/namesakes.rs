@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cairn_identity::iam::IamError;
+use cairn_service::Service;
 use cairn_wire::metadata::ListUsers;
 
 use crate::{Exchange, tuning};
@@ -18,30 +20,39 @@ struct Looked {
 /// Renames records for as long as the future is polled.
 pub(crate) async fn run(exchange: Arc<Exchange>) {
     let service = &exchange.service;
-    let mut accounts: BTreeMap<String, Looked> = BTreeMap::new();
+    let status = service.tasks.task("site-name-collisions");
+    let mut accounts = BTreeMap::new();
     loop {
         service.clock.sleep(tuning::RENEW).await;
-        let Ok(answer) = service
-            .path
-            .metadata
-            .users(ListUsers { sealed: true })
-            .await
-        else {
-            continue;
-        };
-        for root in answer
-            .users
-            .into_iter()
-            .filter(|root| !root.revision.is_empty())
-        {
-            let looked = accounts.entry(root.id.clone()).or_default();
-            if looked.revision != root.revision {
-                // The change that has freed a name may be in the next delta, so the account must rest first.
-                looked.revision = root.revision;
-                looked.is_checked = false;
-            } else if !looked.is_checked {
-                looked.is_checked = service.identities.rename_namesakes(&root.id).await.is_ok();
+        status.end_with(&check_accounts(service, &mut accounts).await);
+    }
+}
+
+/// Checks the accounts that have changed. An account that fails does not hold up the others.
+async fn check_accounts(
+    service: &Service,
+    accounts: &mut BTreeMap<String, Looked>,
+) -> Result<(), String> {
+    let answer = service
+        .path
+        .metadata
+        .users(ListUsers { sealed: true })
+        .await;
+    let roots = answer.map_err(|error| error.to_string())?.users;
+    let mut outcome = Ok(());
+    for root in roots.into_iter().filter(|root| !root.revision.is_empty()) {
+        let looked = accounts.entry(root.id.clone()).or_default();
+        if looked.revision != root.revision {
+            // The change that has freed a name may be in the next delta, so the account must rest first.
+            looked.revision = root.revision;
+            looked.is_checked = false;
+        } else if !looked.is_checked {
+            match service.identities.rename_namesakes(&root.id).await {
+                Ok(()) => looked.is_checked = true,
+                Err(IamError::Refused(_, why)) => outcome = Err(why),
+                Err(IamError::Other(error)) => outcome = Err(error.to_string()),
             }
         }
     }
+    outcome
 }

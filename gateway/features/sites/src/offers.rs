@@ -52,9 +52,11 @@ pub(crate) async fn run(exchange: Arc<Exchange>) {
     let mut tasks = JoinSet::new();
     let mut inviting = JoinSet::new();
     let mut running = Vec::<RunningOffers>::new();
+    let status = exchange.service.tasks.task("site-offers");
     loop {
         while tasks.try_join_next().is_some() || inviting.try_join_next().is_some() {}
         let members = exchange.read_members().await;
+        status.end_with(&members);
         if matches!(members, Ok(None)) {
             running.drain(..).for_each(|ended| ended.task.abort());
         }

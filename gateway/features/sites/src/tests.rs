@@ -393,3 +393,20 @@ async fn the_removal_of_a_relay_is_not_passed_on_as_that_of_the_site_behind_it()
         .await;
     assert!(matches!(answer, Err(ExchangeFault::Unreachable(_))));
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_loops_of_a_site_report_their_errors() {
+    let TwoSites { west, .. } = TwoSites::joined().await;
+    west.metadata.set_down(true);
+    pass(60).await;
+    west.metadata.set_down(false);
+    pass(30).await;
+    let tasks = west.exchange.service.tasks.list();
+    for name in ["site-offers", "site-name-collisions", "site-metrics"] {
+        let (_, task) = tasks.iter().find(|(listed, _)| listed == name).expect(name);
+        assert!(
+            task.last_error.is_some() && !task.is_failing,
+            "{name}: {task:?}"
+        );
+    }
+}
