@@ -1,11 +1,13 @@
 //! An idle store leaves its disk alone, and idle time does not count as a jump of the clock. No clock here is
 //! synchronised, so nothing is accepted without an operator.
 
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use cairn_compat_suite::call::Call;
+use cairn_gateway::NotificationTarget;
 use cairn_world::Clock as _;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -21,6 +23,14 @@ const SETTLING: Duration = Duration::from_secs(300);
 
 const RULES: &str = "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/>\
     <Expiration><Days>30</Days></Expiration></Rule></LifecycleConfiguration>";
+const VERSIONING: &str =
+    "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+const REPLICATION: &str = "<ReplicationConfiguration><Role></Role><Rule><Status>Enabled</Status><Prefix></Prefix>\
+    <Destination><Bucket>arn:aws:s3:::replicas</Bucket></Destination></Rule></ReplicationConfiguration>";
+const LOGGING: &str = "<BucketLoggingStatus><LoggingEnabled><TargetBucket>logs</TargetBucket>\
+    <TargetPrefix>access/</TargetPrefix></LoggingEnabled></BucketLoggingStatus>";
+const LOG_POLICY: &str = r#"{"Version":"2012-10-17","Statement":{"Effect":"Allow","Action":"s3:PutObject",
+    "Principal":{"Service":"logging.s3.amazonaws.com"},"Resource":"arn:aws:s3:::logs/*"}}"#;
 
 struct Store {
     machine: Machine,
@@ -49,6 +59,53 @@ impl Store {
         let answer = send_after(&self.node, call, (self.clock.wall() - START) / 1_000).await;
         assert!(answer.is_success(), "{}", answer.text());
         answer
+    }
+
+    async fn get(&self, path: &str) -> String {
+        self.must(Call::new("GET", path)).await.text()
+    }
+
+    /// Creates `bucket` with lifecycle rules, replication, receipts and daily snapshots.
+    async fn enable_features(&self) {
+        // These features need the feature level to rise first.
+        sleep(SETTLING).await;
+        for bucket in ["/bucket", "/replicas", "/logs"] {
+            self.must(Call::new("PUT", bucket)).await;
+            let versioning = Call::new("PUT", bucket).query("versioning", "");
+            self.must(versioning.body(VERSIONING)).await;
+        }
+        for (setting, document) in [("lifecycle", RULES), ("replication", REPLICATION)] {
+            let put = Call::new("PUT", "/bucket").query(setting, "");
+            self.must(put.body(document)).await;
+        }
+        for (route, document) in [
+            ("receipts", r#"{"to":"logs","keep_days":30}"#),
+            ("snapshot-schedule", r#"{"every":"1d","keep":2}"#),
+        ] {
+            let put = Call::new("PUT", &format!("/v1/buckets/bucket/{route}"));
+            self.must(put.body(document)).await;
+        }
+    }
+
+    /// Runs a test beside all background work of the node.
+    async fn with_background(&self, test: impl Future<Output = ()>) {
+        let Node {
+            gateway,
+            metadata,
+            storage,
+        } = &self.node;
+        let (_stop, stopping) = watch::channel(false);
+        let background = async {
+            tokio::join!(
+                self.node.planner().1.run(stopping),
+                gateway.keep(),
+                cairn_storage_node::upkeep::keep(storage, metadata.as_ref(), self.clock.as_ref()),
+            )
+        };
+        tokio::select! {
+            _ = Box::pin(background) => panic!("the background work has ended"),
+            () = Box::pin(test) => {}
+        }
     }
 
     async fn put(&self) {
@@ -80,30 +137,21 @@ impl Store {
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_store_writes_nothing_for_six_hours() {
-    let store = Store::with_bucket().await;
-    let Node {
-        gateway,
-        metadata,
-        storage,
-    } = &store.node;
-    let (_stop, stopping) = watch::channel(false);
-    let background = async {
-        tokio::join!(
-            store.node.planner().1.run(stopping),
-            gateway.keep(),
-            cairn_storage_node::upkeep::keep(storage, metadata.as_ref(), store.clock.as_ref()),
-        )
-    };
+    // No bucket sends events to the target, so nothing connects to it.
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let target = format!("hook=http://{}", listener.local_addr().unwrap());
+    let mut machine = Machine::new(1);
+    machine.notification_targets = vec![NotificationTarget::parse(&target).unwrap()];
+    let store = Store::start(machine, 0).await;
     let test = async {
-        // Lifecycle rules and jobs need the feature level to rise first.
-        sleep(SETTLING).await;
-        let rules = Call::new("PUT", "/bucket").query("lifecycle", "");
-        store.must(rules.body(RULES)).await;
+        store.enable_features().await;
         store.put().await;
         // The lifecycle job looks at new rules within an hour.
         sleep(HOUR + SETTLING).await;
         let jobs = store.must(Call::new("GET", "/v1/jobs")).await.text();
         assert!(jobs.contains("lifecycle"), "the jobs must run: {jobs}");
+        assert!(store.get("/replicas").await.contains("<Key>key</Key>"));
+        assert!(store.get("/logs").await.contains("/checkpoint</Key>"));
         sleep(SETTLING).await;
 
         let writes = || (store.machine.disk.operations(), store.machine.unpersisted());
@@ -118,11 +166,77 @@ async fn an_idle_store_writes_nothing_for_six_hours() {
         assert!(!store.is_suspended().await);
         let listed = store.must(Call::new("GET", "/bucket")).await.text();
         assert!(listed.contains("<LastModified>2026-01-01T07:1"), "{listed}");
+        sleep(SETTLING).await;
+        for bucket in ["/replicas", "/logs"] {
+            let listed = store.get(bucket).await;
+            assert!(listed.contains("<LastModified>2026-01-01T07:1"), "{listed}");
+        }
     };
-    tokio::select! {
-        _ = background => panic!("the background work has ended"),
-        () = test => {}
-    }
+    store.with_background(test).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn objects_that_the_store_writes_leave_no_trace_of_a_wrong_clock() {
+    let store = Store::start(Machine::new(1), 0).await;
+    let test = async {
+        store.enable_features().await;
+        let policy = Call::new("PUT", "/logs").query("policy", "");
+        store.must(policy.body(LOG_POLICY)).await;
+        let logging = Call::new("PUT", "/bucket").query("logging", "");
+        store.must(logging.body(LOGGING)).await;
+        sleep(SETTLING).await;
+
+        // The replica, the receipt and the access log of this object are still to be written.
+        store.put().await;
+        store
+            .clock
+            .ahead_ms
+            .store(20 * 24 * HOUR_MS, Ordering::SeqCst);
+        sleep(SETTLING).await;
+        let jobs = store.get("/v1/jobs").await;
+        assert!(jobs.contains("writes no objects now"), "{jobs}");
+        store.clock.ahead_ms.store(0, Ordering::SeqCst);
+        assert!(!store.is_suspended().await);
+
+        sleep(SETTLING).await;
+        let jobs = store.get("/v1/jobs").await;
+        assert!(!jobs.contains("writes no objects now"), "{jobs}");
+        assert!(store.get("/replicas").await.contains("<Key>key</Key>"));
+        let logs = store.get("/logs").await;
+        assert!(logs.contains("<Key>access/2026-01-01-00-1"), "{logs}");
+        assert!(!logs.contains("2026-01-21"), "{logs}");
+    };
+    store.with_background(test).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rest_that_began_with_a_wrong_clock_ends() {
+    let store = Store::start(Machine::new(1), 0).await;
+    let test = async {
+        sleep(SETTLING).await;
+        store.must(Call::new("PUT", "/bucket")).await;
+        let enable = Call::new("PUT", "/v1/buckets/bucket/compression");
+        store.must(enable.body(r#"{"enabled":true}"#)).await;
+        sleep(SETTLING).await;
+        store.put().await;
+        sleep(SETTLING).await;
+        // The change looks old enough now, so the job works and then rests by the wrong clock.
+        store
+            .clock
+            .ahead_ms
+            .store(20 * 24 * HOUR_MS, Ordering::SeqCst);
+        sleep(SETTLING).await;
+        store.clock.ahead_ms.store(0, Ordering::SeqCst);
+        let job = store.get("/v1/jobs/compression").await;
+        assert!(job.contains(r#""rests_until":"2026-01-21"#), "{job}");
+
+        store.put().await;
+        sleep(HOUR + SETTLING).await;
+        let job = store.get("/v1/jobs/compression").await;
+        assert!(job.contains(r#""changed":"2026-01-01T01:2"#), "{job}");
+        assert!(job.contains(r#""rests_until":null"#), "{job}");
+    };
+    store.with_background(test).await;
 }
 
 #[tokio::test(start_paused = true)]

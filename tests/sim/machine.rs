@@ -41,6 +41,7 @@ pub(crate) struct Machine {
     generations: Generations,
     seed: u64,
     segment: u64,
+    pub(crate) notification_targets: Vec<cairn_gateway::NotificationTarget>,
 }
 
 /// The generations of a store, kept in memory. A power cut removes what was not persisted.
@@ -67,6 +68,7 @@ impl Machine {
             generations: Generations::default(),
             seed,
             segment: SEGMENT,
+            notification_targets: Vec::new(),
         }
     }
 
@@ -91,6 +93,7 @@ impl Machine {
             generations: Generations(Arc::new(Mutex::new(kept))),
             seed: seed ^ 0x5eed,
             segment: self.segment,
+            notification_targets: self.notification_targets.clone(),
         }
     }
 
@@ -128,7 +131,11 @@ impl Machine {
         let shards: Arc<dyn ShardService> = Arc::clone(&storage) as _;
         let service: Arc<dyn MetadataService> = Arc::clone(&metadata) as _;
         let nodes = Arc::new(BTreeMap::from([(disk_id, shards)]));
-        let gateway = Gateway::new(GatewaySettings::default(), clock, entropy, service, nodes);
+        let settings = GatewaySettings {
+            notification_targets: self.notification_targets.clone(),
+            ..GatewaySettings::default()
+        };
+        let gateway = Gateway::new(settings, clock, entropy, service, nodes);
         Ok(Node {
             gateway,
             metadata,
