@@ -7,8 +7,8 @@ const HOUR: u64 = 3_600;
 
 #[derive(Debug, Parser)]
 pub(crate) struct RepairArgs {
-    /// Limit repair and rebalancing to this many bytes per second, for example 200MB, or `unlimited`. Replaces any
-    /// deadline
+    /// Limit repair, rebalancing, re-encoding, class transitions and compression to this many bytes per second, for
+    /// example 200MB, or `unlimited`. Replaces any deadline
     #[arg(long, value_name = "SIZE", value_parser = rate)]
     pub(crate) rate: Option<String>,
     /// Pace the work to finish within this time, for example 12h, or `none`. Replaces any rate limit. Data with no
