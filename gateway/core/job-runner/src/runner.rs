@@ -43,7 +43,7 @@ pub struct Jobs {
     kinds: BTreeMap<&'static str, Known>,
     /// The names of the jobs, and whether each is permanent.
     active: Mutex<BTreeMap<String, bool>>,
-    /// When this gateway asks again whether a job has work, for the jobs that had none after their rest.
+    /// When this gateway asks again whether a job whose rest has ended has work.
     waiting: Mutex<BTreeMap<String, Duration>>,
     /// Notified when this gateway has submitted or resumed a job.
     pub(super) news: Notify,
@@ -181,13 +181,7 @@ impl Jobs {
         let is_permanent = known.is_some_and(|known| known.kind.is_permanent());
         let left_ms = job.rests_until_ms.saturating_sub(clock.wall());
         if is_permanent && left_ms > tuning::REST_MAX_MS {
-            let has_work = self.has_work(job).await;
-            if has_work {
-                // The next rest may end as late, and the job must not be taken again at once.
-                let until = clock.monotonic() + tuning::JOB_PAUSE_MAX;
-                lock(&self.waiting).insert(job.name.clone(), until);
-            }
-            return has_work;
+            return self.has_work(job).await;
         }
         if job.rests_until_ms == 0 || left_ms > 0 {
             // The job was woken or has worked, so an earlier answer of its kind no longer holds.
@@ -213,17 +207,15 @@ impl Jobs {
             return true;
         };
         let after_rest = known.kind.after_rest(&self.service, &progress.cursor).await;
-        let mut waiting = lock(&self.waiting);
-        match after_rest {
-            Ok(AfterRest::Wait(pause)) => {
-                waiting.insert(job.name.clone(), now + pause);
-                false
-            }
-            Ok(AfterRest::Work) | Err(_) => {
-                waiting.remove(&job.name);
-                true
-            }
+        let (has_work, pause) = match after_rest {
+            Ok(AfterRest::Wait(pause)) => (false, pause),
+            // If the clock and the store's time differ, the next rest may seem to be over as soon as it begins.
+            Ok(AfterRest::Work) | Err(_) => (true, tuning::JOBS_EVERY),
+        };
+        if known.kind.is_permanent() || !has_work {
+            lock(&self.waiting).insert(job.name.clone(), now + pause);
         }
+        has_work
     }
 
     /// Creates the permanent jobs that do not exist yet.
