@@ -1,5 +1,7 @@
 //! Verifies the tables of the store and of its checkpoints, and repairs them from each other. A table can stay for years
 //! without being read, and damage must be found while another copy is good.
+//!
+//! The position is stored only shortly after the log has grown, because an idle store must not write.
 
 use std::io;
 use std::ops::Bound;
@@ -28,11 +30,14 @@ const PAUSE_MAX: Duration = Duration::from_secs(3_600);
 /// Runs until the host stops.
 pub(super) async fn run(host: WeakHost, clock: Arc<dyn Clock>, doubted: Arc<Notify>) {
     let mut pause = PAUSE_MIN;
+    let mut due = clock.monotonic() + pause;
+    let mut unsaved = None;
+    let mut seen_index = None;
     loop {
         let is_doubted = tokio::select! {
             biased;
             () = doubted.notified() => true,
-            () = clock.sleep(pause) => false,
+            () = clock.sleep(due.saturating_sub(clock.monotonic()).min(PAUSE_MIN)) => false,
         };
         let Some(host) = host.get().filter(|host| !host.is_stopped()) else {
             return;
@@ -40,17 +45,33 @@ pub(super) async fn run(host: WeakHost, clock: Arc<dyn Clock>, doubted: Arc<Noti
         if is_doubted {
             host.repair_store().await;
         }
-        match host.scrub_next_table().await {
-            Ok(tables) => {
-                pause = PERIOD
-                    .div_f64(tables.max(1) as f64)
-                    .clamp(PAUSE_MIN, PAUSE_MAX)
+        if is_doubted || clock.monotonic() >= due {
+            match host.scrub_table_after(&mut unsaved).await {
+                Ok(tables) => {
+                    pause = PERIOD
+                        .div_f64(tables.max(1) as f64)
+                        .clamp(PAUSE_MIN, PAUSE_MAX)
+                }
+                Err(error) if is_shortage(&error) => {}
+                Err(error) => {
+                    tracing::error!(%error, "a table of the metadata could not be verified or repaired")
+                }
             }
-            Err(error) if is_shortage(&error) => {}
-            Err(error) => {
-                tracing::error!(%error, "a table of the metadata could not be verified or repaired")
+            due = clock.monotonic() + pause;
+        }
+        let index = Some(host.metrics().last_index);
+        if index != seen_index
+            && let Some(position) = unsaved
+        {
+            match host.save_scrub_position(position).await {
+                Ok(()) => unsaved = None,
+                Err(error) if is_shortage(&error) => {}
+                Err(error) => {
+                    tracing::error!(%error, "the position of the scrub could not be stored")
+                }
             }
         }
+        seen_index = index;
     }
 }
 
@@ -79,33 +100,66 @@ impl RaftHost {
     /// The table stays damaged, or the disk failed. The next call takes the next table.
     #[boxed]
     pub async fn scrub_next_table(&self) -> io::Result<usize> {
+        let mut unsaved = None;
+        let scrubbed = self.scrub_table_after(&mut unsaved).await;
+        if let Some(position) = unsaved {
+            self.save_scrub_position(position).await?;
+        }
+        scrubbed
+    }
+
+    /// Scrubs the table after `unsaved`, or else after the stored position, and sets `unsaved` to that table.
+    async fn scrub_table_after(&self, unsaved: &mut Option<TableSum>) -> io::Result<usize> {
         let stores = self.inner.stores.clone();
         let disk = self.inner.disk.clone();
-        self.blocking(move || scrub_next(&stores, disk.as_ref()))
-            .await
+        let mut position = *unsaved;
+        let scrub = move || {
+            let scrubbed = scrub_next(&stores, disk.as_ref(), &mut position);
+            Ok((position, scrubbed))
+        };
+        let (position, scrubbed) = self.blocking(scrub).await?;
+        *unsaved = position;
+        scrubbed
+    }
+
+    async fn save_scrub_position(&self, position: TableSum) -> io::Result<()> {
+        let disk = self.inner.disk.clone();
+        let position = position.0.to_le_bytes();
+        let save = move || {
+            match TwoSlot::open(disk.as_ref(), POSITION, KIND)? {
+                Some((mut file, _)) => file.write(&position)?,
+                None => drop(TwoSlot::create(disk.as_ref(), POSITION, KIND, &position)?),
+            }
+            Ok(())
+        };
+        self.blocking(save).await
     }
 }
 
-fn scrub_next(stores: &Stores, disk: &dyn Disk) -> io::Result<usize> {
+fn stored_position(disk: &dyn Disk) -> io::Result<TableSum> {
+    let last = TwoSlot::open(disk, POSITION, KIND)?.and_then(|(_, last)| last);
+    let last = last.and_then(|bytes| bytes.try_into().ok());
+    Ok(TableSum(last.map_or(0, u128::from_le_bytes)))
+}
+
+fn scrub_next(
+    stores: &Stores,
+    disk: &dyn Disk,
+    position: &mut Option<TableSum>,
+) -> io::Result<usize> {
     let stored = stores.tables();
     let mut sums = stores.shelf.tables();
     sums.extend(stored.iter().map(|table| table.sum()));
     let Some(first) = sums.first() else {
         return Ok(0);
     };
-    let (file, last) = TwoSlot::open(disk, POSITION, KIND)?.unzip();
-    let last = last.flatten().and_then(|bytes| bytes.try_into().ok());
-    let last = TableSum(last.map_or(0, u128::from_le_bytes));
+    let last = position.map_or_else(|| stored_position(disk), Ok)?;
     let sum = *sums
         .range((Bound::Excluded(last), Bound::Unbounded))
         .next()
         .unwrap_or(first);
+    *position = Some(sum);
     let stored = stored.into_iter().find(|table| table.sum() == sum);
     let scrubbed = stores.doubting(stores.shelf.scrub(sum, stored.as_deref()));
-    let position = sum.0.to_le_bytes();
-    match file {
-        Some(mut file) => file.write(&position)?,
-        None => drop(TwoSlot::create(disk, POSITION, KIND, &position)?),
-    }
     scrubbed.map(|()| sums.len())
 }
