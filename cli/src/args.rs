@@ -551,7 +551,7 @@ pub(crate) struct StorageNodeArgs {
     /// Address at which other members reach this node, if different from the listen address
     #[arg(long, value_name = "HOST:PORT", env = "CAIRN_ADVERTISE", value_parser = setting::word())]
     pub(crate) advertise: Option<String>,
-    /// Zone of this node, such as a rack, a room or a data center
+    /// Zone of this node, such as a rack, a room or a data centre
     #[arg(long, default_value = "", env = "CAIRN_ZONE", value_parser = setting::word())]
     pub(crate) zone: String,
     #[command(flatten)]

@@ -24,7 +24,7 @@ pub(crate) struct MachineArgs {
     /// TCP port for object data between cluster members: a port number, `any` for any free port, or `off`
     #[arg(long, value_name = "PORT", default_value = "any", env = "CAIRN_TCP_PORT", value_parser = Setting(parse::tcp_port))]
     tcp_port: TcpPort,
-    /// Zone of this machine, such as a rack, a room or a data center. Read once, when the server becomes a cluster
+    /// Zone of this machine, such as a rack, a room or a data centre. Read once, when the server becomes a cluster
     /// member
     #[arg(long, env = "CAIRN_ZONE", value_parser = Setting(zone))]
     zone: Option<String>,

@@ -87,7 +87,7 @@ const GROUPS: [Group; 5] = [
             ("CAIRN_LOG_FORMAT", "`text` (the default) or `json`."),
             (
                 "CAIRN_CLOCK_SYNCHRONISED",
-                "`true` or `false`: whether to treat the system clock as synchronized. By default, Cairn asks the operating system.",
+                "`true` or `false`: whether to treat the system clock as synchronised. By default, Cairn asks the operating system.",
             ),
             (
                 "CAIRN_PARENT_PID",
