@@ -10,12 +10,11 @@ mod users;
 
 use std::net::TcpListener;
 use std::path::Path;
-use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cairn_compat_suite::{Call, Client};
-use cairn_tests::patience::eventually;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put};
 use cairn_tests::server::{ACCESS_KEY, SECRET_KEY, Server, Site, free_port};
 use cairn_tests::tools::must_run;
@@ -240,8 +239,7 @@ fn check_words(browser: &Browser) {
 #[test]
 fn a_server_starts_without_the_console_only_if_nobody_has_chosen_its_address() {
     // The server of another test may have the port, and end before ours tries it.
-    let patience = Duration::from_secs(60);
-    eventually("a server finds the port taken", patience, || {
+    eventually("a server finds the port taken", HANG_LIMIT, || {
         let _taken = TcpListener::bind("127.0.0.1:9001");
         let site = Site::new(1);
         site.start().stop();

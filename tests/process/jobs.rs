@@ -10,6 +10,8 @@ use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::must_run;
 
 const OBJECTS: usize = 1_500;
+/// Each look at a job starts a process.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
 const ENABLED: &str = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
 
 fn key(number: usize) -> String {
@@ -41,6 +43,7 @@ fn shown(server: &Server<'_>, name: &str) -> String {
 /// Waits until the job has copied at least this many objects.
 fn wait_for_copies(server: &Server<'_>, copies: usize) {
     eventually("the job makes progress", HANG_LIMIT, || {
+        std::thread::sleep(LOOK_EVERY);
         let progress = shown(server, "progress");
         let done = progress
             .split(' ')
@@ -50,8 +53,29 @@ fn wait_for_copies(server: &Server<'_>, copies: usize) {
     });
 }
 
+fn wait_until_done(server: &Server<'_>) {
+    eventually("the job ends", HANG_LIMIT, || {
+        std::thread::sleep(LOOK_EVERY);
+        let status = shown(server, "status");
+        (status == "done").then_some(()).ok_or(status)
+    });
+}
+
 #[test]
 fn a_copy_is_exact_although_the_server_is_killed_twice() {
+    // If this process stalls, the job can end before a kill. Such a round passes too, but does not count.
+    eventually(
+        "two kills interrupt a job",
+        HANG_LIMIT,
+        || match copy_and_kill_twice() {
+            2 => Ok(()),
+            fewer => Err(format!("{fewer} interruptions")),
+        },
+    );
+}
+
+/// Checks the copies of a job whose server is killed twice. Returns how many of the kills found the job running.
+fn copy_and_kill_twice() -> usize {
     let site = Site::new(1);
     let mut server = site.start();
     make_bucket(&server.client, "from");
@@ -65,17 +89,15 @@ fn a_copy_is_exact_although_the_server_is_killed_twice() {
     let submit = ["job", "submit", "copy", "s3://from", "s3://copies/new/"];
     let options = ["--name", "all", "--share", "10"];
     must_run(&mut server.admin(&[&submit[..], &options].concat()));
+    let mut interruptions = 0;
     for copies in [1, OBJECTS / 2] {
         wait_for_copies(&server, copies);
-        assert_eq!(shown(&server, "status"), "running");
+        interruptions += usize::from(shown(&server, "status") == "running");
         server.kill_nine();
         server = site.start();
     }
     wait_for_copies(&server, OBJECTS);
-    while shown(&server, "status") == "running" {
-        std::thread::sleep(Duration::from_millis(20));
-    }
-    assert_eq!(shown(&server, "status"), "done");
+    wait_until_done(&server);
     assert!(shown(&server, "objects").ends_with(" 0 failures"));
 
     let copies = list_all(&server.client, "copies", 1_000).expect("the bucket can be listed");
@@ -91,6 +113,7 @@ fn a_copy_is_exact_although_the_server_is_killed_twice() {
     // A repeated copy would have added a version.
     assert_eq!(versions(&server.client), OBJECTS);
     server.stop();
+    interruptions
 }
 
 #[test]
@@ -112,11 +135,7 @@ fn a_move_counts_each_object_once_although_the_server_is_killed() {
     });
     server.kill_nine();
     let server = site.start();
-    eventually("the job ends", HANG_LIMIT, || {
-        std::thread::sleep(Duration::from_millis(200));
-        let status = shown(&server, "status");
-        (status == "done").then_some(()).ok_or(status)
-    });
+    wait_until_done(&server);
     let job = server.client.send(&Call::new("GET", "v1/jobs/all"));
     let job: serde_json::Value =
         serde_json::from_slice(&job.expect("the server answers").body).expect("a job");

@@ -1,7 +1,5 @@
 //! The snapshots of a bucket.
 
-use cairn_tests::patience::eventually;
-
 use super::*;
 
 #[test]
@@ -47,7 +45,7 @@ fn a_user_creates_compares_restores_forks_and_deletes_a_snapshot() {
     for (action, bucket) in [("Restore", "photos"), ("Fork", "photos-monday")] {
         choose(action);
         confirm();
-        eventually(action, Duration::from_secs(60), || {
+        eventually(action, HANG_LIMIT, || {
             let found = text(&server.client, &format!("{bucket}/readme.md"));
             (found == "readme.md").then_some(()).ok_or(found)
         });

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use cairn_tests::server::Site;
 use cairn_tests::skip;
-use cairn_tests::tools::{Tool, aws, must_fail, must_run};
+use cairn_tests::tools::{Tool, aws, clients, must_fail, must_run};
 
 use super::store::*;
 
@@ -21,7 +21,7 @@ fn sumdb(home: &Path, key: &str, log: &str, receipt: &str) -> Command {
         .args(["run", "sumdb.go", key, log, receipt]);
     go.env("GO111MODULE", "off")
         .env("GOPATH", GO_PACKAGES)
-        .env("GOCACHE", home.join("go"));
+        .env("GOCACHE", clients().join("go-cache"));
     go
 }
 
