@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use cairn_compat_suite::{Call, Signing};
 use cairn_tests::objects::{LENGTHS, Objects};
@@ -100,6 +101,7 @@ fn the_first_directory_is_lost_while_the_checkpoints_in_the_second_are_damaged_o
             back_up(&server, &site.home().join("backup"));
         }
         eventually("the log is purged", HANG_LIMIT, || {
+            std::thread::sleep(Duration::from_millis(300));
             let metrics = Call::new("GET", "metrics").signing(Signing::None);
             let metrics = server.client.send(&metrics).unwrap().text();
             let purged = metrics

@@ -107,16 +107,15 @@ fn an_encrypted_object_is_in_no_file() {
     );
     write(&server.client);
     check(&server.client);
-    let found = |secret: &str| {
+    let found = |secrets: &[&str]| {
         let directories = site.directories.iter().map(|path| path.as_path());
-        let found = directories.flat_map(|path: &Path| files_with(path, &[secret]));
+        let found = directories.flat_map(|path: &Path| files_with(path, secrets));
         found.collect::<Vec<_>>()
     };
-    for secret in [SHORT, LONG, PART] {
-        assert!(found(secret).is_empty(), "{secret}: {:?}", found(secret));
-    }
+    let leaks = found(&[SHORT, LONG, PART]);
+    assert!(leaks.is_empty(), "{leaks:?}");
     must_put(&server.client, "photos/plain", PLAIN.as_bytes());
-    assert!(!found(PLAIN).is_empty(), "the search finds clear text");
+    assert!(!found(&[PLAIN]).is_empty(), "the search finds clear text");
 
     for key in ["aws/s3", "photos"] {
         let rotated = must_run(&mut server.admin(&["key", "rotate", key]));
@@ -138,7 +137,6 @@ fn an_encrypted_object_is_in_no_file() {
     std::thread::sleep(std::time::Duration::from_millis(1_100));
     check(&server.client);
     server.kill_nine();
-    for secret in [SHORT, LONG, PART] {
-        assert!(found(secret).is_empty(), "{secret}: {:?}", found(secret));
-    }
+    let leaks = found(&[SHORT, LONG, PART]);
+    assert!(leaks.is_empty(), "{leaks:?}");
 }

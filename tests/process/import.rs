@@ -157,6 +157,8 @@ fn shown(server: &Server<'_>, job: &str) -> String {
 /// Waits until the description of a job contains a text.
 fn wait_for(server: &Server<'_>, job: &str, is_reached: impl Fn(&str) -> bool) {
     eventually(job, HANG_LIMIT, || {
+        // Each look starts a process.
+        std::thread::sleep(Duration::from_millis(200));
         let text = shown(server, job);
         is_reached(&text).then_some(()).ok_or(text)
     });

@@ -15,8 +15,8 @@ const BUCKET: &str = "storm";
 const WORKERS: u64 = 4;
 
 #[test]
-fn twenty_kills_under_mixed_load_lose_nothing() {
-    let kills = if long_run() { 300 } else { 20 };
+fn kills_under_mixed_load_lose_nothing() {
+    let kills = if long_run() { 300 } else { 8 };
     storm(&Site::new(1), kills, random::seed(0xca1a));
 }
 

@@ -1,6 +1,8 @@
 //! From the failure of a directory until its last shard is rebuilt, the command line, the JSON API and the metrics show
 //! the protection that is left and the bytes to go.
 
+use std::time::Duration;
+
 use cairn_compat_suite::{Call, Signing};
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
@@ -10,6 +12,8 @@ use serde_json::Value;
 
 const OBJECTS: usize = 48;
 const LENGTH: usize = 200_000;
+/// Each look at the state starts a process.
+const LOOK_EVERY: Duration = Duration::from_millis(300);
 
 fn admin(server: &Server<'_>, words: &[&str]) -> String {
     must_run(&mut server.admin(words))
@@ -18,6 +22,7 @@ fn admin(server: &Server<'_>, words: &[&str]) -> String {
 /// Waits until the answer of `GET /v1/repair` meets a condition, and returns it.
 fn state_when(server: &Server<'_>, what: &str, is_met: impl Fn(&Value) -> bool) -> Value {
     eventually(what, HANG_LIMIT, || {
+        std::thread::sleep(LOOK_EVERY);
         let state = admin(server, &["repair", "--json"]);
         let state: Value = serde_json::from_str(&state).expect("the answer is JSON");
         if is_met(&state) {
@@ -36,6 +41,7 @@ fn number(state: &Value, pointer: &str) -> u64 {
 /// Waits until a series of the metrics meets a condition.
 fn metric_when(server: &Server<'_>, series: &str, is_met: impl Fn(u64) -> bool) {
     eventually(series, HANG_LIMIT, || {
+        std::thread::sleep(LOOK_EVERY);
         let call = Call::new("GET", "metrics").signing(Signing::None);
         let answer = server.client.send(&call).expect("the server answers");
         let text = answer.text();
