@@ -150,7 +150,7 @@ fn a_read_that_meets_a_damaged_table_has_it_repaired_without_a_restart() {
 }
 
 #[test]
-#[ignore = "waits a minute and a half for merges and checkpoints"]
+#[ignore = "long: waits a minute and a half for merges and checkpoints"]
 fn deleted_small_objects_leave_the_store_and_all_checkpoints() {
     let site = Site::new(3);
     let server = site.start();

@@ -19,6 +19,7 @@ const OBJECT_LEN: usize = 16 << 20;
 const OBJECTS_MAX: u64 = 100;
 
 #[test]
+#[ignore = "long: fills 1.4 GiB twice; `shortage` and the storage node's node::tests::room check the rule"]
 fn a_full_disk_refuses_writes_and_recovers_without_a_restart() {
     let deadline = TestDeadline::start();
     let home = tempfile::tempdir().expect("the temporary directory is created");

@@ -118,6 +118,7 @@ fn a_full_store_grows(mebibytes: u32, object_len: usize, deadline: &TestDeadline
 /// them, and the result does not depend on the partitions that a few hundred objects happen to get. Room that an old disk
 /// does not give back is lost three times.
 #[test]
+#[ignore = "long: waits minutes for moves; `more_disks` and the storage node's node::tests::{release, usable} check the rule"]
 fn a_full_store_can_fill_the_room_of_new_disks() {
     a_full_store_grows(240, 512 << 10, &TestDeadline::start());
 }

@@ -71,6 +71,7 @@ fn a_new_directory_gets_its_share_of_the_data() {
 }
 
 #[test]
+#[ignore = "long: waits for the end of a session; sim::repair and the node's identity::tests check the rule"]
 fn a_new_disk_replaces_a_failed_one() {
     let site = Site::new(3);
     let [_, dead, other] = site.directories.as_slice() else {

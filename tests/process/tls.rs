@@ -146,6 +146,7 @@ fn aws_cli_and_the_admin_client_speak_https() {
 }
 
 #[test]
+#[ignore = "long: repeats the cases of suite/compat; serve::tests::secure and the other tests here check HTTPS"]
 fn the_compat_suite_passes_over_https() {
     let site = self_signed();
     let server = site.start();

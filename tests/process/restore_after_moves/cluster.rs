@@ -76,6 +76,7 @@ fn join(node: &mut Node, voter: &Path) {
 }
 
 #[test]
+#[ignore = "long: runs seven processes; `machines`, planner::restore_tests and apply::tests::nodes check the rules"]
 fn later_nodes_join_again_with_their_shards_and_only_with_a_new_token() {
     let mut cluster = describe();
     let client = cluster.client(0);
