@@ -63,7 +63,7 @@ fn denied_read(site: &Client, assume: Call) -> Call {
 }
 
 #[test]
-#[ignore = "long: needs the oldest release"]
+#[ignore = "long: needs the oldest release; join_check::tests, apply::tests::sites::accounts and sts::tests::roles check the rules"]
 fn accounts_that_had_one_number_stay_apart_and_so_do_their_sessions() {
     let Some(released) = binary::released() else {
         return;

@@ -7,6 +7,7 @@ use http::Method;
 
 use super::*;
 use crate::fakes::keyspace::cluster::SettingsKey;
+use crate::fakes::keyspace::user::AccountKey;
 
 /// Creates a role of an account and returns its ARN.
 async fn role(site: &Site, account: &str, name: &str, trust: &str, actions: &str) -> String {
@@ -160,6 +161,40 @@ async fn a_session_of_a_role_ends_with_its_account() {
     assert_eq!(removed.await.status, 204);
     site.clock.advance(Duration::from_secs(2));
     let refused = code(&site, &session, Method::GET, "/bucket").await;
+    assert_eq!(refused, (400, "InvalidToken".to_owned()));
+}
+
+/// An account gets a new number when its store joins a site that uses the old one.
+#[tokio::test]
+async fn a_session_follows_the_new_number_of_its_account_unless_its_policy_names_the_old_one() {
+    const OLD: &str = "000000000002";
+    const NEW: u64 = 123_456_789_012;
+    let site = Site::new(1, 0).with_bucket().await;
+    let anna = user(&site, "alice", "anna").await;
+    let trust = trust(OLD, ASSUME, "");
+    let arn = role(&site, "alice", "backup", &trust, r#""s3:*""#).await;
+    let plain = signer_of(&site, &assume(&site, &anna, &arn, &[]).await);
+    let condition = format!(r#""Condition":{{"StringEquals":{{"aws:PrincipalAccount":"{OLD}"}}}}"#);
+    let policy = allow(&format!(r#""s3:*",{condition}"#));
+    let limited = assume(&site, &anna, &arn, &[("Policy", &policy)]).await;
+    let limited = signer_of(&site, &limited);
+    assert_eq!(
+        s3(&site, &limited, Method::GET, "/bucket").await.status,
+        200
+    );
+
+    let identities = &site.gateway.inner.service.identities;
+    identities
+        .retire_numbers(vec![OLD.to_owned()])
+        .await
+        .unwrap();
+    let alice = AccountKey("alice".to_owned());
+    site.metadata.change_row(&alice, |row| row.number = NEW);
+    let site = site.another_gateway();
+    let who = sts(&site, &plain, "GetCallerIdentity", &[]).await;
+    let expected = format!("arn:aws:sts::{NEW}:assumed-role/backup/nightly");
+    assert_eq!(who.element("Arn"), expected);
+    let refused = code(&site, &limited, Method::GET, "/bucket").await;
     assert_eq!(refused, (400, "InvalidToken".to_owned()));
 }
 

@@ -6,6 +6,7 @@ use cairn_wire::metadata::{
 };
 
 use super::*;
+use crate::keyspace::bucket::BucketKey;
 use crate::keyspace::encryption_key::EncryptionKeyKey;
 use crate::keyspace::site::HistoryKey;
 use crate::keyspace::user::{AccountKey, RecordKey};
@@ -222,4 +223,19 @@ fn a_kms_key_is_deleted_only_when_all_sites_know_and_comes_back_if_one_has_enabl
     converge(&mut all);
     let key = kms_key(&all[0]);
     assert!(key == kms_key(&all[1]) && key.state() == KeyState::Enabled && key.versions.len() == 1);
+}
+
+#[test]
+fn an_account_and_its_buckets_get_a_new_number_only_before_the_store_is_a_site() {
+    let renumber = |id: &str| sites(Change::Renumber(id.to_owned()));
+    let mut store = Site::of(State::with_bucket(), 1);
+    assert_eq!(store.run(renumber("nobody")).refusal(), Refusal::NoSuchUser);
+    assert_eq!(store.run(renumber("alice")).refusal(), Refusal::None);
+    let account = store.state.row(&AccountKey("alice".to_owned())).unwrap();
+    assert_eq!(account.number, cairn_sites::account_number("alice"));
+    let bucket = store.state.row(&BucketKey(store.id(PHOTOS))).unwrap();
+    assert_eq!(bucket.owner_number, account.number);
+
+    let [mut site, _] = joined::<2>();
+    assert_eq!(site.run(renumber("alice")).refusal(), Refusal::UserConflict);
 }
