@@ -15,17 +15,18 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use super::super::*;
-use super::rig::{Cluster, LONG, SERVER, heartbeats, serve};
+use super::rig::{CALLER, Cluster, LONG, SERVER, call_as, heartbeats, serve};
 use super::store::Store;
 use crate::*;
 
-/// Returns a configured answer after a configured time.
+/// Returns a configured answer after a configured time, or when it is told to finish.
 #[derive(Debug)]
 struct FakeRebuild {
     orders: Mutex<Vec<Rebuild>>,
     answer: Mutex<Result<Rebuilt, ShardError>>,
     takes: Mutex<Duration>,
     begun: Notify,
+    finish: Notify,
     given_up: Arc<Notify>,
 }
 
@@ -46,7 +47,10 @@ impl ShardRebuild for FakeRebuild {
         self.orders.lock().unwrap().push(order);
         self.begun.notify_one();
         let takes = *self.takes.lock().unwrap();
-        RealClock::new().sleep(takes).await;
+        tokio::select! {
+            () = RealClock::new().sleep(takes) => {}
+            () = self.finish.notified() => {}
+        }
         notify.0 = None;
         self.answer.lock().unwrap().clone()
     }
@@ -58,6 +62,8 @@ struct Scene {
     _caller: Endpoint,
     peer: Arc<RemotePeer>,
     client: ShardClient,
+    /// The caller's timeouts expire only when the test advances this clock.
+    caller_clock: SimClock,
 }
 
 fn scene_of(roles: &[Role], within: Duration, clock: Option<Arc<dyn Clock>>) -> Scene {
@@ -68,6 +74,7 @@ fn scene_of(roles: &[Role], within: Duration, clock: Option<Arc<dyn Clock>>) -> 
         answer: Mutex::new(Ok(Rebuilt::Written)),
         takes: Mutex::default(),
         begun: Notify::new(),
+        finish: Notify::new(),
         given_up: Arc::default(),
     });
     let mut handler = ShardHandler::new(store.clone(), store);
@@ -77,7 +84,11 @@ fn scene_of(roles: &[Role], within: Duration, clock: Option<Arc<dyn Clock>>) -> 
     let dispatcher = heartbeats().with(FrameType::Storage, Arc::new(handler));
     let server = cluster.local(cluster.identity(SERVER, &Role::ALL));
     let (server, address) = serve(server, dispatcher);
-    let caller = cluster.caller(roles);
+    let caller_clock = SimClock::new();
+    let caller = call_as(LocalNode {
+        clock: Arc::new(caller_clock.clone()),
+        ..cluster.local(cluster.identity(CALLER, roles))
+    });
     let peer = caller.peer(SERVER, &[address]);
     Scene {
         fake,
@@ -85,6 +96,7 @@ fn scene_of(roles: &[Role], within: Duration, clock: Option<Arc<dyn Clock>>) -> 
         _caller: caller,
         client: ShardClient::new(Arc::clone(&peer), within),
         peer,
+        caller_clock,
     }
 }
 
@@ -199,9 +211,24 @@ async fn refuses_orders_that_are_malformed() {
 
 #[tokio::test]
 async fn a_rebuild_may_take_longer_than_its_caller_waits_for_a_sign() {
-    let scene = voter(Duration::from_millis(2_200));
-    *scene.fake.takes.lock().unwrap() = Duration::from_millis(3_500);
-    assert_eq!(scene.client.rebuild(order()).await, Ok(Rebuilt::Written));
+    let within = Duration::from_secs(3);
+    let scene = voter(within);
+    *scene.fake.takes.lock().unwrap() = LONG;
+    let clock = &scene.caller_clock;
+    let work = async {
+        scene.fake.begun.notified().await;
+        for _ in 0..2 {
+            clock.advance(within * 2 / 3);
+            // The next sign of life renews the timeout.
+            while clock.next_deadline() < Some(clock.monotonic() + within) {
+                RealClock::new().sleep(Duration::from_millis(10)).await;
+            }
+        }
+        scene.fake.finish.notify_one();
+    };
+    let both = async { tokio::join!(scene.client.rebuild(order()), work) };
+    let (outcome, ()) = timeout(LONG, both).await.unwrap();
+    assert_eq!(outcome, Ok(Rebuilt::Written));
 }
 
 #[tokio::test]
@@ -211,16 +238,14 @@ async fn silence_is_unavailable_and_ends_the_work() {
     let within = Duration::from_millis(400);
     let scene = scene_of(&[Role::MetadataVoter], within, Some(still));
     *scene.fake.takes.lock().unwrap() = LONG;
-    // On a busy machine, the first order may not even arrive in time.
-    for _ in 0..50 {
-        let outcome = scene.client.rebuild(order()).await;
-        assert!(matches!(outcome, Err(ShardError::Unavailable(_))));
-        let given_up = timeout(within, scene.fake.given_up.notified()).await;
-        if given_up.is_ok() {
-            return;
-        }
-    }
-    panic!("the work goes on");
+    let silence = async {
+        scene.fake.begun.notified().await;
+        scene.caller_clock.advance(within);
+    };
+    let both = async { tokio::join!(scene.client.rebuild(order()), silence) };
+    let (outcome, ()) = timeout(LONG, both).await.unwrap();
+    assert!(matches!(outcome, Err(ShardError::Unavailable(_))));
+    timeout(LONG, scene.fake.given_up.notified()).await.unwrap();
 }
 
 #[tokio::test]
