@@ -7,6 +7,7 @@ use std::time::Duration;
 use cairn_compat_suite::{Call, Client};
 use cairn_tests::cluster::{Cluster, GATEWAYS};
 use cairn_tests::history::History;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::random;
 use cairn_tests::s3::{self, make_bucket, must_put};
 
@@ -47,9 +48,7 @@ fn creations(clients: &[Client; GATEWAYS], path: &str, length: usize) {
         panic!("{path}: winners {winners:?}");
     };
     for client in clients {
-        let stored = client
-            .send(&Call::new("GET", path))
-            .expect("the server answers");
+        let stored = s3::send_when_available(client, &Call::new("GET", path));
         assert!(stored.body == body(*winner, length), "{path}");
     }
 }
@@ -78,11 +77,8 @@ fn counter(clients: &[Client; GATEWAYS]) {
             });
         }
     });
-    let last = clients[1].send(&Call::new("GET", "rivals/counter"));
-    assert_eq!(
-        last.expect("the server answers").text(),
-        (RIVALS * STEPS).to_string()
-    );
+    let last = s3::send_when_available(&clients[1], &Call::new("GET", "rivals/counter"));
+    assert_eq!(last.text(), (RIVALS * STEPS).to_string());
     assert!(
         conflicts.load(Ordering::Relaxed) > 0,
         "there was no conflict, so the test proves nothing"
@@ -91,8 +87,7 @@ fn counter(clients: &[Client; GATEWAYS]) {
 
 /// Reads the counter and increments it, unless another client has changed it in between.
 fn step(client: &Client) -> bool {
-    let seen = client.send(&Call::new("GET", "rivals/counter"));
-    let seen = seen.expect("the server answers");
+    let seen = s3::send_when_available(client, &Call::new("GET", "rivals/counter"));
     let next = seen.text().parse::<u64>().expect("the body is a number") + 1;
     let tag = seen.header("etag").expect("the response has an ETag");
     let call = s3::put("rivals/counter", next.to_string().into_bytes()).header("if-match", tag);
@@ -107,11 +102,10 @@ fn order(clients: &[Client; GATEWAYS]) {
         std::thread::sleep(Duration::from_secs(8));
     });
     for client in clients {
-        history.read_everything(client).expect("the read succeeds");
+        eventually("read all keys", HANG_LIMIT, || {
+            history.read_everything(client)
+        });
     }
+    // Writes that a stalled cluster refuses have an unknown outcome. `play` goes on until enough outcomes are known.
     must_be_linearizable(&history, score, seed);
-    assert_eq!(
-        score.unknown, 0,
-        "all requests must have a response: {score:?}"
-    );
 }

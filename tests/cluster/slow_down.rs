@@ -82,9 +82,7 @@ fn refuses(cluster: &Cluster, objects: &Objects) {
                 );
             }
         }
-        let inline = s3::put("kept/inline", b"needs no shard".to_vec());
-        let inline = client.send(&inline).expect("the server answers");
-        assert_eq!(inline.status, 200, "{}", inline.text());
+        s3::must_put(&client, "kept/inline", b"needs no shard");
     }
     for client in cluster.clients() {
         for number in 0..CODED.len() {

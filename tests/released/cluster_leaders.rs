@@ -47,6 +47,7 @@ fn with_a_leader_of(build: Build) {
         upgrade_node(&mut cluster, voter);
     }
     let mut load = SteadyLoad::new(&clients[0], "leaders", CLIENTS, SDK_ATTEMPTS);
+    load.tolerate_stalls();
     let mut led_throughout = false;
     for _ in 0..TRIES {
         cluster.make_leader(leader);

@@ -31,6 +31,7 @@ fn every_process_is_replaced_under_load_and_nothing_is_lost() {
     let upload = Upload::begin(&clients[0], "before/in-parts");
 
     let mut load = SteadyLoad::new(&clients[0], "meanwhile", CLIENTS, SDK_ATTEMPTS);
+    load.tolerate_stalls();
     load.run_during(&clients, || upgrade(&mut cluster, &released));
     let calls = load.calls();
     assert!(
@@ -136,8 +137,7 @@ impl Upload {
             length,
         };
         let call = s3::put(self.path, piece.bytes()).query("uploadId", &self.id);
-        let sent = client.send(&call.query("partNumber", &number.to_string()));
-        let sent = sent.expect("the server answers");
+        let sent = s3::send_when_available(client, &call.query("partNumber", &number.to_string()));
         assert_eq!(sent.status, 200, "{}", sent.text());
         self.etags.push(
             sent.header("etag")

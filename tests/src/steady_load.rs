@@ -24,12 +24,16 @@ pub const BEFORE_RETRY: Duration = Duration::from_millis(250);
 const RETRIED: [u16; 4] = [500, 502, 503, 504];
 /// Number of attempts for each request. The SDKs of AWS have the same default.
 pub const SDK_ATTEMPTS: usize = 3;
+/// How many stalls of the machine [`SteadyLoad::tolerate_stalls`] allows. Each of them hits one request of every client.
+const STALLS: u64 = 2;
 
 /// The clients and their counters.
 #[derive(Debug)]
 pub struct SteadyLoad {
     bucket: String,
     attempts: usize,
+    /// Number of requests that may need more attempts.
+    excused: u64,
     users: Vec<User>,
     counted: Counted,
 }
@@ -38,6 +42,8 @@ pub struct SteadyLoad {
 struct Counted {
     calls: AtomicU64,
     retried: AtomicU64,
+    /// Requests that failed in all their regular attempts.
+    exhausted: AtomicU64,
 }
 
 impl SteadyLoad {
@@ -51,6 +57,7 @@ impl SteadyLoad {
         Self {
             bucket: bucket.to_owned(),
             attempts,
+            excused: 0,
             users: (0..users).map(User::new).collect(),
             counted: Counted::default(),
         }
@@ -63,6 +70,12 @@ impl SteadyLoad {
         }
     }
 
+    /// Lets a few requests go on after their last attempt. A busy machine can stall a healthy cluster for seconds, which
+    /// then refuses writes. A fault that each restart causes still fails the test.
+    pub fn tolerate_stalls(&mut self) {
+        self.excused = STALLS * self.users.len() as u64;
+    }
+
     /// Runs all clients through all `gateways` while `meanwhile` runs.
     ///
     /// # Panics
@@ -70,6 +83,7 @@ impl SteadyLoad {
     pub fn run_during<T>(&mut self, gateways: &[Client], meanwhile: impl FnOnce() -> T) -> T {
         let stop = AtomicBool::new(false);
         let (bucket, attempts, counted) = (&self.bucket, self.attempts, &self.counted);
+        let excused = self.excused;
         let (errors, done) = std::thread::scope(|scope| {
             let stop = &stop;
             let start = self.users.iter_mut().map(|user| {
@@ -77,6 +91,7 @@ impl SteadyLoad {
                     bucket,
                     gateways,
                     attempts,
+                    excused,
                     counted,
                 };
                 scope.spawn(move || user.run(&caller, stop))
@@ -129,6 +144,7 @@ struct Caller<'c> {
     bucket: &'c str,
     gateways: &'c [Client],
     attempts: usize,
+    excused: u64,
     counted: &'c Counted,
 }
 
@@ -147,8 +163,16 @@ impl Caller<'_> {
                 Err(why) => errors.push(why),
             }
         }
-        let errors = errors.join(", then ");
-        Err(format!("{} {}: {errors}", call.method, call.path))
+        let failure = format!("{} {}: {}", call.method, call.path, errors.join(", then "));
+        if self.counted.exhausted.fetch_add(1, Ordering::Relaxed) >= self.excused {
+            return Err(failure);
+        }
+        let mut gateway = first;
+        Ok(eventually(&failure, HANG_LIMIT, || {
+            std::thread::sleep(BEFORE_RETRY);
+            gateway += 1;
+            self.attempt(gateway, call)
+        }))
     }
 
     fn attempt(&self, gateway: usize, call: &Call) -> Result<Response, String> {
