@@ -10,6 +10,7 @@ from pathlib import Path
 
 import boto3
 import pytest
+from botocore.config import Config
 from programs import CLIENTS, Program, run
 from proxy import Proxy, serving
 
@@ -106,7 +107,8 @@ def library(request, proxy):
 
 @pytest.fixture(scope="session")
 def s3():
-    return boto3.client("s3", endpoint_url=ENDPOINT)
+    # The server may answer any write with SlowDown on a busy machine.
+    return boto3.client("s3", endpoint_url=ENDPOINT, config=Config(retries={"max_attempts": 8}))
 
 
 @pytest.fixture

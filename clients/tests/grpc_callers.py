@@ -9,6 +9,7 @@ import json
 import os
 import subprocess
 import sys
+import time
 from dataclasses import dataclass
 
 import grpc
@@ -16,7 +17,7 @@ from botocore.auth import S3SigV4Auth
 from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from google.protobuf.message_factory import GetMessageClass
-from programs import CLIENTS, run
+from programs import CLIENTS, SLOW_DOWN_ATTEMPTS, run
 
 ADDRESS = os.environ["CAIRN_ENDPOINT"].removeprefix("http://")
 ROOT = os.environ["CAIRN_ACCESS_KEY"], os.environ["CAIRN_SECRET_KEY"]
@@ -79,7 +80,12 @@ class Caller:
     def __call__(self, name, *messages, take=0, **metadata):
         method = self.methods[name]
         messages = [GetMessageClass(method.input_type)(**message) for message in messages]
-        return self.send(method, messages, {"authorization": self.token} | metadata, take)
+        for _ in range(SLOW_DOWN_ATTEMPTS):
+            outcome = self.send(method, messages, {"authorization": self.token} | metadata, take)
+            if outcome.code != "UNAVAILABLE" or outcome.metadata.get("x-cairn-error-code") != b"SlowDown":
+                break
+            time.sleep(1)
+        return outcome
 
     def send(self, method, messages, metadata, take):
         function, received = getattr(self.stubs[method.containing_service.name], method.name), []

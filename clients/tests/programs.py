@@ -11,6 +11,8 @@ from pathlib import Path
 CLIENTS = Path(__file__).parent.parent
 MIB = 1 << 20
 IS_LONG = "CAIRN_LONG" in os.environ
+# The server may answer any write with SlowDown on a busy machine. The tests try again every second.
+SLOW_DOWN_ATTEMPTS = 300
 
 
 def run(*command, **options):

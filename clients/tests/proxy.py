@@ -3,8 +3,11 @@
 import http.client
 import json
 import threading
+import time
 from contextlib import closing, contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from programs import SLOW_DOWN_ATTEMPTS
 
 
 class Exchange(BaseHTTPRequestHandler):
@@ -20,10 +23,7 @@ class Exchange(BaseHTTPRequestHandler):
         self.status = None
         self.server.before(self)
         if self.status is None:
-            with closing(http.client.HTTPConnection(self.server.upstream)) as upstream:
-                upstream.request(self.command, self.path, self.body, dict(self.headers))
-                response = upstream.getresponse()
-                self.reply(response.status, response.read(), response.getheaders())
+            self.ask_server()
         with self.server.lock:
             self.server.requests.append(f"{self.command} {self.path}")
             self.server.bytes += len(self.body) + len(self.answer) + len(f"{self.path}{self.headers}{self.fields}")
@@ -32,6 +32,17 @@ class Exchange(BaseHTTPRequestHandler):
         self.wfile.write(self.answer)
 
     do_GET = do_HEAD = do_PUT = do_POST = do_DELETE = forward
+
+    def ask_server(self):
+        """Repeat what the server refuses on a busy machine, because the tests count the requests of the client."""
+        for _ in range(SLOW_DOWN_ATTEMPTS):
+            with closing(http.client.HTTPConnection(self.server.upstream)) as upstream:
+                upstream.request(self.command, self.path, self.body, dict(self.headers))
+                response = upstream.getresponse()
+                self.reply(response.status, response.read(), response.getheaders())
+            if self.status != 503 or b"SlowDown" not in self.answer:
+                return
+            time.sleep(1)
 
     def reply(self, status, answer, fields=()):
         self.status, self.answer = status, answer

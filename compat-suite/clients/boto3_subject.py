@@ -7,8 +7,14 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import ClientError
 
-from material import ACCESS_KEY, ENDPOINT, REGION, SECRET_KEY, fresh_bucket
+from material import ACCESS_KEY, ENDPOINT, HANG_LIMIT, REGION, SECRET_KEY, SLOW_DOWN, fresh_bucket
 from outcomes import Skip, expect
+
+
+def pause_before_retry(response: Any, attempts: int, **_: Any) -> int | None:
+    """Returns the seconds after which botocore repeats a request, or None."""
+    is_slowed = response is not None and response[1].get("Error", {}).get("Code") == SLOW_DOWN
+    return 1 if is_slowed and attempts < HANG_LIMIT else None
 
 
 class Subject:
@@ -20,6 +26,7 @@ class Subject:
             "s3", endpoint_url=ENDPOINT, region_name=REGION, config=settings,
             aws_access_key_id=ACCESS_KEY, aws_secret_access_key=SECRET_KEY,
         )
+        self.s3.meta.events.register_first("needs-retry.s3", pause_before_retry)
         self.bucket = fresh_bucket(name)
 
     def put(self, key: str, body: bytes | io.BytesIO = b"x", **more: Any) -> Any:

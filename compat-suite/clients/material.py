@@ -7,6 +7,9 @@ import uuid
 MIB = 1 << 20
 # The time limit of a wait, in seconds. It only catches hangs.
 HANG_LIMIT = 300
+# A server on a busy machine may answer any write with this code. The cases repeat such a request after a second, and
+# no other request.
+SLOW_DOWN = "SlowDown"
 
 ENDPOINT = os.environ["CAIRN_ENDPOINT"].rstrip("/")
 HOST = ENDPOINT.split("://", 1)[1]

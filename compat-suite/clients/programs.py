@@ -4,9 +4,10 @@ import os
 import pathlib
 import subprocess
 import tempfile
+import time
 from collections.abc import Iterable
 
-from material import ACCESS_KEY, HANG_LIMIT, REGION, SECRET_KEY, TREE, fresh_bucket
+from material import ACCESS_KEY, HANG_LIMIT, REGION, SECRET_KEY, SLOW_DOWN, TREE, fresh_bucket
 from outcomes import expect, short
 
 
@@ -40,12 +41,21 @@ class Program:
 
     def ended(self, *arguments: object, body: bytes | None = None) -> tuple[int, bytes, str]:
         """Runs the program. Returns its exit code, standard output and standard error."""
-        done = subprocess.run(
-            [*self.line, *map(str, arguments)], cwd=self.home, env=self.environment,
-            input=body, stdin=None if body is not None else subprocess.DEVNULL,
-            capture_output=True, timeout=HANG_LIMIT, check=False,
-        )
+        deadline = time.monotonic() + HANG_LIMIT
+        while True:
+            done = subprocess.run(
+                [*self.line, *map(str, arguments)], cwd=self.home, env=self.environment,
+                input=body, stdin=None if body is not None else subprocess.DEVNULL,
+                capture_output=True, timeout=HANG_LIMIT, check=False,
+            )
+            if not self.was_slowed(done) or time.monotonic() > deadline:
+                break
+            time.sleep(1)
         return done.returncode, done.stdout, done.stderr.decode(errors="replace")
+
+    def was_slowed(self, done: subprocess.CompletedProcess[bytes]) -> bool:
+        """Whether the program has failed because the server was busy."""
+        return done.returncode != 0 and SLOW_DOWN.encode() in done.stderr
 
     def bytes_of(self, *arguments: object, body: bytes | None = None) -> bytes:
         """Runs the program, which must succeed, and returns its output."""

@@ -5,6 +5,7 @@ import hashlib
 import io
 import json
 import sys
+import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterable, Mapping
@@ -32,6 +33,7 @@ from material import (
     REGION,
     SECRET_KEY,
     SIZES,
+    SLOW_DOWN,
     fresh_bucket,
     md5,
     pattern,
@@ -511,11 +513,16 @@ def fetch(
 ) -> tuple[int, bytes]:
     """Sends a request without credentials. Returns the status and the body."""
     request = urllib.request.Request(url, data=data, method=method, headers=dict(headers or {}))
-    try:
-        with urllib.request.urlopen(request, timeout=HANG_LIMIT) as answer:
-            return answer.status, answer.read()
-    except urllib.error.HTTPError as error:
-        return error.code, error.read()
+    for _ in range(HANG_LIMIT):
+        try:
+            with urllib.request.urlopen(request, timeout=HANG_LIMIT) as answer:
+                return answer.status, answer.read()
+        except urllib.error.HTTPError as error:
+            status, body = error.code, error.read()
+        if SLOW_DOWN.encode() not in body:
+            break
+        time.sleep(1)
+    return status, body
 
 
 @case("presigned URL")

@@ -5,6 +5,7 @@ import hashlib
 import hmac
 import json
 import os
+import subprocess
 import sys
 import time
 import xml.etree.ElementTree
@@ -20,6 +21,7 @@ from material import (
     REGION,
     SECRET_KEY,
     SIZES,
+    SLOW_DOWN,
     fresh_bucket,
     md5,
     pattern,
@@ -40,6 +42,9 @@ class Subject(Program):
 
     def version(self) -> str:
         return self.run("--version").split()[1]
+
+    def was_slowed(self, done: subprocess.CompletedProcess[bytes]) -> bool:
+        return done.stdout == b"503" and SLOW_DOWN.encode() in self.read("out")
 
     def call(self, path: str, *arguments: str, signed: bool = True) -> int:
         """Sends a request and returns its status. The path must be encoded."""

@@ -42,7 +42,8 @@ class Subject(Program):
 
     def mount(self) -> None:
         options = ["url=" + ENDPOINT, "use_path_request_style", f"endpoint={REGION}", "passwd_file=passwd"]
-        options += ["sigv4", "retries=1", "multipart_size=10", "parallel_count=4", "stat_cache_expire=1"]
+        # s3fs has no option to repeat only the requests that a busy server refuses.
+        options += ["sigv4", "retries=5", "multipart_size=10", "parallel_count=4", "stat_cache_expire=1"]
         self.run(self.bucket, self.mounted, "-o", ",".join(options))
         holds(os.path.ismount(self.mounted), "the directory must be a mount point")
 

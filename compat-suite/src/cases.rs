@@ -3,6 +3,8 @@
 //! Each case gets a [`Scene`], which is a client with a new, empty bucket. The bucket is emptied and deleted
 //! afterwards. `source` names the page of the AWS documentation that describes the behaviour.
 
+use std::time::Duration;
+
 use crate::call::Call;
 use crate::client::Client;
 use crate::expectation::{Failure, Outcome, document, status};
@@ -39,6 +41,10 @@ mod put_object_tagging;
 mod signature;
 mod upload_part;
 mod upload_part_copy;
+
+/// How often a request is repeated while the server answers `SlowDown`, and the pause before each repetition.
+const SLOW_DOWN_RETRIES: usize = 300;
+const SLOW_DOWN_PAUSE: Duration = Duration::from_secs(1);
 
 /// One documented behaviour.
 #[derive(Debug, Clone, Copy)]
@@ -196,11 +202,18 @@ impl Scene {
         Call::new(method, &format!("{}/{key}", self.bucket))
     }
 
-    /// Sends a request.
+    /// Sends a request. It is repeated after `SlowDown`, which a server on a busy machine may answer to any write.
     ///
     /// # Errors
     /// There is no complete response.
     pub fn send(&self, call: &Call) -> Result<Response, Failure> {
+        for _ in 0..SLOW_DOWN_RETRIES {
+            let response = self.client.send(call)?;
+            if response.status != 503 || !response.text().contains("<Code>SlowDown</Code>") {
+                return Ok(response);
+            }
+            std::thread::sleep(SLOW_DOWN_PAUSE);
+        }
         Ok(self.client.send(call)?)
     }
 
