@@ -11,12 +11,13 @@ from pathlib import Path
 import boto3
 import pytest
 from botocore.config import Config
-from programs import CLIENTS, Program, run
+from programs import CLIENTS, IS_LONG, Program, run
 from proxy import Proxy, serving
 
 ENDPOINT = os.environ["CAIRN_ENDPOINT"]
 DRIVERS = CLIENTS / "tests/drivers"
 NUMBERS = itertools.count()
+LIBRARIES = ["python", "js", "go"]
 
 for name in ["http_proxy", "https_proxy", "HTTP_PROXY", "HTTPS_PROXY", "AWS_PROFILE", "AWS_SESSION_TOKEN"]:
     os.environ.pop(name, None)
@@ -33,10 +34,34 @@ os.environ.update(
 )
 
 
+def subject(item):
+    """Return what a test checks: a library, the commands of `cairn`, or an API of the server."""
+    parameters = item.callspec.params if hasattr(item, "callspec") else {}
+    named = [parameters.get(name) for name in ["client", "library", "language"]]
+    named += [marker.name for marker in item.iter_markers()]
+    if "cp" in named:
+        return "commands"
+    named += [library for library in LIBRARIES if f"{library}_home" in item.fixturenames]
+    return next((name for name in named if name in [*LIBRARIES, "api"]), "commands")
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Mark each test with its subject, by which `cargo xtask test` divides the tests among processes."""
+    for item in items:
+        item.add_marker(name := subject(item))
+        if name in LIBRARIES and not IS_LONG and not item.get_closest_marker("basic"):
+            item.add_marker(pytest.mark.skip(reason="the short run has only the basic tests of each library"))
+
+
 @pytest.fixture(scope="session")
-def python_home():
+def python_home(tmp_path_factory):
+    """Installs the package in a folder of its own, because other processes use the same environment."""
+    site = tmp_path_factory.mktemp("python")
     pip = [Path(os.environ["CAIRN_CLIENTS"]) / "venv/bin/python", "-m", "pip", "--python", sys.executable, "install"]
-    run(*pip, "--no-index", "--no-deps", "--no-build-isolation", "--force-reinstall", CLIENTS / "python")
+    run(*pip, "--no-index", "--no-deps", "--no-build-isolation", "--target", site, CLIENTS / "python")
+    sys.path.insert(0, str(site))
+    os.environ["PYTHONPATH"] = str(site)
 
 
 @pytest.fixture
@@ -95,12 +120,12 @@ def program(request, proxy):
     return Program(request.param, commands[request.param](home), proxy.endpoint)
 
 
-@pytest.fixture(params=["cp", "python", "js", "go"])
+@pytest.fixture(params=["cp", *LIBRARIES])
 def client(request, proxy):
     return program(request, proxy)
 
 
-@pytest.fixture(params=["python", "js", "go"])
+@pytest.fixture(params=LIBRARIES)
 def library(request, proxy):
     return program(request, proxy)
 

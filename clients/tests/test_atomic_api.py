@@ -20,6 +20,8 @@ ENDPOINT = os.environ["CAIRN_ENDPOINT"]
 PAST = datetime(2020, 1, 1, tzinfo=UTC)
 FUTURE = datetime.now(UTC) + timedelta(days=2)
 
+pytestmark = pytest.mark.api
+
 
 def send(method, path, body=b"", headers=None):
     request = AWSRequest(method, ENDPOINT + path, headers or {}, body)

@@ -19,6 +19,7 @@ def url(s3, bucket):
     return f"s3://{bucket}/"
 
 
+@pytest.mark.basic
 def test_a_library_finds_sorts_and_adds_up_now_and_in_the_past(library, s3, bucket, url):
     expected = [[["a/b/2.JPG", {"m": "1"}], ["c d/3.jpg", {"m": "1"}]], 21, {"a/": 2, "c d/": 1}]
     assert library("find", url=url) == expected

@@ -20,6 +20,7 @@ def versions(s3, bucket):
     return lambda: [one["Key"] for one in s3.list_object_versions(Bucket=bucket)["Versions"]]
 
 
+@pytest.mark.basic
 def test_a_commit_whose_answer_is_lost_takes_effect_once(library, proxy, s3, bucket, etag, stored, versions, tmp_path):
     (path := tmp_path / "file").write_bytes(content := noise("staged", 8 * MIB + 1))
     statuses = proxy.lose_first_answer("/commit")

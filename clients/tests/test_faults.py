@@ -68,6 +68,7 @@ def test_a_killed_client_leaves_the_old_content_and_resumes(client, proxy, s3, b
     assert file.read_bytes() == content and list(file.parent.iterdir()) == [file]
 
 
+@pytest.mark.basic
 def test_a_stalled_or_refused_request_is_repeated(client, proxy, bucket, order):
     seen = Counter()
 
@@ -93,6 +94,7 @@ def test_a_chunk_that_always_stalls_is_read_through_s3(client, proxy, s3, bucket
     assert order["path"].read_bytes() == content
 
 
+@pytest.mark.basic
 def test_damaged_bytes_never_reach_the_file(client, proxy, s3, bucket, order):
     s3.put_object(Bucket=bucket, Key="file", Body=(content := noise(bucket, MIB)))
     proxy.after = lambda exchange: has_content(exchange) and flip(exchange)

@@ -18,6 +18,9 @@ from programs import CLIENTS, IS_LONG, MIB, cairn, noise, run
 
 FRAME = 256 << 10
 ABSENT = "ab" * 32
+ONLY_LONG = pytest.mark.skipif(not IS_LONG, reason="it compiles gRPC for Go; the Python client has the same cases")
+
+pytestmark = pytest.mark.api
 
 
 @pytest.fixture(scope="module")
@@ -28,7 +31,7 @@ def generated(tmp_path_factory):
     return home
 
 
-@pytest.fixture(scope="module", params=["python", "go"])
+@pytest.fixture(scope="module", params=["python", pytest.param("go", marks=ONLY_LONG)])
 def call(request, generated):
     if request.param == "python":
         yield Caller()

@@ -11,6 +11,7 @@ from boto3.s3.transfer import TransferConfig
 from programs import MIB, cairn, noise
 
 
+@pytest.mark.basic
 def test_changes_continue_at_their_position(library, s3, bucket):
     for key in "ab":
         s3.put_object(Bucket=bucket, Key=key, Body=b"")
@@ -26,6 +27,7 @@ def test_a_reader_reaches_the_end_while_other_buckets_change(library, proxy, s3,
     assert len(proxy.requests) == 2
 
 
+@pytest.mark.basic
 def test_a_job_is_submitted_and_awaited(library, s3, bucket):
     s3.put_object(Bucket=bucket, Key="a", Body=b"")
     assert library("delete", bucket=bucket) == ["done", 1]
@@ -59,6 +61,7 @@ def test_the_command_compares_a_file_with_an_object_of_chunks(proofs, tmp_path):
     assert "has this content" in cairn("verify", tmp_path / "receipt", "--key", key, file)
 
 
+@pytest.mark.basic
 def test_a_receipt_proves_a_file_however_it_was_uploaded(library, proofs):
     key, witness, file, witnessed = proofs
     for name in ["parts", "whole"]:

@@ -41,6 +41,7 @@ def order(bucket):
     return {"path": __file__, "url": f"s3://{bucket}/"}
 
 
+@pytest.mark.basic
 def test_the_endpoint_of_a_variable_precedes_those_of_the_profile(library, proxy, configure, order, monkeypatch):
     services = f"[services own]\ns3 =\n  endpoint_url = {proxy.endpoint}\n"
     configure(f"[profile work]\nendpoint_url = {ENDPOINT}\nservices = own\n{services}", f"[work]\n{key_lines(KEYS)}")

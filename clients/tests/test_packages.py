@@ -14,12 +14,15 @@ import pytest
 from programs import CLIENTS, MIB, noise, run
 
 
+@pytest.mark.basic
+@pytest.mark.python
 def test_python_passes_its_linter_and_its_type_checker(tmp_path):
     run(sys.executable, "-m", "ruff", "check", "--no-cache", CLIENTS)
     run(sys.executable, "-m", "ruff", "format", "--no-cache", "--check", CLIENTS)
     run(sys.executable, "-m", "mypy", "--cache-dir", tmp_path, cwd=CLIENTS / "python")
 
 
+@pytest.mark.basic
 def test_javascript_passes_its_linter_and_its_tests(js_home, proxy, bucket):
     package = js_home.parent / "clients/js"
     run("npm", "run", "lint", cwd=package)
@@ -27,6 +30,8 @@ def test_javascript_passes_its_linter_and_its_tests(js_home, proxy, bucket):
     assert "DELETE /cas/leases" in proxy.requests
 
 
+@pytest.mark.basic
+@pytest.mark.go
 def test_go_passes_its_linter_and_its_tests(proxy, bucket):
     assert run("gofmt", "-l", CLIENTS / "go", CLIENTS / "tests") == ""
     run("go", "vet", cwd=CLIENTS / "go")
@@ -39,6 +44,7 @@ def test_go_passes_its_linter_and_its_tests(proxy, bucket):
     assert "DELETE /cas/leases" in proxy.requests
 
 
+@pytest.mark.go
 def test_go_still_builds_under_its_first_path(tmp_path):
     (tmp_path / "go.mod").write_text(f"module old\nrequire cairnstore v0.0.0\nreplace cairnstore => {CLIENTS}/go\n")
     (tmp_path / "old.go").write_text('package old\nimport "cairnstore"\nvar _ = cairnstore.New\n')
@@ -55,6 +61,7 @@ def test_each_package_has_the_licence(js_home, tmp_path):
 
 
 @pytest.mark.parametrize("language", ["python", "js", "go"])
+@pytest.mark.basic
 def test_the_examples_run_as_printed(language, request, s3, tmp_path):
     s3.create_bucket(Bucket="models")
     home = (request.getfixturevalue(f"{language}_home") or tmp_path) / "example"

@@ -15,6 +15,7 @@ def piece(seed, blocks, length):
     return (block * (length // len(block) + 1))[:length]
 
 
+@pytest.mark.basic
 def test_the_chunks_are_those_of_the_published_vectors(cairnstore):
     vectors = json.loads((CLIENTS.parent / "docs/internals/formats/cutting-vectors.json").read_text())
     assert len(vectors) >= 8
@@ -63,6 +64,7 @@ def test_pandas_writes_and_reads_urls(files, bucket):
     assert pandas.read_csv(f"cairn://{bucket}/a/table.csv").equals(table)
 
 
+@pytest.mark.basic
 def test_the_file_system_lists_copies_and_removes(files, bucket, tmp_path):
     files.pipe({f"{bucket}/a/{name}": name.encode() for name in ["x.txt", "b/y.txt", "b/z"]})
     files = pickle.loads(pickle.dumps(files))

@@ -4,6 +4,7 @@ import gzip
 import time
 from datetime import UTC, datetime
 
+import pytest
 from programs import IS_LONG, MIB, noise
 
 ENCRYPTED = {"Rules": [{"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms"}}]}
@@ -13,6 +14,7 @@ def contents(folder):
     return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
+@pytest.mark.basic
 def test_only_the_changed_chunks_travel_up_and_down(client, proxy, bucket, tmp_path):
     size, places, share = (1024 * MIB, 10, 0.03) if IS_LONG else (24 * MIB, 1, 0.25)
     file, copy, url = tmp_path / "file", tmp_path / "copy", f"s3://{bucket}/file"
@@ -34,6 +36,7 @@ def test_only_the_changed_chunks_travel_up_and_down(client, proxy, bucket, tmp_p
     assert client("upload", path=file, url=f"{url}-renamed")["transferred"] == 0
 
 
+@pytest.mark.basic
 def test_a_folder_comes_back_equal_and_travels_once(client, proxy, bucket, stored, tmp_path):
     files = {f"many/{n % 7}/{n}": noise(n, n) for n in range(10_000 if IS_LONG else 12)}
     files |= {"a b+c%41&d?#é<.txt": b"odd", "chunk": noise(bucket, 9_000), "zeros": bytes(9 * MIB), "..a": b"dots"}
@@ -92,6 +95,7 @@ def test_an_encrypted_bucket_is_served_through_s3(client, s3, bucket, tmp_path):
     }
 
 
+@pytest.mark.basic
 def test_a_store_without_chunk_lists_is_served_through_s3(client, proxy, bucket, tmp_path):
     proxy.before = lambda exchange: exchange.path.startswith("/cas/") and exchange.reply(405, b"")
     (tmp_path / "file").write_bytes(content := noise(bucket, MIB))
@@ -113,6 +117,7 @@ def test_earlier_versions_are_downloaded_by_id_and_by_time(client, s3, bucket, t
     assert contents(tmp_path) == {"by-id": old, "by-time/a": old}
 
 
+@pytest.mark.basic
 def test_a_refusal_names_its_cause_and_writes_nothing(client, s3, bucket, tmp_path):
     s3.put_object(Bucket=bucket, Key="in/../../out", Body=b"x")
     client.refuses("inside of the folder", "download", url=f"s3://{bucket}/in/", path=tmp_path / "a/b")

@@ -305,11 +305,8 @@ impl Build {
 /// Runs the tests and suites of a plan in one schedule.
 fn tested(bench: &Bench<'_>, plan: &Plan<'_>, programs: &[TestProgram]) -> Result<Tally, String> {
     let mut jobs = compat::jobs(bench);
-    jobs.extend([
-        compat::sdk_tests(bench),
-        libraries::job(bench),
-        doc_tests::job(bench),
-    ]);
+    jobs.extend(libraries::jobs(bench));
+    jobs.extend([compat::sdk_tests(bench), doc_tests::job(bench)]);
     for program in programs {
         if program.has_tests {
             jobs.extend(program.jobs()?);
