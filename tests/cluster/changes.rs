@@ -19,6 +19,7 @@ const BUCKET: &str = "changes";
 const WRITERS: usize = 3;
 
 #[test]
+#[ignore = "long: kills two leaders under load; the simulation's reader of the change log checks the rule"]
 fn a_reader_misses_and_repeats_nothing() {
     let mut cluster = Cluster::start();
     cluster.wait_whole();

@@ -56,6 +56,7 @@ fn trade(clients: &[Client; GATEWAYS], random: &mut SeededRng) -> Option<Success
 }
 
 #[test]
+#[ignore = "long: kills processes under load; sim_cluster/commits.rs checks the rule"]
 fn the_sum_is_constant_at_every_past_time_and_a_token_works_at_another_gateway() {
     let mut cluster = Cluster::start();
     let clients = cluster.clients();

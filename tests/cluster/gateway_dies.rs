@@ -11,6 +11,7 @@ use cairn_tests::s3::{self, make_bucket, must_put};
 const BUCKET: &str = "dies";
 
 #[test]
+#[ignore = "long: restarts a gateway twice; sim::crash and the gateway's writer::tests check the rule"]
 fn an_incomplete_upload_through_a_killed_gateway_has_no_effect() {
     let mut cluster = Cluster::start();
     whole_uploads(&mut cluster);

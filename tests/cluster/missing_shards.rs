@@ -12,6 +12,7 @@ const LENGTHS: [usize; 6] = [65_536, 300_001, 3 << 20, 3 << 20, 17 << 20, 17 << 
 const BLOCK: usize = 4_096;
 
 #[test]
+#[ignore = "long: waits for a repair; sim::repair and repair::tests check the rule"]
 fn a_restarted_node_gets_its_missing_shards() {
     let mut cluster = Cluster::start();
     cluster.wait_whole();

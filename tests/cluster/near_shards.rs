@@ -21,6 +21,7 @@ fn body(seed: u64) -> Vec<u8> {
 
 /// With the coding 4+2, a third of the data shards is on the other host.
 #[test]
+#[ignore = "long: needs a cluster on two hosts; chunk_reader::tests::whole_stripes_are_read_from_the_nearest_shards checks the rule"]
 fn a_gateway_beside_four_of_six_nodes_reads_nothing_from_the_others() {
     let network = match Network::new(2) {
         Ok(network) => network,

@@ -29,6 +29,7 @@ const HOSTS: u8 = 8;
 const PLAYER_PATIENCE: Duration = Duration::from_secs(4);
 
 #[test]
+#[ignore = "long: cuts the network twelve times; raft_cluster::partitions and raft_cluster::voters::a_minority_answers_nothing check the rule"]
 fn a_partitioned_cluster_is_linearizable_and_its_minority_refuses_requests() {
     let network = match Network::new(HOSTS) {
         Ok(network) => network,

@@ -18,6 +18,7 @@ const ROUNDS: usize = 10;
 const STEPS: usize = 5;
 
 #[test]
+#[ignore = "long: loads a cluster for many seconds; process::one_winner and cluster::voters check the rule"]
 fn conditional_requests_through_two_gateways_are_linearizable() {
     let cluster = Cluster::start();
     let clients = cluster.clients();

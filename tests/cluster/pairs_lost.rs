@@ -6,6 +6,7 @@ use cairn_tests::patience::HANG_LIMIT;
 
 /// There are five voters, so that any two of them may be lost. All fifteen pairs can then be tested alike.
 #[test]
+#[ignore = "long: restarts fifteen pairs; cluster::slow_down and chunk_reader::tests::any_loss_of_m_shards check the rule"]
 fn every_pair_of_six_nodes_may_be_lost() {
     let mut cluster = Cluster::with_voters(5);
     cluster.wait_whole();
@@ -46,6 +47,7 @@ fn lose(cluster: &mut Cluster, objects: &Objects, nodes: &[usize], when: &str) {
 /// With three lost nodes, objects in shards cannot be read, and reads must fail. When one of the nodes is
 /// back, everything is readable again.
 #[test]
+#[ignore = "long: needs a cluster; chunk_reader::tests::more_than_m_lost_shards checks the rule"]
 fn three_lost_nodes_are_an_error_and_never_wrong_bytes() {
     let mut cluster = Cluster::start();
     cluster.wait_whole();

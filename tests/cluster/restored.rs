@@ -70,6 +70,7 @@ fn a_cluster_is_restored_from_the_directory_of_one_voter() {
 }
 
 #[test]
+#[ignore = "long: waits for the check of all disks; process::backup and the restore from a directory check the rule"]
 fn a_cluster_without_any_metadata_is_restored_from_a_backup() {
     let mut cluster = Cluster::start();
     cluster.wait_whole();

@@ -9,6 +9,7 @@ const CLIENTS: u64 = 4;
 const ATTEMPTS: usize = 2;
 
 #[test]
+#[ignore = "long: restarts eight processes under load; released::cluster_upgrade and writer::tests::patience check the rule"]
 fn a_rolling_restart_costs_at_most_a_retry() {
     let mut cluster = Cluster::start();
     cluster.wait_whole();

@@ -18,6 +18,7 @@ fn writes_continue_without_one_killed_node_and_are_refused_without_two() {
 }
 
 #[test]
+#[ignore = "long: waits for many timeouts; writer::tests::a_hanging_disk and writer::tests::patience check the rule"]
 fn writes_continue_without_one_frozen_node_and_are_refused_without_two() {
     one_then_two(Loss::Frozen);
 }

@@ -24,6 +24,7 @@ fn an_orderly_stop_ends_every_process() {
 }
 
 #[test]
+#[ignore = "long: needs a cluster; the runner's no_child_outlives_its_job checks the rule"]
 fn a_test_that_fails_leaves_no_process() {
     let (tell, told) = std::sync::mpsc::channel();
     let failed = std::thread::spawn(move || {

@@ -14,6 +14,7 @@ fn spans<'s>(all: &'s [Collected], service: &str, name: &str) -> Vec<&'s Collect
 }
 
 #[test]
+#[ignore = "long: needs a cluster; process::traces and rpc's trace::tests check the rule"]
 fn an_upload_is_one_trace_from_the_gateway_to_the_disks() {
     let collector = Collector::start();
     let variables = [

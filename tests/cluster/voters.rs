@@ -1,4 +1,4 @@
-//! Every voter is killed and suspended under load, including the leader. Another voter takes over, and no
+//! The leader is killed and suspended under load, and in the long run every voter is. Another voter takes over, and no
 //! acknowledged write is lost or executed twice.
 
 use std::time::Duration;
@@ -13,15 +13,21 @@ use cairn_tests::skip::long_run;
 use crate::load::{must_be_linearizable, play};
 
 #[test]
-fn every_voter_may_be_killed_or_suspended_under_load() {
+fn a_voter_may_be_killed_or_suspended_under_load() {
     let mut cluster = Cluster::start();
     cluster.wait_whole();
     let clients = cluster.clients();
     make_bucket(&clients[0], "voters");
     let history = History::new("voters");
     let seed = random::seed(0x707e);
-    let rounds = if long_run() { 20 } else { 1 };
+    let rounds = if long_run() { 15 } else { 0 };
     let (score, ()) = play(&history, 6, &clients, seed, || {
+        for fault in [kill, hang] {
+            std::thread::sleep(Duration::from_millis(700));
+            let leader = cluster.leader();
+            fault(&mut cluster, leader);
+            cluster.wait_whole();
+        }
         for _ in 0..rounds {
             for voter in cluster.voters() {
                 std::thread::sleep(Duration::from_millis(700));

@@ -160,6 +160,7 @@ fn must_have_them(client: &Client) {
 }
 
 #[test]
+#[ignore = "long: waits for the feature level, and makes an archive; a_directory_with_versions_and_locks and a_directory_with_encrypted_objects_and_a_job check the rule"]
 fn a_store_of_level_6_gets_them() {
     let mut site = Site::new(0);
     release::unpack_level_6(site.home());

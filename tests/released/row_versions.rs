@@ -139,6 +139,7 @@ const EVENTS: [&str; 5] = [
 ];
 
 #[test]
+#[ignore = "long: waits for the feature level, and makes an archive; a_directory_with_versions_of_two_layouts checks the rule"]
 fn a_store_of_level_7_gets_them() {
     let mut site = Site::new(0);
     release::unpack_level_7(site.home());

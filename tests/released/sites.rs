@@ -184,6 +184,7 @@ fn must_be_there(clients: &[Client; 2]) {
 }
 
 #[test]
+#[ignore = "long: waits for lines that were cut, and makes the archives; stored_sites_go_on_exchanging checks the rule"]
 fn new_stores_become_sites() {
     let mut sites = [new_directory(), new_directory()];
     let addresses = sites.each_mut().map(listen);

@@ -172,6 +172,7 @@ pub(crate) fn as_released(server: &Server<'_>) -> Client {
 }
 
 #[test]
+#[ignore = "long: waits for the feature level, and makes an archive; stored::a_directory_of_a_server_that_was_killed and a_directory_with_versions_and_locks check the rule"]
 fn a_store_of_level_5_gets_versions() {
     let mut site = Site::new(0);
     release::unpack_level_5(site.home());

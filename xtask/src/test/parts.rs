@@ -92,11 +92,11 @@ pub(super) const PARTS: &[Part] = &[
         ..part("server-kills", &[])
     },
     Part {
-        repeated: &[
-            "cairn-tests/cluster::kill_nine_cluster::",
-            "cairn-tests/cluster::voters::",
-        ],
-        ..part("cluster-kills", &[])
+        repeated: &["cairn-tests/cluster::voters::"],
+        ..part(
+            "cluster-kills",
+            &["cairn-tests/cluster::kill_nine_cluster::"],
+        )
     },
     part("upgrade", &["cairn-tests/released::"]),
     Part {
