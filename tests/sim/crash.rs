@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use cairn_compat_suite::call::Call;
+use cairn_tests::skip::long_run;
 
 use crate::machine::{Machine, Node};
 use crate::s3::{Answer, send};
@@ -275,11 +276,7 @@ fn simulate(operation: u64, seed: u64, lying_disk: bool) -> bool {
 /// Acknowledged data must be durable, and no read may return wrong data.
 #[test]
 fn every_acknowledged_write_survives_a_power_cut_at_every_disk_operation() {
-    let seeds = if std::env::var("CAIRN_LONG").is_ok() {
-        50
-    } else {
-        3
-    };
+    let seeds = if long_run() { 50 } else { 1 };
     for seed in 0..seeds {
         let mut operation = 1;
         while simulate(operation, 1_000 * seed, false) {

@@ -14,6 +14,7 @@ use cairn_rpc::DiskRoute;
 use cairn_tests::simulated::history::History;
 use cairn_tests::simulated::transport::{Answer, Received, Transport};
 use cairn_tests::simulated::workload::{Kind, Options, Run, Workload};
+use cairn_tests::skip::long_run;
 use cairn_world::Clock as _;
 use cairn_world::sim::SeededRng;
 use futures_util::StreamExt as _;
@@ -242,6 +243,9 @@ fn a_healthy_node_has_no_violations_and_every_kind_of_request_succeeds() {
         missing.retain(|kind| counts.get(kind).is_none_or(|count| count.acknowledged == 0));
         let unknown: u64 = counts.values().map(|count| count.unknown).sum();
         assert_eq!(unknown, 0, "seed {seed}: {counts:?}");
+        if missing.is_empty() && !long_run() {
+            break;
+        }
     }
     assert!(missing.is_empty(), "never acknowledged: {missing:?}");
 }
@@ -255,7 +259,8 @@ fn the_seed_determines_the_run() {
 
 #[test]
 fn random_workloads_find_no_violations_on_a_healthy_node() {
-    for seed in 100..110 {
+    let seeds = if long_run() { 10 } else { 3 };
+    for seed in 100..100 + seeds {
         let outcome = paused(simulate(seed, 400, &Options::default(), honest));
         assert_eq!(outcome.violations, Vec::<String>::new(), "seed {seed}");
     }
@@ -270,7 +275,8 @@ fn lost_responses_are_no_violation() {
             _ => reply,
         }
     }
-    for seed in 20..23 {
+    let seeds = if long_run() { 3 } else { 1 };
+    for seed in 20..20 + seeds {
         let transport = |node| lying(node, |_, _| false, lose);
         let outcome = paused(simulate(seed, 1_000, &everything(), transport));
         assert_eq!(outcome.violations, Vec::<String>::new(), "seed {seed}");

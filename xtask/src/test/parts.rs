@@ -158,8 +158,17 @@ pub(super) const PARTS: &[Part] = &[
         ..part("code-size", &[])
     },
     Part {
-        repeated: &["cairn-tests/sim::crash::", "::check_tests::"],
-        ..part("models", &["cairn-policy/", "cairn-sites/"])
+        repeated: &[
+            "cairn-state/lib::apply::tests::sites::histories::",
+            "cairn-storage-node/lib::node::tests::crash::",
+            "cairn-tests/sim::crash::",
+            "cairn-tests/sim::workload::",
+            "::check_tests::",
+        ],
+        ..part(
+            "models",
+            &["cairn-explorer/", "cairn-policy/", "cairn-sites/"],
+        )
     },
     Part {
         repeated: &["cairn-metadata/raft_cluster::faults::"],

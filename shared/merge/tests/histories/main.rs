@@ -84,6 +84,7 @@ fn a_million_random_histories_end_with_equal_sites() {
 
 /// A process can plant only one bug, so each bug has a process of its own.
 #[test]
+#[ignore = "long: plants each bug to test the histories themselves; the random histories check the rules"]
 fn every_planted_bug_is_found() {
     let is_missed = |bug: &&Bug| {
         let mut histories = Command::new(std::env::current_exe().expect("the test has a path"));

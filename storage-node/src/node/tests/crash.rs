@@ -188,7 +188,12 @@ fn run(seed: u64, operation: u64, rounds: u64) -> bool {
 /// Covers every operation of a short workload, with several seeds.
 #[test]
 fn a_crash_at_every_operation_loses_and_resurrects_nothing() {
-    let seeds = std::env::var("CAIRN_SEEDS").map_or(8, |text| text.parse().unwrap());
+    let usual = if std::env::var_os("CAIRN_LONG").is_some() {
+        8
+    } else {
+        3
+    };
+    let seeds = std::env::var("CAIRN_SEEDS").map_or(usual, |text| text.parse().unwrap());
     for seed in 0..seeds {
         let mut operation = 1;
         while run(seed, operation, 8) {

@@ -25,6 +25,7 @@ pub(super) fn histories() -> u32 {
 
 /// A process can plant only one bug, so each bug has a process of its own.
 #[test]
+#[ignore = "long: plants each bug to test the histories themselves; the random histories check the rules"]
 fn every_planted_bug_is_found() {
     let bugs = [
         Bug::OverwriteLosesVersion,

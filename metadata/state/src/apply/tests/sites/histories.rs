@@ -270,8 +270,17 @@ impl History {
     }
 }
 
+/// The number of histories in each test.
+fn cases() -> u32 {
+    if std::env::var_os("CAIRN_LONG").is_some() {
+        256
+    } else {
+        64
+    }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::with_cases(cases()) })]
 
     #[test]
     fn state_machines_end_with_equal_and_consistent_rows(events in vec(event(), 1..120), are_old: [bool; 3]) {
