@@ -1,4 +1,4 @@
-//! The seeds of `cargo xtask test`. The seed of the short run runs twice, to check that it is deterministic.
+//! The seeds of `cargo xtask test`. The long run has the seed of the short run twice, to check that it is deterministic.
 
 use std::path::Path;
 use std::process::Command;
@@ -28,7 +28,8 @@ pub(super) fn jobs(program: &Path) -> Vec<Job> {
             judge,
         }
     };
-    let short = ["", AGAIN].map(|suffix| job(&Options::of_short_test(), suffix, Length::Short));
+    let short = [("", Length::Short), (AGAIN, Length::Long)];
+    let short = short.map(|(suffix, length)| job(&Options::of_short_test(), suffix, length));
     let long = Options::of_long_tests().into_iter();
     let long = long.map(|options| job(&options, "", Length::Long));
     short.into_iter().chain(long).collect()

@@ -174,7 +174,10 @@ pub(super) const PARTS: &[Part] = &[
         repeated: &["cairn-metadata/raft_cluster::faults::"],
         ..part("raft", &[])
     },
-    part("simulation", &["suite/simulation::"]),
+    Part {
+        repeated: &["suite/simulation::"],
+        ..part("simulation", &["suite/simulation::"])
+    },
     part("hunt-1", &["suite/hunt-1::"]),
     part("hunt-2", &["suite/hunt-2::"]),
     part("hunt-3", &["suite/hunt-3::"]),
