@@ -373,7 +373,12 @@ fn a_single_disk_has_no_superblock_and_a_claimed_disk_counts() {
 #[test]
 fn nothing_old_is_read_while_anybody_knows_better() {
     let (mut read_back, mut refused) = (0, 0);
-    for seed in 0..400 {
+    let seeds = if std::env::var_os("CAIRN_LONG").is_some() {
+        400
+    } else {
+        100
+    };
+    for seed in 0..seeds {
         let mut random = SeededRng::new(seed);
         let mut all = disks(4);
         let (mut known, mut acknowledged) = (vec![true; 4], 0_u8);
@@ -419,7 +424,7 @@ fn nothing_old_is_read_while_anybody_knows_better() {
         }
     }
     assert!(
-        read_back > 500 && refused < read_back,
+        read_back > seeds * 5 / 4 && refused < read_back,
         "{read_back} {refused}"
     );
 }

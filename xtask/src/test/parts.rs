@@ -159,6 +159,7 @@ pub(super) const PARTS: &[Part] = &[
     },
     Part {
         repeated: &[
+            "cairn-mirror/lib::tests::nothing_old_is_read",
             "cairn-state/lib::apply::tests::sites::histories::",
             "cairn-storage-node/lib::node::tests::crash::",
             "cairn-tests/sim::crash::",
