@@ -411,6 +411,10 @@ impl MetadataService for Metadata {
             return Ok(Answer { answer });
         }
         if let Some(Asked::GetRepair(_)) = query.query {
+            // The tasks run on the leader, and their progress and errors are only in its memory.
+            if !self.host.is_leader() {
+                return Err(self.not_leader());
+            }
             let mut state = self.repair_state(view).await?;
             state.tasks = self.task_states();
             let answer = Some(Kind::Repair(state));

@@ -9,6 +9,7 @@ use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
+use serde_json::Value;
 
 const LENGTHS: [usize; 3] = [100, 5_000, 300_001];
 
@@ -115,6 +116,39 @@ fn three_machines_outlive_the_first_and_admit_another() {
     objects.write(&two.client, &LENGTHS);
     let fourth = joining(&third, 1, &[]);
     objects.must_be_there(&fourth.start().client, HANG_LIMIT, "on the new machine");
+}
+
+#[test]
+fn every_machine_shows_the_tasks_of_the_leader_before_the_first_write() {
+    let mut first = Site::new(1);
+    first.advertise();
+    first.add_arguments(&["--failure-domain", "node"]);
+    let one = first.launch();
+    let [second, third] = [(); 2].map(|()| joining(&first, 1, &[]));
+    let (two, three) = (second.launch(), third.start());
+    three.wait_for_members(3, 3);
+    for server in [one, two, three] {
+        server.kill_nine();
+    }
+
+    // A gateway learns the leader from its first write. Until then it sends queries to any voter.
+    let mut servers = [&first, &second, &third].map(Site::launch);
+    for server in &mut servers {
+        server.wait_ready();
+        eventually("the leader's tasks have run", HANG_LIMIT, || {
+            let call = Call::new("GET", "v1/jobs").query("system", "true");
+            let response = server.client.send(&call).map_err(|why| why.to_string())?;
+            let text = response.text();
+            let listed: Value = serde_json::from_str(&text).map_err(|_| text.clone())?;
+            let mut tasks = listed["tasks"].as_array().into_iter().flatten();
+            let task = tasks.find(|task| task["name"] == "garbage-collection");
+            let task = task.ok_or(text.clone())?;
+            if task["done"] == 0 {
+                return Err(task.to_string());
+            }
+            Ok(())
+        });
+    }
 }
 
 #[test]
