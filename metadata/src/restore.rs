@@ -8,10 +8,10 @@
 use std::sync::Arc;
 
 use cairn_maintenance::level::draw_site;
+use cairn_wire::Codec as _;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{BumpGeneration, Entry};
 use cairn_world::{Disk, Entropy};
-use prost::Message as _;
 
 use crate::raft::{ForceError, LogPosition, Member, RaftSettings, become_only_voter, begin_after};
 use crate::service::GROUP;
@@ -99,5 +99,5 @@ pub fn restore(
         command: Some(Command::BumpGeneration(bump)),
         ..Entry::default()
     };
-    become_only_voter(settings, disk, entropy, alone, entry.encode_to_vec().into())
+    become_only_voter(settings, disk, entropy, alone, entry.to_bytes())
 }

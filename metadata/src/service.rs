@@ -21,6 +21,7 @@ use cairn_state::keyspace::cluster::LAYOUT;
 use cairn_state::keyspace::session::OutcomeKey;
 use cairn_state::query::{self, QueryError};
 use cairn_store::View;
+use cairn_wire::Codec as _;
 use cairn_wire::commands;
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
@@ -30,7 +31,6 @@ use cairn_wire::metadata::{
     Refusal, Reply, StatusAnswer,
 };
 use cairn_world::{Clock, TaskBoard, buggify, is_shortage, lock};
-use prost::Message as _;
 
 use crate::backup::Backups;
 use crate::builds::RunningBuilds;
@@ -69,7 +69,7 @@ impl StateMachine for Machine {
             .into_iter()
             .map(|one| Applied {
                 changes: one.changes,
-                reply: one.reply.encode_to_vec().into(),
+                reply: one.reply.to_bytes(),
             })
             .collect())
     }
@@ -369,7 +369,7 @@ impl MetadataService for Metadata {
             StampDecision::Done => return Ok(Reply::default()),
         };
         let entry = self.entry(stamp_ms, session, operation, command);
-        if u64::try_from(entry.encoded_len()).unwrap_or(u64::MAX) > limits::ENTRY_LEN_MAX {
+        if u64::try_from(entry.byte_len()).unwrap_or(u64::MAX) > limits::ENTRY_LEN_MAX {
             return Err(MetadataError::TooLarge);
         }
         if session != 0 {
@@ -377,10 +377,10 @@ impl MetadataService for Metadata {
         }
         let reply = self
             .host
-            .propose(entry.encode_to_vec().into())
+            .propose(entry.to_bytes())
             .await
             .map_err(propose_error)?;
-        let reply = Reply::decode(reply).map_err(|_| MetadataError::Unknown)?;
+        let reply = Reply::from_bytes(reply).map_err(|_| MetadataError::Unknown)?;
         if let Some(level) = begins.filter(|_| reply.number != 0) {
             self.note_calls(&[reply.number], level);
         }

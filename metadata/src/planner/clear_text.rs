@@ -13,9 +13,9 @@ use cairn_maintenance::replica::Replica as _;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::user::UserKey;
 use cairn_state::query;
+use cairn_wire::Codec as _;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Entry, SealSecrets};
-use prost::Message as _;
 use tokio::sync::watch;
 
 use crate::service::{GROUP, Metadata};
@@ -90,5 +90,5 @@ fn spare() -> Bytes {
         command: Some(Command::SealSecrets(SealSecrets::default())),
         ..Entry::default()
     };
-    entry.encode_to_vec().into()
+    entry.to_bytes()
 }

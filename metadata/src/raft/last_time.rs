@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::cluster::CountersKey;
+use cairn_wire::Codec as _;
 use cairn_wire::metadata::Entry;
 use cairn_world::{Disk, Entropy, WallMillis};
 use openraft::EntryPayload;
-use prost::Message as _;
 
 use super::errors::ForceError;
 use super::settings::RaftSettings;
@@ -45,7 +45,7 @@ fn time_in_log(journal: &Journal) -> Result<Option<WallMillis>, JournalError> {
         let EntryPayload::Normal(EntryBytes(bytes)) = entry_in(entry).ok()?.payload else {
             return None;
         };
-        Entry::decode(bytes).ok().map(|entry| entry.stamp_ms)
+        Entry::from_bytes(bytes).ok().map(|entry| entry.stamp_ms)
     });
     Ok(stamps.max().filter(|stamp_ms| *stamp_ms != 0))
 }

@@ -5,11 +5,11 @@ use cairn_model::{NodeId, limits};
 use cairn_rpc::MetadataError;
 use cairn_state::keyspace::KeyKind as _;
 use cairn_state::keyspace::cluster::CountersKey;
+use cairn_wire::Codec as _;
 use cairn_wire::commands::TimeNeed;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{ClockStatus, ExpireLeases};
 use cairn_world::{WallMillis, lock};
-use prost::Message as _;
 
 use super::{Metadata, propose_error};
 use crate::dating::{ClockWatch, Releases, StampDecision, TimeReading};
@@ -45,11 +45,8 @@ impl Metadata {
         for stamp_ms in steps {
             if stamp_ms > self.read_time(stamp_ms).store_ms {
                 let command = Command::ExpireLeases(ExpireLeases {});
-                let entry = self.entry(stamp_ms, 0, 0, command).encode_to_vec();
-                self.host
-                    .propose(entry.into())
-                    .await
-                    .map_err(propose_error)?;
+                let entry = self.entry(stamp_ms, 0, 0, command).to_bytes();
+                self.host.propose(entry).await.map_err(propose_error)?;
             }
         }
         Ok(())

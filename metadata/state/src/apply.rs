@@ -25,10 +25,10 @@ use bytes::Bytes;
 use cairn_model::format_version::{LEVEL_OF_DIGEST_KINDS, LEVEL_OF_SAFE_MERGES, LEVEL_OF_STAMPS};
 use cairn_model::limits;
 use cairn_store::{Batch, View};
+use cairn_wire::Codec as _;
 use cairn_wire::commands;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{Entry, Refusal, Reply};
-use prost::Message as _;
 
 use crate::keyspace::cluster::ClusterRow;
 use crate::keyspace::session::OutcomeKey;
@@ -210,7 +210,7 @@ fn apply_entry(txn: &mut Transaction<'_>, bytes: &Bytes) -> Result<Reply, ApplyE
         command,
         salt,
         ..
-    }) = Entry::decode(bytes.clone())
+    }) = Entry::from_bytes(bytes.clone())
     else {
         return Ok(refusal_reply(
             Refusal::Malformed,

@@ -11,6 +11,7 @@ pub mod backup;
 pub mod catalog;
 mod chunk_frames;
 mod chunk_key;
+mod codec;
 mod coding;
 pub mod commands;
 pub mod commits;
@@ -32,6 +33,7 @@ mod generated {
     include!(concat!(env!("OUT_DIR"), "/messages.rs"));
 }
 
+pub use codec::Codec;
 /// The messages of `proto/control.proto`.
 pub use generated::cairn::control::v1 as control;
 /// The messages of the files in `proto/metadata`.

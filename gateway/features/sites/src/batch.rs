@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use cairn_model::limits;
 use cairn_rpc::quic::{NodeKey, PublicKey};
+use cairn_wire::Codec as _;
 use cairn_wire::sites::{Batch, SignedBatch};
 use prost::Message as _;
 
@@ -22,7 +23,7 @@ fn signed_text(receiver: u32, compressed: &[u8]) -> Vec<u8> {
 
 /// Encodes a batch for a member.
 pub(crate) fn seal(batch: &Batch, key: &NodeKey, receiver: u32) -> Result<Bytes, ExchangeFault> {
-    let compressed = zstd::bulk::compress(&batch.encode_to_vec(), LEVEL)
+    let compressed = zstd::bulk::compress(&batch.to_bytes(), LEVEL)
         .map_err(|error| ExchangeFault::Here(error.to_string()))?;
     let signature = key
         .sign(&signed_text(receiver, &compressed))
@@ -57,7 +58,7 @@ pub(crate) fn open(
         .and_then(|length| usize::try_from(length).ok())
         .filter(|length| *length <= limits::SITE_RESPONSE_LEN_MAX);
     let encoded = length.and_then(|length| zstd::bulk::decompress(&compressed, length).ok());
-    let batch = encoded.and_then(|encoded| Batch::decode(Bytes::from(encoded)).ok());
+    let batch = encoded.and_then(|encoded| Batch::from_bytes(encoded.into()).ok());
     let batch = batch.ok_or(ExchangeFault::Invalid(
         "a batch is too long, or cannot be decoded",
     ))?;

@@ -13,13 +13,13 @@ use cairn_rpc::quic::{self, NodeKey, PublicKey};
 use cairn_rpc::sites::{SiteConnection, SiteNetwork, SiteTunnel, Unreachable};
 use cairn_service::Service;
 use cairn_telemetry::Registry;
+use cairn_wire::Codec as _;
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata as wire;
 use cairn_wire::sites::request::Call;
 use cairn_wire::sites::response::Outcome;
 use cairn_wire::sites::{LocalOption, Request, Response};
 use cairn_world::lock;
-use prost::Message as _;
 use tokio::sync::{Notify, OnceCell, watch};
 use tokio::task::JoinSet;
 
@@ -243,7 +243,7 @@ impl Exchange {
 
 /// Returns the request for a call.
 pub(crate) fn encoded(call: Call) -> Bytes {
-    Request { call: Some(call) }.encode_to_vec().into()
+    Request { call: Some(call) }.to_bytes()
 }
 
 /// The response of another site.
@@ -259,7 +259,7 @@ impl PeerAnswer {
         if kind == FrameType::Delta {
             return Ok(Self::Batch(payload));
         }
-        let response = Response::decode(payload).map_err(|_| UNEXPECTED)?;
+        let response = Response::from_bytes(payload).map_err(|_| UNEXPECTED)?;
         match response.outcome {
             Some(Outcome::Refusal(why)) => Err(ExchangeFault::Refused(printable(&why))),
             Some(Outcome::NotRelayed(why)) => Err(Unreachable(printable(&why)).into()),

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_model::{ChunkId, DomainId, Sha256, limits};
 use cairn_rpc::sites::{Priority, SiteCaller, SiteResponse, SiteServer};
+use cairn_wire::Codec as _;
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::change_sites::Change;
 use cairn_wire::metadata::site_delta::Extent;
@@ -34,8 +35,7 @@ fn response(outcome: Outcome, priority: Priority) -> SiteResponse {
     let payload = Response {
         outcome: Some(outcome),
     }
-    .encode_to_vec()
-    .into();
+    .to_bytes();
     SiteResponse {
         kind: FrameType::SyncResponse,
         payload,
@@ -65,7 +65,7 @@ fn to_stranger(outcome: Result<Outcome, SiteError>) -> SiteResponse {
 }
 
 fn call_in(request: Bytes) -> Option<Call> {
-    Request::decode(request).ok()?.call
+    Request::from_bytes(request).ok()?.call
 }
 
 fn priority_of(piece: &ReadPiece) -> Priority {

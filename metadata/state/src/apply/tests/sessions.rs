@@ -39,9 +39,9 @@ fn an_unreadable_entry_and_an_unknown_command_are_refused() {
         command: None,
         ..Entry::default()
     }
-    .encode_to_vec();
+    .to_bytes();
     assert_eq!(
-        state.apply(&[unknown.into()])[0].reply.refusal(),
+        state.apply(&[unknown])[0].reply.refusal(),
         Refusal::Malformed
     );
     assert_eq!(state.rows, before);

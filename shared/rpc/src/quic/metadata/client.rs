@@ -6,12 +6,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_model::limits;
+use cairn_wire::Codec as _;
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::request::Call;
 use cairn_wire::metadata::response::Outcome;
 use cairn_wire::metadata::{Answer, Entry, KeepAlive, Query, Reply, Request, Response};
-use prost::Message as _;
 
 use super::failure::{from_wire, of_call, of_repeatable};
 use crate::quic::error::CallError;
@@ -56,14 +56,14 @@ impl MetadataClient {
             pass_on: self.pass_on,
             trace: trace::to_wire(),
         };
-        let len = u64::try_from(request.encoded_len()).unwrap_or(u64::MAX);
-        (len <= limits::WIRE_PAYLOAD_MAX).then(|| request.encode_to_vec().into())
+        let len = u64::try_from(request.byte_len()).unwrap_or(u64::MAX);
+        (len <= limits::WIRE_PAYLOAD_MAX).then(|| request.to_bytes())
     }
 
     async fn call(&self, request: Bytes) -> Result<Option<Outcome>, CallError> {
         let kind = FrameType::Metadata;
         let answer = self.peer.call(kind, request, self.timeout).await?;
-        Response::decode(answer)
+        Response::from_bytes(answer)
             .map(|response| response.outcome)
             .map_err(|error| CallError::Unknown(format!("the answer cannot be read: {error}")))
     }

@@ -6,13 +6,13 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::{NodeId, limits};
+use cairn_wire::Codec as _;
 use cairn_wire::commands::{self, NodeCommand, Sender};
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Question;
 use cairn_wire::metadata::request::Call as RequestCall;
 use cairn_wire::metadata::response::Outcome;
 use cairn_wire::metadata::{Entry, Kept, Request, Response};
-use prost::Message as _;
 
 use super::failure::to_wire;
 use crate::quic::dispatch::{Abort, Handler, ServerCall};
@@ -175,7 +175,7 @@ impl Handler for MetadataHandler {
         let malformed = || Abort::Refuse(Refusal::Malformed);
         // The frame holds its part of the limit on request bytes until the call ends.
         let frame = call.next_frame().await?.ok_or_else(malformed)?;
-        let request = Request::decode(frame.payload()).map_err(|_| malformed())?;
+        let request = Request::from_bytes(frame.payload()).map_err(|_| malformed())?;
         let requested = request.call.ok_or_else(malformed)?;
         if !call_of(&requested, peer.node)
             .ok_or_else(malformed)?
@@ -200,7 +200,6 @@ impl Handler for MetadataHandler {
         }
         let outcome = done.unwrap_or_else(|error| Outcome::Failure(to_wire(error)));
         let outcome = Some(outcome);
-        call.send_long(Response { outcome }.encode_to_vec().into())
-            .await
+        call.send_long(Response { outcome }.to_bytes()).await
     }
 }
