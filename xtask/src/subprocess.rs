@@ -123,7 +123,8 @@ pub(crate) fn forget_this_package(command: &mut Command) {
 pub(crate) fn linting_cargo() -> Command {
     const SEPARATOR: &str = "__CLIPPY_HACKERY__";
     let mut command = cargo();
-    command.env(WORKSPACE_WRAPPER, "clippy-driver");
+    let wrapper = Path::new(env!("CARGO_MANIFEST_DIR")).join("lint-and-compile.sh");
+    command.env(WORKSPACE_WRAPPER, wrapper);
     command.env("CLIPPY_ARGS", format!("-D{SEPARATOR}warnings{SEPARATOR}"));
     command
 }
