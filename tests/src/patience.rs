@@ -8,7 +8,10 @@ use cairn_world::real::RealClock;
 /// The time limit of a wait. It only catches hangs, so it is far longer than a busy machine needs, also for a wait that
 /// includes the end of a session. Promises about durations are tested in simulated time.
 pub const HANG_LIMIT: Duration = Duration::from_mins(5);
-const TICK: Duration = Duration::from_millis(20);
+/// The pause between two attempts is a tenth of the time since the first, within these bounds. An attempt often starts a
+/// process, and that CPU time is missing in the other tests.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_millis(300);
 
 /// Measures a duration.
 #[derive(Debug)]
@@ -77,7 +80,7 @@ pub fn eventually<T>(
             Err(why) if watch.elapsed() > patience => {
                 panic!("not within {patience:?}: {what}: {why}")
             }
-            Err(_) => std::thread::sleep(TICK),
+            Err(_) => std::thread::sleep((watch.elapsed() / 10).clamp(PAUSE_MIN, PAUSE_MAX)),
         }
     }
 }
