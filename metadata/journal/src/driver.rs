@@ -4,7 +4,7 @@
 //! [`Front`] has the state that callers and readers use, and [`Back`] the state that only the writing side uses. To
 //! lock both, lock the back first.
 
-use cairn_world::{DiskFile, DiskLock, SHORTAGE_PAUSE, ignore_poison, lock};
+use cairn_world::{Disk, DiskFile, DiskLock, SHORTAGE_PAUSE, ignore_poison, lock};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
@@ -41,6 +41,7 @@ pub(super) struct Back {
 /// After a panic of a thread the data behind the locks is still consistent. `Front::failed` says whether the journal
 /// can be used.
 pub(super) struct Shared {
+    pub(super) disk: Arc<dyn Disk>,
     pub(super) settings: JournalSettings,
     pub(super) front: Mutex<Front>,
     pub(super) wake: Condvar,

@@ -64,6 +64,33 @@ impl Seed {
         digest.finalize()
     }
 
+    /// Finds a salt with which `block` is a valid header at `place`. A CRC is affine in its input, so 64 bits of salt are
+    /// the solution of a linear system, and they give every checksum the same value as the lost salt did.
+    ///
+    /// Any block has a solution. So `place` must be one that never holds a client's bytes, and the caller must verify the
+    /// group's payload with the result.
+    pub(super) fn solve_salt(&self, place: Place, block: &[u8]) -> Option<Self> {
+        let (head, tail) = block.first_chunk::<HEADER_LEN>()?.split_last_chunk::<8>()?;
+        let with = |bits: u64| Self {
+            salt: u128::from(bits).to_le_bytes(),
+            ..self.clone()
+        };
+        let constant = with(0).header_sum(place, head);
+        // Each row has a change of the checksum, and the bits of the salt that cause it.
+        let mut basis: Vec<(u64, u64)> = Vec::with_capacity(64);
+        let reduce = |basis: &[(u64, u64)], start: (u64, u64)| {
+            basis.iter().fold(start, |(change, bits), row| {
+                (change, bits).min((change ^ row.0, bits ^ row.1))
+            })
+        };
+        for bit in (0..64).map(|shift| 1 << shift) {
+            let change = with(bit).header_sum(place, head) ^ constant;
+            basis.push(reduce(&basis, (change, bit)));
+        }
+        let (rest, bits) = reduce(&basis, (u64::from_le_bytes(*tail) ^ constant, 0));
+        (rest == 0).then(|| with(bits))
+    }
+
     pub(super) fn payload_sum(&self, place: Place, lap: u64, number: u64, payload: &[u8]) -> u64 {
         let mut digest = self.digest(place);
         digest.update(&lap.to_le_bytes());
@@ -76,6 +103,15 @@ impl Seed {
 /// The checksum of an entry's payload. It stays in memory, to verify the payload when it is read.
 pub(super) fn entry_sum(payload: &[u8]) -> u64 {
     crc_fast::checksum(CrcAlgorithm::Crc64Nvme, payload)
+}
+
+/// The state of the log after a group. It tells what earlier groups contained, if those are lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Summary {
+    /// The index after the last entry, or after the last purged one.
+    pub(super) log_end: u64,
+    /// No group with a higher number has changed the vote or truncated the log.
+    pub(super) last_turn: u64,
 }
 
 /// A group header.
@@ -93,6 +129,8 @@ pub(super) struct GroupHeader {
     pub(super) payload_sum: u64,
     pub(super) seal: bool,
     pub(super) first: bool,
+    /// Releases up to 0.2.0 write none, and ignore it.
+    pub(super) summary: Option<Summary>,
 }
 
 impl GroupHeader {
@@ -115,7 +153,9 @@ impl GroupHeader {
         out.put_u32_le(self.payload_len);
         out.put_u32_le(flags);
         out.put_u64_le(self.payload_sum);
-        out.put_slice(&[0; 16]);
+        let summary = self.summary;
+        out.put_u64_le(summary.map_or(0, |summary| summary.log_end.saturating_add(1)));
+        out.put_u64_le(summary.map_or(0, |summary| summary.last_turn));
         let (head, mut tail) = bytes.split_at_mut(HEADER_LEN - 8);
         tail.put_u64_le(seed.header_sum(place, head));
         bytes
@@ -139,6 +179,8 @@ impl GroupHeader {
         let payload_len = rest.try_get_u32_le().ok()?;
         let flags = rest.try_get_u32_le().ok()?;
         let payload_sum = rest.try_get_u64_le().ok()?;
+        let log_end = rest.try_get_u64_le().ok()?.checked_sub(1);
+        let last_turn = rest.try_get_u64_le().ok()?;
         if flags & !(FLAG_SEAL | FLAG_FIRST) != 0 {
             return None;
         }
@@ -151,6 +193,7 @@ impl GroupHeader {
             payload_sum,
             seal: flags & FLAG_SEAL != 0,
             first: flags & FLAG_FIRST != 0,
+            summary: log_end.map(|log_end| Summary { log_end, last_turn }),
         })
     }
 }

@@ -40,9 +40,43 @@ impl Keeper {
         self.newest_lap = lap;
         Ok(())
     }
+
+    pub(super) fn has_invalid_slot(&self) -> bool {
+        self.slots.has_invalid_slot()
+    }
+
+    /// Writes the identity to a new file, which takes the place of a damaged or missing one on every replica of the disk.
+    pub(super) fn replace_file(
+        &mut self,
+        disk: &dyn Disk,
+        settings: &JournalSettings,
+    ) -> std::io::Result<()> {
+        let (name, value) = (name(settings), encode(true, &self.seed, self.newest_lap));
+        let unfinished = format!("{name}-new");
+        let mut slots = TwoSlot::create(disk, &unfinished, KIND, &value)?;
+        slots.write(&value)?;
+        disk.rename(&unfinished, &name)?;
+        self.slots = slots;
+        disk.sync_dir(&settings.dir)
+    }
 }
 
-fn name(settings: &JournalSettings) -> String {
+/// Makes the segments with this seed the journal, whatever the identity file contained. One write decides.
+pub(super) fn overwrite(
+    disk: &dyn Disk,
+    settings: &JournalSettings,
+    seed: &Seed,
+    newest_lap: u64,
+) -> Result<(), JournalError> {
+    let (name, value) = (name(settings), encode(true, seed, newest_lap));
+    let write = || match TwoSlot::open(disk, &name, KIND)? {
+        Some((mut slots, _)) => slots.write_both(&value),
+        None => TwoSlot::create(disk, &name, KIND, &value)?.write(&value),
+    };
+    write().map_err(|error| JournalError::failed("write identity", &error))
+}
+
+pub(super) fn name(settings: &JournalSettings) -> String {
     format!("{}/identity", settings.dir)
 }
 

@@ -295,6 +295,20 @@ impl LapRuns {
         self.runs.front().map_or(current, |(_, lap)| *lap)
     }
 
+    /// The index after the last entry, or after the last purged one.
+    pub(super) fn log_end(&self) -> u64 {
+        self.end.max(self.start)
+    }
+
+    /// Whether `record` would change the vote or remove entries from the end.
+    pub(super) fn is_turn(&self, record: &Record) -> bool {
+        match record {
+            Record::Vote(_) => true,
+            Record::Truncate(keep) => keep.map_or(0, |keep| keep.saturating_add(1)) < self.end,
+            Record::Committed(_) | Record::Purged(_) | Record::Entry(..) => false,
+        }
+    }
+
     /// Whether the entry at `index` was written.
     pub(super) fn reaches(&self, index: u64) -> bool {
         index < self.end

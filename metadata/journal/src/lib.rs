@@ -15,18 +15,22 @@
 //!   is durable.
 //! * *Recovery* reads every block. A bad group above the highest `durable_upto` was never acknowledged and is cut off.
 //!   A bad group at or below it was acknowledged, so the journal is damaged and does not open.
+//! * A [`Survey`] reads what is left of a damaged journal, and can replace it with a new one.
 //!
 //! | module | what it does |
 //! |---|---|
 //! | [`log`], [`reading`] | the handle for callers, and its reads |
 //! | [`driver`], [`writer`] | collect changes, and write them in groups |
 //! | [`opening`], [`recovery`], [`sweep`] | open a journal, and read it back |
+//! | [`survey`], [`copies`] | read a damaged journal, and combine its copies |
+//! | [`scrubbing`] | finds damage in an open journal |
 //! | [`renewal`] | replaces the files, so that removed entries leave no trace |
 //! | [`index`] | where each entry is |
 //! | [`segments`], [`format`], [`identity`], [`two_slot`] | the files and their contents |
 //!
 //! `docs/internals/formats/journal.md` describes the format.
 
+mod copies;
 mod driver;
 mod format;
 mod identity;
@@ -36,17 +40,28 @@ mod opening;
 mod reading;
 mod recovery;
 mod renewal;
+mod scrubbing;
 mod segments;
 mod settings;
+mod survey;
 mod sweep;
 pub mod two_slot;
 mod writer;
 
+pub use copies::mend;
 pub use log::{Done, Journal, JournalState, JournalUsage};
+pub use opening::lock;
 pub use settings::{Driver, JournalSettings};
+pub use survey::{NewLog, Survey};
 
 use bytes::Bytes;
 use cairn_wire::raft::Position;
+
+/// Whether a file in the directory of a journal is its identity or a segment.
+#[must_use]
+pub fn is_journal_file(name: &str) -> bool {
+    name == "identity" || segments::parse(name).is_some()
+}
 
 /// The position of an entry in the log, in the order of Raft's log ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -113,7 +128,7 @@ pub enum JournalError {
         /// The id of its member.
         node: u64,
     },
-    /// Acknowledged changes are lost. The member must not vote or acknowledge anything under its id any more.
+    /// The journal has lost acknowledged changes. A [`Survey`] tells which.
     #[error("the journal is damaged: {file} bytes {from}..{to}: {reason}")]
     Damaged {
         /// The path of the file on the disk.

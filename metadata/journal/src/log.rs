@@ -100,22 +100,8 @@ impl Journal {
             return Err(JournalError::Settings(fault));
         }
         let failed = |error: std::io::Error| JournalError::failed("open the journal", &error);
-        disk.create_dir(&settings.dir).map_err(failed)?;
-        disk.sync_dir("").map_err(failed)?;
-        // Segments must be overwritten in place, because a copy-on-write file system needs new space for every write.
-        if let Err(error) = disk.overwrite_in_place(&settings.dir) {
-            tracing::warn!(%error, "the journal's files cannot be overwritten in place, so the journal may fail on a full disk");
-        }
-        let held = disk
-            .lock(&format!("{}/lock", settings.dir))
-            .map_err(|error| {
-                if error.kind() == std::io::ErrorKind::WouldBlock {
-                    JournalError::Locked
-                } else {
-                    failed(error)
-                }
-            })?;
-        let (mut writer, index) = opening::open_or_create(disk, &settings, entropy)?;
+        let held = opening::lock(disk.as_ref(), &settings)?;
+        let (mut writer, index) = opening::open_or_create(disk.clone(), &settings, entropy)?;
         writer.segments.fill().map_err(failed)?;
         let front = Front {
             index,
@@ -134,6 +120,7 @@ impl Journal {
             lock: Some(held),
         };
         let shared = Arc::new(Shared {
+            disk,
             settings,
             front: Mutex::new(front),
             wake: Condvar::new(),
@@ -303,6 +290,12 @@ impl Journal {
             last: front.index.last(),
             entries: front.index.len(),
         }
+    }
+
+    /// The member that the journal belongs to.
+    #[must_use]
+    pub fn node_id(&self) -> u64 {
+        self.shared.settings.node_id
     }
 
     /// The space that the journal uses.

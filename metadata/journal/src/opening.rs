@@ -1,6 +1,6 @@
 //! Opens an existing journal, or creates a new one.
 
-use cairn_world::{Disk, Entropy};
+use cairn_world::{Disk, DiskLock, Entropy};
 use std::sync::Arc;
 
 use super::format::BLOCK;
@@ -9,6 +9,28 @@ use super::index::Index;
 use super::segments::Segments;
 use super::writer::Writer;
 use super::{JournalError, JournalSettings, recovery};
+
+/// Creates the directory of the journal if necessary, and locks it against other processes.
+///
+/// # Errors
+/// [`JournalError::Locked`], or the disk failed.
+pub fn lock(
+    disk: &dyn Disk,
+    settings: &JournalSettings,
+) -> Result<Box<dyn DiskLock>, JournalError> {
+    let failed = |error: std::io::Error| JournalError::failed("open the journal", &error);
+    disk.create_dir(&settings.dir).map_err(failed)?;
+    disk.sync_dir("").map_err(failed)?;
+    // Segments must be overwritten in place, because a copy-on-write file system needs new space for every write.
+    if let Err(error) = disk.overwrite_in_place(&settings.dir) {
+        tracing::warn!(%error, "the journal's files cannot be overwritten in place, so the journal may fail on a full disk");
+    }
+    disk.lock(&format!("{}/lock", settings.dir))
+        .map_err(|error| match error.kind() {
+            std::io::ErrorKind::WouldBlock => JournalError::Locked,
+            _ => failed(error),
+        })
+}
 
 pub(super) fn open_or_create(
     disk: Arc<dyn Disk>,
@@ -44,9 +66,9 @@ pub(super) fn open_or_create(
     Ok((writer, Index::new(settings.cache_len)))
 }
 
-fn no_identity(settings: &JournalSettings, reason: &str) -> JournalError {
+pub(super) fn no_identity(settings: &JournalSettings, reason: &str) -> JournalError {
     JournalError::Damaged {
-        file: format!("{}/identity", settings.dir),
+        file: identity::name(settings),
         from: 0,
         to: 2 * BLOCK as u64,
         reason: reason.to_owned(),

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cairn_store::access::is_damage;
-use cairn_world::lock;
+use cairn_world::{Access, DiskFile, OpenMode, lock};
 use std::ops::Range;
 
 use super::format::{self, Place};
@@ -10,7 +10,7 @@ use super::index::{Found, Location};
 use super::log::Journal;
 use super::settings::READ_AHEAD;
 use super::sweep::Window;
-use super::{JournalError, LogEntry};
+use super::{JournalError, LogEntry, segments};
 
 impl Journal {
     /// Reads the entries in `range`, up to `max_bytes` of payload but at least one.
@@ -71,10 +71,32 @@ impl Journal {
         lock(&self.shared.front).index.holds(index, serial)
     }
 
+    /// Reads the payload of an entry, from a replica of the disk if it is damaged on the first.
     fn load(&self, window: &mut Window, location: Location) -> Result<Bytes, JournalError> {
         let handle = lock(&self.shared.front).files.get(&location.file).cloned();
+        let name = || segments::name(&self.shared.settings.dir, location.file);
+        let loaded = self.load_from(window, handle.as_deref(), location);
+        loaded.or_else(|error| {
+            let replicas = self.shared.disk.replicas();
+            let good = replicas.iter().find_map(|disk| {
+                let file = disk
+                    .open(&name(), OpenMode::Existing, Access::Direct)
+                    .ok()?;
+                *window = Window::default();
+                self.load_from(window, Some(&*file), location).ok()
+            });
+            good.ok_or(error)
+        })
+    }
+
+    fn load_from(
+        &self,
+        window: &mut Window,
+        handle: Option<&dyn DiskFile>,
+        location: Location,
+    ) -> Result<Bytes, JournalError> {
         let damaged = |reason: String| JournalError::Damaged {
-            file: format!("{}/segment-{:06}", self.shared.settings.dir, location.file),
+            file: segments::name(&self.shared.settings.dir, location.file),
             from: location.offset,
             to: location.offset + u64::from(location.len),
             reason,
@@ -86,15 +108,15 @@ impl Journal {
             file: location.file,
             offset: location.offset,
         };
-        let payload = window
-            .read(handle.as_ref(), place, location.len as usize, READ_AHEAD)
-            .map_err(|error| {
-                if is_damage(&error) {
-                    damaged(error.to_string())
-                } else {
-                    JournalError::failed("read an entry", &error)
-                }
-            })?;
+        let mut read = |ahead| window.read(handle, place, location.len as usize, ahead);
+        // The bytes after the entry may be unreadable.
+        let payload = read(READ_AHEAD).or_else(|_| read(0)).map_err(|error| {
+            if is_damage(&error) {
+                damaged(error.to_string())
+            } else {
+                JournalError::failed("read an entry", &error)
+            }
+        })?;
         match payload {
             Some(payload) if format::entry_sum(&payload) == location.sum => Ok(payload),
             _ => Err(damaged("the checksum of an entry is wrong".to_owned())),

@@ -10,7 +10,7 @@ use super::format::{self, BLOCK, GroupHeader, HEADER_LEN, Place, Record, Seed};
 use super::identity::Keeper;
 use super::index::{Index, LapRuns, Location};
 use super::segments::Segments;
-use super::sweep::{Groups, Headers, headers, read_whole};
+use super::sweep::{Groups, Headers, headers, is_cut_short, read_whole};
 use super::writer::Writer;
 use super::{JournalError, JournalSettings};
 
@@ -30,7 +30,7 @@ struct Link {
 /// # Errors
 /// [`JournalError::Damaged`] if acknowledged changes are lost.
 pub(super) fn recover(
-    keeper: Keeper,
+    mut keeper: Keeper,
     mut segments: Segments,
     settings: &JournalSettings,
 ) -> Result<(Writer, Index), JournalError> {
@@ -43,28 +43,15 @@ pub(super) fn recover(
         return Err(lost(&segments, settings, &reason));
     }
     let mut walk = Walk::new(&seed, &segments, settings.cache_len);
-    for link in &chain {
-        walk.follow(link)?;
-        if walk.expected == 0 {
-            // The oldest lap must begin with its first group, which has the vote and the pointers.
-            return Err(walk.damage(&chain));
-        }
-    }
-    let durable_upto = chain
-        .iter()
-        .flat_map(|link| link.headers.values())
-        .map(|header| header.durable_upto)
-        .max()
-        .unwrap_or(0);
-    if has_lost_durable_group(&walk, durable_upto) {
-        return Err(walk.damage(&chain));
-    }
+    let durable_upto = walk.follow_all(&chain)?;
     let Walk {
         expected,
         end,
         last,
         index,
         runs,
+        last_turn,
+        used,
         ..
     } = walk;
     let (Some((current, lap, at)), Some(last)) = (end, last) else {
@@ -73,6 +60,13 @@ pub(super) fn recover(
     if durable_upto + 1 < expected {
         write_again(&segments, last, at)
             .map_err(|error| JournalError::failed("write the last group again", &error))?;
+    }
+    if keeper.has_invalid_slot() {
+        let noted = keeper.note_lap(keeper.newest_lap);
+        noted.map_err(|error| JournalError::failed("repair the identity", &error))?;
+    }
+    for (file, used) in used {
+        segments.set_used(file, used);
     }
     let pointers = index.pointers;
     let mut writer = Writer {
@@ -89,6 +83,7 @@ pub(super) fn recover(
         pointers,
         durable_oldest: 0,
         runs,
+        last_turn,
         sealed: false,
         short_of_space: false,
     };
@@ -225,6 +220,10 @@ struct Walk<'a> {
     last: Option<Place>,
     index: Index,
     runs: LapRuns,
+    /// The last group with a vote or a truncation.
+    last_turn: u64,
+    /// The end of the last group in each segment.
+    used: BTreeMap<u32, u64>,
 }
 
 impl<'a> Walk<'a> {
@@ -237,7 +236,34 @@ impl<'a> Walk<'a> {
             last: None,
             index: Index::new(cache_len),
             runs: LapRuns::default(),
+            last_turn: 0,
+            used: BTreeMap::new(),
         }
+    }
+
+    /// Replays the whole log. Returns the number of the last group that is known to have been durable.
+    fn follow_all(&mut self, chain: &[Link]) -> Result<u64, JournalError> {
+        for link in chain {
+            self.follow(link)?;
+            if self.expected == 0 {
+                // The oldest lap must begin with its first group, which has the vote and the pointers.
+                return Err(self.damage(chain));
+            }
+        }
+        let headers = chain.iter().flat_map(|link| link.headers.values());
+        let durable_upto = headers.map(|header| header.durable_upto).max().unwrap_or(0);
+        if has_lost_durable_group(self, durable_upto) {
+            return Err(self.damage(chain));
+        }
+        for link in chain {
+            let (file, segment) = (link.file, self.segments.get(link.file));
+            let len = segment.map_or(0, |segment| segment.len);
+            if is_cut_short(&link.headers, len, self.expected - 1) {
+                let place = Place { file, offset: len };
+                return Err(self.damaged(place, len, "the file is truncated"));
+            }
+        }
+        Ok(durable_upto)
     }
 
     fn follow(&mut self, link: &Link) -> Result<(), JournalError> {
@@ -267,6 +293,7 @@ impl<'a> Walk<'a> {
             self.expected += 1;
             self.end = Some((link.file, link.lap, at));
             self.last = Some(place);
+            self.used.insert(link.file, at);
         }
         Ok(())
     }
@@ -276,6 +303,9 @@ impl<'a> Walk<'a> {
             return false;
         };
         for (record, end) in records {
+            if self.runs.is_turn(&record) {
+                self.last_turn = header.number;
+            }
             self.runs.apply(&record, header.lap);
             match &record {
                 Record::Entry(position, bytes) => {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
+use super::format::BLOCK;
 use super::settings::SWEEP_LEN;
 use super::{JournalError, JournalSettings};
 
@@ -15,6 +16,8 @@ pub(super) struct Segment {
     pub(super) len: u64,
     /// The newest lap in the file; 0 if there is none.
     pub(super) lap: u64,
+    /// The end of the last durable group of that lap.
+    pub(super) used: u64,
     /// Whether the file is removed instead of being used again.
     is_retired: bool,
 }
@@ -75,8 +78,9 @@ impl Segments {
                 .map_err(|error| JournalError::failed(&name, &error))?;
             let segment = Segment {
                 file,
-                len,
+                len: whole_blocks(len),
                 lap: 0,
+                used: 0,
                 is_retired: false,
             };
             segments.files.insert(number, segment);
@@ -86,7 +90,7 @@ impl Segments {
 
     /// The path of a segment file on the disk.
     pub(super) fn name(&self, number: u32) -> String {
-        format!("{}/{PREFIX}{number:06}", self.dir)
+        name(&self.dir, number)
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -110,6 +114,13 @@ impl Segments {
     pub(super) fn set_lap(&mut self, number: u32, lap: u64) {
         if let Some(segment) = self.files.get_mut(&number) {
             segment.lap = lap;
+            segment.used = 0;
+        }
+    }
+
+    pub(super) fn set_used(&mut self, number: u32, used: u64) {
+        if let Some(segment) = self.files.get_mut(&number) {
+            segment.used = used;
         }
     }
 
@@ -167,6 +178,7 @@ impl Segments {
                     file: growing.file,
                     len: self.segment_len,
                     lap: 0,
+                    used: 0,
                     is_retired: false,
                 };
                 self.files.insert(number, segment);
@@ -251,7 +263,7 @@ impl Segments {
         }
         for number in &surplus {
             self.files.remove(number);
-            self.disk.remove(&self.name(*number))?;
+            self.remove(*number)?;
         }
         if !surplus.is_empty() {
             self.disk.sync_dir(&self.dir)?;
@@ -283,12 +295,20 @@ impl Segments {
         let done: Vec<u32> = done.map(|(number, _)| *number).collect();
         for number in &done {
             self.files.remove(number);
-            self.disk.remove(&self.name(*number))?;
+            self.remove(*number)?;
         }
         if !done.is_empty() {
             self.disk.sync_dir(&self.dir)?;
         }
         Ok(!done.is_empty())
+    }
+
+    /// Removes a file, unless somebody else has done so.
+    fn remove(&self, number: u32) -> io::Result<()> {
+        match self.disk.remove(&self.name(number)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
     }
 
     /// Removes all files of a journal that was not completely created.
@@ -300,7 +320,17 @@ impl Segments {
     }
 }
 
-fn parse(name: &str) -> Option<u32> {
+/// The length of a file without the rest of a block, which only a truncation leaves and direct I/O cannot read.
+pub(super) fn whole_blocks(len: u64) -> u64 {
+    len - len % BLOCK as u64
+}
+
+pub(super) fn name(dir: &str, number: u32) -> String {
+    format!("{dir}/{PREFIX}{number:06}")
+}
+
+/// The number of the segment with this file name.
+pub(super) fn parse(name: &str) -> Option<u32> {
     let digits = name.strip_prefix(PREFIX)?;
     if digits.len() < 6 || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;

@@ -72,7 +72,7 @@ pub(super) fn read_whole(
 }
 
 /// The result of a read; `None` if the disk has lost the data.
-fn readable<T>(read: io::Result<T>) -> io::Result<Option<T>> {
+pub(super) fn readable<T>(read: io::Result<T>) -> io::Result<Option<T>> {
     match read {
         Ok(read) => Ok(Some(read)),
         Err(error) if is_damage(&error) => Ok(None),
@@ -121,6 +121,45 @@ impl Window {
     }
 }
 
+/// Reads `len` bytes of a segment. `None` if the disk has lost some of them.
+pub(super) fn read_range(
+    window: &mut Window,
+    file: &dyn DiskFile,
+    place: Place,
+    len: u64,
+) -> io::Result<Option<Bytes>> {
+    let Ok(len) = usize::try_from(len) else {
+        return Ok(None);
+    };
+    let mut read = |ahead| readable(window.read(file, place, len, ahead));
+    if let Some(bytes) = read(SWEEP_LEN)? {
+        return Ok(bytes);
+    }
+    // The lost data may belong to another group, so read this range only.
+    read(0).map(Option::flatten)
+}
+
+/// The payload in the bytes of a group; `None` if its checksum is wrong.
+pub(super) fn payload_in(
+    seed: &Seed,
+    place: Place,
+    header: &GroupHeader,
+    group: &Bytes,
+) -> Option<Bytes> {
+    let end = HEADER_LEN + header.payload_len as usize;
+    let payload = group.get(HEADER_LEN..end)?;
+    let sum = seed.payload_sum(place, header.lap, header.number, payload);
+    (sum == header.payload_sum).then(|| group.slice(HEADER_LEN..end))
+}
+
+/// Whether a file of `len` bytes was truncated where the log ends, so that later groups may have been in it. `last` is the
+/// number of the last good group. The writer leaves a block for a seal after every group.
+pub(super) fn is_cut_short(headers: &Headers, len: u64, last: u64) -> bool {
+    headers.iter().any(|(at, header)| {
+        !header.seal && header.number >= last && at + header.disk_len() + BLOCK as u64 > len
+    })
+}
+
 /// Reads groups in their order.
 pub(super) struct Groups<'a> {
     seed: &'a Seed,
@@ -143,32 +182,12 @@ impl<'a> Groups<'a> {
         place: Place,
         header: &GroupHeader,
     ) -> Result<Option<Bytes>, JournalError> {
-        let group = self.read(place, header);
-        let group =
-            group.map_err(|error| JournalError::failed(&self.segments.name(place.file), &error))?;
-        Ok(group.and_then(|group| self.checked(place, header, &group)))
-    }
-
-    /// The bytes of a group; `None` if the disk has lost some.
-    fn read(&mut self, place: Place, header: &GroupHeader) -> io::Result<Option<Bytes>> {
         let Some(segment) = self.segments.get(place.file) else {
             return Ok(None);
         };
-        let Ok(len) = usize::try_from(header.disk_len()) else {
-            return Ok(None);
-        };
-        let mut read = |ahead| readable(self.window.read(&*segment.file, place, len, ahead));
-        if let Some(group) = read(SWEEP_LEN)? {
-            return Ok(group);
-        }
-        // The lost data may belong to another group, so read this one only.
-        read(0).map(Option::flatten)
-    }
-
-    fn checked(&self, place: Place, header: &GroupHeader, group: &Bytes) -> Option<Bytes> {
-        let end = HEADER_LEN + header.payload_len as usize;
-        let payload = group.get(HEADER_LEN..end)?;
-        let sum = (self.seed).payload_sum(place, header.lap, header.number, payload);
-        (sum == header.payload_sum).then(|| group.slice(HEADER_LEN..end))
+        let group = read_range(&mut self.window, &*segment.file, place, header.disk_len());
+        let group =
+            group.map_err(|error| JournalError::failed(&self.segments.name(place.file), &error))?;
+        Ok(group.and_then(|group| payload_in(self.seed, place, header, &group)))
     }
 }

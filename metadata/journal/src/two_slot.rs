@@ -4,9 +4,11 @@
 //! offset 0     slot for even sequence numbers   | magic | sequence | length | value | checksum |
 //! offset 4096  slot for odd sequence numbers    | ...                                          |
 //! ```
-//! A write replaces the older of the two values, so the newer one stays valid if the write is interrupted.
+//! A write replaces the older of the two values, so the newer one stays valid if the write is interrupted. If the
+//! newer slot is damaged later, the older value comes back. [`TwoSlot::write_both`] prevents that.
 
 use bytes::{Buf, BufMut};
+use cairn_store::access::is_damage;
 use cairn_world::{Access, AlignedBuf, Disk, DiskFile, OpenMode};
 use crc_fast::{CrcAlgorithm, Digest};
 use std::io;
@@ -25,6 +27,7 @@ pub struct TwoSlot {
     /// The checksum covers this name, so that one kind of file is never read as another.
     kind: &'static [u8],
     sequence: u64,
+    has_invalid_slot: bool,
 }
 
 impl TwoSlot {
@@ -52,6 +55,7 @@ impl TwoSlot {
             file,
             kind,
             sequence: 0,
+            has_invalid_slot: true,
         };
         slots.write(value)?;
         if let Err(error) = disk.sync_dir(parent(name)) {
@@ -63,7 +67,7 @@ impl TwoSlot {
     }
 
     /// Opens the file and reads its value. The file is `None` if it does not exist, and the value is `None` if neither
-    /// slot is valid.
+    /// slot is valid. A slot that the disk has lost is invalid.
     ///
     /// # Errors
     /// The disk fails.
@@ -77,17 +81,17 @@ impl TwoSlot {
             other => other?,
         };
         let mut newest: Option<(u64, Vec<u8>)> = None;
+        let mut has_invalid_slot = false;
         for slot in 0..2 {
             let mut block = AlignedBuf::zeroed(SLOT_LEN);
-            let read = file.read_at(block.as_mut_slice(), slot * SLOT_LEN as u64)?;
-            if read < SLOT_LEN {
-                continue;
-            }
-            if let Some((sequence, value)) = decode(kind, block.as_slice())
-                && sequence % 2 == slot
-                && newest.as_ref().is_none_or(|(best, _)| *best < sequence)
-            {
-                newest = Some((sequence, value));
+            let found = match file.read_at(block.as_mut_slice(), slot * SLOT_LEN as u64) {
+                Ok(SLOT_LEN) => decode(kind, block.as_slice()),
+                Err(error) if !is_damage(&error) => return Err(error),
+                Ok(_) | Err(_) => None,
+            };
+            match found {
+                Some(found) if found.0 % 2 == slot => newest = newest.max(Some(found)),
+                _ => has_invalid_slot = true,
             }
         }
         let sequence = newest.as_ref().map_or(0, |(sequence, _)| *sequence);
@@ -96,6 +100,7 @@ impl TwoSlot {
                 file,
                 kind,
                 sequence,
+                has_invalid_slot,
             },
             newest.map(|(_, value)| value),
         )))
@@ -112,8 +117,25 @@ impl TwoSlot {
         self.file
             .write_at(block.as_slice(), (sequence % 2) * SLOT_LEN as u64)?;
         self.file.sync()?;
+        // The other slot has the previous value, if there was one.
+        self.has_invalid_slot = self.sequence == 0;
         self.sequence = sequence;
         Ok(())
+    }
+
+    /// Replaces the value in both slots, so that damage to one of them cannot bring an older value back.
+    ///
+    /// # Errors
+    /// The disk fails, or the value is too long.
+    pub fn write_both(&mut self, value: &[u8]) -> io::Result<()> {
+        self.write(value)?;
+        self.write(value)
+    }
+
+    /// Whether a slot is damaged or was never written. It may have had a newer value than the other slot.
+    #[must_use]
+    pub fn has_invalid_slot(&self) -> bool {
+        self.has_invalid_slot
     }
 }
 

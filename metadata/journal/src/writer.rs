@@ -5,7 +5,7 @@ use cairn_world::{AlignedBuf, DiskFile, buggify, is_shortage};
 use std::collections::VecDeque;
 use std::io;
 
-use super::format::{self, BLOCK, GroupHeader, HEADER_LEN, Place, Record, Seed};
+use super::format::{self, BLOCK, GroupHeader, HEADER_LEN, Place, Record, Seed, Summary};
 use super::identity::Keeper;
 use super::index::{LapRuns, Location, Pointers, Serial};
 use super::log::Done;
@@ -51,6 +51,8 @@ pub(super) struct Writer {
     /// The vote and the pointers after the last group.
     pub(super) pointers: Pointers,
     pub(super) runs: LapRuns,
+    /// See [`Summary::last_turn`].
+    pub(super) last_turn: u64,
     /// The `oldest_lap` of the last durable group. Segments with older laps are free.
     pub(super) durable_oldest: u64,
     pub(super) sealed: bool,
@@ -68,7 +70,19 @@ impl Writer {
         segments
             .fill()
             .map_err(|error| JournalError::failed("make segments", &error))?;
-        let mut writer = Self {
+        let mut writer = Self::after_lap(0, seed, segments, group_len);
+        writer.write_group(&mut VecDeque::new(), None, &mut Written::default())?;
+        Ok(writer)
+    }
+
+    /// A writer for an empty log, whose first lap follows `newest_lap`.
+    pub(super) fn after_lap(
+        newest_lap: u64,
+        seed: Seed,
+        segments: Segments,
+        group_len: usize,
+    ) -> Self {
+        Self {
             seed,
             keeper: None,
             segments,
@@ -78,15 +92,14 @@ impl Writer {
             at: 0,
             last_len: 0,
             next_number: 1,
-            newest_lap: 0,
+            newest_lap,
             pointers: Pointers::default(),
             runs: LapRuns::default(),
-            durable_oldest: 1,
+            last_turn: 0,
+            durable_oldest: newest_lap + 1,
             sealed: false,
             short_of_space: false,
-        };
-        writer.write_group(&mut VecDeque::new(), None, &mut Written::default())?;
-        Ok(writer)
+        }
     }
 
     /// Takes as many records from `queue` as fit into one group, and makes them durable.
@@ -168,8 +181,18 @@ impl Writer {
     }
 
     fn apply(&mut self, record: &Record) {
+        if self.runs.is_turn(record) {
+            self.last_turn = self.next_number;
+        }
         self.pointers.apply(record);
         self.runs.apply(record, self.lap);
+    }
+
+    fn summary(&self) -> Summary {
+        Summary {
+            log_end: self.runs.log_end(),
+            last_turn: self.last_turn,
+        }
     }
 
     fn put(&mut self, place: Place, first: bool, payload: &[u8]) -> Result<(), JournalError> {
@@ -184,6 +207,7 @@ impl Writer {
                 .payload_sum(place, self.lap, self.next_number, payload),
             seal: false,
             first,
+            summary: Some(self.summary()),
         };
         self.write_durably(place, &header, payload)
             .map_err(|error| JournalError::failed("write a group", &error))?;
@@ -194,6 +218,7 @@ impl Writer {
         }
         self.last_len = header.disk_len();
         self.at += self.last_len;
+        self.segments.set_used(self.current, self.at);
         self.next_number += 1;
         self.durable_oldest = header.oldest_lap;
         self.sealed = false;
@@ -218,6 +243,7 @@ impl Writer {
             payload_sum: 0,
             seal: true,
             first: false,
+            summary: Some(self.summary()),
         };
         self.write_durably(place, &header, &[])
             .map_err(|error| JournalError::failed("seal the journal", &error))?;

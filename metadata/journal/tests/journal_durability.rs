@@ -13,5 +13,8 @@ mod flips;
 #[path = "journal_durability/model.rs"]
 mod model;
 #[cfg(test)]
+#[path = "journal_durability/survey.rs"]
+mod survey;
+#[cfg(test)]
 #[path = "journal_durability/threads.rs"]
 mod threads;

@@ -55,6 +55,10 @@ fn header() -> impl Strategy<Value = GroupHeader> {
                 payload_sum,
                 seal,
                 first,
+                summary: first.then_some(Summary {
+                    log_end: lap / 2,
+                    last_turn: number,
+                }),
             }
         })
 }
@@ -142,6 +146,7 @@ fn a_header_with_unknown_flags_is_invalid() {
         payload_sum: 0,
         seal: true,
         first: false,
+        summary: None,
     };
     let mut bytes = header.encode(&seed(), place);
     bytes[44] |= 0x80;
@@ -162,6 +167,7 @@ fn the_bytes_of_a_header_are_fixed() {
         payload_sum: 0x0102_0304_0506_0708,
         seal: false,
         first: true,
+        summary: None,
     };
     let bytes = header.encode(
         &seed(),
