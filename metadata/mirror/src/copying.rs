@@ -6,16 +6,18 @@ use std::io;
 use cairn_world::{Access, AlignedBuf, Disk, DiskFile, OpenMode};
 
 use super::{Folders, superblock};
-use cairn_snapshot::is_finished_file;
+use cairn_snapshot::{is_finished_file, is_own_file};
 
 /// Bytes that are compared and written at a time.
 const BLOCK_LEN: usize = 1 << 20;
+/// Bytes that are read at a time around an unreadable spot.
+const PAGE_LEN: usize = 4_096;
 /// The lock file of the log, which is not copied.
 pub(super) const LOCK: &str = "lock";
 
-/// Whether a file belongs to its disk and is not copied.
+/// Whether a file belongs to its disk or to another program, and is not copied.
 pub(super) fn is_private(file: &str) -> bool {
-    [LOCK, super::LOCK, superblock::FILE].contains(&file)
+    [LOCK, super::LOCK, superblock::FILE].contains(&file) || !is_own_file(file)
 }
 
 fn path(folder: &str, file: &str) -> String {
@@ -49,8 +51,7 @@ pub(super) fn are_equal(one: &dyn Disk, other: &dyn Disk, folders: &Folders) -> 
         for name in &names {
             let (one, other) = (open(one, name)?, open(other, name)?);
             let may_differ = folder != folders.snapshots;
-            if one.len()? != other.len()? || (may_differ && !differing(&*one, &*other)?.is_empty())
-            {
+            if one.len()? != other.len()? || (may_differ && differ(&*one, &*other)?) {
                 return Ok(false);
             }
         }
@@ -90,9 +91,13 @@ pub(super) fn copy(
         for old in files(to, folder)?.difference(&names) {
             to.remove(old)?;
         }
-        let is_trusted = was_complete && folder == folders.snapshots;
+        let before = match (was_complete, folder == folders.snapshots) {
+            (true, true) => Before::EqualIfSameLength,
+            (true, false) => Before::EqualWhereSynced,
+            (false, _) => Before::Unknown,
+        };
         for name in &names {
-            copy_file(open(from, name)?.as_ref(), to, name, is_trusted)?;
+            copy_file(open(from, name)?.as_ref(), to, name, before)?;
         }
         to.sync_dir(folder)?;
     }
@@ -111,7 +116,7 @@ pub(super) fn complete_snapshots(
         let good = open(from, name)?;
         if open(to, name).and_then(|file| file.len()).unwrap_or(0) < good.len()? {
             to.create_dir(&folders.snapshots)?;
-            copy_file(good.as_ref(), to, name, false)?;
+            copy_file(good.as_ref(), to, name, Before::Unknown)?;
         }
     }
     Ok(())
@@ -127,7 +132,15 @@ pub(super) fn clear(disk: &dyn Disk, folders: &Folders) -> io::Result<()> {
     Ok(())
 }
 
-fn copy_file(from: &dyn DiskFile, disk: &dyn Disk, name: &str, is_trusted: bool) -> io::Result<()> {
+/// What is known about a file before it is overwritten with its original.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Before {
+    Unknown,
+    EqualWhereSynced,
+    EqualIfSameLength,
+}
+
+fn copy_file(from: &dyn DiskFile, disk: &dyn Disk, name: &str, known: Before) -> io::Result<()> {
     let to = match open(disk, name) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             disk.open(name, OpenMode::CreateNew, Access::Buffered)?
@@ -135,7 +148,7 @@ fn copy_file(from: &dyn DiskFile, disk: &dyn Disk, name: &str, is_trusted: bool)
         opened => opened?,
     };
     let (len, before) = (from.len()?, to.len()?);
-    if is_trusted && len == before {
+    if known == Before::EqualIfSameLength && len == before {
         return Ok(());
     }
     if before > len {
@@ -144,28 +157,52 @@ fn copy_file(from: &dyn DiskFile, disk: &dyn Disk, name: &str, is_trusted: bool)
         // The log relies on reserved space, so the length alone is not enough.
         to.allocate(before, len - before)?;
     }
-    let mut block = AlignedBuf::zeroed(BLOCK_LEN);
-    for offset in differing(from, &*to)? {
-        let read = read(from, &mut block, offset)?;
-        to.write_at(block.as_slice().get(..read).unwrap_or_default(), offset)?;
+    let mut blocks = [BLOCK_LEN; 2].map(AlignedBuf::zeroed);
+    let mut pages = [PAGE_LEN; 2].map(AlignedBuf::zeroed);
+    for offset in (0..len).step_by(BLOCK_LEN) {
+        let [ours, theirs] = &mut blocks;
+        if let Ok(bytes) = read(from, ours, offset) {
+            write_if_different(bytes, &*to, theirs, offset)?;
+            continue;
+        }
+        for offset in (offset..len.min(offset + BLOCK_LEN as u64)).step_by(PAGE_LEN) {
+            let [ours, theirs] = &mut pages;
+            match read(from, ours, offset) {
+                Ok(bytes) => write_if_different(bytes, &*to, theirs, offset)?,
+                // The copy has the only readable version of this page, and must not be given up for that.
+                Err(_) if known == Before::EqualWhereSynced && before == len => {}
+                Err(error) => return Err(error),
+            }
+        }
     }
     to.sync()
 }
 
-/// The offsets of the blocks in which two files of the same length differ.
-fn differing(one: &dyn DiskFile, other: &dyn DiskFile) -> io::Result<Vec<u64>> {
-    let mut blocks = [AlignedBuf::zeroed(BLOCK_LEN), AlignedBuf::zeroed(BLOCK_LEN)];
-    let mut differing = Vec::new();
-    for offset in (0..one.len()?).step_by(BLOCK_LEN) {
-        let [left, right] = &mut blocks;
-        let (left_len, right_len) = (read(one, left, offset)?, read(other, right, offset)?);
-        if left.as_slice().get(..left_len) != right.as_slice().get(..right_len) {
-            differing.push(offset);
-        }
+/// An unreadable spot is written too, which makes the disk replace it.
+fn write_if_different(
+    bytes: &[u8],
+    to: &dyn DiskFile,
+    buffer: &mut AlignedBuf,
+    offset: u64,
+) -> io::Result<()> {
+    match read(to, buffer, offset) {
+        Ok(found) if found == bytes => Ok(()),
+        _ => to.write_at(bytes, offset),
     }
-    Ok(differing)
 }
 
-fn read(file: &dyn DiskFile, block: &mut AlignedBuf, offset: u64) -> io::Result<usize> {
-    file.read_at(block.as_mut_slice(), offset)
+/// Whether two files of the same length differ.
+fn differ(one: &dyn DiskFile, other: &dyn DiskFile) -> io::Result<bool> {
+    let [mut left, mut right] = [BLOCK_LEN; 2].map(AlignedBuf::zeroed);
+    for offset in (0..one.len()?).step_by(BLOCK_LEN) {
+        if read(one, &mut left, offset)? != read(other, &mut right, offset)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn read<'a>(file: &dyn DiskFile, block: &'a mut AlignedBuf, offset: u64) -> io::Result<&'a [u8]> {
+    let len = file.read_at(block.as_mut_slice(), offset)?;
+    Ok(block.as_slice().get(..len).unwrap_or_default())
 }

@@ -15,6 +15,7 @@
 
 mod copying;
 mod mirrored;
+mod read_only;
 mod replicas;
 mod superblock;
 mod writer_thread;
@@ -25,6 +26,7 @@ use std::sync::Arc;
 
 use cairn_world::{Disk, DiskLock, Entropy};
 
+pub use read_only::ReadOnlyCopies;
 pub use superblock::claim;
 
 use mirrored::Mirrored;
@@ -129,11 +131,22 @@ impl Copies {
     }
 }
 
+/// The places of the disks that have a complete copy, according to the superblocks. Nothing is written.
+///
+/// # Errors
+/// See [`MirrorError`].
+pub fn complete_copies(
+    disks: &[Arc<dyn Disk>],
+    folders: &Folders,
+) -> Result<Vec<usize>, MirrorError> {
+    superblock::complete(&read_superblocks(disks, folders)?.0)
+}
+
 /// Opens the metadata on `disks`, and keeps it on as many of them as `copies` says. A single disk that was never part
 /// of a mirror is returned as it is.
 ///
-/// `ends` returns the term and index at which the log on a disk ends, and may repair the end. It is called if complete
-/// copies differ, before one is overwritten with another.
+/// `ends` returns the term and index at which the log on a disk ends, and may repair the complete copies. It is called if
+/// these differ, before one is overwritten with another.
 ///
 /// # Errors
 /// See [`MirrorError`].
@@ -262,8 +275,9 @@ fn source(
     }
     let (mut best, mut why) = (None, String::new());
     for (at, disk) in all {
+        let end = ends(Arc::clone(disk));
         let is_readable = copying::are_equal(disk.as_ref(), disk.as_ref(), folders).is_ok();
-        match ends(Arc::clone(disk)) {
+        match end {
             Ok(end) => best = best.max(Some((is_readable, end, Reverse(at)))),
             Err(error) => {
                 tracing::error!(target: LOG_TARGET, ?disk, error, "the metadata here is damaged");

@@ -110,9 +110,16 @@ impl Disk for Mirrored {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        watched(&self.replicas, self.replicas.first.remove(name))?;
-        self.send(name, |disk, name| disk.remove(name));
-        Ok(())
+        // Any one of the disks may have lost the file.
+        let is_missing = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
+        let removed = watched(&self.replicas, self.replicas.first.remove(name));
+        if removed.as_ref().err().is_none_or(is_missing) {
+            self.send(name, move |disk, name| match disk.remove(name) {
+                Err(error) if is_missing(&error) => Ok(()),
+                removed => removed,
+            });
+        }
+        removed
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {

@@ -84,7 +84,7 @@ impl Replica {
     fn write_superblock(&self, superblock: &Superblock) {
         let (slot, bytes) = (Arc::clone(&self.superblock), superblock.encode(self.number));
         self.superblocks
-            .send(0, Box::new(move |_| lock(&slot).write(&bytes)));
+            .send(0, Box::new(move |_| lock(&slot).write_both(&bytes)));
     }
 }
 
@@ -236,7 +236,7 @@ impl Replicas {
             let next = (announced.superblock).changed(complete, self.entropy.as_ref());
             if announced.is_first_complete {
                 let bytes = next.encode(announced.number);
-                announced.slot.write(&bytes)?;
+                announced.slot.write_both(&bytes)?;
             }
             self.all.iter().for_each(|one| one.write_superblock(&next));
             // If one of these writes fails, the next round leaves its disk out.

@@ -187,7 +187,7 @@ pub fn claim(disk: &dyn Disk, now: u64, entropy: &dyn Entropy) -> io::Result<()>
         events: before.events.saturating_add(HISTORY_MAX as u64).max(now),
         ..Superblock::default()
     };
-    slot.write(&claimed.changed(vec![own], entropy).encode(own))
+    slot.write_both(&claimed.changed(vec![own], entropy).encode(own))
 }
 
 #[cfg(test)]

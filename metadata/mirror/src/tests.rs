@@ -230,6 +230,52 @@ fn a_superblock_that_could_not_be_written_is_written_again() {
 }
 
 #[test]
+fn foreign_files_are_neither_copied_nor_removed_nor_taken_for_a_log() {
+    let all = disks(3);
+    drop(opened(&all[..2], 1).0.create_dir("snapshots"));
+    all[2].create_dir("log").unwrap();
+    for (disk, name) in all.iter().zip(["log/._1", "log/Thumbs.db", "log/.nfs0001"]) {
+        write(disk, name, b"foreign").unwrap();
+        disk.inject(Fault::new(FaultOn::Open).named(name).refused().lasting());
+    }
+    let (disk, _) = opened(&all, 2);
+    write(disk.as_ref(), "log/1", b"entries").unwrap();
+    drop(disk);
+    assert_eq!(open_mirror(&all, 3, 3).unwrap().copies().count(), 3);
+    let names = all.iter().flat_map(|disk| disk.list("log").unwrap());
+    let foreign: Vec<_> = names.filter(|name| name.contains('.')).collect();
+    assert_eq!(foreign, ["._1", "Thumbs.db", ".nfs0001"]);
+}
+
+#[test]
+fn one_bad_slot_of_a_superblock_does_not_bring_an_old_copy_back() {
+    for (slot, is_unreadable) in [(0, false), (4_096, false), (0, true), (4_096, true)] {
+        let all = disks(2);
+        write(opened(&all, 1).0.as_ref(), "log/1", b"old").unwrap();
+        write(opened(&all[1..], 2).0.as_ref(), "log/1", b"new").unwrap();
+        if is_unreadable {
+            let fault = Fault::new(FaultOn::Read).named("mirror");
+            all[1].inject(fault.within(slot..slot + 512).lasting());
+        } else {
+            all[1].poke("mirror", slot, &[0; 512]).unwrap();
+        }
+        assert_eq!(read(opened(&all, 3).0.as_ref(), "log/1"), b"new");
+    }
+}
+
+#[test]
+fn copies_with_different_unreadable_spots_are_all_kept() {
+    let all = disks(2);
+    write(opened(&all, 1).0.as_ref(), "log/1", &[7; 3 * 4_096]).unwrap();
+    for (disk, at) in all.iter().zip([4_096, 8_192]) {
+        let fault = Fault::new(FaultOn::Read).named("log/1");
+        disk.inject(fault.within(at..at + 512).lasting());
+    }
+    assert_eq!(open_mirror(&all, 2, 2).unwrap().copies().count(), 2);
+    assert_eq!(all[1].peek("log/1", 4_096, 2).unwrap(), [7; 2]);
+}
+
+#[test]
 fn a_second_process_cannot_use_the_disks() {
     let all = disks(3);
     let (_used, _) = opened(&all[..2], 1);

@@ -23,7 +23,7 @@ mod writer;
 pub use incoming::Incoming;
 pub use manifest::{CheckpointManifest, CheckpointOrigin};
 pub use reader::SnapshotHandle;
-pub use shelf::{Shelf, checkpoint_number, is_finished_file};
+pub use shelf::{Shelf, checkpoint_number, is_finished_file, is_own_file};
 pub use tables::table_name;
 pub use writer::RowStream;
 
@@ -76,6 +76,16 @@ pub enum SnapshotError {
 }
 
 impl SnapshotError {
+    /// Whether the content of the snapshot is wrong or lost. After other errors the snapshot can be intact.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        match self {
+            Self::Damaged { .. } => true,
+            Self::Io { error, .. } => cairn_store::access::is_damage(error),
+            Self::Store(_) | Self::RowTooLong { .. } => false,
+        }
+    }
+
     fn damaged(name: &str, at: u64, reason: &'static str) -> Self {
         let name = name.to_owned();
         Self::Damaged { name, at, reason }

@@ -24,6 +24,14 @@ pub fn checkpoint_number(path: &str) -> Option<u64> {
         .ok()
 }
 
+/// Whether a file of the metadata can have this name. Other programs leave files such as `.nfs0001`, `Thumbs.db` and
+/// `checkpoint-1.bak`, which are neither read, copied nor removed.
+#[must_use]
+pub fn is_own_file(name: &str) -> bool {
+    let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+    name.bytes().all(is_plain)
+}
+
 /// Whether this is the name of a table, a manifest or a file of rows. Such a file was complete when it got its name.
 #[must_use]
 pub fn is_finished_file(name: &str) -> bool {
@@ -84,7 +92,8 @@ impl Shelf {
         disk.sync_dir("").map_err(io)?;
         // The log may have been purged because of one of these snapshots, so their names must be durable.
         disk.sync_dir(dir).map_err(io)?;
-        let files = disk.list(dir).map_err(io)?;
+        let mut files = disk.list(dir).map_err(io)?;
+        files.retain(|file| is_own_file(file));
         let state = State {
             checkpoints: files
                 .iter()
@@ -250,9 +259,10 @@ impl Shelf {
         drop(state);
         names.extend(surplus.iter().map(|snapshot| snapshot.name().to_owned()));
         for name in &names {
-            self.disk
-                .remove(name)
-                .map_err(SnapshotError::in_file(name))?;
+            match self.disk.remove(name) {
+                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                removed => removed.map_err(SnapshotError::in_file(name))?,
+            }
         }
         if !names.is_empty() {
             self.disk
