@@ -33,6 +33,10 @@ const TOO_LONG: &str = "the check took too long";
 const SOME_UNREADABLE: &str = "so many disks are away that some objects may be unreadable";
 const DATA_UNREADABLE: &str =
     "some data has too few shards to be read: `cairn admin repair` says how much";
+const METADATA_UNREADABLE: &str =
+    "some metadata cannot be read: `cairn admin cluster` says whether it is being repaired";
+/// The leader lists this task while it cannot read some rows.
+const METADATA_REPAIR: &str = "metadata-repair";
 const LACKS_SHARDS: &str =
     "some data lacks shards: `cairn admin repair` says what it still survives";
 
@@ -67,6 +71,7 @@ struct LeaderReport {
     least_spare: Option<i32>,
     /// Why the metadata may not take new objects.
     refusal: Option<&'static str>,
+    has_damaged_rows: bool,
 }
 
 /// The last results. Anyone can call these endpoints at any rate, and a check contacts every disk.
@@ -147,6 +152,9 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
         Judged {
             reads: Err(why), ..
         } => (StatusCode::SERVICE_UNAVAILABLE, "unavailable", Some(why)),
+        _ if leader.has_damaged_rows => {
+            (StatusCode::OK, "degraded", Some(METADATA_UNREADABLE.into()))
+        }
         Judged {
             reads_everything: false,
             ..
@@ -218,11 +226,13 @@ async fn ask_leader(inner: &AppState) -> LeaderReport {
             LeaderReport {
                 least_spare: state.least_spare,
                 refusal: RepairInfo::metadata_full(&state),
+                has_damaged_rows: state.tasks.iter().any(|task| task.name == METADATA_REPAIR),
             }
         }
         () = inner.clock.sleep(tuning::READY_PATIENCE) => LeaderReport {
             least_spare: None,
             refusal: Some("the leader of the metadata does not answer"),
+            has_damaged_rows: false,
         },
     }
 }

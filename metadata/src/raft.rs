@@ -16,12 +16,14 @@
 //! | module | what it does |
 //! |---|---|
 //! | [`host`] | opens a member and stops it |
+//! | [`opening`], [`salvage`] | open the files, and continue from what is intact in damaged ones |
 //! | [`types`], [`messages`] | openraft's types, and their encoding |
 //! | [`log_storage`], [`applier`] | the journal and the state machine behind openraft's traits |
 //! | [`commit`], [`stores`] | turn applied entries into batches, and write them |
 //! | [`proposals`], [`reads`] | propose entries, confirm linearizable reads |
 //! | [`housekeeping`] | syncs the store, builds snapshots, purges the log |
-//! | [`checkpoints`], [`scrubbing`] | say when a checkpoint is due, verify and repair tables |
+//! | [`checkpoints`] | says when a checkpoint is due |
+//! | [`scrubbing`], [`healing`] | verify the tables and the journal, and repair them while the member runs |
 //! | [`conflicts`] | drops log entries that a received snapshot contradicts |
 //! | [`network`], [`transport`] | call other members |
 //! | [`receiving`], [`appending`] | answer their calls |
@@ -44,6 +46,7 @@ mod errors;
 mod forced;
 mod gateways;
 mod generations;
+mod healing;
 mod host;
 mod housekeeping;
 mod last_time;
@@ -53,6 +56,7 @@ mod master_key;
 mod members;
 mod messages;
 pub mod network;
+mod opening;
 mod proposals;
 mod reads;
 mod rebuild;
@@ -60,6 +64,7 @@ mod receiving;
 mod renewal;
 mod room;
 mod rows;
+mod salvage;
 mod scrubbing;
 mod sending;
 mod settings;
@@ -78,7 +83,7 @@ pub use errors::{
 };
 pub(crate) use forced::begin_after;
 pub use forced::{become_only_voter, look_at_log};
-pub use generations::{FormerGeneration, StoreFactory};
+pub use generations::{FormerGeneration, StoreFactory, generation_number};
 pub use host::RaftHost;
 pub use last_time::last_time;
 pub use log_storage::LogStorage;
@@ -86,6 +91,7 @@ pub(crate) use master_key::LeaderVote;
 pub use members::Members;
 pub(crate) use room::Room;
 pub use rows::{RunningHash, StateHash};
+pub use salvage::{Assessment, Condition, Damage, Loss, Remedy};
 pub use settings::RaftSettings;
 pub use transport::{RaftTransport, TransportError};
 pub use types::{EntryBytes, Reply, TypeConfig};

@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use cairn_maintenance::level::draw_site;
 use cairn_wire::Codec as _;
 use cairn_wire::metadata::entry::Command;
@@ -87,6 +88,13 @@ pub fn restore(
     alone: &Member,
     at_least: u16,
 ) -> Result<LogPosition, ForceError> {
+    let bump = next_generation(alone, at_least, entropy);
+    become_only_voter(settings, disk, entropy, alone, bump)
+}
+
+/// The proposal that begins the next generation, but at least generation `at_least`, with `alone` as the only voter.
+#[must_use]
+pub fn next_generation(alone: &Member, at_least: u16, entropy: &dyn Entropy) -> Bytes {
     let bump = BumpGeneration {
         at_least: at_least.into(),
         voter: alone.id,
@@ -99,5 +107,5 @@ pub fn restore(
         command: Some(Command::BumpGeneration(bump)),
         ..Entry::default()
     };
-    become_only_voter(settings, disk, entropy, alone, entry.to_bytes())
+    entry.to_bytes()
 }

@@ -415,9 +415,7 @@ impl MetadataService for Metadata {
             if !self.host.is_leader() {
                 return Err(self.not_leader());
             }
-            let mut state = self.repair_state(view).await?;
-            state.tasks = self.task_states();
-            let answer = Some(Kind::Repair(state));
+            let answer = Some(Kind::Repair(self.repair_answer(view).await?));
             return Ok(Answer { answer });
         }
         if let Some(Asked::PlanCoding(asked)) = query.query {

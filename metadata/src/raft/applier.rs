@@ -1,14 +1,15 @@
 //! Implements openraft's state machine and snapshot builder.
 
 use cairn_store::View;
-use cairn_world::{SHORTAGE_PAUSE, buggify, is_shortage, lock};
+use cairn_world::{SHORTAGE_PAUSE, buggify, is_shortage};
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use super::StateMachine;
+use super::healing::Healer;
 use super::network::RaftSnapshot;
 use super::rows;
 use super::settings::{APPLY_BYTES, APPLY_ENTRIES};
@@ -45,8 +46,8 @@ impl Group {
 /// The state machine that openraft calls. It passes committed entries in groups to the [`StateMachine`].
 pub struct Applier {
     stores: Arc<Stores>,
-    /// Only used through `&mut self`. The mutex makes the type `Sync`, which openraft requires.
-    machine: Mutex<Box<dyn StateMachine>>,
+    /// Has the state machine.
+    pub(super) healer: Arc<Healer>,
     /// Entries are applied only after they are durable in the journal, so that the store never gets ahead of it. On a
     /// follower an entry may be committed by the others before it is durable here.
     journal: Option<Journal>,
@@ -67,8 +68,8 @@ impl Applier {
         journal: Option<Journal>,
     ) -> Self {
         Self {
+            healer: Arc::new(Healer::new(stores.clone(), machine, journal.clone())),
             stores,
-            machine: Mutex::new(machine),
             journal,
         }
     }
@@ -92,13 +93,16 @@ impl Applier {
                 .await
                 .map_err(io::Error::other)?;
         }
+        let mut may_heal = true;
         let replies = loop {
-            let applied = self
-                .stores
-                .apply(lock(&self.machine).as_mut(), &group.entries);
+            let repairs = self.healer.repairs();
+            let mut machine = self.healer.machine.lock().await;
+            let applied = self.stores.apply(machine.as_mut(), &group.entries);
+            drop(machine);
             match applied {
                 // The store could not open a table. Only real stores have files, so the time is real too.
                 Err(error) if is_shortage(&error) => tokio::time::sleep(SHORTAGE_PAUSE).await,
+                Err(_) if may_heal && self.healer.heal_since(repairs).await => may_heal = false,
                 applied => break applied?,
             }
         };
@@ -149,8 +153,9 @@ impl RaftStateMachine<TypeConfig> for Applier {
         snapshot: SnapshotHandle,
     ) -> Result<(), io::Error> {
         let stores = self.stores.clone();
+        let mut machine = self.healer.machine.lock().await;
         blocking(self.stores.inline, move || stores.install(&snapshot)).await?;
-        lock(&self.machine)
+        machine
             .reset(self.stores.view().as_ref())
             .map_err(io::Error::other)
     }

@@ -3,6 +3,7 @@
 use openraft::BasicNode;
 
 use super::LogPosition;
+use super::salvage::Damage;
 use crate::journal::{JournalError, JournalUsage};
 use crate::snapshot::SnapshotError;
 
@@ -30,8 +31,11 @@ pub enum OpenError {
     /// The journal cannot be opened.
     #[error(transparent)]
     Journal(#[from] JournalError),
-    /// The journal has lost entries that the store has applied. The member can join again under a new id, and `cairn
-    /// doctor` shows what is left.
+    /// Acknowledged changes may be missing, or the member cannot prove that it keeps its promises. Its files are as they
+    /// were.
+    #[error("{}", .0.cause)]
+    Damaged(Box<Damage>),
+    /// The journal has lost entries that the store has applied.
     #[error("store and journal do not fit: {0}")]
     Mismatch(String),
     /// The store is lost, and there is no snapshot to rebuild it from. Another member has to send one.

@@ -113,7 +113,7 @@ pub(crate) fn begin_after(
 }
 
 /// Creates the two entries after `last`. The function is pure.
-fn entries_behind(
+pub(super) fn entries_behind(
     last: LogPosition,
     voted: u64,
     alone: &Member,

@@ -52,6 +52,11 @@ pub trait StoreFactory: Send + Sync + 'static {
         Ok(store)
     }
 
+    /// The names of the stores that exist, as far as the engine can list them.
+    fn existing(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Whether a store exists, and is known to have no readers.
     fn is_closed(&self, _name: &str) -> bool {
         false
@@ -79,6 +84,35 @@ fn name(number: u64) -> String {
     format!("gen-{number}")
 }
 
+/// The number of the generation with this name. `None` for other names.
+#[must_use]
+pub fn generation_number(store: &str) -> Option<u64> {
+    let number = store.strip_prefix("gen-")?.parse().ok()?;
+    (name(number) == store).then_some(number)
+}
+
+/// The generation in use according to its file, or according to the stores if damage may have taken the newest number from
+/// that file. Of two stores the older one is taken, because the newer one may be unfinished.
+fn in_use(found: Option<&(TwoSlot, Option<u64>)>, stores: &dyn StoreFactory) -> Option<u64> {
+    let recorded = found.and_then(|(_, number)| *number);
+    if recorded.is_some() && found.is_some_and(|(file, _)| !file.has_invalid_slot()) {
+        return recorded;
+    }
+    let names = stores.existing();
+    let existing = names.iter().filter_map(|name| generation_number(name));
+    let existing = existing.min_by_key(|number| (Some(*number) != recorded, *number));
+    existing.or(recorded)
+}
+
+/// The name of the store in use, if there is one. Nothing is written.
+pub(super) fn find(
+    disk: &dyn Disk,
+    file: &str,
+    stores: &dyn StoreFactory,
+) -> io::Result<Option<String>> {
+    Ok(in_use(number_in(disk, file, KIND)?.as_ref(), stores).map(name))
+}
+
 fn io_error(error: StoreError) -> io::Error {
     io::Error::other(error)
 }
@@ -101,15 +135,22 @@ impl Generations {
         file: &str,
         stores: Arc<dyn StoreFactory>,
     ) -> io::Result<Self> {
-        let (pointer, number) = match number_in(disk.as_ref(), file, KIND)? {
-            Some((pointer, Some(number))) => (pointer, number),
-            _ => {
+        let found = number_in(disk.as_ref(), file, KIND)?;
+        let number = match in_use(found.as_ref(), stores.as_ref()) {
+            Some(number) => number,
+            None => {
                 // A store under the first name was never taken into use.
                 stores.remove(&name(1)).map_err(io_error)?;
-                let pointer = TwoSlot::create(disk.as_ref(), file, KIND, &1u64.to_le_bytes())?;
-                (pointer, 1)
+                1
             }
         };
+        let mut pointer = match found {
+            Some((pointer, Some(_))) => pointer,
+            _ => TwoSlot::create(disk.as_ref(), file, KIND, &number.to_le_bytes())?,
+        };
+        if pointer.has_invalid_slot() {
+            pointer.write(&number.to_le_bytes())?;
+        }
         Ok(Self {
             stores,
             disk,
@@ -123,6 +164,11 @@ impl Generations {
     /// Notes that the generation in use could not be read. The next start checks every row of it.
     pub(super) fn doubt(&self) -> io::Result<()> {
         self.write_doubted(self.number)
+    }
+
+    /// Makes the next generation verify the tables that it takes from the one in use.
+    pub(super) fn distrust(&mut self) {
+        self.is_accepted = false;
     }
 
     /// Notes that the generation in use is good.
@@ -195,10 +241,15 @@ impl Generations {
     /// returns.
     pub(super) fn switch(&mut self) -> io::Result<()> {
         let next = self.number + 1;
-        self.pointer.write(&next.to_le_bytes())?;
+        self.pointer.write_both(&next.to_le_bytes())?;
         self.number = next;
         self.is_accepted = true;
         Ok(())
+    }
+
+    /// Removes the next generation, which could not be completed.
+    pub(super) fn remove_next(&self) -> Result<(), StoreError> {
+        self.stores.remove(&name(self.number + 1))
     }
 
     /// Removes the generation before the one in use, which must have no readers left.

@@ -16,20 +16,20 @@ use super::agreement::Comparer;
 use super::appending::WaitingRequests;
 use super::applier::{Applier, blocking};
 use super::clocks::{Clocks, watch_clocks};
-use super::conflicts;
 use super::errors::{InitializeError, Member, OpenError, RaftMetrics, ReadError, UpkeepError};
 use super::gateways::Gateways;
-use super::generations::{Generations, StoreFactory};
+use super::generations::StoreFactory;
+use super::healing::{self, Healer};
 use super::housekeeping::Housekeeper;
 use super::levels::{Levels, Reported};
 use super::log_storage::LogStorage;
 use super::network::Network;
+use super::opening::{self, Opened};
 use super::reads::Reads;
-use super::rebuild;
 use super::room::{Others, Own, Room};
 use super::rows::{self, StateHash};
 use super::scrubbing;
-use super::settings::{LEFT_BY_SNAPSHOTS, RaftSettings};
+use super::settings::RaftSettings;
 use super::stall;
 use super::stores::Stores;
 use super::transfer::Transfers;
@@ -44,6 +44,7 @@ pub(super) struct Inner {
     pub(super) raft: Raft,
     pub(super) journal: Journal,
     pub(super) stores: Arc<Stores>,
+    pub(super) healer: Arc<Healer>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) settings: RaftSettings,
     pub(super) reads: Reads,
@@ -137,18 +138,19 @@ impl RaftHost {
         transport: Arc<dyn RaftTransport>,
     ) -> Result<Self, OpenError> {
         let config = config(&settings)?;
-        let journal = Journal::open(disk.clone(), settings.journal.clone(), entropy.as_ref())?;
-        let shelf = Shelf::open(disk.clone(), &settings.snapshot_dir, settings.cluster_id)?;
-        let shelf = shelf.leaving(settings.keep_free / LEFT_BY_SNAPSHOTS);
-        conflicts::resolve(&journal, &shelf).await?;
-        let mut generations = Generations::open(disk.clone(), &settings.pointer, stores)?;
-        let (store, proof) = rebuild::open_store(&journal, &shelf, &mut generations)?;
-        rebuild::distrust_damaged(&shelf, &proof);
+        let opened = opening::open(&settings, &disk, entropy.as_ref(), &stores).await?;
+        let Opened {
+            journal,
+            shelf,
+            generations,
+            store,
+            proof,
+        } = opened;
         machine.reset(store.view().as_ref())?;
-        let stores = Stores::new(store, proof, generations, shelf, &settings)?;
-        let stores = Arc::new(stores);
+        let stores = Arc::new(Stores::new(store, proof, generations, shelf, &settings)?);
         let gateways = Gateways::open(machine.level(), &journal, &stores, clock.monotonic());
         let applier = Applier::new(stores.clone(), machine, Some(journal.clone()));
+        let healer = applier.healer.clone();
         let log = LogStorage::new(journal.clone());
         let peers = peers(&settings, &clock, transport);
         let network = Network(peers.clone());
@@ -160,6 +162,7 @@ impl RaftHost {
             raft: raft.clone(),
             journal: journal.clone(),
             stores: stores.clone(),
+            healer: healer.clone(),
             clock: clock.clone(),
             settings: settings.clone(),
             peers: peers.clone(),
@@ -173,6 +176,7 @@ impl RaftHost {
             raft,
             journal,
             stores,
+            healer,
             clock,
             settings,
             reads,
@@ -190,9 +194,8 @@ impl RaftHost {
             stopping,
             stopped: AtomicBool::new(false),
         };
-        let host = Self {
-            inner: Arc::new(inner),
-        };
+        let inner = Arc::new(inner);
+        let host = Self { inner };
         host.start_tasks();
         host.lead_if_alone().await;
         Ok(host)
@@ -202,12 +205,10 @@ impl RaftHost {
         tokio::spawn(Comparer::new(self.weak()).run());
         tokio::spawn(watch_clocks(self.weak()));
         tokio::spawn(stall::watch(self.weak()));
-        let doubted = self.inner.stores.doubted.clone();
-        tokio::spawn(scrubbing::run(
-            self.weak(),
-            self.inner.clock.clone(),
-            doubted,
-        ));
+        tokio::spawn(scrubbing::run(self.weak(), self.inner.clock.clone()));
+        let (doubted, clock) = (self.inner.stores.doubted.clone(), self.inner.clock.clone());
+        let stopping = self.inner.stopping.subscribe();
+        tokio::spawn(healing::run(self.weak(), clock, doubted, stopping));
     }
 
     /// Makes a single voter begin its election at once.
@@ -323,7 +324,7 @@ impl RaftHost {
         self.inner.stores.makes_checkpoints()
     }
 
-    /// Notes that the store could not be read. The next start checks it and repairs it.
+    /// Notes that the store could not be read. It is checked and repaired in the background.
     pub(crate) async fn doubt_store(&self) {
         let stores = self.inner.stores.clone();
         let doubt = move || {
@@ -331,6 +332,12 @@ impl RaftHost {
             Ok(())
         };
         let _ = self.blocking(doubt).await;
+    }
+
+    /// Why some rows cannot be read, in a sentence for the operator. `None` if no damage is known.
+    #[must_use]
+    pub fn damage(&self) -> Option<String> {
+        self.inner.healer.damage()
     }
 
     /// Runs `work` on a thread that may block, for tasks that read many rows.

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use super::LogPosition;
 use super::applier::blocking;
 use super::checkpoints::{self, LogGrowth};
+use super::healing::Healer;
 use super::settings::{HOUSEKEEPING_EVERY, RaftSettings};
 use super::stores::Stores;
 use super::transport::Peers;
@@ -39,6 +40,10 @@ struct Schedule {
     compared: Duration,
     /// The fewest segments that the log has had since the last snapshot.
     segments: usize,
+    /// When the member started.
+    started: Duration,
+    /// The last applied entry in the previous round.
+    applied: Option<LogPosition>,
 }
 
 pub(super) struct Housekeeper {
@@ -46,6 +51,7 @@ pub(super) struct Housekeeper {
     pub(super) raft: Raft,
     pub(super) journal: Journal,
     pub(super) stores: Arc<Stores>,
+    pub(super) healer: Arc<Healer>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) settings: RaftSettings,
     pub(super) stop: watch::Receiver<bool>,
@@ -55,7 +61,10 @@ impl Housekeeper {
     /// Runs until it is stopped.
     pub(super) async fn run(mut self) {
         let mut last_sync = self.clock.monotonic();
-        let mut schedule = Schedule::default();
+        let mut schedule = Schedule {
+            started: last_sync,
+            ..Schedule::default()
+        };
         loop {
             tokio::select! {
                 () = self.clock.sleep(HOUSEKEEPING_EVERY) => {}
@@ -68,6 +77,10 @@ impl Housekeeper {
             self.sync(&mut last_sync).await;
             self.snapshot(&mut schedule).await;
             self.purge().await;
+            if self.stores.failed() {
+                // A merge may have met a damaged table.
+                self.healer.heal().await;
+            }
             if self.stores.failed() {
                 // The next start decides whether the store can be used.
                 let _ = self.raft.shutdown().await;
@@ -117,7 +130,8 @@ impl Housekeeper {
         }
         let is_checkpoint = self.stores.makes_checkpoints();
         let grown = is_checkpoint.then_some(segments - schedule.segments);
-        if !self.snapshot_is_due(grown) && !self.frees_space(schedule).await {
+        let is_aged = is_checkpoint && self.checkpoint_is_aged(schedule);
+        if !is_aged && !self.snapshot_is_due(grown) && !self.frees_space(schedule).await {
             return;
         }
         let stores = self.stores.clone();
@@ -142,6 +156,20 @@ impl Housekeeper {
         schedule.compared = now;
         self.stores.shelf.distrust_damaged();
         let _ = self.raft.trigger().snapshot().await;
+    }
+
+    /// Whether a checkpoint is due because of its age. That is so only just after a change, because an idle store must not
+    /// write.
+    fn checkpoint_is_aged(&self, schedule: &mut Schedule) -> bool {
+        let applied = self.stores.applied();
+        if std::mem::replace(&mut schedule.applied, applied) == applied {
+            return false;
+        }
+        let newest = self.stores.shelf.newest();
+        let newest_ms = newest.and_then(|newest| Some(newest.manifest()?.origin.time_ms));
+        let now_ms = checkpoints::time_of(self.stores.view().as_ref());
+        let uptime = self.clock.monotonic().saturating_sub(schedule.started);
+        checkpoints::is_aged(newest_ms, now_ms, uptime)
     }
 
     /// Removes a replaced store. Returns whether a new checkpoint would displace a file of rows, or a checkpoint with much that

@@ -13,7 +13,7 @@ use super::errors::ForceError;
 use super::settings::RaftSettings;
 use super::types::{EntryBytes, entry_in};
 use crate::journal::{Journal, JournalError};
-use crate::snapshot::{Shelf, SnapshotError};
+use crate::snapshot::{Shelf, SnapshotError, SnapshotHandle};
 
 /// Entries at the end of the log that are read. Nearly every one has a time stamp.
 const ENTRIES: u64 = 100;
@@ -32,7 +32,13 @@ pub fn last_time(
     let journal = Journal::open(Arc::clone(disk), settings.journal.clone(), entropy)?;
     let logged = time_in_log(&journal);
     journal.close()?;
-    Ok(logged?.max(time_in_snapshot(settings, disk)))
+    let shelf = Shelf::open(
+        Arc::clone(disk),
+        &settings.snapshot_dir,
+        settings.cluster_id,
+    );
+    let newest = shelf.ok().and_then(|shelf| shelf.newest());
+    Ok(logged?.max(newest.as_ref().and_then(time_in_snapshot)))
 }
 
 fn time_in_log(journal: &Journal) -> Result<Option<WallMillis>, JournalError> {
@@ -51,14 +57,7 @@ fn time_in_log(journal: &Journal) -> Result<Option<WallMillis>, JournalError> {
 }
 
 /// The counters are among the first rows, so the search ends soon. The snapshot itself is verified when it is used.
-fn time_in_snapshot(settings: &RaftSettings, disk: &Arc<dyn Disk>) -> Option<WallMillis> {
-    let shelf = Shelf::open(
-        Arc::clone(disk),
-        &settings.snapshot_dir,
-        settings.cluster_id,
-    )
-    .ok()?;
-    let newest = shelf.newest()?;
+pub(super) fn time_in_snapshot(newest: &SnapshotHandle) -> Option<WallMillis> {
     if let Some(manifest) = newest.manifest() {
         return Some(manifest.origin.time_ms).filter(|time_ms| *time_ms != 0);
     }

@@ -91,23 +91,31 @@ pub(super) enum RebuildError {
     Io(#[from] std::io::Error),
 }
 
-/// Creates the next generation from the newest good snapshot that reaches the log. If the log has all entries, the
-/// generation begins empty. It is durable and in use when the function returns.
-pub(super) fn rebuild(
+/// Creates the next generation from the newest good snapshot that reaches the log and is not newer than `upto`. If the
+/// log has all entries, the generation begins empty. It is durable when the function returns, but not in use yet.
+pub(super) fn prepare(
     journal: &Journal,
     shelf: &Shelf,
-    generations: &mut Generations,
+    generations: &Generations,
+    upto: Option<LogPosition>,
 ) -> Result<Arc<dyn OrderedStore>, RebuildError> {
     let purged = journal.state().purged;
+    // Damaged snapshots are given up only once something replaces them, because their other tables may be the last copies.
+    let mut damaged = Vec::new();
+    let give_up = |damaged: &[SnapshotHandle]| damaged.iter().for_each(|one| shelf.distrust(one));
     for snapshot in shelf.snapshots() {
-        if snapshot.meta().position.map(|at| at.index) < purged.map(|at| at.index) {
+        let position = snapshot.meta().position;
+        if !reaches_log(position, purged) || upto.is_some() && position > upto {
             continue;
         }
-        match install(&snapshot, generations) {
-            Ok(store) => return Ok(store),
-            Err(RebuildError::Snapshot(error @ SnapshotError::Damaged { .. })) => {
+        match prepare_from(&snapshot, generations) {
+            Ok(store) => {
+                give_up(&damaged);
+                return Ok(store);
+            }
+            Err(RebuildError::Snapshot(error)) if error.is_damage() => {
                 tracing::error!(%error, "a snapshot is damaged, trying an older one");
-                shelf.distrust(&snapshot);
+                damaged.push(snapshot);
             }
             Err(error) => return Err(error),
         }
@@ -117,17 +125,31 @@ pub(super) fn rebuild(
         None => {
             let store = generations.prepare()?;
             store.persist()?;
-            generations.switch()?;
+            give_up(&damaged);
             Ok(store)
         }
     }
 }
 
-/// Creates the next generation from a snapshot. It is durable and in use when the function returns. The snapshot is
-/// verified while it is read, and the generation is not used before that.
+/// Whether a log that begins after `purged` has all entries after a state.
+pub(super) fn reaches_log(state: Option<LogPosition>, purged: Option<LogPosition>) -> bool {
+    state.map(|at| at.index) >= purged.map(|at| at.index)
+}
+
+/// Creates the next generation from a snapshot. It is durable and in use when the function returns.
 pub(super) fn install(
     snapshot: &SnapshotHandle,
     generations: &mut Generations,
+) -> Result<Arc<dyn OrderedStore>, RebuildError> {
+    let store = prepare_from(snapshot, generations)?;
+    generations.switch()?;
+    Ok(store)
+}
+
+/// The snapshot is verified while it is read, so the generation must not be used after an error.
+fn prepare_from(
+    snapshot: &SnapshotHandle,
+    generations: &Generations,
 ) -> Result<Arc<dyn OrderedStore>, RebuildError> {
     let store = match snapshot.image() {
         Some(image) => {
@@ -151,7 +173,6 @@ pub(super) fn install(
     rows::put_installed(&mut batch, &progress, &meta.membership);
     store.commit(&batch)?;
     sync_installed(store.as_ref())?;
-    generations.switch()?;
     Ok(store)
 }
 
@@ -185,8 +206,7 @@ fn sync_installed(store: &dyn OrderedStore) -> Result<(), StoreError> {
 
 /// Verifies all tables. Their sums also cover the filters and indexes, whose damage can hide a row without an error. In an
 /// engine without tables, every row is read in the order of the keys and by its key.
-fn read_through(store: &dyn OrderedStore) -> Result<(), StoreError> {
-    tracing::warn!("a read of the store has failed before, so every row is checked now");
+pub(super) fn read_through(store: &dyn OrderedStore) -> Result<(), StoreError> {
     let tables = store.tables();
     if !tables.is_empty() {
         return Ok(tables.iter().try_for_each(|table| table.verify())?);
@@ -209,27 +229,34 @@ fn read_through(store: &dyn OrderedStore) -> Result<(), StoreError> {
     found
 }
 
-/// Opens the store in use. Replaces it with a new one if it is not complete.
+/// Opens the store in use. Replaces it with a new one if it is not complete. If that is impossible, a single voter keeps a
+/// store with damaged tables, because its other rows are all that is left.
 pub(super) fn open_store(
     journal: &Journal,
     shelf: &Shelf,
     generations: &mut Generations,
 ) -> Result<(Arc<dyn OrderedStore>, Proof), OpenError> {
     let judged = generations.current().and_then(|store| {
-        if generations.is_doubted() {
-            read_through(store.as_ref())?;
-        }
         let diverged = rows::diverged(store.view().as_ref())?;
         let proof = rows::prove(store.view().as_ref())?;
         Ok((store, proof, diverged))
     });
+    let mut damaged = None;
     let reason = match judged {
         Ok((_, _, Some(index))) => return Err(OpenError::Diverged(index)),
         Ok((store, proof, None)) => {
             match judge(&proof, &journal.state(), |index| journal.position(index)) {
                 Verdict::Keep => {
-                    generations.trust()?;
-                    return Ok((store, proof.map_err(OpenError::Unrecoverable)?));
+                    let proof = proof.map_err(OpenError::Unrecoverable)?;
+                    let Some(reason) = damage_if_doubted(store.as_ref(), generations)? else {
+                        generations.trust()?;
+                        return Ok((store, proof));
+                    };
+                    let membership = rows::membership_bytes(store.view().as_ref());
+                    if membership.is_ok_and(|bytes| is_only_voter(&bytes, journal.node_id())) {
+                        damaged = Some((store, proof));
+                    }
+                    reason
                 }
                 Verdict::Refuse(reason) => return Err(OpenError::Mismatch(reason)),
                 Verdict::Rebuild(reason) => reason,
@@ -241,17 +268,47 @@ pub(super) fn open_store(
         Err(error @ StoreError::Failed(_)) => error.to_string(),
     };
     tracing::error!(%reason, "the store is discarded and rebuilt");
-    let store = rebuild(journal, shelf, generations).map_err(|error| match error {
-        error @ RebuildError::NoSnapshot(_) => {
-            OpenError::Unrecoverable(format!("{error}; the store was discarded because {reason}"))
+    let store = match prepare(journal, shelf, generations, None) {
+        Ok(store) => store,
+        Err(error @ RebuildError::NoSnapshot(_)) => {
+            tracing::error!(%error, "the store cannot be rebuilt, so it stays as it is");
+            return damaged.ok_or_else(|| OpenError::Unrecoverable(format!("{error}; {reason}")));
         }
-        error => OpenError::Io(error.to_string()),
-    })?;
+        Err(error) => return Err(OpenError::Io(error.to_string())),
+    };
+    drop(damaged);
+    generations.switch()?;
     if let Err(error) = generations.remove_previous() {
         tracing::warn!(%error, "the discarded store could not be removed, the next start tries again");
     }
     let proof = rows::prove(store.view().as_ref())?.map_err(OpenError::Unrecoverable)?;
     Ok((store, proof))
+}
+
+/// Checks every row if a read has failed before. Returns what is damaged.
+fn damage_if_doubted(
+    store: &dyn OrderedStore,
+    generations: &Generations,
+) -> Result<Option<String>, StoreError> {
+    if !generations.is_doubted() {
+        return Ok(None);
+    }
+    tracing::warn!("a read of the store has failed before, so every row is checked now");
+    damage_in(read_through(store))
+}
+
+/// The text of an error that shows damage. Other errors are passed on.
+pub(super) fn damage_in(checked: Result<(), StoreError>) -> Result<Option<String>, StoreError> {
+    match checked {
+        Ok(()) => Ok(None),
+        Err(error @ StoreError::Failed(_)) => Ok(Some(error.to_string())),
+        Err(error @ StoreError::Inaccessible(_)) => Err(error),
+    }
+}
+
+/// Whether `node_id` is the only voter in an encoded membership.
+pub(super) fn is_only_voter(membership: &[u8], node_id: u64) -> bool {
+    rows::membership(membership).is_ok_and(|members| members.voter_ids().eq([node_id]))
 }
 
 /// Verifies the snapshots that are newer than the store, because openraft installs the newest one.

@@ -1,5 +1,6 @@
 //! Verifies the tables of the store and of its checkpoints, and repairs them from each other. A table can stay for years
-//! without being read, and damage must be found while another copy is good.
+//! without being read, and damage must be found while another copy is good. One segment of the journal is verified with
+//! each table. After damage there, a snapshot takes the place of the log.
 //!
 //! The position is stored only shortly after the log has grown, because an idle store must not write.
 
@@ -11,10 +12,11 @@ use std::time::Duration;
 use cairn_boxed::boxed;
 use cairn_store::TableSum;
 use cairn_world::{Clock, Disk, is_shortage};
-use tokio::sync::Notify;
 
 use super::host::{RaftHost, WeakHost};
+use super::settings::HOUSEKEEPING_EVERY;
 use super::stores::Stores;
+use crate::journal::JournalError;
 use crate::journal::two_slot::TwoSlot;
 
 /// The file with the last table that was verified. Tables are visited in the order of their sums.
@@ -27,25 +29,30 @@ const PAUSE_MIN: Duration = Duration::from_secs(20);
 /// The longest pause, because a small store can grow meanwhile.
 const PAUSE_MAX: Duration = Duration::from_secs(3_600);
 
+/// How many rounds of the housekeeper the removal of a damaged segment may take. The next scrub tries again.
+const REPLACE_ROUNDS: usize = 120;
+
 /// Runs until the host stops.
-pub(super) async fn run(host: WeakHost, clock: Arc<dyn Clock>, doubted: Arc<Notify>) {
+pub(super) async fn run(host: WeakHost, clock: Arc<dyn Clock>) {
     let mut pause = PAUSE_MIN;
     let mut due = clock.monotonic() + pause;
     let mut unsaved = None;
     let mut seen_index = None;
+    let mut lap = 0;
     loop {
-        let is_doubted = tokio::select! {
-            biased;
-            () = doubted.notified() => true,
-            () = clock.sleep(due.saturating_sub(clock.monotonic()).min(PAUSE_MIN)) => false,
-        };
+        clock
+            .sleep(due.saturating_sub(clock.monotonic()).min(PAUSE_MIN))
+            .await;
         let Some(host) = host.get().filter(|host| !host.is_stopped()) else {
             return;
         };
-        if is_doubted {
-            host.repair_store().await;
-        }
-        if is_doubted || clock.monotonic() >= due {
+        if clock.monotonic() >= due {
+            if let Err(error) = host.scrub_journal_after(&mut lap).await
+                && !is_shortage(&error)
+                && !host.is_stopped()
+            {
+                tracing::error!(%error, "the journal could not be verified or repaired");
+            }
             match host.scrub_table_after(&mut unsaved).await {
                 Ok(tables) => {
                     pause = PERIOD
@@ -76,22 +83,52 @@ pub(super) async fn run(host: WeakHost, clock: Arc<dyn Clock>, doubted: Arc<Noti
 }
 
 impl RaftHost {
-    /// Looks for damage in all tables of the store without pauses, because clients get errors.
-    async fn repair_store(&self) {
-        for table in self.inner.stores.tables() {
-            if self.is_stopped() {
-                return;
+    /// Verifies all copies of the segment of the journal that follows `lap`, as a background task does, and sets `lap` to
+    /// that segment's. After damage, the journal continues in new files.
+    ///
+    /// # Errors
+    /// The segment stays damaged, or the disk failed.
+    #[boxed]
+    pub async fn scrub_journal_after(&self, lap: &mut u64) -> io::Result<()> {
+        let (journal, mut next) = (self.inner.journal.clone(), *lap);
+        let scrub = move || Ok((journal.scrub_after(&mut next), next));
+        let (scrubbed, next) = self.blocking(scrub).await?;
+        let Err(error @ JournalError::Damaged { .. }) = scrubbed else {
+            *lap = next;
+            return scrubbed.map_err(io::Error::other);
+        };
+        tracing::error!(%error, "the damaged log is replaced with a snapshot");
+        self.replace_log().await?;
+        tracing::warn!("the damaged files of the journal were replaced");
+        Ok(())
+    }
+
+    /// Makes every segment that exists now needless, so that the journal removes it.
+    async fn replace_log(&self) -> io::Result<()> {
+        let (journal, stores) = (self.inner.journal.clone(), &self.inner.stores);
+        let renew = move || {
+            let last = journal.renew().map_err(io::Error::other)?;
+            // The new file is begun by the next write, which an idle store would not make.
+            let written = journal.append(Vec::new(), Box::new(drop));
+            written.map(|()| last).map_err(io::Error::other)
+        };
+        let last = self.blocking(renew).await?;
+        let index = |at: Option<super::LogPosition>| at.map(|at| at.index);
+        for _ in 0..REPLACE_ROUNDS {
+            if self.inner.journal.is_renewed() {
+                return Ok(());
             }
-            let shelf = self.shelf().clone();
-            let repair = move || {
-                table
-                    .verify()
-                    .or_else(|_| Ok(shelf.scrub(table.sum(), Some(table.as_ref()))?))
-            };
-            if let Err(error) = self.blocking(repair).await {
-                tracing::error!(%error, "a table of the store cannot be repaired before the next start");
+            if let Some(last) = last.filter(|_| index(stores.applied()) >= last) {
+                if index(self.metrics().snapshot) < Some(last) {
+                    self.snapshot().await.map_err(io::Error::other)?;
+                }
+                // openraft purges only what its snapshot covers, and may postpone that.
+                let purged = self.inner.raft.trigger().purge_log(last).await;
+                purged.map_err(io::Error::other)?;
             }
+            self.inner.clock.sleep(HOUSEKEEPING_EVERY).await;
         }
+        Err(io::Error::other("the log could not be purged in time"))
     }
 
     /// Verifies and repairs all copies of the next table, as a background task does. Returns the number of tables.

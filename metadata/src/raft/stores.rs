@@ -14,9 +14,10 @@ use super::commit::{self, Commit, Effect};
 use super::generations::Generations;
 use super::rebuild;
 use super::rows::{self, Progress, Proof, StateHash};
-use super::settings::RaftSettings;
-use super::types::{EntryBytes, RaftEntry, RaftMembership, position};
+use super::settings::{APPLY_ENTRIES, READ_BYTES, RaftSettings};
+use super::types::{EntryBytes, RaftEntry, RaftMembership, entry_in, position};
 use super::{Committed, LogPosition, StateMachine};
+use crate::journal::Journal;
 use crate::snapshot::{CheckpointOrigin, Shelf, SnapshotError, SnapshotHandle, SnapshotMeta};
 
 /// The store in use and its state.
@@ -35,6 +36,84 @@ struct Current {
 }
 
 impl Current {
+    fn new(
+        store: Arc<dyn OrderedStore>,
+        proof: Proof,
+        generation: u64,
+    ) -> Result<Self, StoreError> {
+        let membership = rows::membership(&rows::membership_bytes(store.view().as_ref())?)?;
+        Ok(Self {
+            store,
+            progress: proof.applied,
+            membership,
+            synced: proof.synced,
+            unsynced: proof.markers.len() as u64,
+            markers: proof.markers,
+            generation,
+            failed: None,
+        })
+    }
+
+    fn apply(
+        &mut self,
+        machine: &mut dyn StateMachine,
+        entries: &[RaftEntry],
+    ) -> io::Result<Vec<Bytes>> {
+        self.usable().map_err(io::Error::other)?;
+        let effects = effects(self.store.as_ref(), machine, entries)?;
+        let count = effects.len() as u64;
+        let Commit {
+            batch,
+            progress,
+            membership,
+            replies,
+        } = commit::commit(&self.progress, effects).map_err(io::Error::other)?;
+        self.store.commit(&batch).map_err(io::Error::other)?;
+        self.progress = progress;
+        self.markers.extend(progress.index());
+        self.unsynced += count;
+        if let Some(membership) = membership {
+            self.membership = membership;
+        }
+        Ok(replies)
+    }
+
+    /// Applies the entries of the journal until the store has the state `target`, and persists it.
+    fn replay(
+        &mut self,
+        machine: &mut dyn StateMachine,
+        journal: &Journal,
+        target: Progress,
+    ) -> io::Result<()> {
+        machine
+            .reset(self.store.view().as_ref())
+            .map_err(io::Error::other)?;
+        let after = |progress: &Progress| progress.index().map_or(0, |index| index + 1);
+        while after(&self.progress) < after(&target) {
+            let next = after(&self.progress);
+            let read = journal.entries(next..after(&target), READ_BYTES);
+            let read = read.map_err(io::Error::other)?;
+            if read
+                .first()
+                .is_none_or(|first| first.position.index != next)
+            {
+                return Err(io::Error::other(format!(
+                    "entry {next} was purged meanwhile"
+                )));
+            }
+            let entries = read.iter().map(entry_in).collect::<io::Result<Vec<_>>>()?;
+            for batch in entries.chunks(APPLY_ENTRIES) {
+                self.apply(machine, batch)?;
+            }
+        }
+        if self.progress != target {
+            return Err(io::Error::other(
+                "the log leads to another state than the store has",
+            ));
+        }
+        self.store.persist().map_err(io::Error::other)
+    }
+
     fn usable(&self) -> Result<(), StoreError> {
         match &self.failed {
             Some(reason) => Err(StoreError::Failed(format!(
@@ -54,7 +133,7 @@ pub(super) struct Stores {
     prebuilt: Mutex<Option<SnapshotHandle>>,
     /// Locked while a checkpoint is built, so that later ones have later tables.
     building: Mutex<()>,
-    /// Signals that the store could not be read for the first time.
+    /// Signals that the store could not be read.
     pub(super) doubted: Arc<Notify>,
     node_id: u64,
     allows_checkpoints: fn(&dyn View) -> bool,
@@ -75,18 +154,12 @@ impl Stores {
         shelf: Shelf,
         settings: &RaftSettings,
     ) -> Result<Self, StoreError> {
-        let membership = rows::membership(&rows::membership_bytes(store.view().as_ref())?)?;
         let serving = RwLock::new(store.clone());
-        let current = Current {
-            store,
-            progress: proof.applied,
-            membership,
-            synced: proof.synced,
-            unsynced: proof.markers.len() as u64,
-            markers: proof.markers,
-            generation: generations.number(),
-            failed: None,
-        };
+        let current = Current::new(store, proof, generations.number())?;
+        let doubted = Arc::<Notify>::default();
+        if generations.is_doubted() {
+            doubted.notify_one();
+        }
         Ok(Self {
             current: Mutex::new(current),
             serving,
@@ -96,7 +169,7 @@ impl Stores {
             shelf,
             expected: AtomicU64::new(0),
             building: Mutex::default(),
-            doubted: Arc::default(),
+            doubted,
             node_id: settings.node_id,
             allows_checkpoints: settings.allows_checkpoints,
             inline: settings.inline,
@@ -247,52 +320,77 @@ impl Stores {
         machine: &mut dyn StateMachine,
         entries: &[RaftEntry],
     ) -> io::Result<Vec<Bytes>> {
-        let applied = self.apply_now(machine, entries);
+        let applied = lock(&self.current).apply(machine, entries);
         if applied.as_ref().is_err_and(|error| !is_shortage(error)) {
             self.doubt();
         }
         applied
     }
 
-    /// Notes that the store could not be read. The next start checks every row, and rebuilds the store if necessary.
+    /// Notes that the store could not be read. Its tables are verified now, and every row at the next start unless they
+    /// were repaired.
     pub(super) fn doubt(&self) {
-        let generations = lock(&self.generations);
+        self.doubted.notify_one();
+        // Readers must not wait for a rebuild, which replaces the store anyway.
+        let Ok(generations) = self.generations.try_lock() else {
+            return;
+        };
         if generations.is_doubted() {
             return;
         }
-        match generations.doubt().inspect(|()| self.doubted.notify_one()) {
-            Ok(()) => tracing::error!(
-                "the store could not be read: the next start checks it and repairs it"
-            ),
+        match generations.doubt() {
+            Ok(()) => tracing::error!("the store could not be read, so it is checked"),
             Err(error) => {
                 tracing::error!(%error, "the store could not be read, and the next start will not know it")
             }
         }
     }
 
-    fn apply_now(
+    /// Notes that all tables are intact again.
+    pub(super) fn trust(&self) -> io::Result<()> {
+        lock(&self.generations).trust()
+    }
+
+    /// Replaces the store with an equal one, made from a snapshot and the log. Readers use the old store meanwhile, which
+    /// stays after an error.
+    pub(super) fn rebuild(
         &self,
         machine: &mut dyn StateMachine,
-        entries: &[RaftEntry],
-    ) -> io::Result<Vec<Bytes>> {
-        let mut current = lock(&self.current);
-        current.usable().map_err(io::Error::other)?;
-        let effects = effects(current.store.as_ref(), machine, entries)?;
-        let count = effects.len() as u64;
-        let Commit {
-            batch,
-            progress,
-            membership,
-            replies,
-        } = commit::commit(&current.progress, effects).map_err(io::Error::other)?;
-        current.store.commit(&batch).map_err(io::Error::other)?;
-        current.progress = progress;
-        current.markers.extend(progress.index());
-        current.unsynced += count;
-        if let Some(membership) = membership {
-            current.membership = membership;
-        }
-        Ok(replies)
+        journal: &Journal,
+    ) -> io::Result<()> {
+        let _one = lock(&self.syncing);
+        let mut generations = lock(&self.generations);
+        generations.distrust();
+        generations.remove_previous().map_err(io::Error::other)?;
+        let target = lock(&self.current).progress;
+        let mut build = || {
+            let store = rebuild::prepare(journal, &self.shelf, &generations, target.position);
+            let store = store.map_err(io::Error::other)?;
+            let proof = rows::prove(store.view().as_ref()).map_err(io::Error::other)?;
+            let next = Current::new(
+                store,
+                proof.map_err(io::Error::other)?,
+                generations.number() + 1,
+            );
+            let mut next = next.map_err(io::Error::other)?;
+            next.replay(machine, journal, target).map(|()| next)
+        };
+        let next = match build() {
+            Ok(next) => next,
+            Err(error) => {
+                // If this fails, the next attempt or the next start removes it.
+                let _ = generations.remove_next();
+                machine
+                    .reset(self.view().as_ref())
+                    .map_err(io::Error::other)?;
+                return Err(error);
+            }
+        };
+        generations.switch()?;
+        let serving = next.store.clone();
+        *lock(&self.current) = next;
+        *write_lock(&self.serving) = serving;
+        Ok(())
     }
 
     /// Replaces the store with the rows of a snapshot. The new store is durable when the function returns.

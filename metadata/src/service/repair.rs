@@ -4,13 +4,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use cairn_model::DiskId;
+use cairn_model::{DiskId, limits};
 use cairn_rpc::MetadataError;
 use cairn_state::keyspace::chunk_index::ChunkTotal;
 use cairn_state::query;
 use cairn_store::View;
 use cairn_wire::jobs::CODING_CHANGE;
-use cairn_wire::metadata::{ClusterAnswer, CodingPlan, Disk, PlanCoding, RepairAnswer};
+use cairn_wire::metadata::{ClusterAnswer, CodingPlan, Disk, PlanCoding, RepairAnswer, TaskState};
 use cairn_world::lock;
 
 use super::Metadata;
@@ -26,6 +26,9 @@ use cairn_maintenance::replica::{Replica as _, read_rows};
 const FIRST_REPORTS_WITHIN: Duration = Duration::from_millis(2_500);
 const FIRST_REPORTS_POLL: Duration = Duration::from_millis(50);
 
+/// The task that is listed while rows cannot be read. `/health` looks for this name.
+const METADATA_REPAIR: &str = "metadata-repair";
+
 /// The rows that the state of the repair follows from. Their number grows with the partitions, and not with the chunks.
 struct RepairRows {
     cluster: ClusterAnswer,
@@ -35,6 +38,36 @@ struct RepairRows {
 }
 
 impl Metadata {
+    /// The state of the repair and of the tasks, and any damage to the metadata itself.
+    pub(super) async fn repair_answer(
+        &self,
+        view: Box<dyn View>,
+    ) -> Result<RepairAnswer, MetadataError> {
+        let (state, damage) = (self.repair_state(view).await, self.host.damage());
+        let mut answer = match state {
+            // The damaged rows may be those that this answer needs.
+            Err(_) if damage.is_some() => RepairAnswer {
+                counting: true,
+                ..RepairAnswer::default()
+            },
+            state => state?,
+        };
+        answer.tasks = self.task_states();
+        if let Some(mut damage) = damage {
+            answer.obstacles.insert(0, damage.clone());
+            damage.truncate(damage.floor_char_boundary(limits::TASK_ERROR_LEN_MAX));
+            answer.tasks.push(TaskState {
+                name: METADATA_REPAIR.to_owned(),
+                failing: true,
+                failures: 1,
+                last_error_ms: self.clock.wall(),
+                last_error: damage,
+                ..TaskState::default()
+            });
+        }
+        Ok(answer)
+    }
+
     pub(super) async fn repair_state(
         &self,
         view: Box<dyn View>,
