@@ -13,6 +13,9 @@ mod full_disk;
 #[path = "raft_host/losses.rs"]
 mod losses;
 #[cfg(test)]
+#[path = "raft_host/salvage.rs"]
+mod salvage;
+#[cfg(test)]
 #[path = "raft_host/serving.rs"]
 mod serving;
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! The host with the real store engine, which is killed, damaged and restarted.
 
-use super::world::{Counter, LIMIT, ROWS, check, me, propose_all};
+use super::world::{Counter, LIMIT, ROWS, check, count, me, propose_all, until};
 use cairn_metadata::raft::network::NoPeers;
 use cairn_metadata::raft::{FormerGeneration, OpenError, RaftHost, RaftSettings, StoreFactory};
 use cairn_store::lsm_engine::FormerStore;
@@ -306,4 +306,77 @@ fn the_scrub_repairs_tables_in_both_directions_and_continues_after_a_restart() {
     }
     assert!(is_repaired());
     assert!(!rebuilt(dir, &acknowledged, "repaired"));
+}
+
+/// Stops a host that has no checkpoint, and damages the file with the values of its rows.
+fn with_damaged_values(dir: &Path) -> Vec<(u64, u64)> {
+    let acknowledged = boot(async {
+        let host = start(dir).await;
+        let (acknowledged, _) = propose_all(&host, 0..50).await;
+        host.propose("rot".into()).await.unwrap();
+        host.shutdown().await.unwrap();
+        acknowledged
+    });
+    let tables = files(&dir.join("stores/gen-1/kept/values-02"));
+    let has_row = |bytes: &Vec<u8>| bytes.windows(8).position(|bytes| bytes == b"proposal");
+    for table in tables {
+        let mut bytes = std::fs::read(&table).unwrap();
+        if let Some(at) = has_row(&bytes) {
+            bytes[at] ^= 1;
+            std::fs::write(table, bytes).unwrap();
+        }
+    }
+    acknowledged
+}
+
+#[test]
+fn a_damaged_table_without_a_checkpoint_is_rebuilt_while_the_host_runs() {
+    for is_found_by_apply in [false, true] {
+        let home = tempfile::tempdir().unwrap();
+        let acknowledged = with_damaged_values(home.path());
+        boot(async {
+            let host = start(home.path()).await;
+            if is_found_by_apply {
+                host.propose("rot again".into()).await.unwrap();
+            } else {
+                host.snapshot().await.unwrap_err();
+                until(|| home.path().join("stores/gen-2").exists() && host.damage().is_none())
+                    .await;
+            }
+            check(host.read().await.unwrap().as_ref(), &acknowledged, "healed");
+            host.propose("later".into()).await.unwrap();
+            host.shutdown().await.unwrap();
+        });
+        assert!(rebuilt(home.path(), &acknowledged, "after a restart"));
+    }
+}
+
+#[test]
+fn a_single_voter_without_any_good_copy_of_a_table_starts_and_reports_it() {
+    let home = tempfile::tempdir().unwrap();
+    let dir = home.path();
+    purged(dir);
+    let stored = dir.join("stores/gen-1/kept/values-02/0");
+    let mut bytes = std::fs::read(&stored).unwrap();
+    let mut copies = files(&dir.join("snapshots")).into_iter();
+    let copied = copies.find(|file| std::fs::read(file).unwrap() == bytes);
+    bytes[..50].fill(0);
+    for file in [stored, copied.unwrap()] {
+        std::fs::write(file, &bytes).unwrap();
+    }
+    for _ in 0..2 {
+        boot(async {
+            let host = start(dir).await;
+            for _ in 0..10 {
+                drop(host.scrub_next_table().await);
+            }
+            until(|| {
+                host.damage()
+                    .is_some_and(|damage| damage.contains("has failed"))
+            })
+            .await;
+            assert_eq!(count(host.read().await.unwrap().as_ref()), 100);
+            host.shutdown().await.unwrap();
+        });
+    }
 }

@@ -2,7 +2,7 @@
 
 use super::world::{Machine, boot, check, propose_all, until};
 use cairn_metadata::Metadata;
-use cairn_metadata::raft::{OpenError, RaftHost};
+use cairn_metadata::raft::{OpenError, RaftHost, Remedy};
 use cairn_rpc::MetadataService;
 use cairn_store::{Batch, MemoryStore, OrderedStore};
 use cairn_wire::metadata::query::Query as Asked;
@@ -39,6 +39,14 @@ fn run_with_snapshots(machine: &Machine) -> Vec<(u64, u64)> {
         host.shutdown().await.unwrap();
         acknowledged
     })
+}
+
+fn expect_refusal(error: &OpenError, cause: &str, remedy: Remedy) {
+    let OpenError::Damaged(damage) = error else {
+        panic!("{error}")
+    };
+    assert!(damage.cause.contains(cause), "{error}");
+    assert_eq!(damage.remedy, remedy);
 }
 
 fn expect_rebuilt(machine: &Machine, acknowledged: &[(u64, u64)], generation: &str) {
@@ -222,10 +230,10 @@ fn without_a_good_snapshot_a_lost_store_cannot_be_rebuilt() {
     }
     machine.stores.put("gen-1", MemoryStore::new());
     let error = boot(async { machine.start().await.unwrap_err() });
-    assert!(matches!(error, OpenError::Unrecoverable(_)), "{error}");
+    expect_refusal(&error, "cannot be rebuilt", Remedy::Backup);
     // The next attempt fails in the same way.
     let error = boot(async { machine.start().await.unwrap_err() });
-    assert!(matches!(error, OpenError::Unrecoverable(_)), "{error}");
+    expect_refusal(&error, "cannot be rebuilt", Remedy::Backup);
 }
 
 #[test]
@@ -250,7 +258,7 @@ fn a_journal_older_than_the_store_is_refused() {
         ..machine.clone()
     };
     let error = boot(async { mixed.start().await.unwrap_err() });
-    assert!(matches!(error, OpenError::Mismatch(_)), "{error}");
+    expect_refusal(&error, "do not fit", Remedy::Salvage);
 }
 
 #[test]
@@ -273,7 +281,7 @@ fn a_journal_of_another_history_is_refused() {
         ..machine
     };
     let error = boot(async { mixed.start().await.unwrap_err() });
-    assert!(matches!(error, OpenError::Mismatch(_)), "{error}");
+    expect_refusal(&error, "do not fit", Remedy::Salvage);
 }
 
 #[test]
@@ -288,18 +296,13 @@ fn the_error_of_a_damaged_journal_names_the_place() {
         .disk
         .flip("journal/segment-000001", 4_096 + 100, 0)
         .unwrap();
+    machine.stores.put("gen-1", MemoryStore::new());
     let error = boot(async { machine.start().await.unwrap_err() });
-    let OpenError::Journal(error) = error else {
-        panic!("{error}")
-    };
-    assert!(
-        error.to_string().contains("segment-000001 bytes 4096.."),
-        "{error}"
-    );
+    expect_refusal(&error, "segment-000001 bytes 4096..", Remedy::Backup);
 }
 
 #[test]
-fn a_lost_generation_file_only_causes_a_rebuild() {
+fn a_lost_generation_file_is_written_again() {
     let machine = Machine::new(32);
     let acknowledged = run_with_snapshots(&machine);
     machine.disk.poke("generation", 0, &[0; 8_192]).unwrap();

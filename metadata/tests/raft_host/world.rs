@@ -183,6 +183,10 @@ impl StoreFactory for Stores {
         }))
     }
 
+    fn existing(&self) -> Vec<String> {
+        self.names()
+    }
+
     fn remove(&self, name: &str) -> Result<(), StoreError> {
         self.stores.lock().unwrap().remove(name);
         Ok(())
