@@ -7,6 +7,7 @@
 mod facts;
 mod judge;
 mod look;
+mod metadata;
 
 use std::fmt;
 
@@ -55,7 +56,9 @@ impl fmt::Display for Finding {
 
 /// Runs all checks and prints their results.
 pub(crate) fn run(args: &DoctorArgs) -> Result<(), Fatal> {
-    let findings = judge::judge(&look::look(args)?);
+    let facts = look::look(args)?;
+    let mut findings = judge::judge(&facts);
+    findings.extend(metadata::finding(args, &facts));
     findings.iter().for_each(console::line);
     let count = |verdict| findings.iter().filter(|one| one.verdict == verdict).count();
     match count(Verdict::Failure) {

@@ -1,7 +1,7 @@
 //! `cairn restore`: the offline commands after a disaster, described in `docs/internals/restore.md`.
 
-use cairn_node::restore::Clock;
-use cairn_node::{master_key, restore};
+use cairn_node::restore::{Clock, LogPosition, Restored};
+use cairn_node::{damaged_metadata, master_key, restore};
 
 use crate::args::RestoreArgs;
 use crate::{Fatal, console};
@@ -43,7 +43,7 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
     let (generation, key) = (args.generation, key.as_ref());
     let end = match &args.backup {
         Some(backup) => restore::from_backup(dir, backup, generation, key, clock)?,
-        None => restore::restore_cluster(dir, generation, key, clock)?,
+        None => told(restore::restore_cluster(dir, generation, key, clock)?),
     };
     console::line(format_args!(
         "{} is a cluster of one voter now, from log index {} on. Start it as before. Nothing is deleted until every disk has been looked at.",
@@ -60,4 +60,37 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
         "Disks that joined after the backup may hold the only copies of shards, so do not empty them. Start a server with all its directories, and run `cairn restore --join-again DIR` on later storage nodes.",
     );
     Ok(())
+}
+
+/// Says what a salvage has lost. Returns where the log ends.
+fn told(restored: Restored) -> LogPosition {
+    let Some(salvaged) = restored.salvaged else {
+        return restored.end;
+    };
+    console::line(format_args!(
+        "The metadata was salvaged: {}.",
+        salvaged.cause
+    ));
+    match &salvaged.loss {
+        None => console::line("No acknowledged change is missing."),
+        Some(loss) => {
+            console::line(format_args!(
+                "{}. Objects that were written since are gone, and their shards are deleted after the next start has checked the disks. Objects that were deleted since are listed again, but may lack their data.",
+                damaged_metadata::describe(loss)
+            ));
+            for key in &loss.keys {
+                let key = String::from_utf8_lossy(key);
+                console::line(format_args!(
+                    "A change of this key is among the lost ones: {key:?}"
+                ));
+            }
+        }
+    }
+    for folder in &salvaged.kept_in {
+        console::line(format_args!(
+            "The damaged files are kept in {}. Delete that folder once the store works.",
+            folder.display()
+        ));
+    }
+    restored.end
 }

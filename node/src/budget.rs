@@ -94,6 +94,15 @@ impl ProcessBudget {
         }
     }
 
+    /// A small budget for commands that work on the directories of a stopped process.
+    pub(crate) fn offline() -> Self {
+        Self {
+            memory: MEMORY_MIN,
+            files: 1_024,
+            directories: 1,
+        }
+    }
+
     fn share(self, percent: u64) -> u64 {
         let fixed = MEMORY_FIXED + self.directories * MEMORY_OF_DIRECTORY;
         let rest = self.memory.saturating_sub(fixed).max(self.memory / 4);

@@ -39,7 +39,7 @@ use crate::member::{World, node_dir};
 use crate::server::cluster::default_coding;
 use index_dirs::SegmentIndex;
 
-pub(crate) use metadata_dirs::{MetadataDirs, has_log};
+pub(crate) use metadata_dirs::{MetadataDirs, folders, has_log, has_metadata, stores_in};
 
 /// Subdirectory for metadata: journal, ordered stores, snapshots.
 pub(crate) const METADATA: &str = "metadata";
@@ -257,9 +257,10 @@ pub(crate) async fn raft_host<T: RaftTransport>(
     });
     let machine = Box::new(Machine);
     let (clock, entropy) = (Arc::clone(&world.clock), Arc::clone(&world.entropy));
-    RaftHost::open(settings, disk, clock, entropy, stores, machine, transport)
-        .await
-        .map_err(|error| fail(&error))
+    let opened = RaftHost::open(settings, disk, clock, entropy, stores, machine, transport);
+    let host = opened.await.map_err(|error| place.failed(&error))?;
+    place.remove_unused_stores();
+    Ok(host)
 }
 
 /// The usable disks in the order of the directories.
@@ -306,12 +307,18 @@ fn made(dir: &Path) -> Result<&Path, Fatal> {
 
 /// The ordered stores of a metadata replica, beside its journal.
 #[derive(Debug)]
-struct StoreGenerations {
-    dir: PathBuf,
+pub(crate) struct StoreGenerations {
+    pub(crate) dir: PathBuf,
     budget: ProcessBudget,
 }
 
 impl StoreGenerations {
+    /// The stores in `dir`, for a command that works without a server.
+    pub(crate) fn offline(dir: PathBuf) -> Self {
+        let budget = ProcessBudget::offline();
+        Self { dir, budget }
+    }
+
     fn settings(&self) -> LsmSettings {
         LsmSettings {
             apart: Some(InlineKey::PREFIX),
@@ -340,6 +347,10 @@ impl StoreFactory for StoreGenerations {
         };
         let store = LsmStore::import(&self.dir.join(name), self.settings(), image, former)?;
         Ok(Arc::new(store))
+    }
+
+    fn existing(&self) -> Vec<String> {
+        stores_in(&self.dir)
     }
 
     fn is_closed(&self, name: &str) -> bool {

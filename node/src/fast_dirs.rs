@@ -186,6 +186,11 @@ fn is_same(one: &Option<PathBuf>, other: &Option<PathBuf>) -> bool {
     }
 }
 
+/// The `--metadata-dir` of the last start with this data directory.
+pub(crate) fn noted_metadata_dir(dir: &Path) -> Option<PathBuf> {
+    note_in(dir)?.metadata
+}
+
 fn note_in(dir: &Path) -> Option<ChoiceNote> {
     any_note_in(dir).filter(|note| note.written_in == identity::place(dir))
 }

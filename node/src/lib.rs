@@ -22,6 +22,7 @@ pub mod budget;
 pub mod certificate;
 mod console_port;
 pub mod credentials;
+pub mod damaged_metadata;
 pub mod data_dirs;
 mod disk_kind;
 pub mod endpoint;

@@ -8,6 +8,8 @@
 //!   look              the end of a voter's log, to choose the voter that has the most
 //! ```
 
+mod salvage;
+
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,7 +17,7 @@ use std::sync::Arc;
 use cairn_keys::MasterKey;
 use cairn_metadata::journal::JournalError;
 use cairn_metadata::mirror;
-use cairn_metadata::raft::{ForceError, LogPosition, Member, RaftSettings, last_time, look_at_log};
+use cairn_metadata::raft::{ForceError, Member, RaftSettings, last_time, look_at_log};
 use cairn_metadata::restore::{Unpacking, restore};
 use cairn_model::limits;
 use cairn_rpc::quic::Role;
@@ -28,6 +30,9 @@ use crate::data_dirs::METADATA;
 use crate::identity::{self, Directories};
 use crate::member::node_dir::{NodeDir, State};
 use crate::{Fatal, backup_dir, file_permissions, files, master_key};
+
+pub use cairn_metadata::raft::LogPosition;
+pub use salvage::{Restored, Salvaged};
 
 /// The name that the metadata directory of a former voter gets.
 pub const PUT_ASIDE: &str = "metadata-put-aside";
@@ -55,7 +60,7 @@ pub fn look(dir: &Path) -> Result<LogPosition, Fatal> {
 }
 
 /// Turns a stopped voter into the only voter of its cluster. The cluster begins the next generation, or `generation` if
-/// that is higher. Returns where the log of the voter ends. `key` is the master key of an operator. It is compared with
+/// that is higher. Damaged metadata is salvaged as far as it is intact. `key` is the master key of an operator. It is compared with
 /// the check value in the backup, and not stored.
 ///
 /// # Errors
@@ -65,10 +70,10 @@ pub fn restore_cluster(
     generation: u16,
     key: Option<&MasterKey>,
     clock: Clock,
-) -> Result<LogPosition, Fatal> {
+) -> Result<Restored, Fatal> {
     let mut node = Stopped::open(dir)?;
     check_key(dir, key)?;
-    node.become_only_voter(generation, clock)
+    node.restore_own(generation, clock)
 }
 
 /// As [`restore_cluster`], with the metadata in the file or directory `backup` instead of that in `dir`, which is put aside if

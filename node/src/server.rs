@@ -15,6 +15,8 @@ mod membership;
 mod parts;
 mod survival;
 
+pub(crate) use parts::lost;
+
 use std::pin::Pin;
 use std::sync::Arc;
 

@@ -48,7 +48,7 @@ pub use damage::Damage;
 use damage::DamageLog;
 pub(crate) use damage::Unreadable;
 use files::Files;
-pub use identity::VolumeIdentity;
+pub use identity::{VolumeIdentity, read_fence};
 pub use index::IndexEngine;
 use index::{Effect, Index};
 pub(crate) use index::{Entry, ScrubRow, ScrubStage, SegmentRow};

@@ -1,17 +1,19 @@
-//! A bit in the journal of a stopped server is flipped. The server must refuse to start, or all acknowledged
-//! writes must exist.
+//! The journal of a stopped server is damaged. All acknowledged writes must exist, or the server must refuse to start and
+//! name the command that continues. The crates sweep over all blocks; these tests show that the parts are connected.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use cairn_compat_suite::Call;
 use cairn_tests::content::{Content, Piece};
-use cairn_tests::damage;
-use cairn_tests::oracle::{Answer, Oracle};
+use cairn_tests::oracle::{Answer, Observation, Oracle};
 use cairn_tests::random::{self, Random};
-use cairn_tests::s3::{self, make_bucket};
+use cairn_tests::s3::{self, make_bucket, must_put};
 use cairn_tests::server::Site;
 use cairn_tests::skip::long_run;
+use cairn_tests::{binary, damage};
 
 const BUCKET: &str = "judged";
 
@@ -49,8 +51,108 @@ fn a_flipped_bit_is_refused_or_harmless() {
             .or_default() += 1;
     }
     assert!(
-        verdicts.contains_key("refused"),
+        site.printed().contains("the journal is damaged"),
         "the server has detected no damage: {verdicts:?}"
+    );
+}
+
+fn zero_block(directory: &Path, block: u64) {
+    let path = directory.join("metadata/journal/segment-000001");
+    let file = std::fs::File::options().write(true).open(path);
+    let written = file.and_then(|file| file.write_all_at(&[0; 512], block * 4_096));
+    written.expect("the segment is writable");
+}
+
+/// Runs a command on a directory. Returns whether it succeeded, and its output.
+fn run(words: &[&str], directories: &[PathBuf]) -> (bool, String) {
+    let mut command = Command::new(binary::cairn());
+    let output = command.args(words).args(directories).output();
+    let output = output.expect("the program starts");
+    let text = [output.stdout, output.stderr].concat();
+    (
+        output.status.success(),
+        String::from_utf8_lossy(&text).into_owned(),
+    )
+}
+
+fn doctor(site: &Site) -> String {
+    let (_, said) = run(&["doctor", "--listen=127.0.0.1:0"], &site.directories);
+    let line = said.lines().find(|line| line.contains(" metadata: "));
+    line.unwrap_or_else(|| panic!("{said}")).to_owned()
+}
+
+fn put_and_stop(site: &Site, key: &str) {
+    let server = site.start();
+    drop(server.client.send(&Call::new("PUT", BUCKET)));
+    must_put(&server.client, &format!("{BUCKET}/{key}"), &[7; 9_000]);
+    server.stop();
+}
+
+fn must_have(site: &Site, keys: &[&str]) {
+    let server = site.start();
+    for key in keys {
+        let seen = s3::observe(&server.client, &format!("{BUCKET}/{key}"));
+        assert!(
+            matches!(seen, Ok(Observation::Present { .. })),
+            "{key}: {seen:.100?}"
+        );
+    }
+    assert!(doctor(site).contains("a running process"));
+    server.stop();
+}
+
+#[test]
+fn damage_in_every_copy_loses_nothing() {
+    let site = Site::new(2);
+    put_and_stop(&site, "one");
+    // Only the other copy can replace these blocks, because the store is lost too.
+    zero_block(&site.directories[0], 4);
+    zero_block(&site.directories[1], 6);
+    std::fs::remove_dir_all(site.directories[0].join("metadata/gen-1")).expect("there is a store");
+    must_have(&site, &["one"]);
+    // Only the store can replace this one.
+    site.directories
+        .iter()
+        .for_each(|directory| zero_block(directory, 5));
+    assert!(doctor(&site).starts_with("warning"), "{}", doctor(&site));
+    must_have(&site, &["one"]);
+    assert!(doctor(&site).starts_with("ok"), "{}", doctor(&site));
+}
+
+#[test]
+fn a_truncated_journal_is_salvaged_with_the_command_that_the_start_and_doctor_name() {
+    let site = Site::new(2);
+    put_and_stop(&site, "one");
+    let first = &site.directories[..1];
+    // The part of the history that the journal loses includes a restore.
+    assert!(run(&["restore", "--generation", "7"], first).0);
+    put_and_stop(&site, "two");
+    for directory in &site.directories {
+        let segment = directory.join("metadata/journal/segment-000001");
+        let file = std::fs::File::options().write(true).open(segment);
+        file.and_then(|file| file.set_len(5 * 4_096))
+            .expect("the segment is writable");
+    }
+    let foreseen = doctor(&site);
+    let (_, message) = foreseen
+        .split_once(" metadata: ")
+        .expect("it names its subject");
+    assert!(
+        message.contains(&format!("`cairn restore {}`", first[0].display())),
+        "{message}"
+    );
+    site.refuses(message);
+    site.refuses(message);
+    let (is_done, said) = run(&["restore"], first);
+    assert!(is_done && said.contains("may be missing"), "{said}");
+    let kept = first[0].join("metadata-damaged-1/journal/segment-000001");
+    assert_eq!(kept.metadata().expect("it is kept").len(), 5 * 4_096);
+    must_have(&site, &["one", "two"]);
+    let fences = std::fs::read_dir(first[0].join("shards")).expect("the folder exists");
+    let fences: Vec<_> = fences.flatten().map(|file| file.file_name()).collect();
+    assert!(
+        fences.iter().any(|name| name == "fence-00009"),
+        "{fences:?}"
     );
 }
 
@@ -121,8 +223,8 @@ fn judge(site: &Site, oracle: &mut Oracle, what: &str) -> &'static str {
 }
 
 /// Copies a folder and keeps sparse files.
-fn copy(from: &std::path::Path, to: &std::path::Path) {
-    let mut command = std::process::Command::new("cp");
+fn copy(from: &Path, to: &Path) {
+    let mut command = Command::new("cp");
     command
         .args(["--archive", "--sparse=always"])
         .arg(from)

@@ -1,10 +1,12 @@
-//! A damaged store of the metadata never leads to wrong results. A server that needs the damaged row ends,
-//! and its next start rebuilds the store from snapshot and journal.
+//! A damaged store of the metadata never leads to wrong results. A server that needs the damaged row rebuilds the store
+//! from snapshot and journal while it runs.
 
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
-use cairn_tests::oracle::{Answer, Observation};
-use cairn_tests::s3::{self, make_bucket, must_put, observe};
+use cairn_compat_suite::{Call, Signing};
+use cairn_tests::oracle::Observation;
+use cairn_tests::s3::{make_bucket, must_put, observe};
 use cairn_tests::server::Site;
 
 const OBJECTS: u32 = 400;
@@ -35,8 +37,8 @@ fn rot(disk: &Path, etag: &str) {
     std::fs::write(path, bytes).expect("the file is writable");
 }
 
-#[test]
-fn a_server_with_damaged_metadata_ends_and_its_next_start_repairs_them() {
+/// A stopped server with a damaged row.
+fn rotten() -> Site {
     let site = Site::new(1);
     let server = site.start();
     make_bucket(&server.client, "rotting");
@@ -51,23 +53,46 @@ fn a_server_with_damaged_metadata_ends_and_its_next_start_repairs_them() {
         site.directories.first().expect("the directory exists"),
         &etag,
     );
+    site
+}
 
+#[test]
+fn a_write_that_meets_a_damaged_row_waits_for_its_repair() {
+    let site = rotten();
     let server = site.start();
-    observe(&server.client, &path(ROTTEN)).expect_err("the damaged row must be unreadable");
-    let first = observe(&server.client, &path(0)).expect("the other rows are readable");
-    assert!(matches!(first, Observation::Present { bytes, .. } if bytes == content(0)));
-    // A write to this key must read the row first.
-
-    let answer = s3::answer(&server.client.send(&s3::put(&path(ROTTEN), b"new".to_vec())));
-    assert_ne!(answer, Answer::Acknowledged);
-    assert!(!server.wait_exit().success());
-
-    let server = site.start();
+    must_put(&server.client, &path(ROTTEN), b"new");
+    site.wait_for_output("the store is repaired");
     for number in 0..OBJECTS {
         let Ok(Observation::Present { bytes, .. }) = observe(&server.client, &path(number)) else {
             panic!("object {number} is lost");
         };
-        let written = number == ROTTEN && bytes == b"new";
-        assert!(written || bytes == content(number), "{number}");
+        assert_eq!(bytes == b"new", number == ROTTEN);
+        assert!(number == ROTTEN || bytes == content(number), "{number}");
     }
+}
+
+#[test]
+fn health_and_status_show_a_damaged_row_that_cannot_be_repaired() {
+    let site = rotten();
+    let server = site.start();
+    let segment = site.directories[0].join("metadata/journal/segment-000001");
+    let segment = std::fs::File::options().write(true).open(segment);
+    let zeroed = segment.and_then(|file| file.write_all_at(&[0; 4_096], 50 * 4_096));
+    zeroed.expect("the segment is writable");
+    observe(&server.client, &path(ROTTEN)).expect_err("the damaged row must be unreadable");
+    site.wait_for_output("its repair has failed");
+    let status = server
+        .admin(&["cluster"])
+        .output()
+        .expect("the program starts");
+    let status = String::from_utf8_lossy(&status.stdout);
+    assert!(
+        status.contains("WARNING: some metadata cannot be read"),
+        "{status}"
+    );
+    let health = server
+        .client
+        .send(&Call::new("GET", "health").signing(Signing::None));
+    let health = health.expect("the server answers").text();
+    assert!(health.contains("some metadata cannot be read"), "{health}");
 }

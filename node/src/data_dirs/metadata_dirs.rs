@@ -4,15 +4,17 @@
 //! filling of any other copy, and the data directories still have everything if that disk is lost.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
-use cairn_metadata::mirror::{self, MirrorError};
-use cairn_metadata::raft::{ForceError, RaftSettings, look_at_log};
+use cairn_metadata::journal::{self, JournalError};
+use cairn_metadata::raft::{ForceError, OpenError, RaftSettings, generation_number, look_at_log};
+use cairn_metadata::{mirror, snapshot};
 use cairn_model::limits;
 use cairn_world::real::RealDisk;
 use cairn_world::{Disk, Entropy};
 
 use super::{METADATA, made};
+use crate::damaged_metadata::{self, FoundCopies};
 use crate::fast_dirs::FastDirs;
 use crate::master_key::{self, KeyDirs};
 use crate::{Fatal, credentials, file_system, identity};
@@ -27,6 +29,8 @@ pub(crate) struct MetadataDirs {
     pub(crate) copies: mirror::Copies,
     /// The directories in the order of the places in the mirror.
     dirs: Vec<PathBuf>,
+    /// The data directory to name in `cairn restore`.
+    restore_dir: PathBuf,
     pub(super) disk: Arc<dyn Disk>,
 }
 
@@ -38,7 +42,8 @@ impl MetadataDirs {
         settings: &RaftSettings,
         entropy: &Arc<dyn Entropy>,
     ) -> Result<Self, Fatal> {
-        let open = |dirs: &[PathBuf], copies| Self::open_mirror(dirs, copies, settings, entropy);
+        let open =
+            |dirs: &[PathBuf], copies| Self::open_mirror(dirs, data, copies, settings, entropy);
         let mut dirs = fast.with_metadata(data);
         let opened = open(&dirs, limits::METADATA_COPIES)?;
         let former = fast.metadata.former.as_ref();
@@ -69,6 +74,7 @@ impl MetadataDirs {
 
     fn open_mirror(
         named: &[PathBuf],
+        data: &[PathBuf],
         copies: usize,
         settings: &RaftSettings,
         entropy: &Arc<dyn Entropy>,
@@ -97,32 +103,56 @@ impl MetadataDirs {
         if let (false, Some(error)) = (has_log(&dirs, settings), failed) {
             return Err(error);
         }
-        let folders = mirror::Folders {
-            log: settings.journal.dir.clone(),
-            snapshots: settings.snapshot_dir.clone(),
+        let found = FoundCopies { dirs, disks };
+        let refused = |error| found.mirror_refusal(error, data, settings);
+        let complete = found.complete(settings).map_err(refused)?;
+        let has_other_files = |dir: &PathBuf| {
+            let alone = std::slice::from_ref(dir);
+            has_metadata(alone, settings)
+                && !(complete.dirs.contains(dir) && has_log(alone, settings))
         };
-        let ends = |disk| match look_at_log(settings, disk, entropy.as_ref()) {
-            Ok(last) => Ok((last.term, last.index)),
-            Err(ForceError::Empty) => Ok((0, 0)),
-            Err(error) => Err(error.to_string()),
-        };
-        let opened = mirror::open(&disks, folders, copies, entropy, ends);
-        let opened = opened.map_err(|error| match error {
-            MirrorError::Diverged(..) => Fatal::new(format!("metadata in {dirs:?}"), error),
-            _ => Fatal::new("metadata", error),
-        })?;
-        let none = || Fatal::new("metadata", "no directory");
-        let source = dirs.get(opened.source).cloned().ok_or_else(none)?;
-        for other in dirs.iter().filter(|other| **other != source) {
-            remove_stores(&other.join(METADATA));
+        if found.dirs.iter().any(has_other_files) && complete.is_journal_damaged(settings) {
+            // Old copies are about to be overwritten, and a missing journal to be created. Neither may happen before a refusal.
+            found.examine_unless_used(data, settings)?;
         }
+        let mended = Once::new();
+        let ends = |disk| {
+            mended.call_once(|| mend(&complete, settings));
+            end_of_log(disk, settings, entropy.as_ref())
+        };
+        let opened = mirror::open(&found.disks, folders(settings), copies, entropy, ends);
+        let opened = opened.map_err(refused)?;
+        let none = || Fatal::new("metadata", "no directory");
+        let source = found.dirs.get(opened.source).cloned().ok_or_else(none)?;
+        // The store of an old copy may belong to another history.
+        let is_old = |dir: &&PathBuf| **dir != source && !complete.dirs.contains(dir);
+        found
+            .dirs
+            .iter()
+            .filter(is_old)
+            .for_each(|dir| remove_stores(dir));
         Ok(Self {
             found_in: source.clone(),
             source,
             copies: opened.copies(),
-            dirs,
+            restore_dir: complete.data_dir(data).to_path_buf(),
+            dirs: found.dirs,
             disk: opened.disk,
         })
+    }
+
+    /// Removes the stores of the copies that are not read. Until the metadata has opened, one may be the last intact state.
+    pub(super) fn remove_unused_stores(&self) {
+        let others = self.dirs.iter().filter(|dir| **dir != self.source);
+        others.for_each(|dir| remove_stores(dir));
+    }
+
+    /// Explains why the metadata has not opened. Unless all copies were examined, the next start reads another one.
+    pub(super) fn failed(&self, error: &OpenError) -> Fatal {
+        if !matches!(error, OpenError::Damaged(_)) {
+            self.copies.leave_first();
+        }
+        damaged_metadata::refusal(error, &self.source, &self.restore_dir)
     }
 
     /// Whether a directory has a complete copy now.
@@ -162,29 +192,73 @@ fn metadata_in(directory: &Path) -> Result<Arc<dyn Disk>, Fatal> {
     Ok(Arc::new(disk))
 }
 
+/// The folders that the mirror copies.
+pub(crate) fn folders(settings: &RaftSettings) -> mirror::Folders {
+    mirror::Folders {
+        log: settings.journal.dir.clone(),
+        snapshots: settings.snapshot_dir.clone(),
+    }
+}
+
+/// Gives each complete copy what only the others have intact, before one of them is chosen.
+fn mend(complete: &FoundCopies, settings: &RaftSettings) {
+    if let Err(error) = journal::mend(&complete.disks, &settings.journal) {
+        tracing::error!(%error, "the copies of the journal could not be combined");
+    }
+}
+
+/// The term and index at which the log of a copy ends. A damaged journal ranks below every log that has had a leader, and
+/// higher with a store than without one.
+fn end_of_log(
+    disk: Arc<dyn Disk>,
+    settings: &RaftSettings,
+    entropy: &dyn Entropy,
+) -> Result<(u64, u64), String> {
+    let has_store = disk.path("").is_some_and(|dir| !stores_in(&dir).is_empty());
+    match look_at_log(settings, disk, entropy) {
+        Ok(last) => Ok((last.term, last.index)),
+        Err(ForceError::Empty) => Ok((0, 0)),
+        Err(ForceError::Journal(JournalError::Damaged { .. })) => Ok((0, 1 + u64::from(has_store))),
+        Err(error) => Err(error.to_string()),
+    }
+}
+
+fn names_in(folder: &Path) -> impl Iterator<Item = String> + use<> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    entries.filter_map(|entry| entry.file_name().into_string().ok())
+}
+
 /// Whether any of the directories has a journal of the metadata.
 pub(crate) fn has_log(directories: &[PathBuf], settings: &RaftSettings) -> bool {
     let log = Path::new(METADATA).join(&settings.journal.dir);
-    let has_files = |dir: &PathBuf| {
-        let files = std::fs::read_dir(dir.join(&log)).into_iter().flatten();
-        files.flatten().any(|file| file.file_name() != "lock")
-    };
+    let has_files =
+        |dir: &PathBuf| names_in(&dir.join(&log)).any(|name| journal::is_journal_file(&name));
     directories.iter().any(has_files)
+}
+
+/// Whether any of the directories has a journal, a snapshot or a store.
+pub(crate) fn has_metadata(directories: &[PathBuf], settings: &RaftSettings) -> bool {
+    let has_state = |dir: &PathBuf| {
+        let folder = dir.join(METADATA);
+        let mut snapshots = names_in(&folder.join(&settings.snapshot_dir));
+        snapshots.any(|name| snapshot::is_finished_file(&name)) || !stores_in(&folder).is_empty()
+    };
+    has_log(directories, settings) || directories.iter().any(has_state)
+}
+
+/// The names of the ordered stores in a folder of the metadata.
+pub(crate) fn stores_in(folder: &Path) -> Vec<String> {
+    let stores = names_in(folder).filter(|name| generation_number(name).is_some());
+    stores.collect()
 }
 
 /// Removes the ordered stores of a copy that is not read any more. They are rebuilt from the journal and the snapshots
 /// if this copy is read again.
 fn remove_stores(dir: &Path) {
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    let is_store =
-        |entry: &std::fs::DirEntry| entry.path().is_dir() && is_store(&entry.file_name());
-    for old in entries.filter(is_store) {
-        if let Err(error) = std::fs::remove_dir_all(old.path()) {
-            tracing::warn!(path = %old.path().display(), %error, "an old store could not be removed");
+    let folder = dir.join(METADATA);
+    for path in stores_in(&folder).into_iter().map(|name| folder.join(name)) {
+        if let Err(error) = std::fs::remove_dir_all(&path) {
+            tracing::warn!(path = %path.display(), %error, "an old store could not be removed");
         }
     }
-}
-
-fn is_store(name: &std::ffi::OsStr) -> bool {
-    name.to_str().is_some_and(|name| name.starts_with("gen-"))
 }

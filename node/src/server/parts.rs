@@ -121,7 +121,7 @@ async fn open_replica(
     };
     // This check comes before any file is created. If the missing metadata comes back later, it must not look older
     // than a new one.
-    if !data_dirs::has_log(&fast.with_metadata(&directories.paths), &settings) {
+    if !data_dirs::has_metadata(&fast.with_metadata(&directories.paths), &settings) {
         check_new().await?;
     }
     let dirs = MetadataDirs::open(&directories.paths, fast, &settings, &world.entropy)?;
@@ -134,7 +134,7 @@ async fn open_replica(
         world,
         raft,
     );
-    let host = host.await.inspect_err(|_| dirs.copies.leave_first())?;
+    let host = host.await?;
     if !host.is_initialized() {
         check_new().await?;
         if state.is_none() {
@@ -150,7 +150,7 @@ async fn open_replica(
 }
 
 /// The error if the metadata of an existing store is missing. New, empty metadata would treat all objects as garbage.
-fn lost(dir: &Path, state: Option<State>) -> Fatal {
+pub(crate) fn lost(dir: &Path, state: Option<State>) -> Fatal {
     let why = if state.is_some() {
         "its metadata is lost, so it cannot vote: name the directories that hold it too. Otherwise replace the machine like a lost one, or, if no other voter is left, restore a backup with `cairn restore --backup`"
     } else {

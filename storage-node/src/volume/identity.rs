@@ -137,7 +137,10 @@ fn sync_name(disk: &dyn Disk, name: &str) -> io::Result<()> {
 }
 
 /// The generation of the recorded fence. Writes of older generations are refused.
-pub(super) fn read_fence(disk: &dyn Disk) -> io::Result<u16> {
+///
+/// # Errors
+/// The folder cannot be listed.
+pub fn read_fence(disk: &dyn Disk) -> io::Result<u16> {
     let names = disk.list("")?;
     Ok(names
         .iter()

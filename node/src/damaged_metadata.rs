@@ -1,0 +1,323 @@
+//! Examines the metadata of a stopped process, and tells the operator how to continue after damage.
+//!
+//! The decision is [`Assessment`]'s. This module finds the copies, and gives it a view of them that changes nothing.
+
+pub(crate) mod links;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use cairn_metadata::journal::Survey;
+use cairn_metadata::mirror::{self, MirrorError, ReadOnlyCopies};
+use cairn_metadata::raft::{
+    Assessment, Condition, Damage, Loss, OpenError, RaftSettings, Remedy, StoreFactory,
+};
+use cairn_objects::Timestamp;
+use cairn_rpc::quic::Role;
+use cairn_store::{OrderedStore, StoreError};
+use cairn_world::Disk;
+use cairn_world::real::RealDisk;
+
+use crate::data_dirs::{self, METADATA, StoreGenerations, StoreIn};
+use crate::identity::{self, Directories};
+use crate::member::node_dir::{NodeDir, State};
+use crate::{Fatal, fast_dirs, server};
+
+/// The folder beside the metadata in which a store is opened for an examination.
+const EXAMINED: &str = "metadata-examined";
+
+/// What a start would make of the metadata, unless it refuses it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MetadataState {
+    /// The directories have no metadata, and need none.
+    Absent,
+    /// A running process uses the metadata, so it was not read.
+    InUse,
+    /// No damage was found that matters.
+    Intact,
+    /// The process repairs this damage by itself.
+    Repairable(String),
+    /// The process starts, but cannot read the rows in this damaged table.
+    Degraded(String),
+}
+
+/// Reads all metadata that a start with the data directories `data` would need.
+///
+/// # Errors
+/// The start would fail, with this message.
+pub fn examine(data: &[PathBuf]) -> Result<MetadataState, Fatal> {
+    let found = data
+        .iter()
+        .find_map(|dir| Some((dir, Directories::existing(dir).ok()?)));
+    let Some((first, owner)) = found else {
+        return Ok(MetadataState::Absent);
+    };
+    let member = data
+        .iter()
+        .find_map(|dir| NodeDir::open(dir).ok().flatten());
+    if member
+        .as_ref()
+        .is_some_and(|member| !member.profile.roles.has(Role::MetadataVoter))
+    {
+        return Ok(MetadataState::Absent);
+    }
+    let settings = RaftSettings::new(owner.cluster, owner.node.0);
+    let copies = FoundCopies::find(data, &settings)?;
+    if !data_dirs::has_metadata(&copies.dirs, &settings) {
+        let state = member.as_ref().map(NodeDir::state);
+        let had_metadata = match state {
+            Some(state) => state == State::Member,
+            None => matches!(data_dirs::store_in(data), Some(StoreIn::Server(_))),
+        };
+        if had_metadata {
+            return Err(server::lost(first, state));
+        }
+        return Ok(MetadataState::Absent);
+    }
+    copies.examine_unless_used(data, &settings)
+}
+
+fn is_in_use(dir: &Path, settings: &RaftSettings) -> bool {
+    let lock = dir.join(METADATA).join(&settings.journal.dir).join("lock");
+    let lock = std::fs::File::open(lock);
+    lock.is_ok_and(|lock| {
+        matches!(
+            lock.try_lock_shared(),
+            Err(std::fs::TryLockError::WouldBlock)
+        )
+    })
+}
+
+/// The folders of the metadata in the directories of one process.
+pub(crate) struct FoundCopies {
+    pub(crate) dirs: Vec<PathBuf>,
+    pub(crate) disks: Vec<Arc<dyn Disk>>,
+}
+
+impl FoundCopies {
+    /// Finds the folders in the data directories and in their `--metadata-dir`, in the order of a start.
+    pub(crate) fn find(data: &[PathBuf], settings: &RaftSettings) -> Result<Self, Fatal> {
+        let fast = data
+            .iter()
+            .find_map(|dir| fast_dirs::noted_metadata_dir(dir));
+        let (mut dirs, mut disks) = (Vec::<PathBuf>::new(), Vec::new());
+        let mut failed = None;
+        for dir in fast.iter().chain(data) {
+            let is_known = dirs
+                .iter()
+                .any(|known| identity::place(known) == identity::place(dir));
+            let folder = dir.join(METADATA);
+            if is_known || !folder.is_dir() {
+                continue;
+            }
+            match RealDisk::open(&folder) {
+                Ok(disk) => {
+                    dirs.push(dir.clone());
+                    disks.push(Arc::new(disk) as Arc<dyn Disk>);
+                }
+                Err(error) => failed = failed.or(Some(Fatal::new(folder.display(), error))),
+            }
+        }
+        match failed {
+            Some(error) if !data_dirs::has_log(&dirs, settings) => Err(error),
+            _ => Ok(Self { dirs, disks }),
+        }
+    }
+
+    /// The copies that have every acknowledged write, or else those that have snapshots or a store without a journal. A
+    /// copy with a store comes first.
+    pub(crate) fn complete(&self, settings: &RaftSettings) -> Result<Self, MirrorError> {
+        let places = mirror::complete_copies(&self.disks, &data_dirs::folders(settings))?;
+        let all = self.dirs.iter().zip(&self.disks).enumerate();
+        let is_used = |at: &usize, dir: &PathBuf| {
+            places.contains(at)
+                || places.is_empty() && data_dirs::has_metadata(std::slice::from_ref(dir), settings)
+        };
+        let mut used: Vec<_> = all
+            .filter(|(at, (dir, _))| is_used(at, dir))
+            .map(|(_, (dir, disk))| (dir.clone(), Arc::clone(disk)))
+            .collect();
+        used.sort_by_key(|(dir, _)| data_dirs::stores_in(&dir.join(METADATA)).is_empty());
+        let (dirs, disks) = used.into_iter().unzip();
+        Ok(Self { dirs, disks })
+    }
+
+    /// Whether these copies together lack a part of the journal.
+    pub(crate) fn is_journal_damaged(&self, settings: &RaftSettings) -> bool {
+        ReadOnlyCopies::new(&self.disks).is_some_and(|disk| {
+            let disk: Arc<dyn Disk> = Arc::new(disk);
+            let survey = Survey::read(&disk, &settings.journal);
+            survey.is_ok_and(|survey| survey.damage.is_some())
+        })
+    }
+
+    /// Examines the complete copies. `data` are the data directories of the process.
+    pub(crate) fn examine_unless_used(
+        &self,
+        data: &[PathBuf],
+        settings: &RaftSettings,
+    ) -> Result<MetadataState, Fatal> {
+        if self.dirs.iter().any(|dir| is_in_use(dir, settings)) {
+            return Ok(MetadataState::InUse);
+        }
+        let complete = self.complete(settings);
+        let complete = complete.map_err(|error| self.mirror_refusal(error, data, settings))?;
+        let (Some(source), Some(disk)) =
+            (complete.dirs.first(), ReadOnlyCopies::new(&complete.disks))
+        else {
+            return Ok(MetadataState::Absent);
+        };
+        let disk: Arc<dyn Disk> = Arc::new(disk);
+        let stores: Arc<dyn StoreFactory> = Arc::new(LinkedStores {
+            original: source.join(METADATA),
+            linked: StoreGenerations::offline(source.join(EXAMINED)),
+        });
+        let assessed = Assessment::new(settings, &disk, &stores);
+        let condition = assessed.map(|assessment| assessment.condition().clone());
+        // If this fails, the next examination removes it.
+        let _ = std::fs::remove_dir_all(source.join(EXAMINED));
+        let refuse = |error| Err(refusal(&error, source, complete.data_dir(data)));
+        match condition {
+            Ok(Condition::Intact) => Ok(MetadataState::Intact),
+            Ok(Condition::Repairable(what)) => Ok(MetadataState::Repairable(what)),
+            Ok(Condition::Degraded(what)) => Ok(MetadataState::Degraded(what)),
+            Ok(Condition::Refused(damage)) => refuse(OpenError::Damaged(damage)),
+            Err(error) => refuse(error),
+        }
+    }
+
+    /// The data directory that `cairn restore` should be given for these copies.
+    pub(crate) fn data_dir<'a>(&'a self, data: &'a [PathBuf]) -> &'a Path {
+        let dir = self.dirs.iter().find(|dir| data.contains(dir));
+        dir.or(data.first())
+            .map_or(Path::new("DIR"), PathBuf::as_path)
+    }
+
+    /// Why a start cannot choose among these copies.
+    pub(crate) fn mirror_refusal(
+        &self,
+        error: MirrorError,
+        data: &[PathBuf],
+        settings: &RaftSettings,
+    ) -> Fatal {
+        let has_log = |dir: &&PathBuf| data_dirs::has_log(std::slice::from_ref(dir), settings);
+        match (&error, data.iter().find(has_log)) {
+            (MirrorError::Diverged(..), _) => {
+                Fatal::new(format!("metadata in {:?}", self.dirs), error)
+            }
+            (MirrorError::Missing, Some(dir)) => Fatal::new(
+                "metadata",
+                format!(
+                    "{error}. Mount them. If they are lost and this is the only voter, `cairn restore {}` continues from the old copy, without the later changes",
+                    shell_word(dir)
+                ),
+            ),
+            _ => Fatal::new("metadata", error),
+        }
+    }
+}
+
+/// Opens each store as a tree of hard links, because the engine tidies the folder that it opens.
+struct LinkedStores {
+    original: PathBuf,
+    linked: StoreGenerations,
+}
+
+impl StoreFactory for LinkedStores {
+    fn open(&self, name: &str) -> Result<Arc<dyn OrderedStore>, StoreError> {
+        self.linked.remove(name)?;
+        let linked = links::link_tree(&self.original.join(name), &self.linked.dir.join(name));
+        linked.map_err(|error| StoreError::Inaccessible(error.to_string()))?;
+        self.linked.open(name)
+    }
+
+    fn remove(&self, name: &str) -> Result<(), StoreError> {
+        self.linked.remove(name)
+    }
+
+    fn existing(&self) -> Vec<String> {
+        data_dirs::stores_in(&self.original)
+    }
+}
+
+/// Why the metadata in `source` does not open. After damage, the message has the command for the data directory `dir`.
+pub(crate) fn refusal(error: &OpenError, source: &Path, dir: &Path) -> Fatal {
+    let folder = source.join(METADATA);
+    match error {
+        OpenError::Damaged(damage) => Fatal::new(folder.display(), advice(damage, dir)),
+        _ => Fatal::new(folder.display(), error),
+    }
+}
+
+fn advice(damage: &Damage, dir: &Path) -> String {
+    let (cause, dir) = (&damage.cause, shell_word(dir));
+    match (
+        damage.remedy,
+        damage.loss.as_ref().filter(|loss| loss.has_cluster),
+    ) {
+        (Remedy::Replace, _) => format!(
+            "{cause}. This voter cannot prove that it still has its vote and all entries that it acknowledged, so it stays out of the cluster. While the other voters have a quorum, they have everything: replace this machine as the runbook \"Damaged metadata\" describes. Otherwise follow the runbook \"Lost quorum\""
+        ),
+        (Remedy::Salvage, Some(loss)) => format!(
+            "{cause}. {}. To continue from what is intact and keep the damaged files, run `cairn restore {dir}`, with --master-key-file if the server has that option",
+            describe(loss)
+        ),
+        (Remedy::Salvage | Remedy::Backup, _) => format!(
+            "{cause}. No usable state is left here, but the objects are still in the shards. If this is the only voter, restore a backup of the metadata: `cairn restore --backup BACKUP {dir}`"
+        ),
+    }
+}
+
+/// Says which changes a salvage loses.
+#[must_use]
+pub fn describe(loss: &Loss) -> String {
+    let time = Timestamp::from_millis(loss.after_ms).to_iso8601();
+    match loss.entries {
+        Some(0) => format!("No change is known to be missing, and the last one is from {time}"),
+        Some(1) => format!("Changes after {time} are missing, in 1 entry of the log"),
+        Some(count) => format!("Changes after {time} are missing, in {count} entries of the log"),
+        None => format!("Changes after {time} may be missing"),
+    }
+}
+
+/// The absolute path, in quotes if a shell needs them.
+fn shell_word(dir: &Path) -> String {
+    let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.to_path_buf());
+    let text = absolute.display().to_string();
+    let is_plain = |one: char| one.is_ascii_alphanumeric() || "/._-+:,@".contains(one);
+    if text.chars().all(is_plain) {
+        text
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_single_voter_with_a_cluster_is_told_to_salvage() {
+        let told = |remedy, has_cluster| {
+            let loss = Loss {
+                after_ms: 1_000,
+                has_cluster,
+                ..Loss::default()
+            };
+            let damage = Damage {
+                cause: "cause".to_owned(),
+                remedy,
+                loss: Some(loss),
+            };
+            advice(&damage, Path::new("/it's here"))
+        };
+        let salvage = told(Remedy::Salvage, true);
+        assert!(
+            salvage.contains(r"`cairn restore '/it'\''s here'`"),
+            "{salvage}"
+        );
+        assert!(salvage.contains("after 1970-01-01T00:00:01.000Z may be missing"));
+        assert!(told(Remedy::Salvage, false).contains("--backup"));
+        assert!(!told(Remedy::Replace, true).contains("cairn restore"));
+    }
+}
