@@ -22,6 +22,7 @@ mod checkpoint;
 mod conversion;
 mod engine;
 mod files;
+mod foreign;
 mod import;
 mod merges;
 mod readers;

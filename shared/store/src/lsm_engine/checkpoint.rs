@@ -22,6 +22,7 @@ use lsm_tree::AbstractTree;
 use prost::Message;
 
 use super::files::{self, link, replace, sync_dir, write};
+use super::foreign;
 use super::saved::SavedTables;
 use super::tree_files::{BLOBS, FileName, TABLES, TreeVersion};
 use super::trees::{Tree, Trees};
@@ -152,7 +153,8 @@ impl Checkpoint {
             let tables: BTreeSet<String> = tree.names().map(FileName::kept).collect();
             for kept in files::list(&home.join(KEPT).join(&tree.name))? {
                 let name = kept.file_name().and_then(|name| name.to_str());
-                if !name.is_some_and(|name| tables.contains(name)) {
+                let is_other = |name| foreign::is_kept_name(name) && !tables.contains(name);
+                if name.is_some_and(is_other) && !kept.is_dir() {
                     files::remove(&kept)?;
                 }
             }
@@ -245,17 +247,18 @@ impl TreeFiles {
 /// that was never completely created, and are removed.
 ///
 /// # Errors
-/// If there are other files.
+/// If there are files of another engine.
 pub(super) fn begin(home: &Path, names: &[String]) -> io::Result<()> {
     for entry in files::list(home)? {
         let ours = |name: &str| name == KEPT || names.iter().any(|tree| tree == name);
         match entry.file_name().and_then(|name| name.to_str()) {
             Some(name) if ours(name) => files::remove_dir(&entry)?,
             Some(UNFINISHED | super::LOCK) => {}
-            _ => {
+            Some(name) if foreign::is_name_of_an_engine(name) => {
                 let other = format!("{} does not belong to this engine", entry.display());
                 return Err(io::Error::new(ErrorKind::InvalidData, other));
             }
+            Some(_) | None => {}
         }
     }
     Ok(())

@@ -14,7 +14,7 @@ use super::merges::MergeSizes;
 use super::readers::Readers;
 use super::saved::SavedTables;
 use super::trees::{self, Tree, Trees, ValueLayout};
-use super::{LOCK, LsmSettings, conversion, files};
+use super::{LOCK, LsmSettings, conversion, files, foreign};
 use crate::access::{self, named};
 use crate::{Batch, Change, StoreError};
 
@@ -98,6 +98,9 @@ impl Engine {
             None => checkpoint::begin(home, &names)?,
         }
         checkpoint::make_dirs(home, &names)?;
+        for name in &names {
+            foreign::hide(&home.join(name))?;
+        }
         let next = SequenceNumberCounter::new(saved.as_ref().map_or(0, |saved| saved.next));
         let trees = Trees::open(home, settings, layout, &next);
         let mut trees = trees.map_err(|error| explained(home, error))?;

@@ -3,6 +3,7 @@
 mod apart;
 mod crashes;
 mod directories;
+mod foreign;
 mod images;
 mod kill;
 mod merges;
