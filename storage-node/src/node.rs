@@ -144,6 +144,25 @@ impl StorageNode {
         entropy: &Arc<dyn Entropy>,
         clock: &Arc<dyn Clock>,
     ) -> Result<Self, OpenError> {
+        match Self::open_available(cluster, node, disks, settings, entropy, clock)? {
+            (opened, Some(error)) if opened.disks.is_empty() => Err(error),
+            (opened, _) => Ok(opened),
+        }
+    }
+
+    /// Like [`StorageNode::open_with_clock`], but the node may be left without any disk. Also returns the error of the
+    /// first disk that could not be opened.
+    ///
+    /// # Errors
+    /// If a setting is invalid.
+    pub fn open_available(
+        cluster: [u8; 16],
+        node: NodeId,
+        disks: Vec<DiskSource>,
+        settings: &Settings,
+        entropy: &Arc<dyn Entropy>,
+        clock: &Arc<dyn Clock>,
+    ) -> Result<(Self, Option<OpenError>), OpenError> {
         settings.check()?;
         let mut opened = Self {
             node,
@@ -170,10 +189,7 @@ impl StorageNode {
                 first_error.get_or_insert(error);
             }
         }
-        match first_error {
-            Some(error) if opened.disks.is_empty() => Err(error),
-            _ => Ok(opened),
-        }
+        Ok((opened, first_error))
     }
 
     /// Adds what the process knows about the directories. It is reported with the state of the disks.

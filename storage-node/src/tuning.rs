@@ -118,6 +118,8 @@ pub(crate) const REPAIR_PAUSE_MAX: Duration = Duration::from_millis(100);
 /// Bytes per read with which a rebuild verifies a record on a disk that has clients. A hard disk transfers them in less
 /// time than a seek takes.
 pub(crate) const SHARED_READ_LEN: u64 = 1 << 20;
+/// The longest index that is verified at every start. A hard disk reads it in about a second.
+pub(crate) const INDEX_VERIFIED_LEN: u64 = 128 * limits::MIB;
 /// The default time within which every record is verified.
 pub(crate) const SCRUB_PERIOD: Duration = Duration::from_secs(14 * 86_400);
 /// The shortest period that can be configured.

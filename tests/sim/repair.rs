@@ -350,12 +350,13 @@ async fn shards_that_a_disk_lost_in_a_crash_are_detected_and_rebuilt() {
     }
     let disk = world.disks[3];
     let before = world.inventory(disk).await;
-    // The machine crashes, and a segment header that the index does not cover is damaged.
+    // The machine crashes, and both copies of the salt are damaged in a segment that the index does not cover.
     let crashed = world.platters[3].after_crash(1);
     let segments = crashed.list("segments").unwrap();
-    crashed
-        .flip(&format!("segments/{}", segments[0]), 40, 1)
-        .unwrap();
+    for offset in [40, 4_096 + 16] {
+        let segment = format!("segments/{}", segments[0]);
+        crashed.flip(&segment, offset, 1).unwrap();
+    }
     let (same, node) = storage(&world.routes, NODES, &crashed, &world.clock);
     assert_eq!(same, disk);
     let left = world.inventory(disk).await;

@@ -89,7 +89,8 @@ fn punch(volume: &Volume, batch: &[Entry]) -> Result<(), ShardError> {
     for entry in batch {
         let number = entry.place.segment;
         let punched = volume.files.get(number).and_then(|file| {
-            file.punch(entry.place.offset(), entry.place.len())?;
+            let hole = entry.place.hole();
+            file.punch(hole.offset(), hole.len())?;
             touched.insert(number, file);
             Ok(())
         });

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!  Listing    walks the live rows, and queues each record in the index under its place
-//!  Checking   verifies the queued records in the order of the disk, and removes them from the queue
+//!  Checking   verifies the queued records in the order of the disk, and removes them from the queue;
+//!             then verifies the segment headers and the identity, and writes damaged ones again
 //!  Resting    does no I/O until the next pass is due
 //! ```
 //!
@@ -81,6 +82,8 @@ pub(crate) struct Scrub {
     last: Option<LastStep>,
     /// The monotonic time at which the position was last made durable.
     saved: Option<Duration>,
+    /// The segment at which the check of the headers continues. A restart repeats that check.
+    next_header: u64,
     pub(crate) counts: ScrubCounts,
 }
 
@@ -102,6 +105,7 @@ impl Scrub {
             volume,
             last: None,
             saved: None,
+            next_header: 0,
             counts: ScrubCounts::default(),
         }
     }
@@ -197,6 +201,9 @@ impl Scrub {
     fn check(&mut self, segment: u64, unit: u32) -> Result<Work, ShardError> {
         let rows = self.volume.index.queued(segment, unit, SCRUB_CHECK_ROWS);
         let rows = rows.map_err(|error| self.volume.index_unread(&error))?;
+        if rows.is_empty() {
+            return self.check_headers(ScrubStage::Checking { segment, unit });
+        }
         let mut work = Work::new(ScrubStage::Resting);
         for entry in rows {
             work.stage = ScrubStage::Checking {
@@ -210,6 +217,27 @@ impl Scrub {
             }
         }
         Ok(work)
+    }
+
+    /// Verifies the next segment headers, and ends the pass after the last one. Until then the pass stays at `stage`.
+    fn check_headers(&mut self, stage: ScrubStage) -> Result<Work, ShardError> {
+        let numbers: Vec<u64> = {
+            let ledger = self.volume.ledger();
+            let left = ledger.segments.range(self.next_header..);
+            left.map(|(number, _)| *number)
+                .take(SCRUB_CHECK_ROWS)
+                .collect()
+        };
+        for number in &numbers {
+            self.next_header = number + 1;
+            self.volume.mend_header(*number)?;
+        }
+        if numbers.len() == SCRUB_CHECK_ROWS {
+            return Ok(Work::new(stage));
+        }
+        self.next_header = 0;
+        self.volume.mend_identity();
+        Ok(Work::new(ScrubStage::Resting))
     }
 
     fn verify_into(&mut self, entry: &Entry, work: &mut Work) -> Result<(), ShardError> {

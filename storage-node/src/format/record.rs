@@ -16,6 +16,7 @@ pub(crate) const TRAILER_FIXED: usize = 92;
 const HEADER_MAGIC: &[u8; 8] = b"CAIRNSHD";
 const TRAILER_MAGIC: &[u8; 8] = b"CAIRNEND";
 const SUMMED: usize = HEADER_LEN - 4;
+const SALT_AT: usize = 16;
 
 /// Encodes the header of a record that begins at `unit`.
 pub(crate) fn encode_header(shape: &Shape, salt: Salt, unit: u32) -> [u8; HEADER_LEN] {
@@ -60,6 +61,13 @@ pub(crate) fn decode_header(bytes: &[u8], salt: Salt, unit: u32) -> Option<Shape
         coding,
         chunk_len,
     })
+}
+
+/// Decodes a header at `unit` with the salt that it has itself. An object can contain such bytes, so the caller must know
+/// from elsewhere that a record begins there.
+pub(crate) fn claimed_header(bytes: &[u8], unit: u32) -> Option<(Salt, Shape)> {
+    let salt = Salt(*bytes.get(SALT_AT..)?.first_chunk()?);
+    Some((salt, decode_header(bytes, salt, unit)?))
 }
 
 /// The part of a record that is only known after all of its cells.

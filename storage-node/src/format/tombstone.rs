@@ -10,6 +10,7 @@ use crate::tuning::UNIT;
 const MAGIC: &[u8; 8] = b"CAIRNDEL";
 const SUMMED: usize = UNIT - 4;
 const FIXED: usize = 32;
+const SALT_AT: usize = 16;
 /// Length of one tombstone.
 pub(crate) const ENTRY_LEN: usize = Incarnation::LEN + ChunkId::LEN + 8;
 /// Tombstones in one unit.
@@ -73,6 +74,13 @@ pub(crate) fn decode(bytes: &[u8], salt: Salt, unit: u32) -> Option<Vec<Tombston
             })
         })
         .collect()
+}
+
+/// The salt in a valid unit of tombstones. An object can contain such bytes, so the caller must know from elsewhere that
+/// the unit is no part of a record.
+pub(crate) fn claimed_salt(bytes: &[u8], unit: u32) -> Option<Salt> {
+    let salt = Salt(*bytes.get(SALT_AT..)?.first_chunk()?);
+    decode(bytes, salt, unit).map(|_tombstones| salt)
 }
 
 #[cfg(test)]

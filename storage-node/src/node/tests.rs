@@ -6,6 +6,7 @@ mod crash;
 mod damage;
 mod faults;
 mod groups;
+mod lost_files;
 mod real;
 mod recovery;
 mod release;

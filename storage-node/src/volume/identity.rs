@@ -1,9 +1,10 @@
 //! The identity of a data directory, and the generation fence that is recorded in it.
 //!
-//! The file `identity` is written once, before the first segment. A directory that has segments but
-//! no readable identity is never reused. The fence is the name of an empty file, `fence-NNNNN`, so
-//! a crash cannot corrupt it.
+//! The file `identity` is written before the first segment. If it is lost later, the segment headers still name the disk.
+//! They do not name the store, so the index beside them or the metadata must know that disk. The fence is the name of an
+//! empty file, `fence-NNNNN`, so a crash cannot corrupt it.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
@@ -11,12 +12,14 @@ use cairn_model::{DiskId, NodeId, format_version};
 use cairn_store::access;
 use cairn_world::{Access, Disk, Entropy, OpenMode};
 
-use super::OpenError;
-use super::files;
+use super::files::{self, Files};
+use super::{OpenError, Volume, is_full, salt};
 use crate::format::checksum::crc32c;
 use crate::format::fields::Fields;
 
 const FILE: &str = "identity";
+/// The name that a damaged identity gets.
+const DAMAGED: &str = "identity.damaged";
 const MAGIC: &[u8; 8] = b"CAIRNDSK";
 const LEN: usize = 8 + 2 + 16 + 8 + 16 + 4;
 
@@ -32,6 +35,15 @@ pub struct VolumeIdentity {
 }
 
 impl VolumeIdentity {
+    /// Reads the identity in a folder of shards, and changes nothing. Returns `None` unless it is intact.
+    #[must_use]
+    pub fn read(folder: &std::path::Path) -> Option<Self> {
+        let mut bytes = [0; LEN];
+        let mut file = std::fs::File::open(folder.join(FILE)).ok()?;
+        io::Read::read_exact(&mut file, &mut bytes).ok()?;
+        Self::decode(&bytes)
+    }
+
     fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(LEN);
         bytes.extend(MAGIC);
@@ -44,11 +56,7 @@ impl VolumeIdentity {
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
-        let (summed, sum) = bytes.split_last_chunk::<4>()?;
-        if bytes.len() != LEN || u32::from_be_bytes(*sum) != crc32c(summed) {
-            return None;
-        }
-        let mut fields = Fields(summed);
+        let mut fields = Fields(summed(bytes)?);
         fields.expect(MAGIC)?;
         if fields.u16()? != format_version::DIRECTORY {
             return None;
@@ -61,40 +69,177 @@ impl VolumeIdentity {
     }
 }
 
-/// Reads the identity, or writes a new one if the directory is empty. First it syncs the directory:
-/// a killed process may have left the names of the identity and the fence in the page cache only.
+/// The fields of an identity whose checksum is right.
+fn summed(bytes: &[u8]) -> Option<&[u8]> {
+    let (summed, sum) = bytes.split_last_chunk::<4>()?;
+    (bytes.len() == LEN && u32::from_be_bytes(*sum) == crc32c(summed)).then_some(summed)
+}
+
+/// Whether a directory was a disk before it was opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    New,
+    Used,
+}
+
+/// Reads the identity, rebuilds a lost one, or writes a new one if the directory is empty. `indexed` returns the disk
+/// that the index belongs to. First it syncs the directory: a killed process may have left the names of the identity and
+/// the fence in the page cache only.
 pub(super) fn open_or_create(
-    disk: &dyn Disk,
+    disk: &Arc<dyn Disk>,
     cluster: [u8; 16],
     node: NodeId,
+    indexed: impl FnOnce() -> Option<DiskId>,
     entropy: &Arc<dyn Entropy>,
-) -> Result<VolumeIdentity, OpenError> {
+) -> Result<(VolumeIdentity, Origin), OpenError> {
     disk.sync_dir("")?;
-    if let Some(found) = read(disk)? {
+    if let Some(found) = read(disk.as_ref())? {
         if found.cluster != cluster || found.node != node {
             return Err(OpenError::Foreign(found));
         }
-        return Ok(found);
+        return Ok((found, Origin::Used));
     }
-    match disk.list(files::DIR) {
-        Ok(names) if !names.is_empty() => {
-            return Err(OpenError::Damaged(
-                "it has segments but no readable identity",
-            ));
-        }
-        // The directory may contain segments that cannot be listed now.
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error.into()),
-        _ => {}
+    let identity = |disk| VolumeIdentity {
+        cluster,
+        node,
+        disk,
+    };
+    if let Some(id) = lost_id(disk, indexed)? {
+        write_again(disk.as_ref(), &identity(id))?;
+        return Ok((identity(id), Origin::Used));
     }
     let mut name = [0; 16];
     entropy.fill(&mut name);
+    write(disk.as_ref(), &identity(DiskId(name)))?;
+    Ok((identity(DiskId(name)), Origin::New))
+}
+
+/// The id that a directory without an identity had. Returns `None` if it is to be a new disk.
+fn lost_id(
+    disk: &Arc<dyn Disk>,
+    indexed: impl FnOnce() -> Option<DiskId>,
+) -> Result<Option<DiskId>, OpenError> {
+    // An index does not make an empty folder a known disk, because the folder may be a mount point.
+    let Some(numbers) = segment_numbers(disk.as_ref())? else {
+        return Ok(None);
+    };
+    if numbers.is_empty() {
+        return Ok(indexed());
+    }
+    match (named_by_segments(disk, &numbers)?, indexed()) {
+        (Some(named), Some(indexed)) if named != indexed => Err(OpenError::Damaged(format!(
+            "its identity is lost, and its segments belong to disk {named}, but its index to disk {indexed}"
+        ))),
+        (_, Some(indexed)) => Ok(Some(indexed)),
+        (Some(named), None) => Err(OpenError::Damaged(format!(
+            "its identity and its index are lost, so it is not known whether its disk {named} belongs to this store"
+        ))),
+        (None, None) => Err(OpenError::Damaged(
+            "its identity, its index and all segment headers are lost".to_owned(),
+        )),
+    }
+}
+
+/// The numbers of the segments. Returns `None` if the directory was never used.
+fn segment_numbers(disk: &dyn Disk) -> io::Result<Option<Vec<u64>>> {
+    match disk.list(files::DIR) {
+        Ok(names) => Ok(Some(
+            names
+                .iter()
+                .filter_map(|name| files::number(name))
+                .collect(),
+        )),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        // The directory may contain segments that cannot be listed now.
+        Err(error) => Err(named(disk, files::DIR, &error)),
+    }
+}
+
+/// The disk that all intact segment headers name.
+fn named_by_segments(disk: &Arc<dyn Disk>, numbers: &[u64]) -> Result<Option<DiskId>, OpenError> {
+    let segments = Files::new(Arc::clone(disk)).keeping(1);
+    let mut disks = BTreeMap::new();
+    for number in numbers {
+        match segments
+            .get(*number)
+            .and_then(|file| salt::read_header(file.as_ref()))
+        {
+            Ok(header) => disks.extend(header.map(|header| (header.disk, *number))),
+            Err(error) if access::is_damage(&error) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let mut disks = disks.into_iter();
+    match (disks.next(), disks.next()) {
+        (Some((one, first)), Some((other, second))) => Err(OpenError::Damaged(format!(
+            "its identity is lost, and {} belongs to disk {one}, but {} to disk {other}",
+            files::name(first),
+            files::name(second)
+        ))),
+        (only, _) => Ok(only.map(|(disk, _)| disk)),
+    }
+}
+
+/// Rebuilds the lost identity of a directory if its segments belong to one of `known`, the disks that the metadata lists
+/// for `node`. Returns whether it did.
+///
+/// # Errors
+/// If the directory is in use or cannot be accessed, or its segments belong to several disks.
+pub fn restore_identity(
+    disk: &Arc<dyn Disk>,
+    cluster: [u8; 16],
+    node: NodeId,
+    known: &[DiskId],
+) -> Result<bool, OpenError> {
+    let _lock = super::open::lock(disk.as_ref())?;
+    if read(disk.as_ref())?.is_some() {
+        return Ok(false);
+    }
+    let numbers = segment_numbers(disk.as_ref())?.unwrap_or_default();
+    let Some(id) = named_by_segments(disk, &numbers)?.filter(|id| known.contains(id)) else {
+        return Ok(false);
+    };
     let identity = VolumeIdentity {
         cluster,
         node,
-        disk: DiskId(name),
+        disk: id,
     };
-    write(disk, &identity)?;
-    Ok(identity)
+    write_again(disk.as_ref(), &identity)?;
+    Ok(true)
+}
+
+impl Volume {
+    /// Verifies the identity, and writes it again if it is lost. The next start can do that too, so a failure is only
+    /// logged.
+    pub(crate) fn mend_identity(&self) {
+        // Without its segments, the directory may be the mount point of a disk that was unmounted.
+        if matches!(read(self.disk()), Ok(None))
+            && self.disk().list(files::DIR).is_ok()
+            && let Err(error) = write_again(self.disk(), &self.identity)
+        {
+            tracing::error!(disk = %self.id(), %error, "the identity of a disk is lost and could not be written again");
+        }
+    }
+}
+
+/// Replaces a lost identity, and keeps the damaged file.
+fn write_again(disk: &dyn Disk, identity: &VolumeIdentity) -> io::Result<()> {
+    let written = match disk.rename(FILE, DAMAGED) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _ => write(disk, identity),
+    };
+    let path = disk.path(FILE).unwrap_or_default();
+    match written {
+        Ok(()) => {
+            tracing::warn!(disk = %identity.disk, path = %path.display(), "the identity of a disk was damaged or missing and is rebuilt");
+        }
+        // A full disk must open, because only deletes free space.
+        Err(error) if is_full(&error) => {
+            tracing::warn!(disk = %identity.disk, path = %path.display(), "the identity of a disk is lost, and there is no space to write it again");
+        }
+        Err(error) => return Err(named(disk, FILE, &error)),
+    }
+    Ok(())
 }
 
 /// Adds the path of a file on `disk` to an error.
@@ -103,16 +248,19 @@ pub(super) fn named(disk: &dyn Disk, name: &str, error: &io::Error) -> io::Error
     access::named(&path, error)
 }
 
-/// Reads the identity. Returns `None` if there is none, or if its writing was interrupted before
-/// any use.
-pub(super) fn read(disk: &dyn Disk) -> io::Result<Option<VolumeIdentity>> {
-    let file = match disk.open(FILE, OpenMode::Existing, Access::Buffered) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        opened => opened.map_err(|error| named(disk, FILE, &error))?,
+/// Reads the identity. Returns `None` if it is missing or damaged.
+pub(super) fn read(disk: &dyn Disk) -> Result<Option<VolumeIdentity>, OpenError> {
+    let mut bytes = [0; LEN];
+    let file = disk.open(FILE, OpenMode::Existing, Access::Buffered);
+    let bytes = match file.and_then(|file| file.read_at(&mut bytes, 0)) {
+        Ok(got) => bytes.get(..got).unwrap_or_default(),
+        Err(error) if access::is_damage(&error) => return Ok(None),
+        Err(error) => return Err(named(disk, FILE, &error).into()),
     };
-    let mut bytes = vec![0; LEN];
-    let got = file.read_at(&mut bytes, 0)?;
-    Ok(VolumeIdentity::decode(bytes.get(..got).unwrap_or_default()))
+    match VolumeIdentity::decode(bytes) {
+        None if summed(bytes).is_some() => Err(OpenError::OtherVersion),
+        found => Ok(found),
+    }
 }
 
 fn write(disk: &dyn Disk, identity: &VolumeIdentity) -> io::Result<()> {
@@ -179,7 +327,9 @@ mod tests {
 
     fn draw(disk: &SimDisk, cluster: u8, node: u64) -> Result<VolumeIdentity, OpenError> {
         let entropy: Arc<dyn Entropy> = Arc::new(SimEntropy::new(3));
-        open_or_create(disk, [cluster; 16], NodeId(node), &entropy)
+        let disk: Arc<dyn Disk> = Arc::new(disk.clone());
+        let opened = open_or_create(&disk, [cluster; 16], NodeId(node), || None, &entropy);
+        opened.map(|(identity, _origin)| identity)
     }
 
     #[test]
@@ -192,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn segments_without_identity_are_never_taken_over() {
+    fn segments_of_an_unknown_disk_are_never_taken_over() {
         let disk = SimDisk::new(1);
         draw(&disk, 1, 1).unwrap();
         disk.create_dir(files::DIR).unwrap();

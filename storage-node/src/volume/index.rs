@@ -30,7 +30,7 @@ pub(crate) use edit::{Edit, Effect};
 pub(crate) use rows::{Entry, SegmentRow, StateRow, TombstoneRow};
 pub(crate) use scrub::{ScrubRow, ScrubStage};
 
-use crate::tuning::CLEAR_ROWS;
+use crate::tuning::{CLEAR_ROWS, INDEX_VERIFIED_LEN};
 
 /// Opens the store of an index. The index is a cache: if its store cannot be opened or cleared, it
 /// is discarded and rebuilt from the segments.
@@ -151,6 +151,25 @@ impl Index {
     pub(crate) fn state(&self) -> Result<Option<StateRow>, StoreError> {
         let value = self.store.view().get(rows::STATE_KEY)?;
         Ok(value.and_then(|value| rows::state(&value)))
+    }
+
+    /// Returns the row of a segment if it is sealed.
+    pub(crate) fn segment(&self, number: u64) -> Result<Option<SegmentRow>, StoreError> {
+        let key = rows::segment_key(number);
+        let value = self.store.view().get(&key)?;
+        Ok(value.and_then(|value| Some(rows::segment(&key, &value)?.1)))
+    }
+
+    /// Verifies the files of the index, so that damage leads to a rebuild now and not to a failure of the disk later. A
+    /// large index is verified only after a crash or a failure, when the recovery reads all its rows anyway.
+    pub(crate) fn verify(&self) -> Result<(), StoreError> {
+        let tables = self.store.tables();
+        let len = tables.iter().map(|table| table.size());
+        let len = len.sum::<std::io::Result<u64>>()?;
+        if len > INDEX_VERIFIED_LEN && self.state()?.is_some_and(|state| state.clean) {
+            return Ok(());
+        }
+        Ok(tables.iter().try_for_each(|table| table.verify())?)
     }
 
     /// Returns the rows of all sealed segments.

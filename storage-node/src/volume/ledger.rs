@@ -71,6 +71,17 @@ impl Place {
     pub(crate) fn len(&self) -> u64 {
         u64::from(self.units) * UNIT_U64
     }
+
+    /// The part of a dead record that is punched. The first record of a segment keeps its header, which is the spare
+    /// copy of the salt.
+    pub(crate) fn hole(&self) -> Self {
+        let kept = u32::from(self.unit == 1);
+        Self {
+            segment: self.segment,
+            unit: self.unit + kept,
+            units: self.units.saturating_sub(kept),
+        }
+    }
 }
 
 /// The phase of a segment's life.
@@ -348,7 +359,7 @@ impl Ledger {
     /// Notes that the blocks of a dead record were freed.
     pub(crate) fn punched(&mut self, place: Place) {
         if let Some(segment) = self.segments.get_mut(&place.segment) {
-            segment.punched += u64::from(place.units);
+            segment.punched += u64::from(place.hole().units);
             segment.to_punch = segment.to_punch.saturating_sub(u64::from(place.units));
         }
     }

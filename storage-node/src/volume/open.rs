@@ -6,11 +6,12 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use cairn_model::NodeId;
 use cairn_store::StoreError;
-use cairn_world::{Disk, Entropy};
+use cairn_world::{Disk, DiskLock, Entropy};
 
 use super::commit::{CommitState, Queue};
 use super::damage::DamageLog;
 use super::files::{self, Files};
+use super::identity::Origin;
 use super::index::{Index, IndexEngine};
 use super::recent::Recent;
 use super::{Volume, VolumeIdentity, identity, recovery};
@@ -27,9 +28,12 @@ pub enum OpenError {
     /// The directory belongs to another cluster or node.
     #[error("the directory belongs to another node or cluster (node {})", .0.node.0)]
     Foreign(VolumeIdentity),
-    /// The directory has segments, but its identity cannot be read. Nothing was changed.
+    /// The directory has segments, but its identity is lost and cannot be rebuilt. Nothing was changed.
     #[error("the directory is damaged: {0}")]
-    Damaged(&'static str),
+    Damaged(String),
+    /// The identity of the directory has a format that this release does not know.
+    #[error("the directory was written by another version of cairn")]
+    OtherVersion,
     /// Two directories have the same disk id, so one is a copy of the other.
     #[error("the same disk is configured twice")]
     Twice,
@@ -58,12 +62,9 @@ impl Volume {
         entropy: Arc<dyn Entropy>,
     ) -> Result<Arc<Self>, OpenError> {
         settings.check()?;
-        let lock = disk.lock(LOCK).map_err(|error| match error.kind() {
-            std::io::ErrorKind::WouldBlock => OpenError::InUse,
-            _ => OpenError::Io(identity::named(disk.as_ref(), LOCK, &error)),
-        })?;
-        let is_new = identity::read(disk.as_ref())?.is_none();
-        let identity = identity::open_or_create(disk.as_ref(), cluster, node, &entropy)?;
+        let lock = lock(disk.as_ref())?;
+        let indexed = || Some(Index::new(engine.open().ok()?).state().ok()??.disk);
+        let (identity, origin) = identity::open_or_create(&disk, cluster, node, indexed, &entropy)?;
         let fenced = identity::read_fence(disk.as_ref())?;
         disk.create_dir(files::DIR)?;
         warn_of_fallbacks(disk.as_ref(), &identity);
@@ -85,7 +86,7 @@ impl Volume {
         };
         // The leader checks a disk once for each number. The sequence alone would not do, because two losses
         // can leave the same contents.
-        let doubt = if found.may_lack_shards && !is_new {
+        let doubt = if found.may_lack_shards && origin == Origin::Used {
             (found.next_sequence ^ entropy.next_u64()).max(1)
         } else {
             0
@@ -119,7 +120,17 @@ impl Volume {
 }
 
 fn open_index(engine: &dyn IndexEngine) -> Result<Index, OpenError> {
-    Ok(Index::new(engine.open()?))
+    let index = Index::new(engine.open()?);
+    index.verify()?;
+    Ok(index)
+}
+
+/// Locks a directory against other processes.
+pub(super) fn lock(disk: &dyn Disk) -> Result<Box<dyn DiskLock>, OpenError> {
+    disk.lock(LOCK).map_err(|error| match error.kind() {
+        std::io::ErrorKind::WouldBlock => OpenError::InUse,
+        _ => OpenError::Io(identity::named(disk, LOCK, &error)),
+    })
 }
 
 fn warn_of_fallbacks(disk: &dyn Disk, identity: &VolumeIdentity) {

@@ -22,12 +22,12 @@ use cairn_store::StoreError;
 use cairn_store::access::is_damage;
 use cairn_world::{Access, Disk, DiskFile, OpenMode};
 
-use super::OpenError;
 use super::files::{self, Files};
 use super::index::{Entry, Index, SegmentRow, StateRow};
 use super::ledger::{Ledger, Phase, Segment};
 use super::span::{self, Source};
-use crate::format::SegmentHeader;
+use super::{OpenError, salt};
+use crate::format::{Salt, SegmentHeader};
 use crate::tuning::UNIT_U64;
 use admit::{Admission, admit};
 use count::count;
@@ -85,16 +85,18 @@ pub(super) fn recover(
         .iter()
         .filter_map(|name| files::number(name))
         .collect();
-    let recovery = Recovery {
+    let mut recovery = Recovery {
         disk,
         files,
         index,
         id,
         numbers,
+        salts: BTreeMap::new(),
     };
     match recovery.with_index() {
         Err(IndexProblem::Wrong(why)) => {
             tracing::warn!(disk = %id, why, "the index is rebuilt from the segments");
+            recovery.rescue_salts();
             index.clear()?;
             recovery.with_index().map_err(|distrust| match distrust {
                 IndexProblem::Fatal(error) => error,
@@ -112,6 +114,8 @@ struct Recovery<'a> {
     index: &'a Index,
     id: DiskId,
     numbers: Vec<u64>,
+    /// The salts of segments with a damaged header, from an index that was cleared since.
+    salts: BTreeMap<u64, Salt>,
 }
 
 impl Recovery<'_> {
@@ -190,22 +194,27 @@ impl Recovery<'_> {
     /// Reads the header of a segment without an index row. Returns false if the segment cannot be
     /// used.
     fn look(&self, number: u64, found: &mut Recovered) -> Result<bool, IndexProblem> {
-        let file = self.files.get(number)?;
-        let header = match span::read(file.as_ref(), 0, UNIT_U64, Source::Disk) {
-            Ok(unit) => SegmentHeader::decode(&unit),
-            Err(error) if is_damage(&error) => None,
-            Err(error) => return Err(self.files.named(number, &error).into()),
+        let file = match self.files.get(number) {
+            Err(error) if is_damage(&error) => {
+                self.leave_alone(number, "its file cannot be opened", found);
+                return Ok(false);
+            }
+            file => file?,
         };
-        let header = header.filter(|header| header.number == number && header.disk == self.id);
-        let Some(header) = header else {
-            self.without_header(number, file.as_ref(), found)?;
-            return Ok(false);
+        let header = salt::read_header(file.as_ref());
+        let header = match header.map_err(|error| self.files.named(number, &error))? {
+            Some(header) if header.number == number && header.disk == self.id => Some(header),
+            Some(_) => {
+                self.leave_alone(number, "it has the header of another segment", found);
+                None
+            }
+            None => self.without_header(number, file.as_ref(), found)?,
         };
-        found.ledger.install(
-            number,
-            Segment::new(header.salt, header.units, Phase::Sealed),
-        );
-        Ok(true)
+        if let Some(header) = header {
+            let segment = Segment::new(header.salt, header.units, Phase::Sealed);
+            found.ledger.install(number, segment);
+        }
+        Ok(header.is_some())
     }
 
     /// Adds the content of a segment to the index and truncates the segment after its last valid
@@ -219,7 +228,7 @@ impl Recovery<'_> {
         };
         let (used, unreadable) = admit(&mut admission, file.as_ref(), number)?;
         found.has_unreadable |= unreadable > 0;
-        let units = u32::try_from(file.len()? / UNIT_U64).unwrap_or(u32::MAX);
+        let units = salt::units(file.as_ref())?;
         // If something could not be read, the segment keeps its length.
         let keep = if unreadable > 0 { units } else { used };
         if keep < units {
@@ -234,23 +243,69 @@ impl Recovery<'_> {
     }
 
     /// Handles a segment without a valid header. If its creation was interrupted, it has no other
-    /// content and is removed. Otherwise it is left alone permanently.
+    /// content and is removed. Otherwise the header is written again, if the salt can be found.
     fn without_header(
         &self,
         number: u64,
         file: &dyn DiskFile,
         found: &mut Recovered,
-    ) -> Result<(), IndexProblem> {
-        let is_blank = is_blank(file).map_err(|error| self.files.named(number, &error))?;
-        if is_blank {
+    ) -> Result<Option<SegmentHeader>, IndexProblem> {
+        let named = |error| self.files.named(number, &error);
+        if is_blank(file).map_err(named)? {
             self.files.remove(number)?;
             self.disk.sync_dir(files::DIR)?;
-            return Ok(());
+            return Ok(None);
         }
-        tracing::error!(disk = %self.id, segment = number, "a segment header is damaged, so the shards in the segment are missing");
+        let first = salt::of_first_unit(file).map_err(named)?;
+        let salt = match first.or(self.salts.get(&number).copied()) {
+            Some(salt) => Some(salt),
+            None => salt::confirmed::<IndexProblem>(file, number, self.index)?,
+        };
+        let Some(salt) = salt else {
+            self.leave_alone(number, "its header and its first record are damaged", found);
+            return Ok(None);
+        };
+        let header = SegmentHeader {
+            disk: self.id,
+            number,
+            units: salt::units(file)?,
+            salt,
+        };
+        // The scan syncs the file. If the write fails, the index still gets the salt, and the scrub tries again.
+        match file.write_at(header.encode().as_slice(), 0) {
+            Ok(()) => {
+                tracing::warn!(disk = %self.id, segment = number, "a damaged segment header was written again, and no shard was lost with it");
+            }
+            Err(error) => {
+                tracing::error!(error = %named(error), "a damaged segment header could not be written again");
+            }
+        }
+        Ok(Some(header))
+    }
+
+    /// Notes a segment that cannot be used. It is never changed or removed.
+    fn leave_alone(&self, number: u64, why: &str, found: &mut Recovered) {
+        let path = self.disk.path(&files::name(number)).unwrap_or_default();
+        tracing::error!(disk = %self.id, segment = number, path = %path.display(), why, "a segment cannot be used, so its shards are missing");
         found.ledger.unreadable.insert(number);
         found.has_unreadable = true;
-        Ok(())
+    }
+
+    /// Takes the salts of segments with a damaged header from an index that is about to be cleared, as far as it can
+    /// still be read.
+    fn rescue_salts(&mut self) {
+        if !matches!(self.index.state(), Ok(Some(state)) if state.disk == self.id) {
+            return;
+        }
+        let rescue = |number: &u64| {
+            let file = self.files.get(*number).ok()?;
+            let Ok(None) = salt::read_header(file.as_ref()) else {
+                return None;
+            };
+            let salt = salt::confirmed::<IndexProblem>(file.as_ref(), *number, self.index);
+            Some((*number, salt.ok()??))
+        };
+        self.salts = self.numbers.iter().filter_map(rescue).collect();
     }
 
     /// Writes the rows of all segments and makes the index durable.

@@ -160,23 +160,6 @@ fn a_dead_record_hidden_by_a_bad_spot_does_not_come_back() {
 }
 
 #[test]
-fn a_lost_segment_header_is_left_alone() {
-    let rig = Rig::new(1);
-    let name = Name::new(1, SMALL);
-    rig.put(name).unwrap();
-    let (file, _at, _len) = rig.place(name);
-    rig.sim.flip(&file, 40, 1).unwrap();
-    let rig = rig.lose_index();
-    assert_eq!(rig.get(name), Found::Missing);
-    rig.put(Name::new(2, SMALL)).unwrap();
-    rig.maintenance();
-    // The segment was neither removed nor overwritten.
-    rig.sim.flip(&file, 40, 1).unwrap();
-    let rig = rig.lose_index();
-    assert_eq!(rig.get(name), Found::Exact);
-}
-
-#[test]
 fn only_a_rebuilt_index_is_in_doubt() {
     let doubt = |rig: &Rig| rig.node.report().first().unwrap().doubt;
     let rig = Rig::new(1);
