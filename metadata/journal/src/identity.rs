@@ -107,6 +107,14 @@ pub(super) fn load(disk: &dyn Disk, settings: &JournalSettings) -> Result<Identi
     })
 }
 
+/// The cluster and the member that the journal on `disk` belongs to, whichever `settings` names. Returns `None` if its
+/// identity cannot be read.
+pub fn owner(disk: &dyn Disk, settings: &JournalSettings) -> Option<([u8; 16], u64)> {
+    let (_slots, value) = TwoSlot::open(disk, &name(settings), KIND).ok()??;
+    let (_ready, seed, _newest_lap) = decode(&value?)?;
+    Some((seed.cluster_id, seed.node_id))
+}
+
 /// Creates the identity file of a new journal with a random salt. The journal counts as unfinished until [`finish`] is
 /// called.
 pub(super) fn begin(

@@ -49,6 +49,7 @@ pub mod two_slot;
 mod writer;
 
 pub use copies::mend;
+pub use identity::owner;
 pub use log::{Done, Journal, JournalState, JournalUsage};
 pub use opening::lock;
 pub use settings::{Driver, JournalSettings};

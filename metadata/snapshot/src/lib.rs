@@ -12,6 +12,7 @@
 
 mod checkpoints;
 mod format;
+mod head;
 mod incoming;
 mod manifest;
 mod reader;
@@ -20,6 +21,7 @@ mod tables;
 mod unfinished;
 mod writer;
 
+pub use head::read_head;
 pub use incoming::Incoming;
 pub use manifest::{CheckpointManifest, CheckpointOrigin};
 pub use reader::SnapshotHandle;
