@@ -110,8 +110,22 @@ impl Certificate {
     fn self_signed_in_all(dirs: &[PathBuf], names: &Names, now_ms: u64) -> Result<Self, Fatal> {
         // A new disk lacks the folder. If only its files are missing, the operator wants new ones.
         let was_used = |dir: &&PathBuf| dir.join(FOLDER).exists();
-        let source = dirs.iter().find(was_used).or(dirs.first());
+        let is_damaged = |dir: &Path| {
+            let (_, certificate, key) = places(dir);
+            certificate.exists() && Self::read(&certificate, &key).is_err()
+        };
+        let used = || dirs.iter().filter(was_used);
+        let source = used()
+            .find(|dir| !is_damaged(dir))
+            .or_else(|| used().next());
+        let source = source.or(dirs.first());
         let source = source.ok_or_else(|| Fatal::new("certificate", "no directory"))?;
+        if is_damaged(source) {
+            let (folder, certificate, key) = places(source);
+            tracing::error!(dir = %folder.display(), "the self-signed certificate or its key is damaged, and no directory has an intact copy. A new certificate is created: give it to all clients");
+            files::keep_damaged(&key);
+            files::keep_damaged(&certificate);
+        }
         let certificate = Self::self_signed(source, names, now_ms)?;
         for dir in dirs.iter().filter(|dir| *dir != source) {
             if let Err(error) = certificate.copy_to(dir) {
@@ -338,6 +352,29 @@ mod tests {
         let second = start(&["new", "b"]);
         assert_ne!(second, first);
         assert_eq!(start(&["b"]), second);
+    }
+
+    #[test]
+    fn a_damaged_pair_is_replaced_by_a_copy_or_else_by_a_new_one() {
+        for (name, damaged) in [CERTIFICATE, KEY]
+            .into_iter()
+            .flat_map(|name| [(name, &[0; 9][..]), (name, &[][..])])
+        {
+            let home = tempfile::tempdir().unwrap();
+            let dirs = ["a", "b"].map(|name| home.path().join(name));
+            let start = |dirs: &[PathBuf]| {
+                let found =
+                    Certificate::self_signed_in_all(dirs, &names("127.0.0.1:1", &[], &[]), NOW);
+                found.unwrap().tls.fingerprint()
+            };
+            let first = start(&dirs);
+            let path = dirs[0].join(FOLDER).join(name);
+            std::fs::write(&path, damaged).unwrap();
+            assert_eq!(start(&dirs), first);
+            assert_eq!(start(&dirs[..1]), first);
+            std::fs::write(&path, damaged).unwrap();
+            assert_ne!(start(&dirs[..1]), first);
+        }
     }
 
     #[test]

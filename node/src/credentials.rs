@@ -187,14 +187,32 @@ impl Credentials {
     /// A file that cannot be written.
     pub fn write(&self, dir: &Path) -> Result<(), Fatal> {
         let path = dir.join(FILE);
-        let text = format!("{}\n{}\n", self.access_key, self.secret_key);
-        let written = files::replace(&path, text.as_bytes(), files::SECRET);
+        let written = files::replace(&path, self.text().as_bytes(), files::SECRET);
         written.map_err(|error| Fatal::new(path.display(), error))
+    }
+
+    fn text(&self) -> String {
+        format!("{}\n{}\n", self.access_key, self.secret_key)
+    }
+
+    /// Whether the file in a data directory is a damaged copy of these credentials. A file that was cut short can still
+    /// look valid, with a shorter secret key.
+    fn is_damaged_in(&self, dir: &Path) -> bool {
+        let is_cut = || {
+            let kept = std::fs::read(dir.join(FILE));
+            kept.is_ok_and(|kept| self.text().as_bytes().starts_with(&kept))
+        };
+        Self::read(dir).map_or(true, |kept| {
+            kept.is_some_and(|kept| kept != *self && is_cut())
+        })
     }
 
     /// Writes the credentials to a data directory if they have changed. Call it only after the metadata has accepted
     /// them, so that refused credentials do not replace valid ones.
     pub(crate) fn keep(&self, dir: &Path) {
+        if self.is_damaged_in(dir) {
+            files::keep_damaged(&dir.join(FILE));
+        }
         if !matches!(Self::read(dir), Ok(Some(kept)) if kept == *self)
             && let Err(error) = self.write(dir)
         {
@@ -221,7 +239,11 @@ impl Credentials {
                 return Ok((found, Origin::MinioVariables));
             }
         }
-        match (Self::read(dir)?, of_store) {
+        let is_damaged = of_store
+            .as_ref()
+            .is_some_and(|known| known.is_damaged_in(dir));
+        let kept = if is_damaged { None } else { Self::read(dir)? };
+        match (kept, of_store) {
             (Some(found), None) => return Ok((found, Origin::Generated)),
             (Some(found), Some(_)) | (None, Some(found)) => return Ok((found, Origin::Kept)),
             (None, None) => {}
@@ -294,6 +316,23 @@ mod tests {
         }
         std::fs::write(dir.path().join(FILE), "abc\n12345678\n").unwrap();
         assert!(Credentials::read(dir.path()).unwrap().is_some());
+    }
+
+    #[test]
+    fn a_damaged_file_does_not_replace_the_keys_in_the_metadata() {
+        let known = Credentials::generate(&OsEntropy);
+        let text = known.text();
+        let cut = (0..text.len() - 1).map(|len| text.as_bytes()[..len].to_vec());
+        for damaged in cut.chain([vec![0; text.len()]]) {
+            let dir = tempfile::tempdir().unwrap();
+            std::fs::write(dir.path().join(FILE), &damaged).unwrap();
+            let found = Credentials::find(dir.path(), Some(known.clone()), &OsEntropy).unwrap();
+            assert_eq!(found, (known.clone(), Origin::Kept), "{}", damaged.len());
+            known.keep(dir.path());
+            assert_eq!(Credentials::read(dir.path()).unwrap(), Some(known.clone()));
+            let kept = std::fs::read(dir.path().join("root-credentials.damaged"));
+            assert_eq!(kept.unwrap(), damaged);
+        }
     }
 
     #[test]

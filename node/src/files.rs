@@ -37,6 +37,46 @@ pub fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     sync_parent(path)
 }
 
+/// Renames a damaged file before it is replaced, because its remains may still be of use. A failure is only logged: the
+/// caller has an intact source.
+pub(crate) fn keep_damaged(path: &Path) {
+    let name = |count: u16| {
+        let mut name = path.as_os_str().to_owned();
+        name.push(".damaged");
+        if count > 1 {
+            name.push(format!("-{count}"));
+        }
+        PathBuf::from(name)
+    };
+    let free = (1..u16::MAX)
+        .map(name)
+        .find(|aside| aside.symlink_metadata().is_err());
+    let aside = free.unwrap_or_else(|| name(u16::MAX));
+    match std::fs::rename(path, &aside) {
+        Ok(()) => {
+            tracing::warn!(path = %path.display(), kept = %aside.display(), "a damaged file is replaced")
+        }
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        Err(error) => {
+            tracing::warn!(path = %path.display(), %error, "a damaged file could not be kept")
+        }
+    }
+}
+
+/// A path as one word of a shell command.
+#[must_use]
+pub fn pasteable(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    if text
+        .chars()
+        .all(|sign| sign.is_alphanumeric() || "/._-+:,@".contains(sign))
+    {
+        text.into_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
+    }
+}
+
 /// Makes it durable that `path` was created, renamed or removed.
 pub(crate) fn sync_parent(path: &Path) -> io::Result<()> {
     let parent = path

@@ -141,6 +141,9 @@ fn checked(path: &Path, mut bytes: Vec<u8>) -> Result<Vec<u8>, Fatal> {
     if bytes.starts_with(b"\xff\xfe") || bytes.starts_with(b"\xfe\xff") {
         return refuse("it is in UTF-16: save it as UTF-8");
     }
+    if bytes.starts_with(&[0; 4]) {
+        return refuse("it begins with zeros, so it is damaged");
+    }
     if bytes.contains(&0) {
         return refuse("it has zero bytes, as UTF-16 and binary files have: save it as UTF-8");
     }
@@ -180,6 +183,7 @@ mod tests {
             (&b"\xff\xfea\0"[..], "UTF-16"),
             (b"\xfe\xff\0a", "UTF-16"),
             (b"a\0\n\0", "UTF-16"),
+            (&[0; 65], "damaged"),
             (b"a\nb\xfc\n", "line 2 is not UTF-8"),
         ] {
             let refused = read(bytes).unwrap_err();
