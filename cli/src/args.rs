@@ -706,7 +706,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) generation: u16,
     /// Restore the metadata from this file or directory, written by `cairn admin backup`, instead of using the voter's
-    /// own copy
+    /// own copy. For the backup of a single server, the data directory may be empty
     #[arg(long, value_name = "PATH", conflicts_with_all = ["look", "disks_only"])]
     pub(crate) backup: Option<PathBuf>,
     /// Restore even if this machine's clock is behind the metadata. The store's time then stands still until the clock

@@ -2,6 +2,8 @@
 
 use cairn_node::restore::{Clock, LogPosition, Restored};
 use cairn_node::{damaged_metadata, master_key, restore};
+mod absent;
+
 
 use crate::args::RestoreArgs;
 use crate::{Fatal, console};
@@ -44,6 +46,15 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
     let end = match &args.backup {
         Some(backup) => restore::from_backup(dir, backup, generation, key, clock)?,
         None => told(restore::restore_cluster(dir, generation, key, clock)?),
+    let (end, absent_disks) = match &args.backup {
+        Some(backup) => {
+            let restored = restore::from_backup(dir, backup, generation, key, clock)?;
+            (restored.end, restored.absent_disks)
+        }
+        None => (
+            restore::restore_cluster(dir, generation, key, clock)?,
+            Vec::new(),
+        ),
     };
     console::line(format_args!(
         "{} is a cluster of one voter now, from log index {} on. Start it as before. Nothing is deleted until every disk has been looked at.",
@@ -59,6 +70,7 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
     console::line(
         "Disks that joined after the backup may hold the only copies of shards, so do not empty them. Start a server with all its directories, and run `cairn restore --join-again DIR` on later storage nodes.",
     );
+    absent::tell(dir, &absent_disks);
     Ok(())
 }
 

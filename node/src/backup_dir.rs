@@ -246,8 +246,8 @@ fn read_at_most(path: &Path, longest: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Passes the checkpoint in a directory to a restore. The directory is only read.
-pub(crate) fn unpack(dir: &Path, to: &mut Unpacking) -> Result<(), Fatal> {
+/// The manifest of the checkpoint in a directory.
+pub(crate) fn newest_manifest(dir: &Path) -> Result<CheckpointManifest, Fatal> {
     let folder = dir.join(FOLDER);
     let none = || {
         Fatal::new(
@@ -270,9 +270,14 @@ pub(crate) fn unpack(dir: &Path, to: &mut Unpacking) -> Result<(), Fatal> {
     );
     let fail = |error: &dyn std::fmt::Display| Fatal::new(path.display(), error);
     let bytes = read_at_most(&path, CHECKPOINT_MANIFEST_LEN_MAX).map_err(|error| fail(&error))?;
-    let manifest = CheckpointManifest::decode(bytes).map_err(|why| fail(&why))?;
+    CheckpointManifest::decode(bytes).map_err(|why| fail(&why))
+}
+
+/// Passes the checkpoint in a directory to a restore. The directory is only read.
+pub(crate) fn unpack(dir: &Path, to: &mut Unpacking) -> Result<(), Fatal> {
+    let (folder, manifest) = (dir.join(FOLDER), newest_manifest(dir)?);
     to.write(manifest.as_bytes())
-        .map_err(|error| fail(&error))?;
+        .map_err(|error| Fatal::new(dir.display(), error))?;
     let mut piece = vec![0; WIRE_PAYLOAD_MAX as usize];
     for path in manifest.sums().map(|sum| folder.join(table_name(sum))) {
         let unreadable = |error| Fatal::new(path.display(), error);

@@ -22,13 +22,15 @@ use cairn_model::{DiskId, limits};
 use cairn_placement::survival::{Part, Survival};
 use cairn_state::keyspace::KeyKind;
 use cairn_state::keyspace::object::InlineKey;
+use cairn_state::query;
 use cairn_storage_node::{
-    DirectoryNotes, DiskSource, DiskState, Settings as StorageSettings, StorageNode,
+    DirectoryNotes, DiskSource, DiskState, OpenError, Settings as StorageSettings, StorageNode,
+    VolumeIdentity, restore_identity,
 };
 use cairn_store::lsm_engine::FormerStore;
 use cairn_store::{ImageSource, LsmSettings, LsmStore, OrderedStore, StoreError};
-use cairn_world::Disk as _;
 use cairn_world::real::RealDisk;
+use cairn_world::{Disk, is_shortage};
 
 use crate::Fatal;
 use crate::budget::ProcessBudget;
@@ -40,6 +42,7 @@ use crate::server::cluster::default_coding;
 use index_dirs::SegmentIndex;
 
 pub(crate) use metadata_dirs::{MetadataDirs, folders, has_log, has_metadata, stores_in};
+pub(crate) use index_dirs::has_index_of;
 
 /// Subdirectory for metadata: journal, ordered stores, snapshots.
 pub(crate) const METADATA: &str = "metadata";
@@ -48,7 +51,8 @@ pub(crate) const SHARDS: &str = "shards";
 /// Subdirectory for the index of the segments, which can be rebuilt from them.
 pub(crate) const INDEX: &str = "index";
 
-/// Opens the segments in all data directories. A directory that fails is logged and left out, unless all of them fail.
+/// Opens the segments in all data directories. A directory that fails is logged and left out. If all of them fail, the
+/// process goes on only if it has metadata to serve.
 pub(crate) fn storage_node(
     directories: &Directories,
     fast: &FastDirs,
@@ -80,28 +84,33 @@ pub(crate) fn storage_node(
             }
         }
     }
-    if let (true, Some(error)) = (sources.is_empty(), failed) {
-        return Err(error);
-    }
     let settings = StorageSettings {
         scrub_period,
         upload_memory: budget.uploads_of_disk(),
         open_segments: budget.cached_files(StorageSettings::default().open_segments),
         ..settings(smallest, keep_free)
     };
-    let node = StorageNode::open_with_clock(
+    let opened = StorageNode::open_available(
         directories.cluster,
         directories.node,
         sources,
         &settings,
         &world.entropy,
         &world.clock,
-    )
-    // No directory could be opened. The error is that of the first one.
-    .map_err(|error| match directories.first() {
-        Ok(first) => Fatal::new(first.display(), error),
-        Err(none) => none,
-    })?;
+    );
+    let first = directories.first()?.display();
+    let (node, unopened) = opened.map_err(|error| Fatal::new(&first, error))?;
+    let is_in_use = matches!(unopened, Some(OpenError::InUse));
+    if disks(&node).is_empty()
+        && let Some(error) = unopened.map(|error| Fatal::new(&first, error)).or(failed)
+    {
+        let raft = RaftSettings::new(directories.cluster, directories.node.0);
+        let has_metadata = has_log(&fast.with_metadata(&directories.paths), &raft);
+        if is_in_use || is_shortage(&error) || !has_metadata {
+            return Err(error);
+        }
+        tracing::error!(%error, "going on without any shards: only listings and objects of up to 4 KiB can be read. Correct the cause and restart. If the shards are lost, move the folders {SHARDS} and {INDEX} away, restart, and declare the old disk lost");
+    }
     for status in node.disks() {
         if status.state != DiskState::Ready {
             let dir = dirs.get(status.position);
@@ -117,6 +126,27 @@ pub(crate) fn storage_node(
     }
     let notes = notes(directories, &dirs, &node);
     Ok(node.with_notes(notes))
+}
+
+/// Rebuilds the lost identities of disks that no index confirms, but that the metadata knows. Returns whether there are
+/// disks that can be opened now.
+pub(crate) fn restore_identities(directories: &Directories, host: &RaftHost) -> bool {
+    let cluster = query::cluster_row(host.stale_view().as_ref());
+    let rows = cluster.ok().flatten().unwrap_or_default().disks.into_iter();
+    let own = rows.filter(|row| row.node == directories.node.0);
+    let known: Vec<DiskId> = own
+        .filter_map(|row| row.disk.as_ref().try_into().ok().map(DiskId))
+        .collect();
+    let restore = |shards: &PathBuf| {
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk::open(shards)?);
+        restore_identity(&disk, directories.cluster, directories.node, &known)
+    };
+    let folders = directories.paths.iter().map(|dir| dir.join(SHARDS));
+    let lost = folders.filter(|shards| VolumeIdentity::read(shards).is_none());
+    // The reason for a failure was logged when the disk could not be opened.
+    lost.filter(|shards| matches!(restore(shards), Ok(true)))
+        .count()
+        > 0
 }
 
 /// What directories contain that a server may get.
@@ -141,7 +171,7 @@ pub fn store_in(dirs: &[PathBuf]) -> Option<StoreIn> {
     // A first start that failed leaves identities, and the next one can still choose the coding.
     let founded = |dir: &PathBuf| {
         let found = Directories::existing(dir).ok()?;
-        matches!(found.is_founded(), Ok(true)).then_some(found)
+        found.is_founded().then_some(found)
     };
     if let Some(store) = dirs.iter().find_map(founded) {
         let store = Directories {

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::identity::{self, Directories, NEW_DISK};
 use crate::settings::{FastDirChoice, FastDirSettings};
-use crate::{Fatal, file_permissions, files, new_store};
+use crate::{Fatal, data_dirs, file_permissions, files, new_store};
 
 /// The file that marks a directory as used.
 pub(crate) const OWNER: &str = "cairn-owner";
@@ -54,6 +54,8 @@ pub(crate) struct FastDirs {
     pub(crate) metadata: FastDir,
     pub(crate) index: FastDir,
     note: ChoiceNote,
+    /// The directories that are new, or whose mark is lost.
+    unmarked: Vec<PathBuf>,
 }
 
 impl FastDirs {
@@ -65,7 +67,9 @@ impl FastDirs {
                 continue;
             };
             let is_data = |other: &PathBuf| identity::place(other) == identity::place(dir);
-            if data.iter().any(is_data) || dir.join(identity::FILE).exists() {
+            let has_disk =
+                dir.join(identity::FILE).exists() || dir.join(data_dirs::SHARDS).exists();
+            if data.iter().any(is_data) || has_disk {
                 let why = "it is a data directory: --metadata-dir and --index-dir need another one, which may be on the same disk";
                 return Err(Fatal::new(dir.display(), why));
             }
@@ -79,6 +83,26 @@ impl FastDirs {
 
     /// Finds the directories, and takes new ones.
     pub(crate) fn open(
+        settings: &FastDirSettings,
+        directories: &Directories,
+    ) -> Result<Self, Fatal> {
+        let found = Self::find(settings, directories)?;
+        for dir in &found.unmarked {
+            let path = dir.join(OWNER);
+            files::create_dir(dir)?;
+            if owner_of(dir).is_none() {
+                files::keep_damaged(&path);
+            }
+            let written = files::replace(&path, owner(directories).as_bytes(), files::OPEN);
+            written.map_err(|error| Fatal::new(path.display(), error))?;
+            // The mark holds only for this disk, not for a later one.
+            let _ = std::fs::remove_file(dir.join(NEW_DISK));
+        }
+        Ok(found)
+    }
+
+    /// Decides which directories are used, and changes nothing.
+    pub(crate) fn find(
         settings: &FastDirSettings,
         directories: &Directories,
     ) -> Result<Self, Fatal> {
@@ -97,31 +121,43 @@ impl FastDirs {
             ..before.clone()
         };
         note.revision += u64::from(note != before);
-        let owner = format!(
-            "{} {:016x}\n",
-            hex::encode(directories.cluster),
-            directories.node.0
-        );
-        let open = |option: &str, now: &Option<PathBuf>, last: &Option<PathBuf>| {
+        let (owner, mut unmarked) = (owner(directories), Vec::new());
+        let mut open = |option: &str, now: &Option<PathBuf>, last: &Option<PathBuf>| {
             let was_used = is_same(now, &before.metadata) || is_same(now, &before.index);
             let current = match now {
-                Some(dir) if take(option, dir, &owner, was_used)? => Some(dir.clone()),
+                Some(dir) if is_usable(option, dir, directories, was_used)? => Some(dir.clone()),
                 _ => None,
             };
+            unmarked.extend(current.clone().filter(|dir| owner_of(dir).is_none()));
             let is_left =
                 |dir: &PathBuf| !is_same(now, last) && owner_of(dir).as_ref() == Some(&owner);
             let former = last.clone().filter(is_left);
             Ok::<_, Fatal>(FastDir { current, former })
         };
         let metadata = open("--metadata-dir", &note.metadata, &before.metadata)?;
+        let index = open("--index-dir", &note.index, &before.index)?;
         let notes = directories.paths.iter().filter_map(|dir| any_note_in(dir));
-        let starts = notes.map(|note| note.starts).max().unwrap_or(0);
+        // A damaged note is no sign that the data directories were put back from a copy.
+        let is_damaged = directories.paths.iter().any(|dir| dir.join(NOTE).exists());
+        let unknown = || {
+            metadata
+                .both()
+                .map(|dir| starts_in(dir))
+                .max()
+                .filter(|_| is_damaged)
+        };
+        let starts = notes
+            .map(|note| note.starts)
+            .max()
+            .or_else(unknown)
+            .unwrap_or(0);
         metadata.both().try_for_each(|dir| check_age(dir, starts))?;
         note.starts = starts + u64::from(metadata.current.is_some());
         Ok(Self {
             metadata,
-            index: open("--index-dir", &note.index, &before.index)?,
+            index,
             note,
+            unmarked,
         })
     }
 
@@ -145,6 +181,9 @@ impl FastDirs {
             if note_in(dir).as_ref() == Some(&note) {
                 continue;
             }
+            if any_note_in(dir).is_none() {
+                files::keep_damaged(&dir.join(NOTE));
+            }
             let text = toml::to_string(&note).map_err(std::io::Error::other);
             let written =
                 text.and_then(|text| files::replace(&dir.join(NOTE), text.as_bytes(), files::OPEN));
@@ -165,14 +204,18 @@ impl FastDirs {
 /// Refuses metadata of later starts than the data directories know. It would replace theirs, with all that was written since
 /// they were put back.
 fn check_age(dir: &Path, starts: u64) -> Result<(), Fatal> {
-    let text = std::fs::read_to_string(dir.join(STARTS)).unwrap_or_default();
-    if text.trim().parse().is_ok_and(|own: u64| own > starts) {
+    if starts_in(dir) > starts {
         let why = format!(
             "it has metadata of starts that the data directories do not know. Mount all of them. If they were put back from a copy, empty this directory and put an empty file {NEW_DISK} there"
         );
         return Err(Fatal::new(format!("--metadata-dir {}", dir.display()), why));
     }
     Ok(())
+}
+
+fn starts_in(dir: &Path) -> u64 {
+    let text = std::fs::read_to_string(dir.join(STARTS)).unwrap_or_default();
+    text.trim().parse().unwrap_or(0)
 }
 
 /// Whether two paths name one directory, also through a link or another mount.
@@ -200,16 +243,37 @@ fn any_note_in(dir: &Path) -> Option<ChoiceNote> {
     toml::from_str(&std::fs::read_to_string(dir.join(NOTE)).ok()?).ok()
 }
 
-fn owner_of(dir: &Path) -> Option<String> {
-    std::fs::read_to_string(dir.join(OWNER)).ok()
+/// The mark of the directories that a process uses.
+fn owner(directories: &Directories) -> String {
+    format!(
+        "{} {:016x}\n",
+        hex::encode(directories.cluster),
+        directories.node.0
+    )
 }
 
-/// Checks that a directory belongs to `owner`, or marks an empty one. Returns false if its disk is missing.
-fn take(option: &str, dir: &Path, owner: &str, was_used: bool) -> Result<bool, Fatal> {
+/// The mark in a directory, if it is intact.
+fn owner_of(dir: &Path) -> Option<String> {
+    let text = std::fs::read_to_string(dir.join(OWNER)).ok()?;
+    (text.ends_with('\n') && !text.contains('\0')).then_some(text)
+}
+
+/// Checks that a directory belongs to this process, or is empty. Returns false if its disk is missing.
+fn is_usable(
+    option: &str,
+    dir: &Path,
+    directories: &Directories,
+    was_used: bool,
+) -> Result<bool, Fatal> {
     let fail = |why: &dyn std::fmt::Display| Fatal::new(format!("{option} {}", dir.display()), why);
-    match owner_of(dir) {
-        Some(found) if found == owner => file_permissions::check(&[dir.to_path_buf()])?,
-        Some(_) => {
+    // Without the mark, the journal or an index says whose directory it is.
+    let is_ours = owner_of(dir)
+        .map(|found| found == owner(directories))
+        .or_else(|| Some(identity::of_journal(dir)? == directories.identity()))
+        .or_else(|| data_dirs::has_index_of(dir, &directories.paths).then_some(true));
+    match is_ours {
+        Some(true) => file_permissions::check(&[dir.to_path_buf()])?,
+        Some(false) => {
             return Err(fail(
                 &"it belongs to another store or node: check the mount points, or name an empty directory",
             ));
@@ -218,18 +282,11 @@ fn take(option: &str, dir: &Path, owner: &str, was_used: bool) -> Result<bool, F
             tracing::error!(dir = %dir.display(), "going on without {option}, with the data directories: it was in use, and is empty or cannot be read. Mount it; where the disk is a new one, put an empty file {NEW_DISK} there");
             return Ok(false);
         }
-        None => {
-            files::create_dir(dir)?;
-            let path = dir.join(OWNER);
-            // An interrupted start may have left this file.
-            let _ = std::fs::remove_file(files::temporary(&path));
-            if let Some(why) = new_store::occupied(dir).map_err(|error| fail(&error))? {
-                return Err(fail(&why));
-            }
-            files::replace(&path, owner.as_bytes(), files::OPEN).map_err(|error| fail(&error))?;
-            // The mark holds only for this disk, not for a later one.
-            let _ = std::fs::remove_file(dir.join(NEW_DISK));
-        }
+        None => match new_store::occupied(dir) {
+            Ok(Some(why)) => return Err(fail(&why)),
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(fail(&error)),
+            _ => {}
+        },
     }
     Ok(true)
 }

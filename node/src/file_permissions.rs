@@ -34,7 +34,7 @@ enum Use {
 /// Returns an error if the process may not open a file in one of `dirs`. Logs a warning if the process runs as root and
 /// a directory belongs to another user, which could not open the files that are written now.
 pub(crate) fn check(dirs: &[PathBuf]) -> Result<(), Fatal> {
-    let has_store = |dir: &PathBuf| File::open(dir.join(identity::FILE)).is_ok();
+    let has_store = |dir: &PathBuf| matches!(identity::is_taken(dir), Ok(true));
     let goes_on = dirs.iter().any(has_store);
     for dir in dirs {
         match refused(dir) {
@@ -91,13 +91,14 @@ pub fn owner_before_root(dir: &Path) -> Option<u32> {
 fn look(dir: &Path) -> Result<(), Refused> {
     denied(dir, std::fs::read_dir(dir))?;
     let identity = dir.join(identity::FILE);
-    let known = denied(&identity, File::open(&identity))?;
+    let is_known = denied(&identity, File::open(&identity))?.is_some()
+        || matches!(identity::is_taken(dir), Ok(true));
     // A first start creates all files.
-    if known.is_none() && !node_dir::is_node_dir(dir) {
+    if !is_known && !node_dir::is_node_dir(dir) {
         may_add(dir)?;
     }
     // The directory of a gateway has no such subdirectories. If there are any, they belong to another program.
-    if known.is_some() || dir.join(fast_dirs::OWNER).exists() {
+    if is_known || dir.join(fast_dirs::OWNER).exists() {
         for name in [SHARDS, INDEX, METADATA] {
             open_all(dir.join(name), Use::Write)?;
         }

@@ -1,18 +1,23 @@
 //! The identity of data directories.
 //!
 //! The first start draws a cluster id and a node id and writes them to every data directory, so that directories of two
-//! stores are never mixed up.
+//! stores are never mixed up. `file` reads them, and `survey` decides which directories a start uses.
+
+mod file;
+mod survey;
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use cairn_model::{DiskId, NodeId, format_version};
+use cairn_model::NodeId;
 use cairn_world::Entropy;
-use serde::{Deserialize, Serialize};
 
 use crate::member::node_dir;
 use crate::{Fatal, files, new_store};
+use file::{FileState, read};
+pub(crate) use file::{Identity, find, of_journal};
+pub(crate) use survey::Survey;
 
 /// This file records that the metadata of the store was created. If the file exists and the metadata does not, the
 /// metadata is lost, and a start must not create new, empty metadata.
@@ -27,16 +32,14 @@ pub(crate) const FILE: &str = "cairn-directory.toml";
 /// The name of this file while it is written.
 const FILE_NEW: &str = "cairn-directory.toml.new";
 /// What a directory of Cairn can contain before it has any data.
-pub(crate) const BEFORE_DATA: [&str; 5] = [FILE, FILE_NEW, NEW_DISK, SEEN, node_dir::DIR];
-
-/// The identity of one data directory.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Identity {
-    format: u16,
-    cluster: String,
-    node: String,
-}
+pub(crate) const BEFORE_DATA: [&str; 6] = [
+    FILE,
+    FILE_NEW,
+    NEW_DISK,
+    SEEN,
+    node_dir::DIR,
+    "cairn-owner.new",
+];
 
 /// The data directories of a process in the order of the command line, and their common identity.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,27 +52,31 @@ pub(crate) struct Directories {
 }
 
 impl Directories {
+    /// Directories that are all used.
+    pub(crate) fn new(identity: Identity, paths: Vec<PathBuf>) -> Self {
+        Self {
+            cluster: identity.cluster,
+            node: identity.node,
+            paths,
+            left_out: Vec::new(),
+        }
+    }
+
+    pub(crate) fn identity(&self) -> Identity {
+        Identity {
+            cluster: self.cluster,
+            node: self.node,
+        }
+    }
+
     /// Opens the directories of a server. The first start creates their identity. Later starts may add directories.
     pub(crate) fn open(dirs: &[PathBuf], entropy: &dyn Entropy) -> Result<Self, Fatal> {
-        if let Some(dir) = dirs.iter().find(|dir| node_dir::is_node_dir(dir)) {
-            return Err(of_another_command(dir));
-        }
-        let (cluster, node) = match owner(dirs) {
-            Some((dir, identity)) => identity.parts().ok_or_else(|| damaged(dir))?,
-            None => create(dirs, entropy)?,
+        create_mount_points(dirs);
+        let survey = match Survey::of_server(dirs)? {
+            Some(survey) => survey,
+            None => Survey::of_member(dirs, create(dirs, entropy)?)?,
         };
-        let seen = match seen(dirs) {
-            Some(seen) => seen,
-            // The list is missing, so any empty directory may be the mount point of a missing disk.
-            None => {
-                let is_empty = |dir: &&PathBuf| !dir.exists() || check_unused(dir).is_ok();
-                dirs.iter()
-                    .filter(is_empty)
-                    .flat_map(|dir| names(dir))
-                    .collect()
-            }
-        };
-        Self::taken(dirs, seen, cluster, node)
+        survey.take(dirs)
     }
 
     /// Opens the directories of a cluster member. Its identity comes from the cluster.
@@ -91,69 +98,22 @@ impl Directories {
         cluster: [u8; 16],
         node: NodeId,
     ) -> Result<Self, Fatal> {
-        Self::taken(dirs, seen(dirs).unwrap_or_default(), cluster, node)
+        create_mount_points(dirs);
+        Survey::of_member(dirs, Identity { cluster, node })?.take(dirs)
     }
 
-    /// Sorts the directories into used and left out, and adds new ones.
-    ///
-    /// A new directory gets a disk id of its own, so that a disk that lost its contents is not mistaken for the old
-    /// one. An empty directory that is in `seen` held a disk before. It is probably not mounted, so it is left out
-    /// until the operator marks the disk as new. A directory that was used before and cannot be read now is left out
-    /// too, and the store goes on with the others.
-    fn taken(
-        dirs: &[PathBuf],
-        seen: BTreeSet<PathBuf>,
-        cluster: [u8; 16],
-        node: NodeId,
-    ) -> Result<Self, Fatal> {
-        let ours = Identity::new(cluster, node);
-        let (mut paths, mut left_out) = (Vec::with_capacity(dirs.len()), Vec::new());
-        for dir in dirs {
-            let found = files::create_dir(dir).and_then(|()| read(dir));
-            // This comes after `create_dir`, because symbolic links can only be resolved once their target exists.
-            let was_seen = names(dir).iter().any(|name| seen.contains(name));
-            let found = match found {
-                Err(error) if was_seen => {
-                    tracing::error!(dir = %dir.display(), %error, "going on without this directory");
-                    left_out.push(dir.clone());
-                    continue;
-                }
-                found => found?,
-            };
-            match found {
-                Some(found) if found == ours => {}
-                Some(_) => {
-                    return Err(Fatal::new(
-                        dir.display(),
-                        "it belongs to another store or node: check the mount points, or name an empty directory",
-                    ));
-                }
-                None if was_seen && !dir.join(NEW_DISK).exists() => {
-                    tracing::error!(dir = %dir.display(), "going on without this directory: it held a disk and is empty. Mount it; where the disk is a new one, put an empty file {NEW_DISK} there");
-                    left_out.push(dir.clone());
-                    continue;
-                }
-                None => {
-                    check_unused(dir)?;
-                    write(dir, &ours).map_err(|error| Fatal::new(dir.display(), error))?;
-                    // The mark holds only for this disk, not for a later one.
-                    let _ = std::fs::remove_file(dir.join(NEW_DISK));
-                }
-            }
-            paths.push(dir.clone());
+    /// Gives the directory of a restored backup the files that it lacks.
+    pub(crate) fn mark_restored(&self) -> Result<(), Fatal> {
+        let dir = self.first()?;
+        if !matches!(file::state(dir)?, FileState::Intact(_)) {
+            file::write(dir, self.identity()).map_err(|error| Fatal::new(dir.display(), error))?;
+            note_seen(
+                &self.paths,
+                seen(&self.paths).unwrap_or_default(),
+                &self.paths,
+            );
         }
-        if paths.is_empty() {
-            let dir = dirs.first().map_or(Path::new("."), PathBuf::as_path);
-            let why = "none of the data directories can be used: the log gives the reason for each. Mount the disks and start again";
-            return Err(Fatal::new(dir.display(), why));
-        }
-        note_seen(&paths, seen, dirs);
-        Ok(Self {
-            cluster,
-            node,
-            paths,
-            left_out,
-        })
+        self.note_founded()
     }
 
     /// The directories that held a disk at an earlier start and are not among the `open` ones.
@@ -169,43 +129,29 @@ impl Directories {
     pub(crate) fn existing(dir: &Path) -> Result<Self, Fatal> {
         let none = || Fatal::new(dir.display(), "it is no directory of cairn");
         let identity = read(dir)?.ok_or_else(none)?;
-        let (cluster, node) = identity.parts().ok_or_else(|| damaged(dir))?;
-        Ok(Self {
-            cluster,
-            node,
-            paths: vec![dir.to_path_buf()],
-            left_out: Vec::new(),
-        })
+        Ok(Self::new(identity, vec![dir.to_path_buf()]))
     }
 
-    /// Whether an earlier start created the metadata.
-    pub(crate) fn is_founded(&self) -> Result<bool, Fatal> {
-        let mut founded = false;
-        for dir in &self.paths {
-            founded |= is_noted(&dir.join(FOUNDED))?;
-        }
-        Ok(founded)
+    /// Whether an earlier start created the metadata. If that cannot be found out, no new metadata may be created.
+    pub(crate) fn is_founded(&self) -> bool {
+        self.paths.iter().any(|dir| may_exist(&dir.join(FOUNDED)))
     }
 
-    /// Records durably that the metadata exists.
+    /// Records durably that the metadata exists. One directory that records it is enough.
     pub(crate) fn note_founded(&self) -> Result<(), Fatal> {
         let text = b"The metadata of this store has been made. Without its metadata/ it is not to be made anew:\nthe objects would be taken for garbage.\n";
+        let mut failed = None;
         for dir in &self.paths {
             let path = dir.join(FOUNDED);
-            if !is_noted(&path)? {
-                match files::replace(&path, text, files::OPEN) {
-                    Err(error) if dir == self.first()? => {
-                        return Err(Fatal::new(path.display(), error));
-                    }
-                    // Another disk may be full. The store has to start nevertheless, because only deletes free space.
-                    Err(error) => {
-                        tracing::warn!(path = %path.display(), %error, "this directory does not record that the store has metadata")
-                    }
-                    Ok(()) => {}
+            if !may_exist(&path) {
+                // The disk may be full. The store has to start nevertheless, because only deletes free space.
+                if let Err(error) = files::replace(&path, text, files::OPEN) {
+                    tracing::warn!(path = %path.display(), %error, "this directory does not record that the store has metadata");
+                    failed.get_or_insert(Fatal::new(path.display(), error));
                 }
             }
         }
-        Ok(())
+        failed.filter(|_| !self.is_founded()).map_or(Ok(()), Err)
     }
 
     /// The first usable directory. It also holds the root credentials and the certificate, and the metadata of a
@@ -216,20 +162,11 @@ impl Directories {
     }
 }
 
-impl Identity {
-    fn new(cluster: [u8; 16], node: NodeId) -> Self {
-        Self {
-            format: format_version::DIRECTORY,
-            cluster: DiskId(cluster).to_string(),
-            node: format!("{:016x}", node.0),
-        }
-    }
-
-    /// Parses the ids, which are hexadecimal.
-    fn parts(&self) -> Option<([u8; 16], NodeId)> {
-        let cluster = DiskId::from_hex(&self.cluster)?.0;
-        let node = u64::from_str_radix(&self.node, 16).ok()?;
-        Some((cluster, NodeId(node)))
+/// Creates the directories that do not exist, so that the operator can mark them as new. One that cannot be created is
+/// reported when it is needed.
+fn create_mount_points(dirs: &[PathBuf]) {
+    for dir in dirs {
+        let _ = files::create_dir(dir);
     }
 }
 
@@ -272,19 +209,19 @@ pub(crate) fn siblings(dir: &Path) -> Vec<PathBuf> {
         .collect()
 }
 
-/// Finds the identity of the store in the first directory that has one. A later directory that contains only an
-/// identity does not count, because an interrupted first start has left it.
-fn owner(dirs: &[PathBuf]) -> Option<(&Path, Identity)> {
-    dirs.iter().enumerate().find_map(|(at, dir)| {
-        let found = files::create_dir(dir).and_then(|()| read(dir)).ok()??;
-        (at == 0 || check_unused(dir).is_err()).then_some((dir.as_path(), found))
-    })
+/// `dir`, and then the other directories of the same process.
+pub(crate) fn with_siblings(dir: &Path) -> Vec<PathBuf> {
+    let mut all = vec![dir.to_path_buf()];
+    all.extend(siblings(dir));
+    // The list has each directory with and without its symbolic links.
+    let mut places = BTreeSet::new();
+    all.retain(|dir| places.insert(place(dir)));
+    all
 }
 
-/// The directories that held a disk at an earlier start. Returns `None` if no directory has the list.
+/// The directories that held a disk at an earlier start. Returns `None` if no directory has an intact list.
 fn seen(dirs: &[PathBuf]) -> Option<BTreeSet<PathBuf>> {
-    let noted = |dir: &PathBuf| std::fs::read_to_string(dir.join(SEEN)).ok();
-    let texts: Vec<String> = dirs.iter().filter_map(noted).collect();
+    let texts: Vec<String> = dirs.iter().filter_map(|dir| list_in(dir)).collect();
     let all = texts
         .iter()
         .flat_map(|text| text.lines())
@@ -292,14 +229,22 @@ fn seen(dirs: &[PathBuf]) -> Option<BTreeSet<PathBuf>> {
     (!texts.is_empty()).then(|| all.collect())
 }
 
+/// The list in one directory, unless it was cut short or overwritten with zeros.
+fn list_in(dir: &Path) -> Option<String> {
+    let text = std::fs::read_to_string(dir.join(SEEN)).ok()?;
+    (text.ends_with('\n') && !text.contains('\0')).then_some(text)
+}
+
 fn note_seen(paths: &[PathBuf], mut seen: BTreeSet<PathBuf>, dirs: &[PathBuf]) {
-    let before = seen.len();
     seen.extend(dirs.iter().flat_map(|dir| names(dir)));
     let lines = seen.iter().map(|dir| format!("{}\n", dir.display()));
     let text: String = lines.collect();
-    for path in paths.iter().map(|dir| dir.join(SEEN)) {
-        if seen.len() == before && path.exists() {
-            continue;
+    for dir in paths {
+        let path = dir.join(SEEN);
+        match list_in(dir) {
+            Some(kept) if kept == text => continue,
+            Some(_) => {}
+            None => files::keep_damaged(&path),
         }
         if let Err(error) = files::replace(&path, text.as_bytes(), files::OPEN) {
             tracing::warn!(path = %path.display(), %error, "the list of used directories could not be written, so an unmounted disk may be taken for a new one later");
@@ -307,9 +252,8 @@ fn note_seen(paths: &[PathBuf], mut seen: BTreeSet<PathBuf>, dirs: &[PathBuf]) {
     }
 }
 
-fn is_noted(path: &Path) -> Result<bool, Fatal> {
-    let exists = path.try_exists();
-    exists.map_err(|error| Fatal::new(path.display(), error))
+fn may_exist(path: &Path) -> bool {
+    !matches!(path.try_exists(), Ok(false))
 }
 
 /// The error of a server that gets the directory of a storage node or a gateway.
@@ -318,59 +262,27 @@ pub(crate) fn of_another_command(dir: &Path) -> Fatal {
     Fatal::new(dir.display(), why)
 }
 
-fn damaged(dir: &Path) -> Fatal {
-    Fatal::new(
-        dir.join(FILE).display(),
-        "the file is damaged: copy it from another data directory of the same process",
-    )
-}
-
-fn read(dir: &Path) -> Result<Option<Identity>, Fatal> {
-    let text = match std::fs::read_to_string(dir.join(FILE)) {
-        Ok(text) => text,
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(Fatal::new(dir.display(), error)),
-    };
-    let identity: Identity = toml::from_str(&text).map_err(|_| damaged(dir))?;
-    if identity.format != format_version::DIRECTORY {
-        return Err(Fatal::new(
-            dir.display(),
-            "it was written by another version of cairn: start the version that was used last",
-        ));
-    }
-    Ok(Some(identity))
-}
-
 /// Creates an identity and writes it to all directories, the first one last. Files of an interrupted first start are
 /// replaced: no data was acknowledged before the first directory had its file.
-fn create(dirs: &[PathBuf], entropy: &dyn Entropy) -> Result<([u8; 16], NodeId), Fatal> {
-    for dir in dirs {
-        files::create_dir(dir)?;
-        read(dir)?;
-        check_unused(dir)?;
-    }
+fn create(dirs: &[PathBuf], entropy: &dyn Entropy) -> Result<Identity, Fatal> {
+    dirs.iter().try_for_each(|dir| files::create_dir(dir))?;
     let mut cluster = [0; 16];
     entropy.fill(&mut cluster);
     let node = NodeId(entropy.next_u64());
-    let identity = Identity::new(cluster, node);
+    let identity = Identity { cluster, node };
     for dir in dirs.iter().rev() {
-        write(dir, &identity).map_err(|error| Fatal::new(dir.display(), error))?;
+        file::write(dir, identity).map_err(|error| Fatal::new(dir.display(), error))?;
     }
-    Ok((cluster, node))
+    Ok(identity)
 }
 
 /// Returns an error if a directory contains files of other programs.
 fn check_unused(dir: &Path) -> Result<(), Fatal> {
     match new_store::occupied(dir) {
-        Ok(None) => Ok(()),
         Ok(Some(why)) => Err(Fatal::new(dir.display(), why)),
-        Err(error) => Err(Fatal::new(dir.display(), error)),
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(Fatal::new(dir.display(), error)),
+        _ => Ok(()),
     }
-}
-
-fn write(dir: &Path, identity: &Identity) -> std::io::Result<()> {
-    let text = toml::to_string(identity).map_err(std::io::Error::other)?;
-    files::replace(&dir.join(FILE), text.as_bytes(), files::OPEN)
 }
 
 #[cfg(test)]
@@ -389,12 +301,12 @@ mod tests {
         let first = Directories::open(&paths, &OsEntropy).unwrap();
         assert_eq!(Directories::open(&paths, &OsEntropy).unwrap(), first);
         assert_eq!(first.first().unwrap(), paths[0]);
-        assert!(!first.is_founded().unwrap());
+        assert!(!first.is_founded());
         first.note_founded().unwrap();
         first.note_founded().unwrap();
-        assert!(first.is_founded().unwrap());
+        assert!(first.is_founded());
         let second = Directories::open(&paths[1..], &OsEntropy).unwrap();
-        assert!(second.is_founded().unwrap(), "whichever is named");
+        assert!(second.is_founded(), "whichever is named");
     }
 
     #[test]

@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cairn_keys::{CheckValue, MasterKey};
+use cairn_metadata::KeyError;
 use cairn_metadata::keys::{HeldKey, KeyStore, Keys};
 use cairn_world::Entropy;
 
@@ -49,6 +50,40 @@ pub fn given(file: Option<&Path>) -> Result<Option<MasterKey>, Fatal> {
     }
 }
 
+/// Like [`given`], for the store in `dirs`. If that has a key already, the error must not suggest a new one.
+pub(crate) fn given_for(file: Option<&Path>, dirs: &[PathBuf]) -> Result<Option<MasterKey>, Fatal> {
+    given(file).map_err(|error| {
+        if dirs.iter().any(|dir| is_used(dir)) {
+            Fatal(format!("{error}. {}", way_out(dirs)))
+        } else {
+            error
+        }
+    })
+}
+
+/// The error of a process that does not have the master key of the store in the data directories `dirs`.
+pub(crate) fn refusal(error: KeyError, dirs: &[PathBuf]) -> Fatal {
+    let damaged = dirs.iter().find_map(|dir| read(dir).err());
+    let what = match (error, damaged) {
+        (KeyError::Other, _) => "master key: this is not the master key of this store".to_owned(),
+        (KeyError::Missing, Some(damaged)) => {
+            format!("{damaged}. No directory has an intact copy of the master key")
+        }
+        (KeyError::Missing, None) => "the master key of this store is missing".to_owned(),
+    };
+    Fatal(format!("{what}. {}", way_out(dirs)))
+}
+
+fn way_out(dirs: &[PathBuf]) -> String {
+    let file = dirs.first().map(|dir| dir.join(FILE)).unwrap_or_default();
+    let dirs: Vec<String> = dirs.iter().map(|dir| files::pasteable(dir)).collect();
+    format!(
+        "The secret keys of all users and all encrypted objects depend on the store's key, so a new key cannot replace it. Name a saved copy with --master-key-file, or put it at {}. If there is no copy, `cairn export {} --to cairn-export` writes the unencrypted objects to a folder",
+        file.display(),
+        dirs.join(" ")
+    )
+}
+
 /// Warns if other users of the machine may read a file with a secret.
 pub(crate) fn warn_if_shared(file: &Path, content: &str) {
     let mode = file
@@ -67,8 +102,12 @@ pub fn read(dir: &Path) -> Result<Option<MasterKey>, Fatal> {
     let path = dir.join(FILE);
     let text = text::find(&path)?;
     let key = text.map(|text| MasterKey::parse(&text));
-    key.transpose()
-        .map_err(|error| Fatal::new(path.display(), error))
+    key.transpose().map_err(|_| {
+        Fatal::new(
+            path.display(),
+            "it is damaged: it does not contain a whole key",
+        )
+    })
 }
 
 /// Writes the key to a data directory, where the next start finds it.
@@ -76,6 +115,9 @@ pub fn read(dir: &Path) -> Result<Option<MasterKey>, Fatal> {
 /// # Errors
 /// A file that cannot be written.
 pub fn write(dir: &Path, key: &MasterKey) -> Result<(), Fatal> {
+    if read(dir).is_err() {
+        files::keep_damaged(&dir.join(FILE));
+    }
     let written = files::replace(&dir.join(FILE), key.to_text().as_bytes(), files::SECRET);
     written.map_err(|error| Fatal::new(dir.join(FILE).display(), error))
 }
@@ -94,30 +136,45 @@ pub(crate) fn put_aside(dir: &Path, to: &Path) -> Result<(), Fatal> {
     Ok(())
 }
 
-/// Compares a key with the check value in a data directory. Returns `None` if the directory has none, as before the
-/// store has a master key.
-///
-/// # Errors
-/// A file that cannot be read.
-pub fn fits(dir: &Path, key: &MasterKey) -> Result<Option<bool>, Fatal> {
-    Ok(check_of(dir)?.map(|check| key.fits(&check)))
+/// Checks that the key that is given, or else one in `dirs`, is that of the store, and changes nothing. `recorded` is the
+/// check value in the metadata. Without it, those in the directories count.
+pub(crate) fn check(
+    given: Option<&MasterKey>,
+    dirs: &[PathBuf],
+    recorded: Option<&[u8]>,
+) -> Result<(), KeyError> {
+    let keys: Vec<MasterKey> = match given {
+        Some(key) => vec![key.clone()],
+        None => dirs.iter().filter_map(|dir| read(dir).ok()?).collect(),
+    };
+    let checks: Vec<Vec<u8>> = match recorded {
+        Some(check) => vec![check.to_vec()],
+        None => dirs
+            .iter()
+            .filter_map(|dir| check_of(dir))
+            .map(Vec::from)
+            .collect(),
+    };
+    let is_needed = recorded.is_some() || dirs.iter().any(|dir| is_used(dir));
+    let fits = |key: &MasterKey| checks.is_empty() || checks.iter().any(|check| key.fits(check));
+    if !is_needed || keys.iter().any(fits) {
+        Ok(())
+    } else if keys.is_empty() {
+        Err(KeyError::Missing)
+    } else {
+        Err(KeyError::Other)
+    }
 }
 
 /// Whether the store in a data directory has a master key.
-///
-/// # Errors
-/// A file that cannot be read.
-pub fn is_used(dir: &Path) -> Result<bool, Fatal> {
-    Ok(check_of(dir)?.is_some())
+pub(crate) fn is_used(dir: &Path) -> bool {
+    dir.join(CHECK_FILE).exists()
 }
 
-fn check_of(dir: &Path) -> Result<Option<Vec<u8>>, Fatal> {
-    let path = dir.join(CHECK_FILE);
-    let text = text::find(&path)?;
-    let check = text.map(|text| hex::decode(text.trim()));
-    check
-        .transpose()
-        .map_err(|_| Fatal::new(path.display(), "it cannot be read"))
+/// The check value in a data directory, if it is intact. It is only a copy of that in the metadata.
+fn check_of(dir: &Path) -> Option<CheckValue> {
+    let text = text::find(&dir.join(CHECK_FILE)).ok()??;
+    hex::decode(text.trim()).ok()?.try_into().ok()
 }
 
 /// The data directories of a process with metadata. Those with a copy of the metadata also have the master key.
@@ -166,13 +223,13 @@ impl KeyStore for KeyDirs {
 
     fn store_check(&self, check: &CheckValue) -> io::Result<()> {
         let text = format!("{}\n", hex::encode(check));
-        let is_known = |dir: &&PathBuf| {
-            let known = check_of(dir).ok().flatten();
-            known.is_some_and(|known| known == check)
-        };
+        let is_known = |dir: &&PathBuf| check_of(dir).as_ref() == Some(check);
         let mut done = Ok(());
         for dir in self.with_metadata().filter(|dir| !is_known(dir)) {
             let path = dir.join(CHECK_FILE);
+            if check_of(dir).is_none() {
+                files::keep_damaged(&path);
+            }
             done = done.and(files::replace(&path, text.as_bytes(), files::OPEN));
         }
         done
@@ -186,57 +243,50 @@ pub(crate) fn keys(
     dirs: KeyDirs,
     recorded: Option<&[u8]>,
     entropy: &Arc<dyn Entropy>,
-) -> Result<Keys, Fatal> {
+) -> Keys {
     let held = match given {
         Some(key) => Some(HeldKey {
             key,
             is_given: true,
         }),
-        None => kept(&dirs, recorded)?,
+        None => kept(&dirs, recorded),
     };
-    Ok(Keys::new(held, Box::new(dirs), Arc::clone(entropy)))
+    Keys::new(held, Box::new(dirs), Arc::clone(entropy))
 }
 
 /// The generated key in the directories. Writes it to those that lack it, because they were added or replaced. Another
 /// key is overwritten only if this one is certainly the key of the store.
-fn kept(dirs: &KeyDirs, recorded: Option<&[u8]>) -> Result<Option<HeldKey>, Fatal> {
-    let (mut found, mut unreadable) = (Vec::new(), None);
+///
+/// Without an intact copy the process has no key. Another voter may give it the key; otherwise the start is refused when
+/// the metadata is open. No new key is generated while the metadata has a check value.
+fn kept(dirs: &KeyDirs, recorded: Option<&[u8]>) -> Option<HeldKey> {
+    let mut found = Vec::new();
     for (_, dir) in &dirs.all {
         match read(dir) {
-            Ok(Some(key)) => found.push((dir, key)),
-            Ok(None) => {}
-            Err(error) => {
-                tracing::warn!(%error, "this copy of the master key cannot be used");
-                unreadable.get_or_insert(error);
-            }
+            Ok(key) => found.extend(key.map(|key| (dir, key))),
+            Err(error) => tracing::warn!(%error, "this copy of the master key cannot be used"),
         }
     }
     // A directory that was missing for a while may have a key that was never used.
     let is_right = |(dir, key): &&(&PathBuf, MasterKey)| match recorded {
         Some(check) => key.fits(check),
-        None => matches!(fits(dir, key), Ok(Some(true))),
+        None => check_of(dir).is_some_and(|check| key.fits(&check)),
     };
     let right = found.iter().find(is_right);
-    let Some((_, key)) = right.or_else(|| found.first()) else {
-        // Without a check value the unreadable key was never used, and a new one can replace it.
-        let mut all = dirs.all.iter();
-        let is_needed = recorded.is_some() || all.any(|(_, dir)| matches!(is_used(dir), Ok(true)));
-        return match unreadable {
-            Some(error) if is_needed => Err(error),
-            _ => Ok(None),
-        };
-    };
-    for dir in dirs.with_metadata() {
+    let (_, key) = right.or_else(|| found.first())?;
+    // A key that the metadata refuses is not copied.
+    let is_wrong = recorded.is_some() && right.is_none();
+    for dir in dirs.with_metadata().filter(|_| !is_wrong) {
         let own = found.iter().find(|(other, _)| *other == dir);
         let is_due = own.is_none_or(|(_, own)| own != key && right.is_some());
         if is_due && let Err(error) = write(dir, key) {
             tracing::warn!(%error, "this directory has no copy of the master key");
         }
     }
-    Ok(Some(HeldKey {
+    Some(HeldKey {
         key: key.clone(),
         is_given: false,
-    }))
+    })
 }
 
 #[cfg(test)]
@@ -278,7 +328,7 @@ mod tests {
     ) -> Option<HeldKey> {
         let entropy: Arc<dyn Entropy> = Arc::new(OsEntropy);
         let dirs = KeyDirs::new(dirs.to_vec(), &dirs[0], has_copy);
-        keys(given, dirs, None, &entropy).unwrap().held()
+        keys(given, dirs, None, &entropy).held()
     }
 
     #[test]
@@ -288,13 +338,12 @@ mod tests {
         assert_eq!(held(None, &dirs, |_| true), None);
         let copies = KeyDirs::new(dirs.clone(), &dirs[0], |_| true);
         copies.store(&key(1)).unwrap();
-        assert!(!is_used(&dirs[0]).unwrap());
+        assert!(!is_used(&dirs[0]));
         copies.store_check(&key(1).check_value()).unwrap();
         for dir in &dirs {
             let mode = dir.join(FILE).metadata().unwrap().permissions().mode();
             assert_eq!(mode & 0o777, 0o600);
-            assert_eq!(fits(dir, &key(1)).unwrap(), Some(true));
-            assert_eq!(fits(dir, &key(2)).unwrap(), Some(false));
+            assert_eq!(check_of(dir), Some(key(1).check_value()));
         }
         // The first directory was replaced, and the second one has a key that was never used.
         std::fs::remove_file(dirs[0].join(FILE)).unwrap();
@@ -323,21 +372,38 @@ mod tests {
     }
 
     #[test]
-    fn an_unreadable_key_stops_the_start_only_if_it_is_needed() {
-        let root = tempfile::tempdir().unwrap();
-        let dirs = made(root.path());
-        std::fs::write(dirs[0].join(FILE), "half of").unwrap();
-        assert_eq!(held(None, &dirs, |_| true), None, "it was never used");
-        write(&dirs[1], &key(1)).unwrap();
-        assert_eq!(held(None, &dirs, |_| true).unwrap().key, key(1));
-        assert_eq!(read(&dirs[0]).unwrap(), Some(key(1)), "it is replaced");
+    fn a_damaged_key_is_replaced_by_a_copy_and_never_by_a_new_one() {
+        let text = key(1).to_text();
+        for damaged in [&[0; 65][..], b"", &text.as_bytes()[..32]] {
+            let root = tempfile::tempdir().unwrap();
+            let dirs = made(root.path());
+            std::fs::write(dirs[0].join(FILE), damaged).unwrap();
+            assert_eq!(check(None, &dirs, None), Ok(()), "it was never used");
+            std::fs::write(
+                dirs[0].join(CHECK_FILE),
+                damaged.get(..8).unwrap_or_default(),
+            )
+            .unwrap();
+            assert_eq!(held(None, &dirs, |_| true), None);
+            assert_eq!(check(None, &dirs, None), Err(KeyError::Missing));
+            let refused = refusal(KeyError::Missing, &dirs).to_string();
+            for part in ["a/master-key: it", "is damaged", "`cairn export /"] {
+                assert!(refused.contains(part), "{refused}");
+            }
+            assert!(
+                !refused.contains("UTF-8") && !refused.contains("openssl"),
+                "{refused}"
+            );
 
-        let alone = KeyDirs::new(vec![dirs[0].clone()], &dirs[0], |_| true);
-        alone.store_check(&key(1).check_value()).unwrap();
-        std::fs::write(dirs[0].join(FILE), "half of").unwrap();
-        let entropy: Arc<dyn Entropy> = Arc::new(OsEntropy);
-        let refused = keys(None, alone, None, &entropy).unwrap_err().to_string();
-        assert!(refused.contains(FILE), "{refused}");
+            write(&dirs[1], &key(1)).unwrap();
+            assert_eq!(check(None, &dirs, None), Ok(()));
+            assert_eq!(held(None, &dirs, |_| true).unwrap().key, key(1));
+            assert_eq!(read(&dirs[0]).unwrap(), Some(key(1)));
+            assert_eq!(
+                std::fs::read(dirs[0].join("master-key.damaged")).unwrap(),
+                damaged
+            );
+        }
     }
 
     /// The only copy of the right key may be in the last directory.
@@ -348,7 +414,7 @@ mod tests {
         let entropy: Arc<dyn Entropy> = Arc::new(OsEntropy);
         let held = |recorded: Option<&[u8]>| {
             let dirs = KeyDirs::new(dirs.clone(), &dirs[0], |_| true);
-            let keys = keys(None, dirs, recorded, &entropy).unwrap();
+            let keys = keys(None, dirs, recorded, &entropy);
             keys.held().unwrap().key
         };
         let stored = || -> Vec<_> { dirs.iter().map(|dir| read(dir).unwrap()).collect() };

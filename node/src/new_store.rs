@@ -72,6 +72,14 @@ fn is_harmless(name: &str) -> bool {
 
 /// Returns why a directory does not count as empty, or `None` if it does.
 pub(crate) fn occupied(dir: &Path) -> std::io::Result<Option<String>> {
+    occupied_beside(dir, |name| identity::BEFORE_DATA.contains(&name))
+}
+
+/// Like [`occupied`], for a directory in which some names are expected.
+pub(crate) fn occupied_beside(
+    dir: &Path,
+    is_expected: impl Fn(&str) -> bool,
+) -> std::io::Result<Option<String>> {
     if dir.join(OF_MINIO).exists() {
         return Ok(Some(format!(
             "it has the data of MinIO ({OF_MINIO}), which Cairn cannot open. Keep MinIO running on it, start Cairn on an empty directory with --import-private-addresses, set CAIRN_SOURCE_ACCESS_KEY and CAIRN_SOURCE_SECRET_KEY to the keys of MinIO, and run `cairn admin import --from http://MINIO:9000 --all --dir NEW_DIRECTORY`"
@@ -79,8 +87,7 @@ pub(crate) fn occupied(dir: &Path) -> std::io::Result<Option<String>> {
     }
     let entries = std::fs::read_dir(dir)?.flatten();
     let mut names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
-    let foreign =
-        names.find(|name| !identity::BEFORE_DATA.contains(&name.as_str()) && !is_harmless(name));
+    let foreign = names.find(|name| !is_expected(name) && !is_harmless(name));
     Ok(foreign.map(|name| {
         format!("it is not empty and not a directory of cairn: it contains {name:?}. Name an empty directory, for example a new one inside of it")
     }))
@@ -98,6 +105,7 @@ pub fn obstacle(dir: &Path) -> Option<String> {
 /// Whether no start has taken the directory. A damaged or inaccessible identity gets its own error later.
 pub(crate) fn lacks_identity(dir: &Path) -> bool {
     matches!(dir.join(identity::FILE).try_exists(), Ok(false))
+        && matches!(identity::find(dir), Ok(None))
 }
 
 /// The error of a start that finds no store and may not create one.

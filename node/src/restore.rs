@@ -9,6 +9,7 @@
 //! ```
 
 mod salvage;
+mod backup_target;
 
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
@@ -19,7 +20,7 @@ use cairn_metadata::journal::JournalError;
 use cairn_metadata::mirror;
 use cairn_metadata::raft::{ForceError, Member, RaftSettings, last_time, look_at_log};
 use cairn_metadata::restore::{Unpacking, restore};
-use cairn_model::limits;
+use cairn_model::{DiskId, limits};
 use cairn_rpc::quic::Role;
 use cairn_wire::metadata::Role as NodeRole;
 use cairn_world::real::{OsEntropy, RealClock, RealDisk};
@@ -30,6 +31,7 @@ use crate::data_dirs::METADATA;
 use crate::identity::{self, Directories};
 use crate::member::node_dir::{NodeDir, State};
 use crate::{Fatal, backup_dir, file_permissions, files, master_key};
+use backup_target::BackupRows;
 
 pub use cairn_metadata::raft::LogPosition;
 pub use salvage::{Restored, Salvaged};
@@ -76,39 +78,55 @@ pub fn restore_cluster(
     node.restore_own(generation, clock)
 }
 
+/// The outcome of [`from_backup`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RestoredBackup {
+    /// Where the log ends.
+    pub end: LogPosition,
+    /// The disks that the server had, and that the restore has not found. They may be in other directories.
+    pub absent_disks: Vec<DiskId>,
+}
+
 /// As [`restore_cluster`], with the metadata in the file or directory `backup` instead of that in `dir`, which is put aside if
-/// there is any.
+/// there is any. For the backup of a single server, `dir` may be empty.
 ///
 /// # Errors
 /// As [`restore_cluster`], a file that is not a complete backup of this cluster, and a directory in which metadata was put
-/// aside before.
+/// aside before. The directory is as before then.
 pub fn from_backup(
     dir: &Path,
     backup: &Path,
     generation: u16,
     key: Option<&MasterKey>,
     clock: Clock,
-) -> Result<LogPosition, Fatal> {
+) -> Result<RestoredBackup, Fatal> {
     let refused = |why: &str| Fatal::new(dir.display(), why);
+    file_permissions::check(&[dir.to_path_buf()])?;
+    let directories = backup_target::identify(dir, backup)?;
     let (old, aside) = (dir.join(METADATA), dir.join(PUT_ASIDE));
     if old.exists() {
         if aside.exists() {
             let why = format!("move {PUT_ASIDE} away first: it has metadata of an earlier restore");
             return Err(refused(&why));
         }
-        Stopped::open(dir)?.check_unused()?;
+        Stopped::with_identity(dir, directories.clone(), || Ok(old.clone()))?.check_unused()?;
     }
-    check_key(dir, key)?;
-    let unpacked = dir.join(UNPACKED);
-    let mut node = Stopped::create(dir, &unpacked)?;
-    let made = node.unpack(backup);
-    let made = made.and_then(|()| node.become_only_voter(generation, clock));
+    let (unpacked, is_new) = (dir.join(UNPACKED), !dir.exists());
+    let mut node = Stopped::create(dir, directories.clone(), &unpacked)?;
+    let made = node.unpack(backup).and_then(|()| {
+        let rows = BackupRows::read(dir, &node.disk, &node.settings())?;
+        rows.check(dir, backup, key)?;
+        Ok((node.become_only_voter(generation, clock)?, rows))
+    });
     drop(node);
     if made.is_err() {
         // It may need much space. If this fails, the next attempt removes it.
         let _ = std::fs::remove_dir_all(&unpacked);
+        if is_new {
+            let _ = std::fs::remove_dir(dir);
+        }
     }
-    let end = made?;
+    let (end, rows) = made?;
     // Nothing has changed for a start until here. If the machine fails between the two steps, the next start says that
     // the metadata is lost, and the command can be repeated.
     let renamed = if old.exists() {
@@ -119,25 +137,16 @@ pub fn from_backup(
     let renamed = renamed.and_then(|()| std::fs::rename(&unpacked, &old));
     let synced = renamed.and_then(|()| std::fs::File::open(dir)?.sync_all());
     synced.map_err(|error| Fatal::new(dir.display(), error))?;
-    Ok(end)
+    // This comes last, so that an interrupted restore leaves no directory in which a start would create an empty store.
+    directories.mark_restored()?;
+    let absent_disks = rows.absent_disks(dir, directories.node);
+    Ok(RestoredBackup { end, absent_disks })
 }
 
-/// Checks that the store can be used with this master key, or with the one in its directory if none is given.
+/// Checks that the store can be used with this master key, or with one in its directories if none is given.
 fn check_key(dir: &Path, given: Option<&MasterKey>) -> Result<(), Fatal> {
-    let kept = match given {
-        Some(_) => None,
-        None => master_key::read(dir)?,
-    };
-    let refused = |why: &str| Err(Fatal::new(dir.display(), why));
-    match given.or(kept.as_ref()) {
-        Some(key) if master_key::fits(dir, key)? == Some(false) => {
-            refused("this is not the master key of the store")
-        }
-        None if master_key::is_used(dir)? => refused(
-            "the secret keys of its users are encrypted, and the master key is missing: put a copy of the file master-key into this directory, or name the key with --master-key-file here and at every start",
-        ),
-        _ => Ok(()),
-    }
+    let dirs = identity::with_siblings(dir);
+    master_key::check(given, &dirs, None).map_err(|error| master_key::refusal(error, &dirs))
 }
 
 /// Turns a stopped voter into a storage node without metadata. Its shards stay. Its metadata is put aside, because it
@@ -213,8 +222,8 @@ impl<'a> Stopped<'a> {
     }
 
     /// Opens the directory with new, empty metadata in `metadata`.
-    fn create(dir: &'a Path, metadata: &Path) -> Result<Self, Fatal> {
-        Self::with_metadata(dir, || {
+    fn create(dir: &'a Path, directories: Directories, metadata: &Path) -> Result<Self, Fatal> {
+        Self::with_identity(dir, directories, || {
             // An earlier attempt may have been interrupted.
             match std::fs::remove_dir_all(metadata) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -233,7 +242,15 @@ impl<'a> Stopped<'a> {
         find: impl FnOnce() -> Result<PathBuf, Fatal>,
     ) -> Result<Self, Fatal> {
         file_permissions::check(&[dir.to_path_buf()])?;
-        let directories = Directories::existing(dir)?;
+        Self::with_identity(dir, Directories::existing(dir)?, find)
+    }
+
+    /// The same for a directory that may not have its identity yet.
+    fn with_identity(
+        dir: &'a Path,
+        directories: Directories,
+        find: impl FnOnce() -> Result<PathBuf, Fatal>,
+    ) -> Result<Self, Fatal> {
         let node_dir = NodeDir::open(dir)?;
         if node_dir.is_none()
             && let Ok(Some(found)) = NodeDir::newest(&identity::siblings(dir))

@@ -63,7 +63,7 @@ async fn run_until_stopped(settings: ServerSettings) -> Result<(), Fatal> {
     vault::complete(&mut s3, &settings.serve)?;
     s3.metrics_token = metrics_token::given(&settings.serve)?;
     let port = S3Port::bind(&settings.serve).await?;
-    let master_key = master_key::given(settings.master_key_file.as_deref())?;
+    let master_key = master_key::given_for(settings.master_key_file.as_deref(), &settings.dirs)?;
     check_directories(&settings)?;
     let found = Membership::find(&settings)?;
     let is_member = found.as_ref().is_some_and(|found| found.node_dir.is_some());
@@ -209,7 +209,7 @@ async fn prepare(
     }
     directories.note_founded()?;
     let checked = metadata.check_key(true);
-    checked.map_err(|error| Fatal::new("master key", error))?;
+    checked.map_err(|error| master_key::refusal(error, &directories.paths))?;
     secure(&parts.metadata).await?;
     startup_calls::end_sessions(metadata).await?;
     let entropy = world.entropy.as_ref();

@@ -365,7 +365,7 @@ async fn replica(
         return Err(Fatal::new(directories.first()?.display(), VOTE_LOST));
     }
     let recorded = recorded_check(&host);
-    let keys = master_key::keys(given, place.key_dirs(), recorded.as_deref(), &world.entropy)?;
+    let keys = master_key::keys(given, place.key_dirs(), recorded.as_deref(), &world.entropy);
     let metadata = Metadata::new(host, Arc::clone(&world.clock))
         .with_keys(Arc::new(keys))
         .with_build(options.build.clone());
@@ -374,7 +374,7 @@ async fn replica(
 }
 
 /// Refuses a master key of the operator that is not the key of the cluster.
-pub(crate) fn check_key(metadata: &Metadata) -> Result<(), Fatal> {
+fn check_key(metadata: &Metadata) -> Result<(), Fatal> {
     let checked = metadata.check_key(false);
     checked.map_err(|error| Fatal::new("master key", error))
 }

@@ -66,23 +66,7 @@ pub(super) struct Directory {
     /// The owner, if this process runs as root and the directory belongs to another user. The check of `refused` then
     /// does not show which files the owner can open.
     pub(super) owner_before_root: Option<u32>,
-    pub(super) master_key: MasterKey,
     pub(super) probed: Result<Probed, String>,
-}
-
-/// The master key for the store in a data directory.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum MasterKey {
-    /// The directory has no store with a master key.
-    NotUsed,
-    /// The key is that of the store.
-    Fits,
-    /// The key is that of another store.
-    Other,
-    /// There is no key.
-    Missing,
-    /// The key cannot be read, for this reason.
-    Unreadable(String),
 }
 
 /// Properties of a file system, found by using it.

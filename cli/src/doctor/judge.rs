@@ -6,7 +6,7 @@ use std::time::Duration;
 use cairn_model::limits::{GIB, MIB};
 use cairn_node::file_system;
 
-use super::facts::{Clock, Directory, Facts, MasterKey, Port, Probed, Store};
+use super::facts::{Clock, Directory, Facts, Port, Probed, Store};
 use super::{Finding, Verdict};
 
 /// 2025-01-01 in Unix time. A clock that shows an earlier time was never set.
@@ -129,29 +129,10 @@ fn directory(directory: &Directory) -> Vec<Finding> {
         );
         findings.push(Finding::new(Verdict::Warning, &path, says));
     }
-    findings.extend(master_key(&path, &directory.master_key));
     findings.push(file_system(&path, probed));
     findings.push(room(&path, probed));
     findings.push(flush(&path, probed));
     findings
-}
-
-fn master_key(path: &std::path::Display<'_>, key: &MasterKey) -> Option<Finding> {
-    let (verdict, says) = match key {
-        MasterKey::NotUsed => return None,
-        MasterKey::Fits => (Verdict::Fine, "it fits the store"),
-        MasterKey::Other => (
-            Verdict::Failure,
-            "it is not the key of this store, which would not start",
-        ),
-        MasterKey::Missing => (
-            Verdict::Warning,
-            "there is none: a server does not start without it, and a metadata node gets it from the others. See --master-key-file",
-        ),
-        MasterKey::Unreadable(why) => (Verdict::Failure, why.as_str()),
-    };
-    let what = format_args!("{path}: master key");
-    Some(Finding::new(verdict, what, says))
 }
 
 fn file_system(path: &std::path::Display<'_>, probed: &Probed) -> Finding {

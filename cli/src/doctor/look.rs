@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use cairn_node::data_dirs::StoreIn;
-use cairn_node::{data_dirs, file_permissions, file_system, machine_memory, master_key};
+use cairn_node::{data_dirs, file_permissions, file_system, machine_memory};
 use cairn_rpc::sockets;
 use cairn_world::real::{RealClock, RealDisk};
 use cairn_world::{Access, AlignedBuf, Clock as _, Disk as _, OpenMode};
 
-use super::facts::{Clock, Directory, Facts, MasterKey, Port, Probed, Store};
+use super::facts::{Clock, Directory, Facts, Port, Probed, Store};
 use crate::admin::cluster::survival;
 use crate::args::DoctorArgs;
 use crate::{Fatal, health};
@@ -121,7 +121,7 @@ fn port(
 
 fn directories(clock: &RealClock, args: &DoctorArgs) -> Vec<Directory> {
     let mut found: Vec<_> = (args.dirs.iter())
-        .map(|dir| directory(clock, dir, args.master_key.file.as_deref()))
+        .map(|dir| directory(clock, dir))
         .collect();
     let probed = || found.iter().filter_map(|one| one.probed.as_ref().ok());
     let smallest = probed().map(|one| one.space.total).min();
@@ -143,25 +143,7 @@ fn store(dirs: &[PathBuf]) -> Option<Store> {
     }
 }
 
-/// Compares the master key of the operator, or else the one in the directory, with the store in the directory.
-fn master_key(dir: &Path, file: Option<&Path>) -> MasterKey {
-    let found = || {
-        let given = master_key::given(file)?;
-        let key = match given {
-            Some(key) => Some(key),
-            None => master_key::read(dir)?,
-        };
-        Ok::<_, Fatal>(match key {
-            _ if !master_key::is_used(dir)? => MasterKey::NotUsed,
-            None => MasterKey::Missing,
-            Some(key) if master_key::fits(dir, &key)? == Some(true) => MasterKey::Fits,
-            Some(_) => MasterKey::Other,
-        })
-    };
-    found().unwrap_or_else(|error| MasterKey::Unreadable(error.to_string()))
-}
-
-fn directory(clock: &RealClock, path: &Path, key_file: Option<&Path>) -> Directory {
+fn directory(clock: &RealClock, path: &Path) -> Directory {
     let there = existing(path);
     let probed = probe(clock, &there).map_err(|error| error.to_string());
     Directory {
@@ -170,7 +152,6 @@ fn directory(clock: &RealClock, path: &Path, key_file: Option<&Path>) -> Directo
         refused: file_permissions::refused(path)
             .or_else(|| Some((path.to_path_buf(), cairn_node::new_store::obstacle(path)?))),
         owner_before_root: file_permissions::owner_before_root(path),
-        master_key: master_key(path, key_file),
         probed,
     }
 }
@@ -254,7 +235,7 @@ mod tests {
     fn a_directory_that_is_not_there_is_looked_at_from_above() {
         let dir = tempfile::tempdir().unwrap();
         let missing = dir.path().join("a/b");
-        let found = directory(&RealClock::new(), &missing, None);
+        let found = directory(&RealClock::new(), &missing);
         assert_eq!(found.above.as_deref(), Some(dir.path()));
         let probed = found.probed.unwrap();
         assert!(probed.space.total > 0 && probed.flush > Duration::ZERO);

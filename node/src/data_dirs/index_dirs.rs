@@ -120,7 +120,12 @@ impl IndexEngine for SegmentIndex {
     }
 
     fn discard(&self) -> Result<(), StoreError> {
-        remove_store(self.place()?)
+        let place = self.place()?;
+        // It may be unreadable, or contain a folder of another user.
+        remove_store(place).or_else(|error| {
+            files::keep_damaged(place);
+            if place.exists() { Err(error) } else { Ok(()) }
+        })
     }
 }
 
@@ -132,6 +137,12 @@ fn pointer_of(data: &Path) -> Option<String> {
     fs::read_to_string(data.join(POINTER))
         .ok()
         .filter(|name| is_name(name))
+}
+
+/// Whether `root` has the index of one of the data directories.
+pub(crate) fn has_index_of(root: &Path, data: &[PathBuf]) -> bool {
+    let mut names = data.iter().filter_map(|dir| pointer_of(dir));
+    names.any(|name| root.join(INDEX).join(name).exists())
 }
 
 /// Removes the indexes that none of the data directories names: those of replaced disks, and what moves have left.

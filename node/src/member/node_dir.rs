@@ -118,6 +118,16 @@ pub(crate) struct Profile {
     pub(crate) zone: String,
 }
 
+impl Profile {
+    /// The ids that the data directories of the process have.
+    pub(crate) fn identity(&self) -> identity::Identity {
+        identity::Identity {
+            cluster: self.cluster.0,
+            node: self.node,
+        }
+    }
+}
+
 /// The subdirectory with the identity of one process.
 #[derive(Debug)]
 pub(crate) struct NodeDir {
@@ -238,6 +248,13 @@ impl NodeDir {
         std::fs::read_to_string(&path).map_err(|error| Fatal::new(path.display(), error))
     }
 
+    fn damaged(&self, name: &str, error: &dyn std::fmt::Display) -> Fatal {
+        Fatal::new(
+            self.dir.join(name).display(),
+            format_args!("it is damaged: {error}"),
+        )
+    }
+
     fn put_certificates(&self, own: &str, authority: &str) -> Result<(), Fatal> {
         self.put(CERTIFICATE, own.as_bytes(), files::OPEN)?;
         self.put(AUTHORITY, authority.as_bytes(), files::OPEN)
@@ -283,14 +300,14 @@ impl NodeDir {
 
     /// The private key of the node.
     pub(crate) fn key(&self) -> Result<NodeKey, Fatal> {
-        NodeKey::from_pem(&self.get(KEY)?).map_err(|error| Fatal::new(KEY, error))
+        NodeKey::from_pem(&self.get(KEY)?).map_err(|error| self.damaged(KEY, &error))
     }
 
     /// The certificates with which the node proves its identity and checks others.
     pub(crate) fn identity(&self) -> Result<Identity, Fatal> {
         let read = |name| {
             let pem = self.get(name)?;
-            Certificate::from_pem(&pem).map_err(|error| Fatal::new(name, error))
+            Certificate::from_pem(&pem).map_err(|error| self.damaged(name, &error))
         };
         Identity::new(&read(CERTIFICATE)?, &self.key()?, &read(AUTHORITY)?)
             .map_err(|error| Fatal::new(self.dir.display(), error))
@@ -300,7 +317,7 @@ impl NodeDir {
     pub(crate) fn authority(&self) -> Result<ClusterCa, Fatal> {
         let key = NodeKey::from_pem(&self.get(AUTHORITY_KEY)?);
         let made = key.and_then(|key| ClusterCa::new(self.profile.cluster, key));
-        made.map_err(|error| Fatal::new(AUTHORITY_KEY, error))
+        made.map_err(|error| self.damaged(AUTHORITY_KEY, &error))
     }
 
     /// Stores the certificates that the cluster issued.
@@ -336,8 +353,20 @@ impl NodeDir {
         self.advance(State::Member)
     }
 
-    /// The last known members.
+    /// The last known members. A voter does without them, because its replica of the metadata has them too.
     pub(crate) fn members(&self) -> Result<MembersAnswer, Fatal> {
+        match self.stored_members() {
+            Err(error)
+                if self.state == State::Member && self.profile.roles.has(Role::MetadataVoter) =>
+            {
+                tracing::warn!(%error, "the list of members is taken from the metadata");
+                Ok(MembersAnswer::default())
+            }
+            stored => stored,
+        }
+    }
+
+    fn stored_members(&self) -> Result<MembersAnswer, Fatal> {
         let path = self.dir.join(MEMBERS);
         let text = text::find(&path)?.unwrap_or_default();
         let unreadable = || Fatal::new(path.display(), "it cannot be read");
@@ -511,6 +540,51 @@ mod tests {
     }
 
     #[test]
+    fn an_intact_copy_replaces_any_damaged_file_of_a_server() {
+        let files = [NODE, KEY, CERTIFICATE, AUTHORITY, AUTHORITY_KEY, MEMBERS];
+        let harms: [fn(&Path); 3] = [
+            |path| std::fs::write(path, [0; 512]).unwrap(),
+            |path| std::fs::write(path, &std::fs::read(path).unwrap()[..40]).unwrap(),
+            |path| std::fs::remove_file(path).unwrap(),
+        ];
+        let addresses = NodeAddresses {
+            advertised: "here:9100".to_owned(),
+            listen: "127.0.0.1:9100".parse().unwrap(),
+        };
+        for (name, harm) in files
+            .into_iter()
+            .flat_map(|name| harms.map(|harm| (name, harm)))
+        {
+            let home = tempfile::tempdir().unwrap();
+            let dirs = ["a", "b"].map(|name| home.path().join(name));
+            let (key, ca) = (NodeKey::draw(&OsEntropy).unwrap(), authority());
+            let created = NodeDir::create(
+                &dirs[0],
+                profile(&Role::ALL),
+                State::Member,
+                &key,
+                Some(&ca),
+            );
+            let mut created = created.unwrap();
+            let members = MembersAnswer {
+                nodes: vec![node(7, &key)],
+                disks: Vec::new(),
+            };
+            created.keep_members(&members).unwrap();
+            created.spread(&dirs, &addresses);
+            harm(&dirs[0].join(DIR).join(name));
+            NodeDir::newest(&dirs)
+                .unwrap()
+                .unwrap()
+                .spread(&dirs, &addresses);
+            for dir in dirs.chunks(1) {
+                let copy = NodeDir::newest(dir).unwrap().unwrap();
+                assert_eq!(copy.members().unwrap(), members, "{name}");
+            }
+        }
+    }
+
+    #[test]
     fn damaged_files_are_refused() {
         let dir = tempfile::tempdir().unwrap();
         let (key, ca) = (NodeKey::draw(&OsEntropy).unwrap(), authority());
@@ -529,7 +603,8 @@ mod tests {
         let members = dir.path().join(DIR).join(MEMBERS);
         let text = std::fs::read_to_string(&members).unwrap();
         std::fs::write(&members, text.replace("0000000000000007", "seven")).unwrap();
-        assert!(node_dir.members().is_err());
+        assert!(node_dir.stored_members().is_err());
+        assert!(node_dir.members().unwrap().nodes.is_empty());
         std::fs::write(dir.path().join(DIR).join(NODE), "state = \"member\"").unwrap();
         assert!(NodeDir::open(dir.path()).is_err());
     }

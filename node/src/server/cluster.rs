@@ -1,6 +1,8 @@
 //! Creates the cluster of a server in the metadata at the first start. Every later start checks that the cluster
 //! matches the directories, and adds new disks.
 
+use std::path::Path;
+
 use bytes::Bytes;
 use cairn_metadata::planner::placement::DiskWeights;
 use cairn_model::{Coding, DiskId, NodeId, limits};
@@ -13,7 +15,7 @@ use crate::bootstrap::first_settings;
 use crate::identity::Directories;
 use crate::settings::ServerSettings;
 use crate::storage_node::founding;
-use crate::{Fatal, Notice, Notify, startup_calls};
+use crate::{Fatal, Notice, Notify, files, startup_calls};
 
 /// The generation of a new cluster. A restore from a backup increases it.
 pub(crate) const GENERATION: u32 = 1;
@@ -61,8 +63,30 @@ pub(super) async fn ensure(
         if !needs_machines {
             add(metadata, &cluster, directories.node, disks, notify).await?;
         }
+        warn_of_absent(&cluster, disks, directories.first()?);
     }
     Ok(())
+}
+
+/// Names the disks of the store that this start has not found.
+fn warn_of_absent(cluster: &ClusterAnswer, open: &[DiskId], dir: &Path) {
+    let is_lost = |disk: &Bytes| {
+        cluster
+            .leaving
+            .iter()
+            .any(|one| one.lost && one.disk == disk)
+    };
+    let is_open = |disk: &Bytes| open.iter().any(|one| disk == one.0.as_slice());
+    let members = cluster.disks.iter().map(|row| &row.disk);
+    for disk in members
+        .filter(|disk| !is_open(disk) && !is_lost(disk))
+        .map(hex::encode)
+    {
+        tracing::warn!(
+            "disk {disk} is in none of the usable directories, so its shards cannot be read. Bring it back and restart. If it is gone for good, run `cairn admin --dir {} disk lost {disk}`, which cannot be undone",
+            files::pasteable(dir)
+        );
+    }
 }
 
 /// Adds new disks to the cluster. The planner then moves data to them.

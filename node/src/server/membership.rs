@@ -23,9 +23,8 @@ use super::parts::Parts;
 use crate::member::node_dir::{NodeAddresses, NodeDir, Profile, State};
 use crate::member::{World, join};
 use crate::settings::{MachineSettings, ServerSettings};
-use crate::storage_node::check_key;
 use crate::storage_node::founding::{self, TokenIssuer};
-use crate::{Fatal, identity, new_store, startup_calls};
+use crate::{Fatal, identity, master_key, new_store, startup_calls};
 
 /// How long the first node waits for the feature level. After a restore, older gateways get half a minute to call.
 const LEVEL_WITHIN: Duration = Duration::from_secs(120);
@@ -168,7 +167,8 @@ impl Membership {
             )
             .await?;
         }
-        check_key(&parts.metadata)?;
+        let checked = parts.metadata.check_key(false);
+        checked.map_err(|error| master_key::refusal(error, &server.directories.paths))?;
         Ok(node_dir)
     }
 }
@@ -222,7 +222,7 @@ async fn register(
 ) -> Result<(), Fatal> {
     let is_unknown = startup_calls::members(metadata).await?.nodes.is_empty();
     let checked = metadata.check_key(true);
-    checked.map_err(|error| Fatal::new("master key", error))?;
+    checked.map_err(|error| master_key::refusal(error, &server.directories.paths))?;
     let is_founding = node_dir.state() == State::Founding;
     if !is_unknown && !is_founding {
         return Ok(());

@@ -55,16 +55,11 @@ pub(super) async fn open(
     world: &World,
 ) -> Result<(LocalServices, Option<Parts>), Fatal> {
     let fast = FastDirs::open(&server.fast_dirs, directories)?;
-    let node = data_dirs::storage_node(
-        directories,
-        &fast,
-        server.keep_free,
-        server.scrub_period,
-        budget,
-        world,
-    )?;
+    let (keep_free, scrub_period) = (server.keep_free, server.scrub_period);
+    let open_disks =
+        || data_dirs::storage_node(directories, &fast, keep_free, scrub_period, budget, world);
     let mut services = LocalServices {
-        storage: Arc::new(node),
+        storage: Arc::new(open_disks()?),
         metadata: None,
         raft: RaftClient::default(),
         budget,
@@ -77,13 +72,17 @@ pub(super) async fn open(
     let state = member.map(NodeDir::state);
     let (host, dirs) = open_replica(directories, &fast, server, state, &services, world).await?;
     fast.remember(directories);
+    if data_dirs::restore_identities(directories, &host) {
+        data_dirs::close(None, services.storage).await?;
+        services.storage = Arc::new(open_disks()?);
+    }
     let recorded = recorded_check(&host);
     let keys = master_key::keys(
         master_key,
         dirs.key_dirs(),
         recorded.as_deref(),
         &world.entropy,
-    )?;
+    );
     let metadata = Metadata::new(host, Arc::clone(&world.clock))
         .with_keys(Arc::new(keys))
         .with_build(server.build.clone());
@@ -112,7 +111,7 @@ async fn open_replica(
     let check_new = async || {
         let had_log = match state {
             Some(state) => state != State::Joining,
-            None => directories.is_founded()? || holds_shards(&services.storage).await?,
+            None => directories.is_founded() || holds_shards(&services.storage).await?,
         };
         if had_log {
             return Err(lost(directories.first()?, state));

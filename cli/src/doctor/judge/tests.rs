@@ -27,7 +27,6 @@ fn at(path: &str, probed: Probed) -> Directory {
         above: None,
         refused: None,
         owner_before_root: None,
-        master_key: MasterKey::Fits,
         probed: Ok(probed),
     }
 }

@@ -42,9 +42,19 @@ impl NodeDir {
                 }
             }
         }
-        let age = |copy: &Self| Reverse(copy.server.as_ref().map(|server| server.revision));
-        match (found.into_iter().min_by_key(age), damage) {
-            (None, Some(error)) => Err(error),
+        let rank = |copy: &Self| {
+            let members = copy
+                .stored_members()
+                .map_or(0, |members| members.nodes.len());
+            Reverse((
+                copy.server.as_ref().map(|server| server.revision),
+                members > 0,
+            ))
+        };
+        match (found.into_iter().min_by_key(rank), damage) {
+            (None, Some(error)) => Err(Fatal(format!(
+                "{error}. No directory has an intact copy of the folder `{DIR}`, which is the identity of this node. Put a saved copy back, or replace the machine like a failed one"
+            ))),
             (newest, _) => Ok(newest),
         }
     }

@@ -1,0 +1,24 @@
+//! What to do about the disks that a restored backup knows, and that the restore has not found.
+
+use std::path::Path;
+
+use cairn_model::DiskId;
+use cairn_node::files::pasteable;
+
+use crate::console;
+
+/// Prints the commands that make the store accept writes again. Only the operator knows whether a disk can come back.
+pub(super) fn tell(dir: &Path, disks: &[DiskId]) {
+    if disks.is_empty() {
+        return;
+    }
+    console::line(
+        "The disks below were not found. Start the server with every directory that has survived, and with new empty ones in the place of the others. A rescued folder `shards` can be put into an empty directory. Then run the command for each disk that is gone for good, so that the store accepts writes without it. That cannot be undone.",
+    );
+    for disk in disks {
+        console::line(format_args!(
+            "  `cairn admin --dir {} disk lost {disk}`",
+            pasteable(dir)
+        ));
+    }
+}
