@@ -8,6 +8,7 @@ mod facts;
 mod judge;
 mod look;
 mod metadata;
+mod start_files;
 
 use std::fmt;
 
@@ -59,6 +60,7 @@ pub(crate) fn run(args: &DoctorArgs) -> Result<(), Fatal> {
     let facts = look::look(args)?;
     let mut findings = judge::judge(&facts);
     findings.extend(metadata::finding(args, &facts));
+    findings.extend(start_files::findings(args, &facts));
     findings.iter().for_each(console::line);
     let count = |verdict| findings.iter().filter(|one| one.verdict == verdict).count();
     match count(Verdict::Failure) {

@@ -4,6 +4,8 @@
 //! stores are never mixed up. `file` reads them, and `survey` decides which directories a start uses.
 
 mod file;
+#[cfg(test)]
+mod lost_file_tests;
 mod survey;
 
 use std::collections::BTreeSet;

@@ -45,6 +45,7 @@ mod s3_port;
 pub mod server;
 pub mod settings;
 pub mod signals;
+pub mod start_check;
 mod startup_calls;
 pub mod storage_node;
 pub mod text;

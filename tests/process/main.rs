@@ -28,6 +28,7 @@ mod jobs;
 mod journal_damage;
 mod kill_nine;
 mod lock;
+mod lost_files;
 mod lost_metadata;
 mod lost_shards;
 mod machines;

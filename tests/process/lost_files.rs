@@ -1,0 +1,173 @@
+//! Files outside the metadata are lost, up to the whole disk. The sweeps of the storage node and of the node check
+//! each kind of damage; these scenarios check that a server starts and serves afterwards.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use cairn_compat_suite::Call;
+use cairn_tests::binary;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
+use cairn_tests::s3::{make_bucket, must_put, put};
+use cairn_tests::server::{Server, Site, free_port};
+use cairn_tests::tools::{must_fail, must_run};
+
+use crate::backup::restore;
+
+static LARGE: [u8; 50_000] = [7; 50_000];
+const SMALL: &[u8] = b"it is part of the metadata";
+
+fn filled(site: &Site) -> Server<'_> {
+    let server = site.start();
+    make_bucket(&server.client, "kept");
+    must_put(&server.client, "kept/small", SMALL);
+    must_put(&server.client, "kept/large", &LARGE);
+    server
+}
+
+fn must_answer(server: &Server<'_>, call: &Call, body: &[u8]) {
+    eventually("the call succeeds", HANG_LIMIT, || {
+        match server.client.send(call) {
+            Ok(response) if response.status == 200 && response.body == body => Ok(()),
+            other => Err(format!("{other:.200?}")),
+        }
+    });
+}
+
+fn must_have(server: &Server<'_>, key: &str, body: &[u8]) {
+    must_answer(server, &Call::new("GET", key), body);
+}
+
+/// Runs the `disk lost` command that `printed` gives, after which the server must accept large objects.
+fn accept_writes_again(server: &Server<'_>, printed: &str) {
+    let command = printed
+        .split('`')
+        .rfind(|part| part.contains(" disk lost "));
+    let words = command.expect("a command is given").split(' ').skip(1);
+    let mut command = Command::new(binary::cairn());
+    command.args(words);
+    eventually("the disk is declared lost", HANG_LIMIT, || {
+        let output = command.output().expect("the program runs");
+        let refusal = || String::from_utf8_lossy(&output.stderr).into_owned();
+        output.status.success().then_some(()).ok_or_else(refusal)
+    });
+    must_answer(server, &put("kept/new", vec![8; 50_000]), b"");
+}
+
+fn text(path: &Path) -> &str {
+    path.to_str().expect("the path is UTF-8")
+}
+
+#[test]
+fn a_backup_and_the_master_key_are_enough_on_an_empty_disk() {
+    let mut site = Site::new(1);
+    let [file, folder, key, wrong, new, rescued] =
+        ["file", "folder", "key", "wrong", "new", "rescued"].map(|name| site.home().join(name));
+    let old = site.directories[0].clone();
+    let server = filled(&site);
+    must_run(&mut server.admin(&["user", "add", "alice"]));
+    must_run(&mut server.admin(&["backup", text(&file)]));
+    must_run(&mut server.admin(&["backup", "--incremental", text(&folder)]));
+    server.stop();
+    std::fs::copy(old.join("master-key"), &key).unwrap();
+    std::fs::write(&wrong, "1".repeat(64)).unwrap();
+    let restore_with = |backup: &Path, dir: &Path, key: &Path| {
+        let mut command = restore(text(backup), dir);
+        command.arg("--master-key-file").arg(key);
+        command
+    };
+    for backup in [&file, &folder] {
+        let refused = must_fail(&mut restore_with(backup, &new, &wrong));
+        assert!(refused.contains("not the master key"), "{refused}");
+        assert!(must_fail(&mut restore(text(backup), &new)).contains("missing"));
+        assert!(!new.exists());
+    }
+
+    let printed = must_run(&mut restore_with(&file, &new, &key));
+    site.arguments = vec!["--master-key-file".to_owned(), text(&key).to_owned()];
+    site.directories = vec![new];
+    let server = site.launch();
+    must_have(&server, "kept/small", SMALL);
+    assert!(must_run(&mut server.admin(&["user", "list"])).contains("alice"));
+    accept_writes_again(&server, &printed);
+    server.stop();
+
+    std::fs::create_dir(&rescued).unwrap();
+    std::fs::rename(old.join("shards"), rescued.join("shards")).unwrap();
+    let printed = must_run(&mut restore_with(&folder, &rescued, &key));
+    assert!(!printed.contains("disk lost"), "{printed}");
+    site.directories = vec![rescued];
+    let server = site.start();
+    must_have(&server, "kept/large", &LARGE);
+    server.stop();
+}
+
+#[test]
+fn the_backup_of_a_cluster_needs_the_folder_with_the_keys_of_a_voter() {
+    let mut site = Site::new(1);
+    site.arguments = vec![
+        "--advertise".to_owned(),
+        format!("127.0.0.1:{}", free_port()),
+    ];
+    let [backup, new] = ["backup", "new"].map(|name| site.home().join(name));
+    let server = filled(&site);
+    must_run(&mut server.admin(&["backup", text(&backup)]));
+    server.stop();
+    std::fs::create_dir(&new).unwrap();
+    let rescue = |name: &str| std::fs::rename(site.directories[0].join(name), new.join(name));
+    rescue("master-key").unwrap();
+    let refused = must_fail(&mut restore(text(&backup), &new));
+    assert!(refused.contains("Copy the folder `cluster`"), "{refused}");
+    assert_eq!(std::fs::read_dir(&new).unwrap().count(), 1);
+    rescue("cluster").unwrap();
+    must_run(&mut restore(text(&backup), &new));
+    site.directories = vec![new];
+    let server = site.launch();
+    must_have(&server, "kept/small", SMALL);
+    server.stop();
+}
+
+#[test]
+fn a_server_with_one_directory_starts_whatever_is_left_of_its_shards() {
+    let site = Site::new(1);
+    let path = |name: &str| -> PathBuf { site.directories[0].join(name) };
+    filled(&site).stop();
+    // Only the metadata still says that these segments belong to the store.
+    std::fs::remove_file(path("cairn-directory.toml")).unwrap();
+    std::fs::remove_file(path("shards/identity")).unwrap();
+    std::fs::remove_dir_all(path("index")).unwrap();
+    let server = site.start();
+    must_have(&server, "kept/large", &LARGE);
+    server.stop();
+
+    std::fs::remove_dir_all(path("shards")).unwrap();
+    std::fs::write(path("shards"), "no folder").unwrap();
+    let server = site.launch();
+    must_have(&server, "kept/small", SMALL);
+    site.wait_for_output("going on without any shards");
+    server.stop();
+
+    std::fs::remove_file(path("shards")).unwrap();
+    let server = site.launch();
+    must_have(&server, "kept/small", SMALL);
+    accept_writes_again(&server, &site.wait_for_output(" disk lost "));
+    server.stop();
+}
+
+#[test]
+fn doctor_and_the_start_say_the_same_about_a_damaged_master_key() {
+    let site = Site::new(1);
+    filled(&site).stop();
+    let key = site.directories[0].join("master-key");
+    std::fs::write(&key, [0; 65]).unwrap();
+    let mut doctor = Command::new(binary::cairn());
+    doctor.args(["doctor", "--listen=127.0.0.1:0"]);
+    let said = must_fail(doctor.args(&site.directories));
+    let finding = said.lines().find_map(|line| line.split_once(" start: "));
+    let (_, why) = finding.expect("the start is checked");
+    assert!(
+        why.contains("is damaged") && why.contains("`cairn export "),
+        "{why}"
+    );
+    site.refuses(why);
+    assert_eq!(std::fs::read(key).unwrap(), [0; 65]);
+}
