@@ -308,7 +308,7 @@ impl FakeMetadata {
             return Kind::Status(status());
         }
         if matches!(asked, Asked::GetRepair(_)) {
-            return Kind::Repair(repair(self.cluster()));
+            return Kind::Repair(repair(self.cluster(), &self.chunks()));
         }
         if matches!(asked, Asked::PlanCoding(_)) {
             return Kind::CodingPlan(wire::CodingPlan {
@@ -409,9 +409,12 @@ fn master_key() -> MasterKey {
     MasterKey::from_bytes(&[9; 32]).unwrap()
 }
 
-/// Returns the state of a repair without work, with the settings of the cluster.
-fn repair(cluster: wire::ClusterAnswer) -> wire::RepairAnswer {
+/// Returns the state of a repair without work, with the settings of the cluster. No leader verifies the chunks here.
+fn repair(cluster: wire::ClusterAnswer, chunks: &[wire::Chunk]) -> wire::RepairAnswer {
+    let has_lost_disk = cluster.leaving.iter().any(|disk| disk.lost);
+    let unverified = chunks.iter().filter(|chunk| chunk.suspect || has_lost_disk);
     wire::RepairAnswer {
+        unverified_chunks: Some(unverified.count() as u64),
         settings: cluster.repair,
         maintenance: cluster.maintenance,
         time_ms: cluster.time_ms,

@@ -47,6 +47,7 @@ pub struct VersionScan {
     bucket: u64,
     prefix: Bytes,
     start: ScanStart,
+    with_chunks: bool,
 }
 
 impl VersionScan {
@@ -57,6 +58,7 @@ impl VersionScan {
             bucket,
             prefix: Bytes::new(),
             start,
+            with_chunks: false,
         }
     }
 
@@ -64,6 +66,15 @@ impl VersionScan {
     #[must_use]
     pub fn with_prefix(self, prefix: Bytes) -> Self {
         Self { prefix, ..self }
+    }
+
+    /// Also asks for the chunks of the versions, as far as their rows name them.
+    #[must_use]
+    pub fn with_chunks(self) -> Self {
+        Self {
+            with_chunks: true,
+            ..self
+        }
     }
 
     /// Returns the key at or after which the next page begins. It is empty before the first key.
@@ -96,6 +107,7 @@ impl VersionScan {
                 ScanStart::AfterVersion { version, .. } => Some(version.clone()),
             },
             limit,
+            with_chunks: self.with_chunks,
         };
         let page = service.path.metadata.versions(query).await?;
         if let Some(last) = page.versions.last() {

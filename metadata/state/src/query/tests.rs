@@ -123,6 +123,7 @@ proptest! {
                 from: a.clone(), commit_times: limit % 2 == 0, snapshot: None,
             }),
             Asked::ListVersions(ListVersions {
+                with_chunks: true,
                 bucket, prefix: b.clone(), delimiter: a.clone(), after_key: a.clone(), after_version: Some(b.clone()), limit,
             }),
             Asked::GetChanges(GetChanges { after: b.clone(), bucket, limit }),

@@ -7,7 +7,8 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cairn_model::{RowVersion, limits};
-use cairn_wire::metadata::{Encryption, ListVersions, ListedVersion, VersionsAnswer};
+use cairn_wire::metadata::content::Place;
+use cairn_wire::metadata::{Encryption, ListVersions, ListedChunks, ListedVersion, VersionsAnswer};
 
 use super::listing::{group_of, past};
 use super::version_rows::{VersionRows, after_entry, at_key};
@@ -42,7 +43,10 @@ pub(crate) fn page(rows: &Rows<'_>, query: &ListVersions) -> Result<VersionsAnsw
             page.next_key = group.clone();
             page.common_prefixes.push(group);
         } else {
-            let version = listed(versions.key.clone(), &next).map_err(ApplyError::from)?;
+            let mut version = listed(versions.key.clone(), &next).map_err(ApplyError::from)?;
+            if query.with_chunks {
+                version.chunks = chunks_in_row(&next).map_err(ApplyError::from)?;
+            }
             page.versions.push(version);
         }
     }
@@ -192,6 +196,19 @@ pub(super) fn listed(key: Bytes, version: &Next) -> Result<ListedVersion, RowErr
         lock: row.lock.map(message).transpose()?,
         multipart: row.multipart,
         renamed_ms: if row.kept_ms == 0 { 0 } else { row.modified_ms },
+        chunks: None,
+    })
+}
+
+/// The chunks of a version, if its row names all of them.
+fn chunks_in_row(version: &Next) -> Result<Option<ListedChunks>, RowError> {
+    let row = ObjectKey::decode_row(&version.value)?;
+    Ok(match row.content.and_then(|content| content.place) {
+        None | Some(Place::Inline(_)) => Some(ListedChunks::default()),
+        Some(Place::Extents(list)) => Some(ListedChunks {
+            sha256: list.extents.into_iter().map(|one| one.sha256).collect(),
+        }),
+        Some(Place::Pages(_) | Place::PartPages(_)) => None,
     })
 }
 

@@ -255,6 +255,7 @@ impl Target<'_> {
             after_key: after_key.into(),
             after_version,
             limit: u32::try_from(asked.limit).unwrap_or(u32::MAX),
+            with_chunks: false,
         }
     }
 }

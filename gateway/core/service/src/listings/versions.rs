@@ -145,6 +145,7 @@ impl Service {
             after_key: bytes(group.unwrap_or(list.after)),
             after_version: after.filter(|_| group.is_none()).map(to_row_version),
             limit: list.limit,
+            with_chunks: false,
         };
         let answer = self.path.metadata.versions(query).await;
         let mut answer = answer.map_err(error::of_query)?;
