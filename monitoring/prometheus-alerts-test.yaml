@@ -50,6 +50,30 @@ tests:
               runbook: docs/runbooks/degraded-data.md
       - {eval_time: 15m, alertname: CairnLostDiskNotRebuilt, exp_alerts: []}
 
+  - name: data is lost, and later a disk is offline too
+    interval: 1m
+    input_series:
+      - {series: 'cairn_lost_bytes{job="cairn",instance="gateway1"}', values: 1024x20}
+      - {series: 'cairn_protection_bytes{job="cairn",instance="gateway1",spare="-1",state="degraded"}', values: 1024x10 3072x10}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: CairnDataLost
+        exp_alerts:
+          - exp_labels: {severity: critical, job: cairn}
+            exp_annotations:
+              summary: 1kiB of data is lost, and waiting cannot bring it back.
+              description: "`cairn admin lost` lists the affected objects. Upload them again, or delete them."
+              runbook: docs/runbooks/degraded-data.md
+      - {eval_time: 5m, alertname: CairnDataUnreadable, exp_alerts: []}
+      - eval_time: 15m
+        alertname: CairnDataUnreadable
+        exp_alerts:
+          - exp_labels: {severity: critical, job: cairn}
+            exp_annotations:
+              summary: 2kiB of data is unreadable because too many shards are missing.
+              description: Bring the offline disks back. `cairn admin repair` lists them.
+              runbook: docs/runbooks/degraded-data.md
+
   - name: a recoding stalls
     interval: 1m
     input_series:

@@ -113,8 +113,22 @@ groups:
           description: "{{ $value | humanizePercentage }} of the disk is still available for new objects. After that, uploads fail with status 507. Add disks or delete data."
           runbook: docs/runbooks/full-disks.md
 
+      - alert: CairnDataLost
+        expr: max by (job) (cairn_lost_bytes) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value | humanize1024 }}B of data is lost, and waiting cannot bring it back."
+          description: "`cairn admin lost` lists the affected objects. Upload them again, or delete them."
+          runbook: docs/runbooks/degraded-data.md
+
+      # Lost data has its own alert. Gateways of 0.2.0 do not report it.
       - alert: CairnDataUnreadable
-        expr: max by (job) (cairn_protection_bytes{spare="-1"}) > 0
+        expr: |
+          (
+            max by (job) (cairn_protection_bytes{spare="-1"}) - max by (job) (cairn_lost_bytes)
+              or max by (job) (cairn_protection_bytes{spare="-1"})
+          ) > 0
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -37,6 +37,7 @@ const METADATA_UNREADABLE: &str =
     "some metadata cannot be read: `cairn admin cluster` says whether it is being repaired";
 /// The leader lists this task while it cannot read some rows.
 const METADATA_REPAIR: &str = "metadata-repair";
+const DATA_LOST: &str = "some data is lost: `cairn admin lost` lists the affected objects";
 const LACKS_SHARDS: &str =
     "some data lacks shards: `cairn admin repair` says what it still survives";
 
@@ -69,6 +70,7 @@ impl Judged {
 struct LeaderReport {
     /// How many more failure domains the least protected of the data that lacks shards can lose.
     least_spare: Option<i32>,
+    has_lost_data: bool,
     /// Why the metadata may not take new objects.
     refusal: Option<&'static str>,
     has_damaged_rows: bool,
@@ -155,6 +157,7 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
         _ if leader.has_damaged_rows => {
             (StatusCode::OK, "degraded", Some(METADATA_UNREADABLE.into()))
         }
+        _ if leader.has_lost_data => (StatusCode::OK, "degraded", Some(DATA_LOST.into())),
         Judged {
             reads_everything: false,
             ..
@@ -225,12 +228,14 @@ async fn ask_leader(inner: &AppState) -> LeaderReport {
             let state = state.unwrap_or_default();
             LeaderReport {
                 least_spare: state.least_spare,
+                has_lost_data: RepairInfo::lost(&state).chunks > 0,
                 refusal: RepairInfo::metadata_full(&state),
                 has_damaged_rows: state.tasks.iter().any(|task| task.name == METADATA_REPAIR),
             }
         }
         () = inner.clock.sleep(tuning::READY_PATIENCE) => LeaderReport {
             least_spare: None,
+            has_lost_data: false,
             refusal: Some("the leader of the metadata does not answer"),
             has_damaged_rows: false,
         },

@@ -36,6 +36,8 @@ struct Protection {
     spare_disks: i64,
     #[serde(default)]
     lacks_shards: bool,
+    #[serde(default)]
+    lost: bool,
     chunks: u64,
     bytes: u64,
 }
@@ -165,6 +167,7 @@ impl RepairState {
 impl Protection {
     fn line(&self) -> String {
         let state = match self.spare {
+            _ if self.lost => "LOST: too few shards are left".to_owned(),
             ..0 => "CANNOT BE READ: too many shards are missing".to_owned(),
             spare if self.spare_disks > spare => format!(
                 "{}, and survives the loss of {spare} of the failure domains or {} of the disks",

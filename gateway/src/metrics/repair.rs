@@ -46,11 +46,7 @@ pub(super) fn show(registry: &Registry, answer: Option<&RepairAnswer>) {
         &catalog::REPAIR_STATE_KNOWN,
         Some(counted.is_some().into()),
     );
-    replace(
-        registry,
-        &catalog::PROTECTION_BYTES,
-        counted.map(protection).unwrap_or_default(),
-    );
+    show_protection(registry, counted);
     let bytes = [
         ("repair", counted.map(|state| state.repair_bytes)),
         ("waiting", counted.map(|state| state.waiting_bytes)),
@@ -104,6 +100,13 @@ pub(super) fn show(registry: &Registry, answer: Option<&RepairAnswer>) {
         ),
     ];
     set_each(registry, &catalog::SLOTS_PENDING, slots);
+}
+
+fn show_protection(registry: &Registry, counted: Option<&RepairAnswer>) {
+    let by_spare = counted.map(protection).unwrap_or_default();
+    replace(registry, &catalog::PROTECTION_BYTES, by_spare);
+    let lost = counted.and_then(RepairInfo::lost_bytes);
+    set(registry, &catalog::LOST_BYTES, lost);
 }
 
 fn seconds_left(bytes: u64, ends_in_ms: Option<u64>) -> Option<u64> {
@@ -168,10 +171,12 @@ mod tests {
             parity: 2,
             chunks: 1,
             bytes,
+            is_lost: spare == -2,
             ..Protection::default()
         };
         RepairAnswer {
             protection: vec![data(-2, 1), data(-1, 2), data(1, 30), data(2, 400)],
+            unverified_chunks: Some(0),
             repair_bytes: 15,
             balance_bytes: 7,
             rate: 5,
@@ -193,6 +198,7 @@ mod tests {
         let found = series(&registry);
         for line in [
             "cairn_repair_state_known 1",
+            "cairn_lost_bytes 1",
             r#"cairn_protection_bytes{spare="-1",state="degraded"} 3"#,
             r#"cairn_protection_bytes{spare="0",state="degraded"} 0"#,
             r#"cairn_protection_bytes{spare="1",state="degraded"} 30"#,

@@ -274,6 +274,10 @@ impl<'a> Subject<'a> {
         // After a restore the target may hold another shard of the chunk.
         sources.retain(|place| *place != (wanted, target) && self.seats.staying.contains(&place.1));
         sources.sort_by_key(|(_, disk)| !self.seats.reachable.contains(disk));
+        if self.row.suspect && self.missing_entry(wanted).is_none() {
+            // A damaged record still has good cells, and the other shards may be damaged in just those stripes.
+            sources.push((wanted, target));
+        }
         sources.truncate(limits::REBUILD_SOURCES_MAX);
         sources
     }

@@ -7,8 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairn_model::DiskId;
 use cairn_model::planted::{Bug, planted};
+use cairn_model::{Coding, DiskId};
+use cairn_placement::LossRule;
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey};
 use cairn_wire::metadata::Protection;
 use cairn_wire::pools::STANDARD;
@@ -47,6 +48,33 @@ pub(super) struct DataState {
     pub(super) waiting_bytes: u64,
     /// Only of the moves that have begun.
     pub(super) balance_bytes: u64,
+}
+
+impl DataState {
+    /// Adds the data that is lost. It makes no work, because nothing can rebuild it.
+    pub(super) fn add_lost(&mut self, lost: Self) {
+        if lost.protection.is_empty() {
+            return;
+        }
+        let least = |known: Option<i32>, lost: Option<i32>| {
+            known.into_iter().chain(lost).fold(-1, i32::min)
+        };
+        self.least_spare = Some(least(self.least_spare, lost.least_spare));
+        self.least_spare_disks = Some(least(self.least_spare_disks, lost.least_spare_disks));
+        let mut all = Protection {
+            spare: least(self.least_spare, None),
+            lacks_shards: true,
+            is_lost: true,
+            ..Protection::default()
+        };
+        for class in &lost.protection {
+            all.parity = all.parity.max(class.parity);
+            all.chunks += class.chunks;
+            all.bytes += class.bytes;
+        }
+        self.degraded_chunks += all.chunks;
+        self.protection.insert(0, all);
+    }
 }
 
 /// Rounds up, so that no share of anything counts as nothing.
@@ -97,6 +125,25 @@ impl ProtectionFacts<'_> {
         }
         state.protection = classes.into_values().collect();
         state
+    }
+
+    /// Whether the chunks of a total are lost. A repair has found that the shards in `gone` cannot be restored.
+    pub(super) fn is_lost(&self, rule: &LossRule, key: &TotalKey, gone: u32) -> bool {
+        let has = |shards: u32, shard: u8| shards.checked_shr(shard.into()).unwrap_or(0) & 1 == 1;
+        let may_exist = |shard: u8| {
+            let Some(slot) = self.seats.slot(key.partition, shard) else {
+                return true;
+            };
+            let is_listed = has(key.missing, shard);
+            if is_listed && key.elsewhere > 0 && !has(gone, shard) {
+                return true;
+            }
+            let is_denied =
+                |disk: &DiskId| has(gone, shard) || (is_listed && !self.away.contains(disk));
+            let places = slot.read_disks().filter(|disk| !is_denied(disk));
+            rule.may_exist(key.partition, shard, places)
+        };
+        Coding::new(key.data, key.parity).is_ok_and(|coding| rule.is_lost(coding, may_exist))
     }
 
     /// The failure domains that a chunk of a pool can lose, if it can lose so many disks. They are of the level that

@@ -191,7 +191,7 @@ impl OrderSender {
     }
 
     /// Shows operators why a shard could not be rebuilt on a disk.
-    pub(super) fn note_failure(&self, disk: DiskId, error: String) {
+    fn note_failure(&self, disk: DiskId, error: String) {
         let at = self.clock.monotonic();
         let failure = RebuildFailure { at, error };
         lock(&self.notes).failures.insert(disk, failure);

@@ -218,9 +218,9 @@ impl Repair {
         Ok(self.deadline_rate)
     }
 
-    /// Reports a chunk that has too few shards left, and marks it suspect. Otherwise an upload of the same bytes would
-    /// reference the lost chunk instead of storing the bytes again.
-    async fn note_lost(&self, subject: &Subject<'_>, shard: u8) -> Result<(), MetadataError> {
+    /// Marks a chunk suspect that has too few shards left. Otherwise an upload of the same bytes would reference the lost
+    /// chunk instead of storing the bytes again.
+    async fn mark_suspect(&self, subject: &Subject<'_>) -> Result<(), MetadataError> {
         let chunk: &Chunk = subject.row();
         if !chunk.suspect {
             let command = Command::MarkSuspect(MarkSuspect {
@@ -230,9 +230,6 @@ impl Repair {
                 reason: "too few shards are left".to_owned(),
             });
             self.propose(command).await?;
-        } else if let Some(order) = subject.order(shard) {
-            let error = format!("too few shards of chunk {} are left", order.chunk.sha256);
-            self.sender.note_failure(order.disk, error);
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairn_model::DiskId;
-use cairn_placement::{Move, PlacementError};
+use cairn_placement::{LossRule, Move, PlacementError};
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
 use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Remedy, RepairAnswer};
 
@@ -17,7 +17,7 @@ use super::protection::{DataState, ProtectionFacts};
 use super::recoding_state::RecodingFacts;
 use super::repair_rate::{self, RateMeter};
 use super::slot_sizes::SlotSizes;
-use super::verified::VerifiedTotals;
+use super::verified::{RefinedTotals, VerifiedTotals};
 use crate::disk_health::HealthMap;
 
 /// How long a rebuild that failed is reported.
@@ -145,13 +145,20 @@ impl RepairFacts<'_> {
         }
         answer.chunk_bytes = self.totals.iter().map(|total| total.row.bytes).sum();
         answer.saved_bytes = self.totals.iter().map(|total| total.row.saved_bytes).sum();
-        let totals = notes.verified.refine(self.totals);
+        let rule = self.loss_rule(seats);
+        let is_lost = |key: &TotalKey, gone| facts.is_lost(&rule, key, gone);
+        let RefinedTotals {
+            lost,
+            others: mut totals,
+        } = notes.verified.refine(self.totals, is_lost);
         let suspect = totals.iter().filter(|total| total.key.suspect);
         let unverified: u64 = suspect.map(|total| total.row.chunks).sum();
         if unverified > 0 {
             answer.obstacles.push(format!("Damaged chunks that have not been verified yet may survive less than is shown: {unverified}."));
         }
-        let state: DataState = facts.assess(&totals);
+        answer.unverified_chunks = Some(unverified);
+        let mut state: DataState = facts.assess(&totals);
+        state.add_lost(facts.assess(&lost));
         let planned = (notes.remaining.iter()).filter(|step| !away.contains(&step.from));
         let planned: u64 = planned
             .map(|step| sizes.of(step.partition, step.slot))
@@ -169,7 +176,20 @@ impl RepairFacts<'_> {
                 protection: &facts,
                 health: self.health,
             };
+            // An old coding stays in use for as long as lost chunks have it.
+            totals.extend(lost);
             answer.recoding = Some(recoding.state(&totals, &mut answer.obstacles));
+        }
+    }
+
+    fn loss_rule(&self, seats: &Seats) -> LossRule {
+        let released = seats.released.iter().flat_map(|(partition, places)| {
+            places.iter().map(|(slot, disk)| (*partition, *slot, *disk))
+        });
+        LossRule {
+            disks: seats.staying.clone(),
+            released: released.collect(),
+            is_searching: self.cluster.frozen_since != 0,
         }
     }
 
@@ -240,7 +260,10 @@ impl RepairFacts<'_> {
                 .filter(|_| bytes > 0)
         };
         answer.repair_ends_in_ms = time_for(answer.repair_bytes);
-        if !answer.paused || pausable == 0 {
+        // A recoding cannot end while it has data that cannot be read.
+        let mut outdated = answer.recoding.iter().flat_map(|state| &state.outdated);
+        let is_blocked = outdated.any(|old| old.spare < 0);
+        if (!answer.paused || pausable == 0) && !is_blocked {
             answer.all_ends_in_ms = time_for(bytes);
         }
         // Under the limit of a deadline the measured rate says nothing about what the disks can do.

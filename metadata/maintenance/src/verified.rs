@@ -12,14 +12,41 @@ use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
 /// The number of chunks that are remembered, in about 30 MB. Further ones count as not verified.
 const CHUNKS_MAX: usize = 1 << 18;
 
-/// The verified chunks within each total of the partitions, by their bad shards. Bit n stands for shard n.
+/// The shards of a chunk that a repair could not make good. Bit n stands for shard n.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct BadShards {
+    pub(super) all: u32,
+    /// Those of them that no source can restore. The others have failed for a reason that may pass.
+    pub(super) gone: u32,
+}
+
+/// The totals of the partitions, with what the repair has found out.
+#[derive(Debug, Default)]
+pub(super) struct RefinedTotals {
+    pub(super) lost: Vec<ChunkTotal>,
+    pub(super) others: Vec<ChunkTotal>,
+}
+
+/// The verified chunks within each total of the partitions, by their bad shards.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct VerifiedTotals(BTreeMap<TotalKey, BTreeMap<u32, TotalRow>>);
+pub(super) struct VerifiedTotals(BTreeMap<TotalKey, BTreeMap<BadShards, TotalRow>>);
 
 impl VerifiedTotals {
     /// Returns the totals as if the verified chunks listed their bad shards as missing, instead of being suspect.
-    pub(super) fn refine(&self, totals: &[ChunkTotal]) -> Vec<ChunkTotal> {
-        let mut refined = Vec::with_capacity(totals.len());
+    /// `is_lost` gets the stored key of a total, and the shards that are known to be gone.
+    pub(super) fn refine(
+        &self,
+        totals: &[ChunkTotal],
+        is_lost: impl Fn(&TotalKey, u32) -> bool,
+    ) -> RefinedTotals {
+        let mut refined = RefinedTotals::default();
+        let mut add = |total: ChunkTotal, stored: &TotalKey, gone: u32| {
+            if total.row.chunks > 0 && is_lost(stored, gone) {
+                refined.lost.push(total);
+            } else {
+                refined.others.push(total);
+            }
+        };
         for mut rest in totals.iter().copied() {
             for (bad, noted) in self.0.get(&rest.key).into_iter().flatten() {
                 // Some chunks may have been deleted since they were verified.
@@ -29,14 +56,14 @@ impl VerifiedTotals {
                     rest.row
                 };
                 let key = TotalKey {
-                    missing: rest.key.missing | bad,
+                    missing: rest.key.missing | bad.all,
                     suspect: false,
                     ..rest.key
                 };
-                refined.push(ChunkTotal { key, row });
+                add(ChunkTotal { key, row }, &rest.key, bad.gone);
                 rest.row = rest.row.minus(row);
             }
-            refined.push(rest);
+            add(rest, &rest.key, 0);
         }
         refined
     }
@@ -62,7 +89,7 @@ impl VerifiedTotals {
 #[derive(Debug)]
 struct Noted {
     total: ChunkTotal,
-    bad: u32,
+    bad: BadShards,
     /// Whether the row was seen since the last walk through the suspect chunks ended.
     is_seen: bool,
 }
@@ -80,7 +107,7 @@ impl VerifiedChunks {
     }
 
     /// Notes the `bad` shards of a chunk. `total` counts it alone.
-    pub(super) fn insert(&mut self, chunk: Incarnation, total: ChunkTotal, bad: u32) {
+    pub(super) fn insert(&mut self, chunk: Incarnation, total: ChunkTotal, bad: BadShards) {
         self.remove(chunk);
         if self.chunks.len() < CHUNKS_MAX {
             let noted = Noted {

@@ -18,6 +18,7 @@ pub mod advice;
 pub mod amounts;
 pub mod capacity;
 mod chain;
+mod loss;
 pub mod plan;
 mod planned_table;
 mod pool_tables;
@@ -27,6 +28,7 @@ pub mod table;
 mod topology;
 pub mod writable;
 
+pub use loss::LossRule;
 pub use plan::{Move, MoveReason, PlacementError, first_table, plan_moves};
 pub use pool_tables::PoolTables;
 pub use survival::Survival;

@@ -112,6 +112,8 @@ catalog! {
         PROTECTION_BYTES: Gauge "cairn_protection_bytes" ["spare", "state"]
             "Data by the number of further failure domains that it can lose (`spare`); -1 means unreadable. `state` is \
             `whole` (healthy) or `degraded`.";
+        LOST_BYTES: Gauge "cairn_lost_bytes" []
+            "Data that has too few shards left, even if all offline disks come back. It is part of the unreadable data.";
         REPAIR_LEFT_BYTES: Gauge "cairn_repair_left_bytes" ["kind"]
             "Backlog of shards being rebuilt (`repair`), waiting for an offline disk (`waiting`), being rebalanced \
             (`balance`) or being re-encoded (`recoding`).";

@@ -178,6 +178,43 @@ impl RepairInfo {
         data.lacks_shards || i64::from(data.spare) < i64::from(data.parity)
     }
 
+    /// The data that is lost. It is empty if the leader does not tell lost data from an outage.
+    #[must_use]
+    pub fn lost(state: &wire::RepairAnswer) -> wire::Protection {
+        let lost = state.protection.iter().find(|data| data.is_lost);
+        lost.copied().unwrap_or_default()
+    }
+
+    /// The length of the data that is lost, if the leader knows it.
+    #[must_use]
+    pub fn lost_bytes(state: &wire::RepairAnswer) -> Option<u64> {
+        state.unverified_chunks.map(|_| Self::lost(state).bytes)
+    }
+
+    /// Says which data cannot be read, and what to do.
+    fn unreadable(&self) -> impl Iterator<Item = String> {
+        let state = &self.state;
+        let lost = Self::lost(state);
+        let loss = (lost.chunks > 0).then(|| {
+            format!(
+                "{} of data is LOST, and waiting cannot bring it back. `cairn admin lost` lists the affected objects. \
+                 Upload them again, or delete them",
+                size(lost.bytes)
+            )
+        });
+        let others = state.protection.iter();
+        let others = others.filter(|data| data.spare < 0 && !data.is_lost);
+        let bytes: u64 = others.map(|data| data.bytes).sum();
+        let is_offline = state.away.iter().any(|disk| !disk.lost);
+        let outage = (bytes > 0 && is_offline).then(|| {
+            format!(
+                "{} of data is unavailable while disks are offline. Bring them back",
+                size(bytes)
+            )
+        });
+        loss.into_iter().chain(outage)
+    }
+
     fn end(&self) -> String {
         let time = |ms: u64| duration(ms.div_ceil(1_000));
         match (self.state.repair_ends_in_ms, self.state.all_ends_in_ms) {
@@ -191,13 +228,14 @@ impl RepairInfo {
         }
     }
 
-    /// Metadata without room, a deadline that cannot be met, and what holds the work up.
+    /// Data that cannot be read, metadata without room, a deadline that cannot be met, and what holds the work up.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let missed = self.state.misses_deadline.then(|| self.missed_deadline());
         let obstacles = self.state.obstacles.iter().cloned();
         let full = Self::metadata_full(&self.state).map(str::to_owned);
-        full.into_iter().chain(missed).chain(obstacles).collect()
+        let all = self.unreadable().chain(full).chain(missed);
+        all.chain(obstacles).collect()
     }
 
     /// Which writes are refused because the metadata has no room, and the remedy.
@@ -356,6 +394,27 @@ mod tests {
         assert_eq!(at(10_000), early);
         assert!(at(20_000).starts_with("the deadline has passed"));
         assert!(info(working()).warnings().is_empty());
+    }
+
+    #[test]
+    fn a_loss_and_an_outage_get_different_advice() {
+        let warning = |is_lost| {
+            let data = wire::Protection {
+                spare: -1,
+                chunks: 1,
+                bytes: 1 << 20,
+                is_lost,
+                ..Default::default()
+            };
+            let state = wire::RepairAnswer {
+                protection: vec![data],
+                away: vec![wire::AwayDisk::default()],
+                ..Default::default()
+            };
+            info(state).warnings().concat()
+        };
+        assert!(warning(true).contains("`cairn admin lost`") && !warning(true).contains("offline"));
+        assert!(warning(false).starts_with("1 MiB of data is unavailable"));
     }
 
     #[test]

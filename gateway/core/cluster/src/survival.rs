@@ -7,7 +7,7 @@ use cairn_placement::survival::{CodingFacts, Part, PendingRepair, Survival, Vote
 use cairn_wire::metadata as wire;
 
 use super::info::{DiskInfo, Leaving, NodeInfo};
-use crate::tuning;
+use crate::{RepairInfo, tuning};
 
 /// Describes what a cluster survives whose objects are stored in `class`.
 pub(super) fn of(
@@ -58,7 +58,7 @@ pub(super) fn of(
         missing: places.missing(&disks, &missing, status),
         repair: PendingRepair {
             lost_disks: disks.iter().copied().filter(is_lost).count(),
-            chunks: work.owed,
+            chunks: repairable(work.owed, repair),
             least_spare: work.least_spare.and_then(|spare| spare.try_into().ok()),
             counted_spare: repair.and_then(|repair| counted_spare(repair, &missing)),
             failed_directories,
@@ -66,6 +66,17 @@ pub(super) fn of(
         shared: places.shared(&disks),
         voters: (!is_server).then(|| voters(nodes, &missing, &status.stalled)),
     })
+}
+
+/// How many of the `listed` chunks wait for their repair. Lost chunks have a warning of their own.
+fn repairable(listed: u64, repair: Option<&wire::RepairAnswer>) -> u64 {
+    let Some(repair) = repair else {
+        return listed;
+    };
+    match RepairInfo::lost(repair).chunks {
+        0 => listed,
+        lost => listed.min(repair.degraded_chunks.saturating_sub(lost)),
+    }
 }
 
 /// How many more failure domains the least protected data can lose, if the answer of the leader tells.

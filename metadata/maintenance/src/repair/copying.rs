@@ -215,7 +215,7 @@ impl Repair {
         }
         let is_lost = outcome == RebuildOutcome::Lost;
         if is_lost {
-            self.note_lost(subject, slot).await?;
+            self.mark_suspect(subject).await?;
         }
         if subject.is_nowhere(slot) || (is_lost && seats.is_lost(subject.partition(), slot)) {
             return Ok(false);

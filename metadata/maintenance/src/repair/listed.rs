@@ -14,6 +14,7 @@ use futures_util::future::try_join_all;
 use super::{REST, Repair, page_size};
 use crate::orders::{Seats, Subject};
 use crate::rebuilder::{CountedShards, OrderResult, RebuildOutcome, good_bytes};
+use crate::verified::BadShards;
 
 /// Pages that one step reads to find a chunk that can be repaired now.
 pub(super) const PAGES: usize = 8;
@@ -103,13 +104,13 @@ impl Repair {
         for result in done {
             good.entry(result.place).or_default().insert(result.shard);
         }
-        let mut lost = BTreeMap::new();
-        let mut bad: BTreeMap<usize, u32> = BTreeMap::new();
+        let mut bad: BTreeMap<usize, BadShards> = BTreeMap::new();
         for result in self.without_intact_parity(subjects, failed).await {
-            *bad.entry(result.place).or_default() |=
-                1_u32.checked_shl(result.shard.into()).unwrap_or(0);
+            let shards = bad.entry(result.place).or_default();
+            let bit = 1_u32.checked_shl(result.shard.into()).unwrap_or(0);
+            shards.all |= bit;
             if result.outcome == RebuildOutcome::Lost {
-                lost.insert(result.place, result.shard);
+                shards.gone |= bit;
             }
         }
         let mut records = Vec::new();
@@ -123,12 +124,12 @@ impl Repair {
                     clears.push(command);
                 }
             }
-            if let Some(shard) = lost.get(&place) {
-                self.note_lost(subject, *shard).await?;
+            let bad = bad.remove(&place).unwrap_or_default();
+            if bad.gone != 0 {
+                self.mark_suspect(subject).await?;
             }
             let is_whole = good.len() == subject.wanted().len();
             if subject.row().suspect && !is_whole {
-                let bad = bad.remove(&place).unwrap_or(0);
                 self.verified
                     .insert(subject.incarnation(), subject.suspect_total(), bad);
             } else {

@@ -291,7 +291,9 @@ impl ShardRebuild for Nodes {
             .collect();
         if good.len() < 2 && !good.contains(&order.shard) {
             let down = fake.down.lock().unwrap();
-            if order.sources.iter().any(|(_, disk)| down.contains(disk)) {
+            let away = order.sources.iter().filter(|(_, disk)| down.contains(disk));
+            let hoped: BTreeSet<u8> = away.map(|(shard, _)| *shard).chain(good).collect();
+            if hoped.len() >= 2 || hoped.contains(&order.shard) {
                 return Err(ShardError::Unavailable("a source is away".to_owned()));
             }
             return Err(ShardError::Missing);

@@ -112,3 +112,48 @@ async fn damaged_shards_and_disks_that_are_away_add_up() {
         assert!(!warnings().contains("not been verified"));
     }
 }
+
+fn lost_chunks(answer: &RepairAnswer) -> u64 {
+    let lost = answer.protection.iter().filter(|class| class.is_lost);
+    lost.map(|class| class.chunks).sum()
+}
+
+#[tokio::test]
+async fn a_chunk_is_lost_only_if_no_disk_that_is_away_can_help() {
+    // The disks with a damaged shard, those that are away, and those that are declared lost. The coding is 2+2.
+    let cases: [([&[u8]; 3], u64); 7] = [
+        ([&[1, 2, 3], &[], &[]], 1),
+        ([&[1, 2, 3], &[4], &[]], 1),
+        ([&[1], &[], &[2, 3]], 1),
+        ([&[], &[], &[1, 2, 3]], 1),
+        ([&[1, 2], &[3], &[]], 0),
+        ([&[], &[1], &[2, 3]], 0),
+        ([&[], &[1, 2, 3], &[]], 0),
+    ];
+    for (case @ [damaged, away, declared], lost) in cases {
+        let clock = SimClock::new();
+        let fake = growth::stored(1);
+        for name in damaged {
+            let mut disks = fake.disks.lock().unwrap();
+            disks.insert(id(*name), BTreeSet::new());
+        }
+        for name in away {
+            fake.down.lock().unwrap().insert(id(*name));
+            let silent = DiskHealth::Silent(Duration::from_secs(20));
+            fake.health.lock().unwrap().insert(id(*name), silent);
+        }
+        declared.iter().for_each(|name| fake.lose(*name));
+        if !damaged.is_empty() {
+            fake.suspect(1);
+            assert_eq!(fake.answer(&clock).unverified_chunks, Some(1), "{case:?}");
+        }
+        settle(&mut fake.repair(&clock), &clock).await;
+        let answer = fake.answer(&clock);
+        assert!(answer.least_spare < Some(0), "{case:?}");
+        assert_eq!(lost_chunks(&answer), lost, "{case:?}");
+        let work = answer.repair_bytes + answer.waiting_bytes;
+        assert_eq!(work == 0, lost == 1, "{case:?}");
+        edit_members(&fake, |cluster| cluster.frozen_since = 1);
+        assert_eq!(lost_chunks(&fake.answer(&clock)), 0, "after a restore");
+    }
+}
