@@ -114,7 +114,8 @@ impl Asked {
     /// Logs a refused request. If a signature was refused, another line explains the reason to the
     /// operator.
     pub(crate) fn refused(&self, hosts: &Hosts, operation: &str, refused: &S3Error) {
-        let is_ours = refused.status() >= 500 && refused.code() != Code::NotImplemented;
+        let is_ours = (refused.status() >= 500 && refused.code() != Code::NotImplemented)
+            || refused.code() == Code::DataLost;
         if !is_ours && refused.note().is_none() && !tracing::enabled!(Level::DEBUG) {
             return;
         }

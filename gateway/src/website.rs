@@ -140,7 +140,7 @@ async fn serve(
 /// Renders the page of an error, and logs an error that is not the fault of the visitor.
 fn page(gateway: &AppState, asked: &Asked, failure: &Failure) -> Response<Body> {
     let Failure { error, document } = failure;
-    if error.status() >= 500 {
+    if error.status() >= 500 || error.code() == Code::DataLost {
         let id = asked.id();
         let (id, method, path) = (id.as_str(), asked.method().as_str(), asked.path());
         let (code, reason) = (error.code().as_str(), error.message());

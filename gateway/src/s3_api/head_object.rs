@@ -6,7 +6,7 @@ use cairn_s3::api::Response;
 use cairn_service::objects::Found;
 
 use super::get_object::{input_of, output, with_status};
-use super::passed_on;
+use super::{data_check, passed_on};
 use crate::call::Call;
 
 pub(super) async fn head(call: &Call, found: Found) -> Result<Response, S3Error> {
@@ -20,6 +20,12 @@ pub(super) async fn head(call: &Call, found: Found) -> Result<Response, S3Error>
     let status = service
         .replication_status(call.access()?, found.row())
         .await?;
+    let to_check = found.row().filter(|_| data_check::is_wanted(call));
+    let to_check = to_check.cloned().map(Box::new);
     let info = service.head_object(call.access()?, call.key()?, found, read);
-    Ok(with_status(output(info.await?, shown), status).map(|()| Bytes::new()))
+    let mut response = with_status(output(info.await?, shown), status).map(|()| Bytes::new());
+    if let Some(object) = to_check {
+        data_check::of_object(call, &object, &mut response).await?;
+    }
+    Ok(response)
 }

@@ -5,7 +5,7 @@ use cairn_s3::api::head_bucket::with_region;
 use cairn_s3::api::list_objects_v2::{ListObjectsV2, ListObjectsV2Output};
 use cairn_s3::api::{ContinuationToken, Response};
 
-use super::listing;
+use super::{data_check, listing};
 use crate::call::Call;
 use crate::version;
 
@@ -42,5 +42,9 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
         input,
     };
     let region = service.region_of(access.bucket());
-    Ok(with_region(output.into_response(), region))
+    let mut response = with_region(output.into_response(), region);
+    if data_check::is_wanted(call) {
+        data_check::of_listing(call, &mut response).await?;
+    }
+    Ok(response)
 }

@@ -119,6 +119,7 @@ pub(crate) fn named(status: StatusCode, name: &str, message: &str) -> Status {
 fn code(status: StatusCode, name: &str) -> Code {
     match name {
         "RequestTimeout" => Code::DeadlineExceeded,
+        "DataLost" => Code::DataLoss,
         "JobExists" => Code::AlreadyExists,
         "ConditionalRequestConflict" | "OperationAborted" => Code::Aborted,
         "TooManyJobs" | "QuotaExceeded" => Code::ResourceExhausted,
@@ -181,6 +182,7 @@ mod tests {
     #[test]
     fn clients_retry_only_what_can_pass() {
         let of = |status, name| code(StatusCode::from_u16(status).unwrap(), name);
+        assert_eq!(of(422, "DataLost"), Code::DataLoss);
         assert_eq!(of(503, "SlowDown"), Code::Unavailable);
         assert_eq!(of(429, "SlowDown"), Code::ResourceExhausted);
         assert_eq!(of(409, "ConditionalRequestConflict"), Code::Aborted);

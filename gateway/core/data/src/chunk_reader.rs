@@ -16,6 +16,9 @@
 //!
 //! If a shard is absent or fails a check, the chunk is marked suspect, once. The absence of a shard that the row lists
 //! as missing is expected, and its repair is already ordered.
+//!
+//! A read that fails says that the chunk is lost only if the [rule](cairn_placement::LossRule) holds for a single stripe,
+//! and still holds with the newest chunk row and the newest view.
 
 mod choice;
 mod gather;
@@ -29,17 +32,19 @@ use bytes::Bytes;
 use cairn_erasure::{CellTable, RangePlan, StripeDecoder};
 use cairn_model::frame_index::FrameIndex;
 use cairn_model::{ChunkId, Coding, DiskId, DomainId, Incarnation, Sha256, limits};
-use cairn_placement::PartitionRow;
+use cairn_placement::{PartitionRow, Slot};
 use cairn_rpc::trace;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use futures_util::StreamExt;
+use tokio::task::JoinHandle;
 
 use self::gather::{Gather, gives_unchecked};
 use self::waves::Waves;
 use crate::metadata::{Metadata, QueryError};
 use crate::session::Entered;
 use crate::tuning;
+use crate::view::View;
 use crate::{DataPath, ReadError};
 
 /// The part of a chunk row that a reader needs.
@@ -53,7 +58,9 @@ pub struct ChunkRow {
     pub(crate) crc64nvme: u64,
     pub(crate) table_digest: [u8; CellTable::DIGEST_LEN],
     pub(crate) suspect: bool,
-    /// The missing shards at the time when the row was read. The reader does not update this list.
+    /// Whether anything refers to the chunk. Otherwise its shards may have been deleted.
+    pub(crate) is_live: bool,
+    /// The missing shards at the time when the row was read.
     pub(crate) missing: Vec<MissingShard>,
     /// Empty unless the chunk is compressed.
     pub(crate) frame_ends: Vec<u32>,
@@ -90,6 +97,7 @@ impl ChunkRow {
             crc64nvme: row.crc64nvme,
             table_digest: row.table_digest.as_ref().try_into().ok()?,
             suspect: row.suspect,
+            is_live: row.live,
             frame_ends: row.frame_ends.clone(),
         })
     }
@@ -105,6 +113,22 @@ impl ChunkRow {
 
     pub(crate) fn is_compressed(&self) -> bool {
         !self.frame_ends.is_empty()
+    }
+
+    /// Whether the metadata gives a reason to think that the chunk is lost. Only a read can tell.
+    pub(crate) fn is_doubtful(&self, view: &View) -> bool {
+        if self.suspect || !view.has_lost_disks() {
+            return self.suspect;
+        }
+        // The next disk of a lost one does not count, because the repair may not have come to this chunk yet.
+        let lacks = |(shard, slot): &(u8, &Slot)| {
+            let is_listed = self.missing.iter().any(|one| one.shard == *shard);
+            is_listed || !view.loss.disks.contains(&slot.current)
+        };
+        view.tables.row_of(self.incarnation).is_some_and(|row| {
+            let shards = (0..).zip(&row.slots).take(self.coding.shards());
+            shards.filter(lacks).count() > self.coding.parity()
+        })
     }
 
     /// Reads the rows of those chunks that exist.
@@ -143,13 +167,18 @@ enum AttemptError {
     /// The partition table in the cached view is outdated.
     Stale,
     /// Too few intact shards could be read.
-    Lost {
-        /// A shard was absent. The chunk may have been written again since the row was read.
-        missing: bool,
-        /// A shard is damaged, or absent without being listed as missing. A node that does not answer is not evidence
-        /// of damage.
-        damaged: bool,
-    },
+    Short(Shortfall),
+}
+
+/// What an attempt with too few shards has found.
+struct Shortfall {
+    /// A shard was absent. The chunk may have been written again since the row was read.
+    missing: bool,
+    /// A shard is damaged, or absent without being listed as missing. A node that does not answer is not evidence
+    /// of damage.
+    damaged: bool,
+    /// For the shards that gave no good cells, the disks that may still have them.
+    places_left: BTreeMap<u8, Vec<DiskId>>,
 }
 
 impl ChunkReader {
@@ -194,7 +223,7 @@ impl ChunkReader {
     /// Returns the checked bytes of `range`, which should be no longer than a few stripes.
     ///
     /// # Errors
-    /// `Lost` if too few shards could be read, or an error of the metadata.
+    /// See [`ReadError`].
     pub(crate) async fn read(&mut self, range: Range<u64>) -> Result<Vec<Bytes>, ReadError> {
         let stored = self.read_stored(range.clone()).await?;
         if !self.row.is_compressed() {
@@ -203,7 +232,7 @@ impl ChunkReader {
         let plain = cairn_compression::decompress_range(self.row.frames(), range, &stored.concat());
         plain.map_err(|error| {
             self.report(&error.to_string());
-            ReadError::Lost
+            ReadError::Unavailable
         })
     }
 
@@ -214,19 +243,29 @@ impl ChunkReader {
         for _ in 0..tuning::READ_ATTEMPTS {
             let frames = self.row.frames();
             let stored = frames.stored_range(range.clone());
-            let plan = RangePlan::new(self.row.coding, frames.stored_len(), stored);
+            let plan = RangePlan::new(self.row.coding, frames.stored_len(), stored.clone());
             let Some(partition) = view.tables.row_of(self.row.incarnation) else {
                 // The pool is newer than the view, or the chunk has left it since the row was read.
                 Box::pin(self.resolve()).await?;
                 view = self.path.views.newer_than(Some(&view)).await?;
                 continue;
             };
-            match self.attempt(partition, &plan).await {
+            let mut outcome = self.attempt(partition, &plan).await;
+            if let Err(AttemptError::Short(short)) = &outcome
+                && plan.stripes().count() > 1
+                && self.is_lost(&view, short)
+            {
+                outcome = Box::pin(self.attempt_by_stripes(partition, stored)).await;
+            }
+            match outcome {
                 Ok(pieces) => return Ok(pieces),
                 Err(AttemptError::Stale) => view = self.path.views.newer_than(Some(&view)).await?,
-                Err(AttemptError::Lost { missing, damaged }) => {
-                    damage = damaged;
-                    let first = missing && !std::mem::replace(&mut resolved, true);
+                Err(AttemptError::Short(short)) if self.is_lost(&view, &short) => {
+                    view = Box::pin(self.confirm_loss(&view, &short)).await?;
+                }
+                Err(AttemptError::Short(short)) => {
+                    damage = short.damaged;
+                    let first = short.missing && !std::mem::replace(&mut resolved, true);
                     if !first || !self.resolve().await? {
                         break;
                     }
@@ -239,20 +278,84 @@ impl ChunkReader {
         if damage {
             self.report("too few shards are intact");
         }
+        Err(ReadError::Unavailable)
+    }
+
+    /// Applies the rule for lost data to what an attempt has found.
+    fn is_lost(&self, view: &View, short: &Shortfall) -> bool {
+        let partition = self.row.incarnation.partition_number(view.tables.bits());
+        view.loss.is_lost(self.row.coding, |shard| {
+            let places = short.places_left.get(&shard);
+            places.is_none_or(|places| {
+                view.loss
+                    .may_exist(partition, shard, places.iter().copied())
+            })
+        })
+    }
+
+    /// Fails with `Lost`, unless the chunk row or the view that the attempt has used is outdated. Then it returns the view
+    /// for the next attempt.
+    async fn confirm_loss(
+        &mut self,
+        used: &View,
+        short: &Shortfall,
+    ) -> Result<Arc<View>, ReadError> {
+        let cached = self.path.views.get().await?;
+        let view = self.path.views.newer_than(Some(&cached)).await?;
+        let has_changed = self.resolve().await?;
+        let ChunkRow {
+            chunk, incarnation, ..
+        } = self.row;
+        let has_moved = view.tables.row_of(incarnation) != used.tables.row_of(incarnation);
+        if has_changed || has_moved || !self.is_lost(&view, short) {
+            return Ok(view);
+        }
+        if !self.row.is_live {
+            return Err(ReadError::Unavailable);
+        }
+        tracing::error!(?chunk, %incarnation,
+            "a chunk is lost, because too few of its shards are left: `cairn admin lost` lists the affected objects");
+        self.path.losses.add(&incarnation.to_bytes());
+        // The client may upload the original at once, and that upload has to find the mark.
+        if let Some(marking) = self.mark_suspect("too few shards are left") {
+            drop(marking.await);
+        }
         Err(ReadError::Lost)
     }
 
-    /// Reads the chunk row again and returns whether it has another incarnation now.
+    /// Reads the chunk row again and returns whether its shards are in other places now.
     async fn resolve(&mut self) -> Result<bool, ReadError> {
         let chunk = self.row.chunk;
         let mut rows = ChunkRow::fetch(&self.path.metadata, [chunk]).await?;
-        let row = rows.remove(&chunk).ok_or(ReadError::Lost)?;
-        let moved = row.incarnation != self.row.incarnation && row.length == self.row.length;
-        if moved {
-            self.row = row;
+        let row = rows.remove(&chunk).ok_or(ReadError::Unavailable)?;
+        if row.length != self.row.length {
+            return Err(ReadError::Unavailable);
+        }
+        let is_rewritten = row.incarnation != self.row.incarnation;
+        let has_moved = is_rewritten || row.missing != self.row.missing;
+        if is_rewritten {
             self.decoder = None;
         }
-        Ok(moved)
+        self.row = row;
+        Ok(has_moved)
+    }
+
+    /// Reads one stripe at a time. One bad cell fails a whole read of its shard, although the other cells may be the ones
+    /// that are needed.
+    async fn attempt_by_stripes(
+        &mut self,
+        partition: &PartitionRow,
+        mut stored: Range<u64>,
+    ) -> Result<Vec<Bytes>, AttemptError> {
+        let (coding, length) = (self.row.coding, self.row.frames().stored_len());
+        let mut pieces = Vec::new();
+        while !stored.is_empty() {
+            let end = (stored.start + 1).next_multiple_of(coding.stripe_len());
+            let plan = RangePlan::new(coding, length, stored.start..end.min(stored.end));
+            pieces.extend(self.attempt(partition, &plan).await?);
+            stored.start = end;
+        }
+        Ok(pieces)
     }
 
     async fn attempt(
@@ -293,10 +396,11 @@ impl ChunkReader {
             return Err(if gather.stale {
                 AttemptError::Stale
             } else {
-                AttemptError::Lost {
+                AttemptError::Short(Shortfall {
                     missing: gather.missing,
                     damaged: !gather.damaged.is_empty(),
-                }
+                    places_left: gather.places_left,
+                })
             });
         }
         if !gather.damaged.is_empty() {
@@ -309,7 +413,7 @@ impl ChunkReader {
     /// `incarnation`, with which the first bytes were read, is proven.
     ///
     /// # Errors
-    /// `Lost` if they differ.
+    /// `Unavailable` if they differ.
     pub(crate) fn prove_table(
         &mut self,
         incarnation: Incarnation,
@@ -317,7 +421,7 @@ impl ChunkReader {
     ) -> Result<(), ReadError> {
         if crc64nvme != self.row.crc64nvme && !gives_unchecked() {
             self.report("the CRC-64/NVME of the whole chunk does not match");
-            return Err(ReadError::Lost);
+            return Err(ReadError::Unavailable);
         }
         // If the row has changed in between, neither table has vouched for all cells.
         if incarnation == self.row.incarnation {
@@ -328,8 +432,12 @@ impl ChunkReader {
 
     /// Marks the chunk suspect in the background, at most once.
     pub(crate) fn report(&mut self, reason: &str) {
+        self.mark_suspect(reason);
+    }
+
+    fn mark_suspect(&mut self, reason: &str) -> Option<JoinHandle<()>> {
         if std::mem::replace(&mut self.reported, true) {
-            return;
+            return None;
         }
         let ChunkRow {
             chunk, incarnation, ..
@@ -342,11 +450,11 @@ impl ChunkReader {
             reason: reason.to_owned(),
         });
         let session = self.session.clone();
-        tokio::spawn(trace::keep(async move {
+        Some(tokio::spawn(trace::keep(async move {
             if let Err(error) = session.propose(command).await {
                 tracing::warn!(?chunk, %error, "a damaged chunk could not be marked suspect");
             }
-        }));
+        })))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Maps errors of the data path and of the metadata to the errors that clients see.
 //!
-//! An error names only what the client can act on. A fault of the server is `InternalError` or a 503, and its reason
-//! goes to the log.
+//! An error names only what the client can act on. A fault of the server is `InternalError`, `DataLost` or a 503, and
+//! its reason goes to the log.
 
 use cairn_model::DiskId;
 use cairn_objects::{Code, S3Error};
@@ -196,11 +196,16 @@ pub fn of_aborted(error: Aborted) -> S3Error {
     }
 }
 
-/// Tells a client why an object cannot be read now.
+/// Tells a client why an object cannot be read. SDKs repeat a request after a 503, and not after `DataLost`.
 #[must_use]
 pub fn of_read(error: ReadError) -> S3Error {
     match error {
-        ReadError::Lost => S3Error::new(Code::ServiceUnavailable),
+        ReadError::Lost => S3Error::new(Code::DataLost),
+        ReadError::Unavailable => S3Error::because(
+            Code::ServiceUnavailable,
+            "Too few shards of the data are available now. Please try again. The operator can see the cause with \
+             `cairn admin repair`.",
+        ),
         ReadError::Query(error) => of_query(error),
     }
 }

@@ -58,7 +58,7 @@ pub(crate) struct ChunkRun {
 /// The error for a malformed row.
 const MALFORMED: QueryError = QueryError::Protocol("the manifest is malformed");
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Item {
     Inline {
         bytes: Bytes,
@@ -96,7 +96,7 @@ impl Item {
 }
 
 /// A cursor over the runs of a byte range of an object.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Layout {
     pages: Pages,
     domain: DomainId,

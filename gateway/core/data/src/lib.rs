@@ -35,6 +35,7 @@ pub mod pieces;
 mod proven;
 pub mod range_checksum;
 pub mod read_body;
+pub mod readability;
 pub mod reader;
 pub mod reader_row;
 pub mod recoding;
@@ -85,6 +86,8 @@ pub struct DataPath {
     pub(crate) memory: MemoryPools,
     /// The chunks with proven cell tables.
     pub(crate) proven: proven::ProvenTables,
+    /// The chunks and manifests in which reads have met lost data.
+    pub(crate) losses: readability::KnownLosses,
     /// The checksums up to places inside of chunks.
     pub(crate) cuts: range_checksum::KnownCuts,
     /// Limits how many responses read ahead of their clients.
@@ -111,6 +114,7 @@ impl DataPath {
             uploading: Arc::default(),
             memory: MemoryPools::new(RequestMemory::default()),
             proven: proven::ProvenTables::default(),
+            losses: readability::KnownLosses::default(),
             cuts: range_checksum::KnownCuts::default(),
             reading_ahead: Arc::new(Semaphore::new(limits::READING_AHEAD_MAX)),
             reading_far_ahead: Arc::new(Semaphore::new(limits::READING_FAR_AHEAD_MAX)),
@@ -180,9 +184,12 @@ pub enum WriteError {
 /// Why bytes could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// Too few intact shards of a chunk can be read now.
-    #[error("too few shards of a chunk can be read")]
+    /// A chunk is lost by the [rule](cairn_placement::LossRule): waiting cannot help.
+    #[error("a chunk is lost, because too many of its shards are damaged or missing")]
     Lost,
+    /// Too few intact shards of a chunk can be read now, or its bytes fail a check. It may be readable later.
+    #[error("too few shards of a chunk can be read")]
+    Unavailable,
     /// A query to the metadata failed, or its answer is malformed.
     #[error(transparent)]
     Query(#[from] QueryError),

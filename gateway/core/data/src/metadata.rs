@@ -225,6 +225,8 @@ queries! {
     plan_coding(PlanCoding) -> CodingPlan: wire::CodingPlan;
     /// Returns a page of the rows of all chunks.
     chunk_rows(GetChunkRows) -> ChunkPage: wire::ChunkPage;
+    /// Returns a page of the chunks that are suspect or lack shards.
+    chunks_to_repair(GetMissingShards) -> ChunkPage: wire::ChunkPage;
     /// Returns the user with an access key, if there is one.
     user(GetUser) -> Users: wire::UsersAnswer;
     /// Returns all users.

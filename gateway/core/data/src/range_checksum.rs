@@ -77,7 +77,7 @@ pub async fn crc64nvme(
                     let chunk = StoredChunk {
                         path,
                         session,
-                        row: row.ok_or(ReadError::Lost)?,
+                        row: row.ok_or(ReadError::Unavailable)?,
                     };
                     Crc64::of_both(sum, chunk.of_run(&run).await?, run.length)
                 }

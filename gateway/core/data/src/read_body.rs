@@ -138,8 +138,8 @@ impl Rest {
 }
 
 impl ReadBody {
-    /// Reads the first step, so that an early failure can still be answered with an error response, and starts a
-    /// background task for the others. `length` is the length of the reader's range.
+    /// Reads the first step and looks for known losses, so that these failures can still be answered with an error
+    /// response, and starts a background task for the other steps. `length` is the length of the reader's range.
     ///
     /// # Errors
     /// See [`ReadError`].
@@ -153,6 +153,7 @@ impl ReadBody {
         let ready: VecDeque<Bytes> = reader.next().await?.unwrap_or_default().into();
         let first: u64 = ready.iter().map(len).sum();
         if first < length {
+            reader.check_ahead().await?;
             permits.extend(path, &mut reader);
         }
         let rest = (first < length).then(|| {

@@ -19,6 +19,7 @@ use crc_fast::checksum;
 use crate::chunk_reader::{ChunkReader, ChunkRow};
 use crate::decryption::{Decryption, EncryptedRange};
 use crate::layout::{ChunkRun, Layout, Run};
+use crate::readability::{Readability, ReadabilityCheck};
 use crate::session::{Entered, Needs};
 use crate::tuning;
 use crate::{DataPath, ReadError};
@@ -192,9 +193,14 @@ impl Reader {
                         StepLen::Cell => self.path.memory.cell_reads.acquire().await.ok(),
                         StepLen::Stripes(_) => None,
                     };
-                    let stored = open.read(self.step).await?;
+                    let stored = open.read(self.step).await;
                     drop(turn);
-                    return self.decrypted(stored).map(Some);
+                    if matches!(stored, Err(ReadError::Lost)) {
+                        for manifest in &self.needs.manifests {
+                            self.path.losses.add(manifest);
+                        }
+                    }
+                    return self.decrypted(stored?).map(Some);
                 }
                 self.open = None;
             }
@@ -214,6 +220,51 @@ impl Reader {
         }
     }
 
+    /// Looks for lost data in the rest of the range, while the response can still be an error. For a healthy object it
+    /// looks only at the chunk rows that are here anyway.
+    ///
+    /// # Errors
+    /// `Lost`, or an error of the metadata.
+    pub(crate) async fn check_ahead(&self) -> Result<(), ReadError> {
+        let view = self.path.views.get().await?;
+        let open = self
+            .open
+            .iter()
+            .map(|open| (open.reader.row(), open.left.clone()));
+        let next = self.runs.iter().filter_map(|run| match run {
+            Run::Chunk(run) => Some((
+                self.rows.get(&run.chunk)?,
+                run.offset..run.offset + run.length,
+            )),
+            Run::Inline { .. } | Run::Encrypted(_) => None,
+        });
+        let doubtful = open.chain(next).filter(|(row, _)| row.is_doubtful(&view));
+        let doubtful: Vec<(&ChunkRow, Range<u64>)> = doubtful.collect();
+        let losses = &self.path.losses;
+        let has_failed = self.needs.manifests.iter().any(|one| losses.has(one));
+        if doubtful.is_empty() && !has_failed {
+            return Ok(());
+        }
+        let mut check = ReadabilityCheck::begin(&self.path, &self.session).await?;
+        // Most suspect chunks are readable, and reading all of them first would delay the response for too long.
+        let (known, others): (Vec<_>, Vec<_>) = doubtful
+            .into_iter()
+            .partition(|(row, _)| losses.has(&row.incarnation.to_bytes()));
+        let others = others.into_iter().take(tuning::SUSPECT_PROBES);
+        for (row, range) in known.into_iter().chain(others) {
+            if check.of_chunk(row, range).await? == Readability::Lost {
+                return Err(ReadError::Lost);
+            }
+        }
+        if has_failed {
+            let rest = check.of_layout(self.layout.clone(), Readability::Lost);
+            if rest.await? == Readability::Lost {
+                return Err(ReadError::Lost);
+            }
+        }
+        Ok(())
+    }
+
     /// Decrypts the following runs.
     fn decrypt(&mut self, range: &EncryptedRange) -> Result<(), ReadError> {
         if self.is_encrypted {
@@ -223,7 +274,7 @@ impl Reader {
         let begun = begun.transpose().ok().flatten();
         self.decryption = Some(begun.ok_or_else(|| {
             tracing::error!("an encrypted body has a malformed id, or its reader has no key");
-            ReadError::Lost
+            ReadError::Unavailable
         })?);
         Ok(())
     }
@@ -235,7 +286,7 @@ impl Reader {
         };
         decryption.push(stored).map_err(|error| {
             tracing::error!(%error, "an encrypted body cannot be decrypted");
-            ReadError::Lost
+            ReadError::Unavailable
         })
     }
 
@@ -290,7 +341,7 @@ impl Reader {
             .filter(|row| row.length == run.chunk_length);
         let Some(row) = row.cloned() else {
             tracing::error!(chunk = ?run.chunk, "a manifest refers to a chunk without a row, or with another length");
-            return Err(ReadError::Lost);
+            return Err(ReadError::Unavailable);
         };
         let whole = run.offset == 0 && run.length == run.chunk_length;
         let proof = TableProof::begin(&self.path, &row).filter(|_| whole);
@@ -341,7 +392,7 @@ impl Open {
         let length: usize = pieces.iter().map(Bytes::len).sum();
         if u64::try_from(length).ok() != Some(range.end - range.start) {
             tracing::error!(chunk = ?self.reader.row().chunk, "a chunk is shorter than its row says");
-            return Err(ReadError::Lost);
+            return Err(ReadError::Unavailable);
         }
         self.left.start = end;
         if let Some(proof) = &mut self.proof {
@@ -357,7 +408,7 @@ impl Open {
             if self.left.is_empty() && sha256.clone().finish() != named {
                 self.reader
                     .report("the SHA-256 of the whole chunk does not match");
-                return Err(ReadError::Lost);
+                return Err(ReadError::Unavailable);
             }
         }
         Ok(pieces)
@@ -371,7 +422,7 @@ pub(crate) fn inline(
 ) -> Result<Bytes, ReadError> {
     if crc.is_some_and(|crc| checksum(Crc64Nvme, bytes) != crc) {
         tracing::error!("inline content does not match its CRC-64/NVME");
-        return Err(ReadError::Lost);
+        return Err(ReadError::Unavailable);
     }
     Ok(bytes.slice(wanted))
 }

@@ -186,7 +186,7 @@ async fn copy_frames(mut reader: ChunkReader, writer: &mut ChunkWriter) -> Resul
     }
     if verifier.finish(&row.chunk.sha256.0) != Some(row.frame_ends) {
         reader.report("the SHA-256 of the whole chunk does not match");
-        return Err(ReadError::Lost.into());
+        return Err(ReadError::Unavailable.into());
     }
     Ok(())
 }

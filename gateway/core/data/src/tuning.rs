@@ -73,6 +73,10 @@ pub(crate) const HEDGE_SAMPLES: u32 = 32;
 /// Chunks of one upload that may be sealed in the background while the next chunk is written.
 pub(crate) const SEALING_CHUNKS: usize = 2;
 
+/// Suspect chunks that are read to find out whether they are lost, before a GET begins or a check asks the leader.
+pub(crate) const SUSPECT_PROBES: usize = 2;
+/// Chunks and manifests with lost data that a gateway remembers.
+pub(crate) const KNOWN_LOSSES: usize = 1 << 14;
 /// Chunk rows that one query reads ahead.
 pub(crate) const CHUNK_ROWS_AHEAD: usize = 64;
 /// Fewest stripes that one step of a reader reads, unless many readers are active.

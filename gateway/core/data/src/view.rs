@@ -13,7 +13,9 @@ use cairn_model::{Coding, DiskId, NodeId};
 use cairn_objects::S3Error;
 use cairn_objects::lifecycle::Day;
 use cairn_objects::storage_class::rank;
-use cairn_placement::{DomainLevel, PartitionRow, PartitionTable, PoolTables, ShardSpread, Slot};
+use cairn_placement::{
+    DomainLevel, LossRule, PartitionRow, PartitionTable, PoolTables, ShardSpread, Slot,
+};
 use cairn_wire::metadata as wire;
 use cairn_wire::pools::{PoolCoding, PoolSet, STANDARD};
 use cairn_world::{Clock, TaskBoard, buggify, read_lock, write_lock};
@@ -102,6 +104,8 @@ pub struct View {
     pub pools: PoolSet<'static>,
     /// Their partition tables.
     pub tables: PoolTables,
+    /// Tells lost data from an outage.
+    pub(crate) loss: LossRule,
     standard: ClassPlacement,
     /// The storage classes that have a coding of their own.
     classes: BTreeMap<String, ClassPlacement>,
@@ -129,6 +133,7 @@ impl View {
             ));
         }
         let tables = tables(&answer)?;
+        let loss = loss_rule(&answer)?;
         let pools = answer.pool_set().into_owned();
         let placed = |class: &str| ClassPlacement::read(&pools, &tables, class).ok_or(MALFORMED);
         let standard = placed(STANDARD)?;
@@ -156,6 +161,7 @@ impl View {
             coding_changes: answer.coding_changes,
             pools,
             tables,
+            loss,
             standard,
             classes,
             disks: answer
@@ -203,6 +209,11 @@ impl View {
         table.expect("a view has the tables of its classes")
     }
 
+    /// Returns whether a member is declared lost.
+    pub(crate) fn has_lost_disks(&self) -> bool {
+        self.loss.disks.len() < self.disks.len()
+    }
+
     /// Returns the addresses of the nodes that have one, as `HOST:PORT`. Gateways have none.
     pub fn addresses(&self) -> &BTreeMap<NodeId, String> {
         &self.addresses
@@ -225,6 +236,25 @@ impl View {
 
 fn disk(bytes: &Bytes) -> Result<DiskId, QueryError> {
     bytes.as_ref().try_into().map(DiskId).map_err(|_| MALFORMED)
+}
+
+fn loss_rule(answer: &wire::ClusterAnswer) -> Result<LossRule, QueryError> {
+    let mut rule = LossRule {
+        is_searching: answer.frozen_since != 0,
+        ..LossRule::default()
+    };
+    for member in &answer.disks {
+        rule.disks.insert(disk(&member.disk)?);
+    }
+    for leaving in answer.leaving.iter().filter(|leaving| leaving.lost) {
+        rule.disks.remove(&disk(&leaving.disk)?);
+    }
+    for release in &answer.releases {
+        let slot = u8::try_from(release.slot).map_err(|_| MALFORMED)?;
+        let place = (release.partition, slot, disk(&release.disk)?);
+        rule.released.insert(place);
+    }
+    Ok(rule)
 }
 
 /// Returns a setting of the cluster.

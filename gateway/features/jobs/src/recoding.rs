@@ -177,6 +177,6 @@ fn lost(version: &wire::Recoding) -> Failure {
         bucket: version.bucket_name.clone(),
         key: String::from_utf8_lossy(&version.key).into_owned(),
         version_id: Some(VersionId::of_row(true, &version.version).to_string()),
-        error: error::of_read(ReadError::Lost),
+        error: error::of_read(ReadError::Unavailable),
     }
 }

@@ -90,7 +90,7 @@ impl RewriteError {
 impl From<RecodeError> for RewriteError {
     fn from(error: RecodeError) -> Self {
         match error {
-            RecodeError::Read(ReadError::Lost) => Self::Lost,
+            RecodeError::Read(ReadError::Lost | ReadError::Unavailable) => Self::Lost,
             RecodeError::Changed => Self::Changed,
             RecodeError::Read(ReadError::Query(_)) | RecodeError::Write(_) => Self::failed(error),
         }

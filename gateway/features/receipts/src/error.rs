@@ -48,7 +48,10 @@ impl ReceiptError {
     /// Returns whether trying again would fail in the same way.
     pub(crate) fn is_final(&self) -> bool {
         match self {
-            Self::Other(error) => error.status() < 500 && error.code() != Code::OperationAborted,
+            Self::Other(error) => {
+                error.status() < 500
+                    && !matches!(error.code(), Code::OperationAborted | Code::DataLost)
+            }
             _ => true,
         }
     }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use cairn_data::metadata::QueryError;
-use cairn_objects::S3Error;
+use cairn_objects::{Code, S3Error};
 use cairn_remote::s3::Answer;
 use cairn_s3::client::writes::element;
 
@@ -117,6 +117,8 @@ impl From<S3Error> for CopyFault {
     fn from(error: S3Error) -> Self {
         let kind = match error.status() {
             500.. => FaultKind::Passing,
+            // An upload can heal the version.
+            _ if error.code() == Code::DataLost => FaultKind::Passing,
             _ => FaultKind::Refused,
         };
         let message = format!("The source cannot be read. {}", error.message());

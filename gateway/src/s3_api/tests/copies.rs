@@ -295,14 +295,11 @@ async fn an_unreadable_source_is_not_copied() {
     put(&site, "/bucket/a", pattern(5 << 20)).await;
     site.disks.fault(0, DiskFault::FlipsBits);
     let made = copy_as(&site, "root", "/bucket/a", "/bobs/b", &[]).await;
-    assert_eq!(made.refusal(), (503, "ServiceUnavailable".to_owned()));
+    assert_eq!(made.refusal(), (422, "DataLost".to_owned()));
     let asked = [("x-amz-checksum-algorithm", "SHA256")];
     let made = copy(&site, "/bucket/a", "/bucket/b", &asked).await;
-    assert_eq!(made.refusal(), (503, "ServiceUnavailable".to_owned()));
+    assert_eq!(made.refusal(), (422, "DataLost".to_owned()));
     assert_eq!(commands(&site), (0, 1));
-    // A copy by reference reads nothing, so a damaged source does not matter.
-    let made = copy(&site, "/bucket/a", "/bucket/b", &[]).await;
-    assert_eq!(made.status, 200);
 }
 
 #[tokio::test]

@@ -393,15 +393,17 @@ async fn a_delete_by_etag_among_many_fails_for_a_missing_key() {
 }
 
 #[tokio::test]
-async fn a_lost_object_is_503_at_once_and_a_broken_stream_is_never_ended_well() {
+async fn a_lost_object_is_refused_at_once_and_a_broken_stream_is_never_ended_well() {
     let site = Site::new(2, 1).with_bucket().await;
     site.call(Method::PUT, "/bucket/key", pattern(4 << 20))
         .await;
     site.disks.fault(0, DiskFault::Missing);
     site.disks.fault(1, DiskFault::FlipsBits);
     let got = site.call(Method::GET, "/bucket/key", "").await;
-    assert_eq!(got.refusal(), (503, "ServiceUnavailable".to_owned()));
+    assert_eq!(got.refusal(), (422, "DataLost".to_owned()));
     site.disks.heal();
+    site.call(Method::PUT, "/bucket/key", pattern(4 << 20))
+        .await;
     // The last stripes are lost. The bytes that were sent are correct, and the response is aborted.
     site.disks.edit(|sealed| {
         for shard in sealed.values_mut() {

@@ -396,7 +396,7 @@ async fn an_unreadable_source_cannot_become_a_part() {
     site.disks.fault(0, DiskFault::FlipsBits);
     for text in ["bytes=1-200000", "bytes=1-100"] {
         let made = copy(&site, &id, 1, &[range(text)]).await;
-        assert_eq!(made.refusal(), (503, "ServiceUnavailable".to_owned()));
+        assert_eq!(made.refusal(), (422, "DataLost".to_owned()));
     }
     assert!(contents(&site).is_empty());
 }

@@ -6,11 +6,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cairn_erasure::{CellTable, DecodeError, RangePlan, ShardCell, ShardSet, StripeDecoder};
+use cairn_model::DiskId;
 use cairn_model::planted::{Bug, planted};
 use cairn_rpc::ShardError;
 
 use super::ChunkRow;
-use super::waves::Read;
+use super::waves::{Read, ShardFailure};
 
 /// Whether a planted bug returns bytes without checks.
 pub(super) fn gives_unchecked() -> bool {
@@ -43,6 +44,8 @@ pub(super) struct Gather {
     known_missing: ShardSet,
     /// Shards that returned nothing, or a wrong cell or table.
     pub(super) failed: ShardSet,
+    /// For the shards that gave no good cells, the disks that may still have them.
+    pub(super) places_left: BTreeMap<u8, Vec<DiskId>>,
     /// Whether anything failed, so that the first wave is not enough.
     pub(super) has_failures: bool,
     pub(super) stale: bool,
@@ -59,6 +62,7 @@ impl Gather {
         Self {
             known_missing,
             failed: ShardSet::EMPTY,
+            places_left: BTreeMap::new(),
             plan,
             data,
             decoder,
@@ -91,7 +95,8 @@ impl Gather {
                     }
                 }
             }
-            Err(error) => {
+            Err(ShardFailure { error, silent }) => {
+                self.places_left.insert(shard, silent);
                 self.has_failures = true;
                 self.failed.insert(shard);
                 match error {
@@ -174,6 +179,7 @@ impl Gather {
             }
         };
         for shard in bad.iter() {
+            self.places_left.insert(shard, Vec::new());
             self.damage(shard, "has wrong cells");
         }
     }

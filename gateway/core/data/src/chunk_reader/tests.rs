@@ -180,7 +180,12 @@ async fn more_than_m_lost_shards_give_an_error_and_never_a_wrong_byte() {
         strike(&rig, 0, fault);
         strike(&rig, 1, fault);
         let (sent, outcome) = rig.read("key", 0..LENGTH as u64).await;
-        assert_eq!(outcome, Err(ReadError::Lost), "{fault:?}");
+        // A repair can use the cells of a shard with a wrong table.
+        let expected = match fault {
+            DiskFault::WrongTable => ReadError::Unavailable,
+            _ => ReadError::Lost,
+        };
+        assert_eq!(outcome, Err(expected), "{fault:?}");
         assert!(pattern(LENGTH).starts_with(&sent));
         assert_eq!(suspects(&rig).await.len(), 1);
     }

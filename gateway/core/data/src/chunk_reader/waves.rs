@@ -24,8 +24,16 @@ pub(super) struct Read {
     pub(super) shard: u8,
     /// The first stripe that was requested.
     pub(super) first: u64,
-    pub(super) outcome: Result<ShardCells, ShardError>,
+    pub(super) outcome: Result<ShardCells, ShardFailure>,
     wave: Wave,
+}
+
+/// Why no disk has given a shard.
+pub(super) struct ShardFailure {
+    /// It is `Missing` only if none of the disks has the shard.
+    pub(super) error: ShardError,
+    /// The disks that may have an intact copy, because they have not answered.
+    pub(super) silent: Vec<DiskId>,
 }
 
 /// Which shards have been asked.
@@ -264,21 +272,23 @@ fn known_missing(row: &ChunkRow, slots: &[Slot]) -> ShardSet {
 }
 
 /// Reads about `bytes` bytes of a shard from the disk where it was `found`, the current disk of its slot or the next one,
-/// until one has it. The error is `Missing` only if none of them has the shard.
+/// until one has it.
 async fn read_shard(
     path: &DataPath,
     slot: Slot,
     found: Option<DiskId>,
     read: ShardRead,
     bytes: u64,
-) -> Result<ShardCells, ShardError> {
+) -> Result<ShardCells, ShardFailure> {
     let mut error = ShardError::Missing;
+    let mut silent = Vec::new();
     // The shard may have been repaired since the row was read, so a disk that is down must not delay those of the slot.
     let first = found.filter(|disk| path.nodes.is_up(*disk));
     let last = found.filter(|_| first.is_none());
     for disk in first.into_iter().chain(slot.read_disks()).chain(last) {
         let Some(service) = path.nodes.service(disk) else {
             error = ShardError::Unavailable("no node serves the disk".to_owned());
+            silent.push(disk);
             continue;
         };
         let reading = path.nodes.reading(disk, bytes);
@@ -293,11 +303,14 @@ async fn read_shard(
                 if matches!(failed, ShardError::Failed(_) | ShardError::Unavailable(_)) {
                     reading.failed(Failure::of(&failed));
                 }
+                if !matches!(failed, ShardError::Missing | ShardError::Corrupt(_)) {
+                    silent.push(disk);
+                }
                 if failed != ShardError::Missing {
                     error = failed;
                 }
             }
         }
     }
-    Err(error)
+    Err(ShardFailure { error, silent })
 }

@@ -22,7 +22,7 @@ async fn inline_content_is_checked_too() {
         .change_rows::<InlineKey>(|row| row.bytes = Bytes::from_static(&[0; 100]));
     assert_eq!(
         rig.read("key", 7..30).await,
-        (Vec::new(), Err(ReadError::Lost))
+        (Vec::new(), Err(ReadError::Unavailable))
     );
 }
 
@@ -68,7 +68,7 @@ async fn a_whole_chunk_is_given_only_if_its_crc_agrees() {
     rig.metadata
         .change_rows::<ChunkKey>(|row| row.crc64nvme ^= 1);
     let (sent, outcome) = rig.read("key", 0..body.len() as u64).await;
-    assert_eq!(outcome, Err(ReadError::Lost));
+    assert_eq!(outcome, Err(ReadError::Unavailable));
     assert!(sent.len() < body.len(), "the last bytes were held back");
     let (sent, outcome) = rig.read("key", 1..body.len() as u64).await;
     assert_eq!(
@@ -204,13 +204,13 @@ async fn a_manifest_that_ends_early_is_an_error() {
 }
 
 #[tokio::test]
-async fn a_chunk_without_a_row_is_lost_not_empty() {
+async fn a_chunk_without_a_row_is_an_error_not_empty() {
     let rig = Rig::new(1, 0, 1).await;
     rig.put("key", Script::new(pattern(5_000))).await.unwrap();
     rig.metadata.remove_rows::<ChunkKey>();
     assert_eq!(
         rig.read("key", 0..5_000).await,
-        (Vec::new(), Err(ReadError::Lost))
+        (Vec::new(), Err(ReadError::Unavailable))
     );
 }
 
@@ -242,7 +242,7 @@ async fn only_unknown_chunk_rows_are_queried() {
     assert_eq!(asked() - before, 1);
     rig.metadata.remove_rows::<ChunkKey>();
     assert!(read(known.clone()).await.unwrap() == body);
-    assert_eq!(read(known[..1].to_vec()).await, Err(ReadError::Lost));
+    assert_eq!(read(known[..1].to_vec()).await, Err(ReadError::Unavailable));
 }
 
 #[tokio::test]

@@ -60,6 +60,7 @@ codes! {
     BucketAlreadyOwnedByYou 409 "Your previous request to create the named bucket succeeded and you already own it.";
     BucketNotEmpty 409 "The bucket you tried to delete is not empty";
     ConditionalRequestConflict 409 "The conditional request cannot succeed due to a conflicting operation against this resource.";
+    DataLost 422 "Data of this object is lost: too many of its shards are damaged or missing, and trying again will not help. Upload the object again to heal it. The operator can list all affected objects with `cairn admin lost`.";
     EntityTooLarge 400 "Your proposed upload exceeds the maximum allowed size";
     EntityTooSmall 400 "Your proposed upload is smaller than the minimum allowed size";
     ExpiredToken 400 "The provided token has expired.";

@@ -7,16 +7,20 @@ use base64::engine::general_purpose::STANDARD;
 use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::layout::Layout;
+use cairn_data::metadata::QueryError;
 use cairn_data::pieces::{self, Piece};
-use cairn_model::{Sha256, limits};
+use cairn_data::readability::{Readability, ReadabilityCheck};
+use cairn_data::session::Entered;
+use cairn_model::{ChunkId, DomainId, Sha256, limits};
 use cairn_objects::digest::Algorithm;
 use cairn_objects::{Code, S3Error};
+use cairn_wire::metadata as wire;
 use serde::Serialize;
 
 use super::object::is_own;
 use crate::access::Request;
 use crate::objects::{Version, shown_id};
-use crate::{Service, attributes};
+use crate::{Service, attributes, tuning};
 
 /// What a client needs to transfer an object in chunks, or to choose S3 instead.
 #[derive(Clone, Debug)]
@@ -50,7 +54,7 @@ impl ChunkPage {
             .iter_mut()
             .filter(|chunk| chunk.chunk_offset.is_some())
         {
-            chunk.sha256 = Sha256([0; 32]).to_string();
+            chunk.hide();
         }
     }
 }
@@ -71,6 +75,10 @@ struct ListedChunk {
 }
 
 impl ListedChunk {
+    fn hide(&mut self) {
+        self.sha256 = Sha256([0; 32]).to_string();
+    }
+
     fn at(offset: u64, piece: Piece) -> Self {
         let (sha256, length, range, data) = match piece {
             Piece::Chunk {
@@ -161,8 +169,9 @@ impl Service {
         limit: usize,
     ) -> Result<ChunkListing, S3Error> {
         // The session keeps the pages of the manifest.
-        let _session = self.enter().await?;
-        let (access, found) = self.query_object(request, version, 0, false).await?;
+        let session = self.enter().await?;
+        let found = self.query_object(request, version, tuning::CHUNK_ROWS_FOUND, false);
+        let (access, found) = found.await?;
         let key = request.key.filter(|_| is_own(&access));
         let key = key.ok_or_else(|| {
             S3Error::because(
@@ -189,21 +198,20 @@ impl Service {
             ));
         }
         let row = object.attributes.clone().unwrap_or_default();
-        let (encrypted, mut chunks, mut end) = (row.encryption.is_some(), Vec::new(), offset);
+        let encrypted = row.encryption.is_some();
         let layout = Layout::new(
             self.path.pages.clone(),
             access.domain(),
             &object,
             offset..object.length,
         );
-        for piece in pieces::first(layout, if encrypted { 0 } else { limit })
-            .await
-            .map_err(error::of_query)?
-        {
-            let chunk = ListedChunk::at(end, piece);
-            end += chunk.length;
-            chunks.push(chunk);
-        }
+        let pieces = pieces::first(layout, if encrypted { 0 } else { limit }).await;
+        let pieces = pieces.map_err(error::of_query)?;
+        let chunks = self.listed(&session, access.domain(), &found.chunks, offset, pieces);
+        let chunks = chunks.await.map_err(error::of_query)?;
+        let end = chunks
+            .last()
+            .map_or(offset, |last| last.offset + last.length);
         // The checksum of an encrypted object is only for those who can decrypt it.
         let checksum =
             attributes::of_whole(&row.checksums, Algorithm::Crc64Nvme).filter(|_| !encrypted);
@@ -220,5 +228,55 @@ impl Service {
             accepts_chunks,
             page: Ok(page),
         })
+    }
+
+    /// Describes pieces from an offset on. A chunk that cannot be read has zeros as its hash. Clients of all releases then
+    /// see that the object differs from the original, and send the chunk again.
+    async fn listed(
+        &self,
+        session: &Entered,
+        domain: DomainId,
+        rows: &[wire::Chunk],
+        mut offset: u64,
+        pieces: Vec<Piece>,
+    ) -> Result<Vec<ListedChunk>, QueryError> {
+        let chunk_of = |piece: &Piece| match *piece {
+            Piece::Chunk {
+                sha256,
+                chunk_offset,
+                length,
+                ..
+            } => Some((
+                ChunkId { domain, sha256 },
+                chunk_offset..chunk_offset + length,
+            )),
+            Piece::Inline(_) => None,
+        };
+        let mut check = ReadabilityCheck::begin(&self.path, session)
+            .await?
+            .knowing(rows);
+        let chunks = pieces
+            .iter()
+            .filter_map(chunk_of)
+            .map(|(chunk, _)| chunk)
+            .collect();
+        let doubtful = check.doubtful(chunks).await?;
+        let (mut listed, mut is_unreadable) = (Vec::with_capacity(pieces.len()), false);
+        for piece in pieces {
+            let found =
+                chunk_of(&piece).and_then(|(chunk, range)| Some((doubtful.get(&chunk)?, range)));
+            let mut chunk = ListedChunk::at(offset, piece);
+            if let Some((row, range)) = found {
+                // Once the object needs an upload, its other doubtful chunks are sent too, instead of being read here.
+                is_unreadable =
+                    is_unreadable || check.of_chunk(row, range).await? != Readability::Readable;
+                if is_unreadable {
+                    chunk.hide();
+                }
+            }
+            offset += chunk.length;
+            listed.push(chunk);
+        }
+        Ok(listed)
     }
 }

@@ -7,7 +7,7 @@ use cairn_boxed::boxed;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::reader::Reader;
 use cairn_data::session::Entered;
-use cairn_data::{Frames, error, writer};
+use cairn_data::{Frames, ReadError, error, writer};
 use cairn_model::ChunkId;
 use cairn_objects::{Code, S3Error};
 use cairn_wire::metadata as wire;
@@ -78,7 +78,12 @@ impl Service {
             Reader::of_chunk(&self.path, session, row, range),
             Vec::new(),
         );
-        while let Some(more) = reader.next().await.map_err(error::of_read)? {
+        // The other site has to ask again later, because an upload can still heal the chunk.
+        let failed = |failure| match failure {
+            ReadError::Lost => S3Error::because(Code::ServiceUnavailable, Code::DataLost.message()),
+            ReadError::Unavailable | ReadError::Query(_) => error::of_read(failure),
+        };
+        while let Some(more) = reader.next().await.map_err(failed)? {
             pieces.extend(more);
         }
         Ok(pieces.concat().into())

@@ -75,7 +75,7 @@ impl Service {
     /// # Errors
     /// - For the source: `NoSuchBucket`, `AccessDenied`, `NoSuchKey`, `NoSuchVersion`, `PreconditionFailed`,
     ///   `InvalidArgument` for an invalid version id, `InvalidRequest` if it is too long or a delete marker, or for a
-    ///   missing, wrong or surplus key of the client.
+    ///   missing, wrong or surplus key of the client; `DataLost`.
     /// - For the copy: `InvalidStorageClass`, `PreconditionFailed`, `NoSuchKey`, `SlowDown`, `InsufficientStorage`,
     ///   `ServiceUnavailable`, and the errors of its encryption.
     #[boxed]
@@ -169,6 +169,8 @@ impl Service {
         make: &NewCopy<'_>,
         source: &Source<'_>,
     ) -> Result<CopyOutput, Failure> {
+        self.check_not_lost(&session, source, 0..source.object.length)
+            .await?;
         let row = source.attributes();
         let (session, checksums) = match make.copy.checksum {
             None => (session, row.checksums.clone()),

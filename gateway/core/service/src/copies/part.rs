@@ -162,6 +162,7 @@ impl Service {
         if !source.shares_domain(access) || is_short || source.encryption.is_some() {
             return Ok(None);
         }
+        self.check_not_lost(session, source, range.clone()).await?;
         let view = self.path.views.get().await.map_err(error::of_query)?;
         let stamp = session.stamp(view.group);
         let layout = self.source_layout(source, range);

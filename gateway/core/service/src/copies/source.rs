@@ -2,9 +2,11 @@
 
 use std::ops::Range;
 
+use cairn_boxed::boxed;
 use cairn_data::error;
 use cairn_data::layout::Layout;
 use cairn_data::metadata::CommitError;
+use cairn_data::readability::{Readability, ReadabilityCheck};
 use cairn_data::reader::Reader;
 use cairn_data::session::Entered;
 use cairn_model::limits;
@@ -20,7 +22,7 @@ use crate::access::Request;
 use crate::account_shares::Reservation;
 use crate::crypto::ObjectEncryption;
 use crate::objects::{Version, shown_id};
-use crate::{BucketAccess, Service, attributes};
+use crate::{BucketAccess, Service, attributes, tuning};
 
 /// The object to copy from, and the conditions on it.
 #[derive(Clone, Copy, Debug)]
@@ -45,6 +47,8 @@ pub(super) struct Source<'a> {
     /// The version that the client means.
     version: Version,
     pub(super) object: wire::Object,
+    /// The rows of its chunks, if it has only a few.
+    chunks: Vec<wire::Chunk>,
     pub(super) encryption: Option<Box<ObjectEncryption>>,
     pub(super) on_transfer: OnTransfer<'a>,
 }
@@ -129,7 +133,8 @@ impl Service {
             expected_owner: from.expected_owner,
         };
         let version = Version::named(version_id.as_deref())?;
-        let (access, found) = self.query_object(&request, version, 0, false).await?;
+        let found = self.query_object(&request, version, tuning::CHUNK_ROWS_FOUND, false);
+        let (access, found) = found.await?;
         let object = self.present(&access, key, version, found.object);
         let object = *object.await.map_err(of_source)?;
         let modified = attributes::modified(&object);
@@ -144,6 +149,7 @@ impl Service {
                 access,
                 version,
                 object,
+                chunks: found.chunks,
                 encryption,
                 on_transfer,
             }),
@@ -152,6 +158,25 @@ impl Service {
                 let condition = format!("x-amz-copy-source-{condition}");
                 Err(S3Error::new(Code::PreconditionFailed).with("Condition", condition))
             }
+        }
+    }
+
+    /// Refuses to refer to a range of the source that is known to be lost. Such a copy would look like a good one.
+    #[boxed]
+    pub(super) async fn check_not_lost(
+        &self,
+        session: &Entered,
+        source: &Source<'_>,
+        range: Range<u64>,
+    ) -> Result<(), Failure> {
+        let failed = |error| Failure::Transfer(error::of_query(error));
+        let check = ReadabilityCheck::begin(&self.path, session).await;
+        let mut check = check.map_err(failed)?.knowing(&source.chunks);
+        let domain = source.access.domain();
+        let verdict = check.of_object(domain, &source.object, range, Readability::Lost);
+        match verdict.await.map_err(failed)? {
+            Readability::Lost => Err(Failure::Transfer(S3Error::new(Code::DataLost))),
+            Readability::Readable | Readability::Unavailable => Ok(()),
         }
     }
 

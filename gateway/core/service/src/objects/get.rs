@@ -3,6 +3,7 @@
 use cairn_boxed::boxed;
 use cairn_data::chunk_reader::ChunkRow;
 use cairn_data::read_body::ReadBody;
+use cairn_data::readability::{Readability, ReadabilityCheck};
 use cairn_data::reader::Reader;
 use cairn_data::{error, layout};
 use cairn_objects::conditions::{self, IfRange, ReadConditions, ReadOutcome};
@@ -72,8 +73,8 @@ impl Service {
     ///
     /// # Errors
     /// `NoSuchKey`, `NoSuchVersion`, `MethodNotAllowed` for a delete marker, `PreconditionFailed`,
-    /// `InvalidRange`, `InvalidPartNumber`, `ServiceUnavailable`; `InvalidRequest` for a missing, wrong or surplus key
-    /// of the client, and the errors of KMS keys.
+    /// `InvalidRange`, `InvalidPartNumber`, `DataLost`, `ServiceUnavailable`; `InvalidRequest` for a missing, wrong or
+    /// surplus key of the client, and the errors of KMS keys.
     #[boxed]
     pub async fn get_object(
         &self,
@@ -134,6 +135,24 @@ impl Service {
             info.expiry = expiry_of(access, key, &object);
         }
         Ok(info)
+    }
+
+    /// Tells whether known damage keeps an object from being read. The caller has authorized a read of the object.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn readability(
+        &self,
+        access: &BucketAccess,
+        object: &wire::Object,
+    ) -> Result<Readability, S3Error> {
+        let session = self.enter().await?;
+        let check = ReadabilityCheck::begin(&self.path, &session).await;
+        let mut check = check.map_err(error::of_query)?;
+        let all = 0..object.length;
+        let verdict = check.of_object(access.domain(), object, all, Readability::Unavailable);
+        verdict.await.map_err(error::of_query)
     }
 
     /// Describes an object by its row, after the conditions and the range have been checked against

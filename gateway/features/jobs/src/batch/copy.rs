@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use cairn_data::layout::crc64nvme;
+use cairn_data::readability::Readability;
 use cairn_identity::Origin;
 use cairn_objects::conditions::{EtagMatch, ReadConditions, WriteConditions};
 use cairn_objects::encryption::{EncryptionContext, KmsRequest, RequestedEncryption};
@@ -26,7 +27,7 @@ const FORKED_AT_ONCE: usize = 125;
 pub(super) struct Specification {
     objects: Objects,
     to: Target,
-    /// Whether objects in the target are replaced. Equal ones never are.
+    /// Whether objects in the target are replaced. Equal ones are replaced only if they cannot be read.
     #[serde(default = "yes")]
     overwrite: bool,
     /// The storage class of the copies. Without one it is the default of the target.
@@ -163,7 +164,10 @@ impl Specification {
             if work.is_repeated && is_newer && old.length == row.length {
                 return Ok(Outcome::Done(row.length));
             }
-            if !self.overwrite || is_equal(&old, &row) {
+            if !self.overwrite
+                || (is_equal(&old, &row)
+                    && service.readability(&target, &old).await? == Readability::Readable)
+            {
                 return Ok(Outcome::Skipped);
             }
         }

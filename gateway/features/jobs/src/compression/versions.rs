@@ -126,7 +126,8 @@ impl DueVersion {
         let page = page.map_err(error::of_query)?;
         let view = path.views.get().await.map_err(error::of_query)?;
         for stored in &page.rows {
-            let row = ChunkRow::read(stored).ok_or_else(|| error::of_read(ReadError::Lost))?;
+            let row =
+                ChunkRow::read(stored).ok_or_else(|| error::of_read(ReadError::Unavailable))?;
             let length = row.length;
             let chunk = DueChunk::new(&view, row, view.pools.leading_class(stored));
             match rewriter.compress(&session, &chunk).await {
@@ -161,7 +162,7 @@ impl DueVersion {
             bucket: self.bucket_name.clone(),
             key: String::from_utf8_lossy(&self.key).into_owned(),
             version_id: Some(VersionId::of_row(self.is_versioned, &self.version).to_string()),
-            error: error::of_read(ReadError::Lost),
+            error: error::of_read(ReadError::Unavailable),
         }
     }
 }

@@ -152,12 +152,12 @@ async fn unreachable_nodes_and_known_missing_shards_are_no_evidence_of_damage() 
         rig.disks.fault(disks.next().unwrap(), DiskFault::Away);
         rig.disks.fault(disks.next().unwrap(), DiskFault::Away);
         let (sent, outcome) = rig.read("key", 0..LENGTH as u64).await;
-        assert_eq!((sent.len(), outcome), (0, Err(ReadError::Lost)));
+        assert_eq!((sent.len(), outcome), (0, Err(ReadError::Unavailable)));
         assert_eq!(suspects(&rig).await, [], "disk {at}");
         // The absence of a shard that is not listed as missing is still evidence of damage.
         rig.disks.fault(disks.next().unwrap(), DiskFault::Missing);
         let (_, outcome) = rig.read("key", 0..LENGTH as u64).await;
-        assert_eq!(outcome, Err(ReadError::Lost));
+        assert_eq!(outcome, Err(ReadError::Unavailable));
         assert_eq!(suspects(&rig).await.len(), 1, "disk {at}");
     }
 }
