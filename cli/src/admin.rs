@@ -14,6 +14,7 @@ mod import_iam;
 mod jobs;
 mod kms_keys;
 mod limits;
+mod lost;
 pub(crate) mod receipt;
 mod receipts;
 mod repair;
@@ -72,6 +73,7 @@ pub(crate) fn run(args: AdminArgs) -> Result<(), Fatal> {
         AdminCommand::Cluster { json: false } => cluster::show(&client),
         AdminCommand::Cluster { json: true } => cluster::show_json(&client),
         AdminCommand::Repair(args) => repair::run(&client, &args),
+        AdminCommand::Lost(args) => lost::run(&client, &args),
         AdminCommand::Disk(command) => cluster::disk(&client, &command),
         AdminCommand::Node(NodeCommand::Maintenance(args)) => repair::maintenance(&client, &args),
         AdminCommand::Node(NodeCommand::Remove { id }) => cluster::remove_node(&client, &id),

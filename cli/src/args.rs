@@ -64,7 +64,7 @@ pub(crate) use receipts::{
     GetReceiptArgs, LogArgs, ReceiptCommand, ReceiptsCommand, SaltArgs, VerifyArgs, WitnessArgs,
     WitnessCommand,
 };
-pub(crate) use repair::{MaintenanceArgs, RepairArgs};
+pub(crate) use repair::{LostArgs, MaintenanceArgs, RepairArgs};
 pub(crate) use replication::{
     NewTargetArgs, ReplicatingKeyCommand, ReplicationCommand, TargetCommand,
 };

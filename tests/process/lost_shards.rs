@@ -11,6 +11,7 @@ use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::random::Random;
 use cairn_tests::s3::{self, make_bucket, must_put};
 use cairn_tests::server::Site;
+use cairn_tests::tools::{must_fail, must_run};
 
 /// Sizes of objects stored as copies, in one stripe, in many stripes and in two chunks.
 const LENGTHS: [usize; 5] = [5_000, 65_536, 300_001, 3 << 20, 17 << 20];
@@ -55,7 +56,7 @@ fn more_loss_than_parity_is_an_error_and_never_wrong_bytes() {
     let server = site.start();
     for (index, content) in contents().iter().enumerate() {
         match s3::observe(&server.client, &format!("shards/{index}")) {
-            Err(_) => {}
+            Err(why) => assert!(why.contains("DataLost"), "{why}"),
             Ok(seen) => panic!(
                 "an object of {} bytes must not be readable: {seen:.100?}",
                 content.length()
@@ -69,10 +70,51 @@ fn more_loss_than_parity_is_an_error_and_never_wrong_bytes() {
             .send(&call)
             .expect("the server answers")
             .text();
-        if health.contains("degraded") {
+        if health.contains("some data is lost") {
             Ok(())
         } else {
             Err(health)
+        }
+    });
+    for status in ["cluster", "repair"] {
+        let shown = must_run(&mut server.admin(&[status]));
+        assert!(shown.contains("`cairn admin lost`"), "{shown}");
+    }
+    let listed = must_fail(&mut server.admin(&["lost"]));
+    for index in 0..LENGTHS.len() {
+        let line = format!("shards\t{index}\tcurrent\tnull\n");
+        assert!(listed.contains(&line), "{listed}");
+    }
+}
+
+#[test]
+fn two_copies_that_are_damaged_in_different_stripes_are_not_lost() {
+    let site = Site::new(2);
+    let content = Content::Whole(Piece {
+        seed: 7,
+        length: 300_000,
+    });
+    let server = site.start();
+    make_bucket(&server.client, "shards");
+    must_put(&server.client, "shards/key", &content.bytes());
+    server.stop();
+    for (directory, block) in site.directories.iter().zip([8, 24]) {
+        let segments = damage::segments(directory).into_iter();
+        let mut blocks = segments.map(|file| (damage::blocks_with_data(&file), file));
+        let (blocks, file) = blocks.find(|(blocks, _)| blocks.len() > block).unwrap();
+        damage::flip_bit_in_block(&file, blocks[block], &mut Random::new(9));
+    }
+    let server = site.start();
+    let got = server.client.send(&Call::new("GET", "shards/key")).unwrap();
+    assert!(got.status == 200 && got.body == content.bytes());
+    eventually("both copies are rebuilt", HANG_LIMIT, || {
+        let shown = must_run(&mut server.admin(&["repair"]));
+        assert!(!shown.contains("LOST"), "{shown}");
+        let printed = site.printed();
+        if printed.matches("rebuilding a shard").count() >= 2 && shown.contains("whole") {
+            Ok(())
+        } else {
+            Err(shown)
         }
     });
 }

@@ -10,7 +10,7 @@ use super::codings::CodingCommand;
 use super::import::{ImportArgs, ImportIamArgs};
 use super::jobs::JobCommand;
 use super::receipts::{ReceiptsCommand, WitnessCommand};
-use super::repair::{MaintenanceArgs, RepairArgs};
+use super::repair::{LostArgs, MaintenanceArgs, RepairArgs};
 use super::replication::{ReplicationArgs, TargetCommand};
 use super::usage::{AccountQuotaArgs, BucketQuotaArgs};
 use super::{parse, setting};
@@ -119,6 +119,8 @@ pub(crate) enum AdminCommand {
     },
     /// Show data redundancy and the progress of repair and rebalancing, or throttle them
     Repair(RepairArgs),
+    /// List the objects whose data is lost, in all buckets. Exits with 1 if there are any
+    Lost(LostArgs),
     /// Drain disks, declare them lost or remove them
     #[command(subcommand)]
     Disk(DiskCommand),

@@ -1,4 +1,4 @@
-//! Arguments of `cairn admin repair` and `cairn admin node maintenance`.
+//! Arguments of `cairn admin repair`, `cairn admin lost` and `cairn admin node maintenance`.
 
 use cairn_model::typed;
 use clap::Parser;
@@ -20,6 +20,16 @@ pub(crate) struct RepairArgs {
     #[arg(long, value_name = "TIME", value_parser = wait)]
     pub(crate) begin_after: Option<String>,
     /// Print the JSON API response
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+#[derive(Debug, Parser)]
+pub(crate) struct LostArgs {
+    /// Resume an interrupted search at the position that it printed
+    #[arg(long, value_name = "POSITION")]
+    pub(crate) after: Option<String>,
+    /// Print each object as a line of JSON
     #[arg(long)]
     pub(crate) json: bool,
 }

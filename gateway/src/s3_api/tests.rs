@@ -21,6 +21,7 @@ mod lifecycle;
 mod listing;
 mod locks;
 mod long_copies;
+mod losses;
 mod multipart;
 mod notifications;
 mod objects;

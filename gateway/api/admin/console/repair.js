@@ -11,6 +11,7 @@ const isDegraded = (data) => data.lacks_shards || data.spare < data.parity
 
 // Sums up the data that lacks shards. `repair` has been counted.
 export const missing = (repair) => {
+  if (repair.lost_bytes) return tile('Lost data', bytes(repair.lost_bytes), 'upload the affected objects again', 'bad')
   const degraded = repair.protection.filter(isDegraded)
   if (!degraded.length) return tile('Degraded data', 'none', 'all data is healthy', 'good')
   const end = repair.waiting_bytes ? 'waiting for offline disks'
@@ -20,7 +21,7 @@ export const missing = (repair) => {
 }
 
 const protection = (data) => {
-  if (data.spare < 0) return h('span', { class: 'badge bad' }, 'unreadable')
+  if (data.spare < 0) return h('span', { class: 'badge bad' }, data.lost ? 'lost' : 'unavailable')
   if (data.spare === 0 && data.spare_disks > 0) return h('span', { class: 'badge warn' }, `survives only the loss of ${plural(data.spare_disks, 'disk', 'disks')}`)
   if (!isDegraded(data)) return h('span', { class: 'badge good' }, data.spare ? `healthy, survives ${plural(data.spare, 'loss', 'losses')}` : 'healthy, no redundancy')
   return data.spare === 0 ? h('span', { class: 'badge bad' }, 'no redundancy left')

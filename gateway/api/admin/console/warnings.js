@@ -60,6 +60,14 @@ const ofNode = (node) => {
 // Returns the warnings, the urgent ones first. `clock` is the answer of /v1/clock.
 export const warnings = (cluster, clock) => {
   const found = [...cluster.nodes.map(ofNode), ...cluster.disks.map((disk) => ofDisk(disk, cluster))].filter(Boolean)
+  if (cluster.repair?.lost_bytes) {
+    found.unshift({
+      title: `Data is lost: ${bytes(cluster.repair.lost_bytes)}`,
+      text: 'Too many shards are damaged or missing, and waiting cannot help. List the affected objects with this command. Then upload them again, or delete them.',
+      command: 'cairn admin lost',
+      isBad: true,
+    })
+  }
   if (cluster.coding?.endsWith('+0')) {
     found.push({
       title: 'No redundancy: a disk failure will lose data',

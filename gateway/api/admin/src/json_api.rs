@@ -22,6 +22,7 @@ mod jobs;
 mod keys;
 mod limits;
 mod load;
+mod lost;
 mod nodes;
 mod receipts;
 mod repair;

@@ -11,6 +11,7 @@
 //!        ├── crypto                   the encryption of objects, and KMS keys
 //!        ├── changes                  the change log
 //!        ├── version_scan             all versions of a bucket, for background work
+//!        ├── lost_objects             the objects whose data is lost, for the operator
 //!        ├── notifications            the events that targets are notified of
 //!        ├── access_logs              the logs of requests that buckets get
 //!        ├── inventories              regular reports that list the objects of a bucket
@@ -54,6 +55,7 @@ pub mod inventories;
 mod lifecycle;
 pub mod listings;
 mod locks;
+pub mod lost_objects;
 pub mod notifications;
 pub mod objects;
 pub mod old_store;

@@ -16,6 +16,9 @@ pub(crate) const CHANGES_KNOWN: usize = 2_048;
 /// The length of a body above which quotas are checked before it is received.
 pub(crate) const QUOTA_CHECK_LEN: u64 = 1 << 20;
 
+/// How long the search for one page of lost objects goes on.
+pub(crate) const LOST_PAGE_TIME: Duration = Duration::from_secs(5);
+
 /// Chunk rows that a read receives together with the row of its object.
 pub(crate) const CHUNK_ROWS_FOUND: u32 = 8;
 

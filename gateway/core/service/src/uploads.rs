@@ -24,6 +24,7 @@ pub use create::{CreateUpload, CreatedUpload};
 pub use find::Upload;
 pub use get_part::{PartInfo, ReadPart};
 pub(crate) use get_part::{Stored, as_object};
+pub(crate) use id::to_text as id_text;
 pub use imported::ImportedUpload;
 pub use list::{ListUploads, ListedUpload, UploadMarker, UploadPage};
 pub use list_parts::{ListParts, ListedPart, PartPage};

@@ -153,6 +153,7 @@ pub(super) fn render(repair: &RepairInfo) -> Value {
         "protection": state.protection.iter().map(render_protection).collect::<Vec<_>>(),
         "least_spare": state.least_spare,
         "degraded_chunks": counted(state.degraded_chunks),
+        "lost_bytes": RepairInfo::lost_bytes(state),
         "repair_bytes": counted(state.repair_bytes),
         "waiting_bytes": counted(state.waiting_bytes),
         "balance_bytes": counted(state.balance_bytes),
@@ -181,6 +182,7 @@ fn render_protection(protection: &Protection) -> Value {
         "parity": protection.parity,
         "spare_disks": protection.spare.saturating_add_unsigned(protection.more_disks),
         "lacks_shards": RepairInfo::lacks_shards(protection),
+        "lost": protection.is_lost,
         "chunks": protection.chunks,
         "bytes": protection.bytes,
     })

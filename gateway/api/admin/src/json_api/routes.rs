@@ -7,9 +7,9 @@ use axum::routing::{any, delete, get, post, put};
 
 use super::{
     accounts, backup, bucket_snapshots, caller, catalog, change_log, clock, cluster, codings,
-    commit, compression, description, disks, imports, jobs, keys, limits, load, nodes, receipts,
-    repair, replication, replication_targets, restore, sites, storage_classes, targets, usage,
-    users, witness,
+    commit, compression, description, disks, imports, jobs, keys, limits, load, lost, nodes,
+    receipts, repair, replication, replication_targets, restore, sites, storage_classes, targets,
+    usage, users, witness,
 };
 use crate::state::AdminState;
 
@@ -147,6 +147,7 @@ routes! {
     delete "/v1/nodes/{id}/maintenance" repair::end_maintenance;
     get "/v1/repair" repair::show;
     put "/v1/repair" repair::change;
+    get "/v1/lost" lost::list;
     get "/v1/change-log" change_log::show;
     put "/v1/change-log" change_log::limit;
     get "/v1/clock" clock::show;

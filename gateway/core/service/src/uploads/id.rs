@@ -5,7 +5,7 @@ use cairn_model::Incarnation;
 use cairn_objects::{Code, S3Error};
 
 /// Returns the id that clients see.
-pub(super) fn to_text(upload: &[u8]) -> String {
+pub(crate) fn to_text(upload: &[u8]) -> String {
     hex::encode(upload)
 }
 
