@@ -60,6 +60,16 @@ func (l listing) hidesHashes() bool {
 	return false
 }
 
+// unreadable returns the whole chunks whose hashes the store withholds, because it cannot read them.
+func (l listing) unreadable() (pieces []piece) {
+	for _, next := range l.Chunks {
+		if strings.Trim(next.Sha256, "0") == "" && next.ChunkLength == 0 {
+			pieces = append(pieces, next)
+		}
+	}
+	return pieces
+}
+
 // obstacle returns why chunks cannot be used, if that is so.
 func (l listing) obstacle() string {
 	if l.status == 403 {
@@ -157,10 +167,12 @@ func (o object) checkedParts(ctx context.Context, head values) ([]values, error)
 
 // beforeWrite returns the headers of the object that a write replaces, or nil if it is absent or hidden from the user.
 func (o object) beforeWrite(ctx context.Context, namesEncryption, isEncrypted bool, count *counter) (values, error) {
-	got, err := o.read(ctx, "HEAD", values{"x-amz-checksum-mode": "ENABLED"})
+	// This asks whether the store knows that the object cannot be read. Other stores ignore it.
+	const dataCheck = "cairn-check-data"
+	got, err := o.read(ctx, "HEAD", values{"x-amz-checksum-mode": "ENABLED", "prefer": dataCheck})
 	if got.status == 403 {
 		// Only the checksum needs the permission to use the KMS key.
-		got, err = o.read(ctx, "HEAD", nil)
+		got, err = o.read(ctx, "HEAD", values{"prefer": dataCheck})
 	}
 	if !namesEncryption && (got.status == 400 || (got.status == 403 && isEncrypted)) {
 		refused, cause := o.read(ctx, "GET", values{"range": "bytes=0-0"})

@@ -66,6 +66,12 @@ func uploadFile(ctx context.Context, next pair, wanted attributes, count *counte
 	if u.old, err = u.list(ctx); err != nil {
 		return err
 	}
+	if u.old.Size == u.opened.Size() && len(u.old.unreadable()) > 0 {
+		u.heal(ctx)
+		if u.old, err = u.list(ctx); err != nil {
+			return err
+		}
+	}
 	var stored values
 	hasHashes := u.old.hasHashes()
 	fitsHashes := hasHashes && hasAllChunks(u.file, u.opened.Size(), u.old)
@@ -91,6 +97,19 @@ func uploadFile(ctx context.Context, next pair, wanted attributes, count *counte
 		count.notice(u.address()+": the new content does not inherit "+lost, u.address())
 	}
 	return err
+}
+
+// heal sends the bytes of the unreadable chunks. If the file is the original, all objects with them are healed.
+func (u upload) heal(ctx context.Context) {
+	defer u.endLeases(ctx)
+	for _, next := range u.old.unreadable() {
+		chunk, err := readAt(u.file, next.Offset, next.Length)
+		next.Sha256 = digest(chunk)
+		// The store may refuse chunks and still accept the object.
+		if err != nil || u.put(ctx, next) != nil {
+			return
+		}
+	}
 }
 
 func (u upload) keep(ctx context.Context, stored values) error {
@@ -188,13 +207,16 @@ func (u upload) checkUnchanged() error {
 
 // isStored compares by the headers. If they do not tell, it reads the object up to its first difference.
 func (u upload) isStored(ctx context.Context, stored values) (bool, error) {
+	if verdict := stored["x-cairn-data"]; verdict != "" && verdict != "readable" {
+		return false, nil
+	}
 	if result, err := compare(u.file, u.opened.Size(), stored); err != nil || result != unknown {
 		return result == equal, err
 	}
 	for _, next := range spans(u.opened.Size(), partLength) {
 		content, err := u.readRange(ctx, strings.Trim(stored["etag"], `"`), next)
 		var refusal *Error
-		if errors.As(err, &refusal) && contains([]int{403, 404, 412}, refusal.Status) {
+		if errors.As(err, &refusal) && contains([]int{403, 404, 412, 422}, refusal.Status) {
 			return false, nil
 		}
 		if err != nil {

@@ -102,24 +102,24 @@ impl<'a> ContentComparison<'a> {
         head: &'a ObjectHead,
         pieces: &'a [ObjectPiece],
     ) -> Self {
-        let evidence =
-            if !pieces.is_empty() && pieces.iter().all(|piece| piece.chunk_offset.is_none()) {
-                Evidence::Hashes {
-                    pieces,
-                    begun: Sha256::new(),
-                }
-            } else if let Some(check) = head.checksum().filter(ChecksumCheck::is_conclusive) {
-                Evidence::Checksum(check)
-            } else {
-                Evidence::Content(io::Cursor::default())
-            };
+        let has_hash = |piece: &ObjectPiece| piece.chunk_offset.is_none() && !piece.is_hidden();
+        let evidence = if !pieces.is_empty() && pieces.iter().all(has_hash) {
+            Evidence::Hashes {
+                pieces,
+                begun: Sha256::new(),
+            }
+        } else if let Some(check) = head.checksum().filter(ChecksumCheck::is_conclusive) {
+            Evidence::Checksum(check)
+        } else {
+            Evidence::Content(io::Cursor::default())
+        };
         Self {
             run,
             object,
             head,
+            differs: matches!(evidence, Evidence::Content(_)) && head.is_unreadable(),
             evidence,
             offset: 0,
-            differs: false,
         }
     }
 
@@ -155,8 +155,8 @@ impl<'a> ContentComparison<'a> {
                     self.offset += length as u64;
                     bytes = bytes.split_at(length).1;
                 }
-                // A user who may not decrypt an object may still replace it.
-                Err(error) if error.is_denied() => self.differs = true,
+                // A user who may not decrypt an object may still replace it, and this read may be the first to meet a loss.
+                Err(error) if error.is_denied() || error.what == "DataLost" => self.differs = true,
                 Err(error) => return Err(error),
             }
         }

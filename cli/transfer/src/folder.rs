@@ -7,13 +7,15 @@ use std::path::{Path, PathBuf};
 
 use crate::equal_files::{EqualFile, EqualFiles};
 use crate::files::{self, OpenFile, about};
-use crate::plain::PART_LEN;
+use crate::head::data_check;
+use crate::plain::{OldObject, PART_LEN};
+use crate::store::NO_HEADERS;
 use crate::upload::SMALL_LEN_MAX;
 use crate::walk::{LinkRule, LocalTree, folders_of};
 use crate::workers::{self, REQUESTS_MAX, WORKERS};
 use crate::{
-    ListedObject, NameFilter, ObjectName, Result, TransferError, TransferRun, comparison, download,
-    upload,
+    HeaderList, ListedObject, NameFilter, ObjectName, Result, TransferError, TransferRun,
+    comparison, download, upload,
 };
 
 /// A page of a listing takes about as long as asking for this many single objects.
@@ -38,6 +40,8 @@ struct FolderCopy<'a> {
     prefix: ObjectName,
     /// The listed objects by their relative names, also the excluded ones.
     objects: BTreeMap<String, ListedObject>,
+    /// Whether some of them may be unreadable, so that an equal ETag is no reason to skip an upload.
+    has_doubts: bool,
     equal: EqualFiles,
 }
 
@@ -65,7 +69,7 @@ impl TransferRun<'_> {
         } else {
             2 + tree.sizes.len() / FILES_PER_PAGE
         };
-        let is_complete = match copy.list(pages_max) {
+        let is_complete = match copy.list(pages_max, &data_check()) {
             Err(error) if error.is_denied() && !options.deletes => false,
             listed => listed.map_err(|error| TransferError::new(to, error))?,
         };
@@ -74,6 +78,7 @@ impl TransferRun<'_> {
             let listed = copy.objects.get(name);
             if let Some(listed) = listed
                 && self.wanted.are_shown_by(&listed.storage_class)
+                && !copy.is_unreadable(name)?
                 && let Some(equal) = copy.equal_by_listing(&path, listed)?
             {
                 return Ok(Some(equal));
@@ -102,7 +107,7 @@ impl TransferRun<'_> {
         options: &FolderOptions,
     ) -> Result<()> {
         let mut copy = FolderCopy::new(self, options, to, from);
-        copy.list(usize::MAX)
+        copy.list(usize::MAX, NO_HEADERS)
             .map_err(|error| TransferError::new(from, error))?;
         let surplus = copy.surplus_files()?;
         // The empty name is that of the object that marks the folder.
@@ -163,16 +168,20 @@ impl<'a> FolderCopy<'a> {
             options,
             root,
             objects: BTreeMap::new(),
+            has_doubts: false,
             equal: EqualFiles::load(options.cache.as_deref(), root, &prefix),
             prefix,
         }
     }
 
     /// Lists the objects, and returns whether these are all. If a later page fails, the run goes on with a failure.
-    fn list(&mut self, pages_max: usize) -> Result<bool> {
+    /// `first` are the headers for the first page.
+    fn list(&mut self, pages_max: usize, first: &HeaderList) -> Result<bool> {
         let mut token = None;
         for _ in 0..pages_max {
-            let page = match self.run.store.page(&self.prefix, true, token.as_deref()) {
+            let headers = if token.is_none() { first } else { NO_HEADERS };
+            let store = self.run.store;
+            let page = match store.page_with(headers, &self.prefix, true, token.as_deref()) {
                 Ok(page) => page,
                 Err(error) if token.is_none() => return Err(error),
                 Err(error) => {
@@ -181,6 +190,7 @@ impl<'a> FolderCopy<'a> {
                     break;
                 }
             };
+            self.has_doubts |= page.has_doubts;
             for object in page.objects {
                 let name = object.key.strip_prefix(&self.prefix.key);
                 let name = name.ok_or_else(|| {
@@ -233,6 +243,15 @@ impl<'a> FolderCopy<'a> {
             }
         }
         sizes
+    }
+
+    /// Asks whether an object cannot be read, if the listing gives a reason to.
+    fn is_unreadable(&self, name: &str) -> Result<bool> {
+        if !self.has_doubts {
+            return Ok(false);
+        }
+        let old = self.run.old_object(&self.prefix.joined(name))?;
+        Ok(matches!(old, OldObject::Found(head) if head.is_unreadable()))
     }
 
     /// Finds out without a request that a file has the content of an object.

@@ -8,6 +8,17 @@ use cairn_objects::digest::{Algorithm, Checksum, Digests, Expect};
 use crate::attributes::{self, CUSTOMER_ALGORITHM, ENCRYPTION, FILE_TIME};
 use crate::{HeaderList, Result, StoreAnswer, TransferError};
 
+/// Asks the store whether it knows of damage that keeps objects from being read. Other stores ignore it.
+pub(crate) fn data_check() -> HeaderList {
+    HeaderList::from([("prefer".into(), "cairn-check-data".into())])
+}
+
+/// Whether the answer to a [`data_check`] is anything but a yes.
+pub(crate) fn doubts_data(headers: &HeaderList) -> bool {
+    let verdict = headers.get("x-cairn-data");
+    verdict.is_some_and(|verdict| verdict != "readable")
+}
+
 pub(crate) struct ObjectHead {
     pub(crate) size: u64,
     pub(crate) etag: String,
@@ -25,6 +36,11 @@ impl ObjectHead {
             etag: answer.etag()?,
             headers: answer.headers.clone(),
         })
+    }
+
+    /// Whether the store knows that the content cannot be read. Only an upload asks for that.
+    pub(crate) fn is_unreadable(&self) -> bool {
+        doubts_data(&self.headers)
     }
 
     pub(crate) fn has_customer_key(&self) -> bool {

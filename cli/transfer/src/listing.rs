@@ -4,8 +4,9 @@ use cairn_model::limits::CHUNK_LEN_MAX;
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 
+use crate::head::doubts_data;
 use crate::store::NO_HEADERS;
-use crate::{ObjectName, RemoteStore, Result, TransferError, escaped};
+use crate::{HeaderList, ObjectName, RemoteStore, Result, TransferError, escaped};
 
 pub(crate) const IS_ENCRYPTED: &str = "it travels whole, because it is encrypted";
 pub(crate) const IS_DENIED: &str = "it travels whole, because the store denies the use of chunks. They need a bucket of your own account, and in older stores the permission cairn:UseChunks";
@@ -48,6 +49,8 @@ pub struct ListingPage {
     pub objects: Vec<ListedObject>,
     /// Where the next page begins.
     pub next: Option<String>,
+    /// Whether the store was asked, and may have objects that cannot be read.
+    pub(crate) has_doubts: bool,
 }
 
 #[derive(Deserialize)]
@@ -78,7 +81,8 @@ pub(crate) struct ObjectPiece {
 }
 
 impl ObjectPiece {
-    /// Whether the store withholds the hash, because the user may read only a range of the chunk.
+    /// Whether the store withholds the hash, because the user may read only a range of the chunk, or the chunk cannot be
+    /// read.
     pub(crate) fn is_hidden(&self) -> bool {
         self.sha256.bytes().all(|digit| digit == b'0')
     }
@@ -151,6 +155,16 @@ impl RemoteStore<'_> {
         is_recursive: bool,
         token: Option<&str>,
     ) -> Result<ListingPage> {
+        self.page_with(NO_HEADERS, prefix, is_recursive, token)
+    }
+
+    pub(crate) fn page_with(
+        &self,
+        headers: &HeaderList,
+        prefix: &ObjectName,
+        is_recursive: bool,
+        token: Option<&str>,
+    ) -> Result<ListingPage> {
         let mut path = format!(
             "/{}/?list-type=2&encoding-type=url&prefix={}",
             escaped(&prefix.bucket),
@@ -160,9 +174,8 @@ impl RemoteStore<'_> {
             path.push_str("&delimiter=%2F");
         }
         path.extend(token.map(|token| format!("&continuation-token={}", escaped(token))));
-        let mut page: PageDocument = self
-            .send("GET", &path, NO_HEADERS, &[])?
-            .document("ListBucketResult")?;
+        let answer = self.send("GET", &path, headers, &[])?;
+        let mut page: PageDocument = answer.document("ListBucketResult")?;
         let next = page
             .next_continuation_token
             .filter(|next| !next.is_empty() && Some(next.as_str()) != token);
@@ -183,6 +196,7 @@ impl RemoteStore<'_> {
                 .map(|one| decoded(&one.prefix))
                 .collect(),
             objects: page.contents,
+            has_doubts: doubts_data(&answer.headers),
             next,
         })
     }

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use cairn_digest::Md5;
 use serde::Deserialize;
 
-use crate::head::ObjectHead;
+use crate::head::{ObjectHead, data_check};
 use crate::store::NO_HEADERS;
 use crate::{
     HeaderList, ObjectName, Result, StoreAnswer, TransferError, TransferRun, escaped, workers,
@@ -64,10 +64,16 @@ impl TransferRun<'_> {
     }
 
     pub(crate) fn old_object(&self, object: &ObjectName) -> Result<OldObject> {
-        let mut answer = self.read("HEAD", object)?;
+        let mut headers = self.wanted.key_headers();
+        headers.insert("x-amz-checksum-mode".into(), "ENABLED".into());
+        headers.extend(data_check());
+        let path = self.store.path_to_read(object);
+        let mut answer = self.store.send("HEAD", &path, &headers, &[])?;
         if matches!(answer.status, 400 | 403) {
             // The checksum can need a KMS key, and an object without SSE-C refuses the customer's key.
-            answer = self.store.send("HEAD", &object.path(), NO_HEADERS, &[])?;
+            answer = self
+                .store
+                .send("HEAD", &object.path(), &data_check(), &[])?;
         }
         if answer.is_success() {
             return ObjectHead::of(&answer).map(OldObject::Found);

@@ -1,5 +1,6 @@
 //! Uploads one file or stream: decides whether it is written, and how it travels.
 
+mod healing;
 mod sending;
 mod target;
 
@@ -63,6 +64,7 @@ pub(crate) fn file(
             return Ok(Some(EqualFile::new(&file.opened, &etag)));
         }
         upload.look_at_old()?;
+        upload.heal(&file)?;
     }
     let etag = upload.replace(&file)?;
     Ok(etag.map(|etag| EqualFile::new(&file.opened, &etag)))
@@ -156,7 +158,7 @@ impl<'a> ObjectUpload<'a> {
                 self.old = Some(old);
             }
         }
-        if self.size > SMALL_LEN_MAX {
+        if self.size > SMALL_LEN_MAX || self.is_old_unreadable() {
             let etag = self.old.as_ref().map(|old| old.etag.as_str());
             self.chunks = self.run.store.chunks(self.object, etag)?;
             for piece in &self.chunks.pieces {
@@ -253,7 +255,8 @@ impl<'a> ObjectUpload<'a> {
 
     /// Whether an object with the right content needs no upload. The longest ones cannot be copied.
     fn can_keep(&self, old: &ObjectHead) -> bool {
-        old.size <= PUT_LEN_MAX || self.run.wanted.are_those_of(&old.headers)
+        !old.is_unreadable()
+            && (old.size <= PUT_LEN_MAX || self.run.wanted.are_those_of(&old.headers))
     }
 
     /// Changes what the options ask for, and returns the ETag.

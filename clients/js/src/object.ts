@@ -39,6 +39,10 @@ export const DENIED =
 
 export const hidesHashes = (listing: Listing): boolean => listing.chunks.some((piece) => /^0+$/.test(piece.sha256));
 
+/** Returns the whole chunks whose hashes the store withholds, because it cannot read them. */
+export const unreadableIn = (listing: Listing): Piece[] =>
+  listing.chunks.filter((piece) => /^0+$/.test(piece.sha256) && piece.chunk_length === undefined);
+
 /** Returns why chunks cannot be used, if that is so. */
 export function obstacleIn(listing: Listing): string {
   if (listing.isOfOtherOrigin) return "the page has another origin than the store";
@@ -119,9 +123,11 @@ export class StoredObject {
 
   /** Returns the headers of the object that a write replaces, or none if it is absent or hidden from the user. */
   async beforeWrite(namesEncryption: boolean, listing: Listing, counter: Counter): Promise<Fields> {
-    let answer = await this.#read("HEAD", { "x-amz-checksum-mode": "ENABLED" }, listing.isOfOtherOrigin);
+    // This asks whether the object can be read. Other stores ignore it, but a CORS rule may forbid it.
+    const check: Values = listing.isOfOtherOrigin ? {} : { prefer: "cairn-check-data" };
+    let answer = await this.#read("HEAD", { "x-amz-checksum-mode": "ENABLED", ...check }, listing.isOfOtherOrigin);
     // Only the checksum needs the permission to use the KMS key.
-    if (answer.status === 403) answer = await this.#read("HEAD", {});
+    if (answer.status === 403) answer = await this.#read("HEAD", check);
     if (!namesEncryption && (answer.status === 400 || (answer.status === 403 && listing.encrypted))) {
       const cause = await this.#read("GET", { range: "bytes=0-0" });
       const { code, message } = cause.refusal();

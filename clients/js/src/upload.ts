@@ -4,7 +4,15 @@ import { fits, hasAllChunks, isEqual, likelyPartLengths, PART_MIN } from "./comp
 import { CHUNK_MIN, chunks } from "./cutting.js";
 import { CairnError } from "./error.js";
 import { withUpload } from "./multipart.js";
-import { DENIED, type Listing, obstacleIn, PART_LENGTH, type Piece, type StoredObject } from "./object.js";
+import {
+  DENIED,
+  type Listing,
+  obstacleIn,
+  PART_LENGTH,
+  type Piece,
+  type StoredObject,
+  unreadableIn,
+} from "./object.js";
 import type { Counter } from "./progress.js";
 import { PASSING } from "./retries.js";
 import { encodedPath } from "./sign.js";
@@ -33,7 +41,7 @@ export class Upload {
   ) {}
 
   async run(): Promise<void> {
-    const listing = await this.target.listing();
+    const listing = await this.#heal(await this.target.listing());
     let hasHashes = listing.etag !== undefined && listing.chunks.every((piece) => piece.chunk_length === undefined);
     let old: Fields = {};
     let isHidden = false;
@@ -65,9 +73,26 @@ export class Upload {
     this.counter.add({ files: 1 });
   }
 
+  /** Sends the bytes of the unreadable chunks. If the file is the original, all objects with them are healed. */
+  async #heal(listing: Listing): Promise<Listing> {
+    const unreadable = unreadableIn(listing);
+    if (listing.size !== this.source.size || unreadable.length === 0) return listing;
+    try {
+      await each(unreadable, async ({ offset, length }) => {
+        const bytes = await this.source.read(offset, length);
+        await this.#put(await sha256(bytes), bytes);
+      });
+    } catch (error) {
+      // The store may refuse chunks and still accept the object.
+      if (!(error instanceof CairnError)) throw error;
+    }
+    await this.#endLeases();
+    return this.target.listing();
+  }
+
   /** Compares by the headers. If they do not tell, it reads the object up to its first difference. */
   async #isStored(old: Fields): Promise<boolean> {
-    if (!old.etag) return false;
+    if (!old.etag || (old["x-cairn-data"] ?? "readable") !== "readable") return false;
     const verdict = await isEqual(this.source, old);
     if (verdict !== undefined) return verdict;
     for (const span of spans(this.source.size, PART_LENGTH)) {
@@ -76,7 +101,7 @@ export class Upload {
         this.counter.add({ transferred: stored.length });
         if (!(await fits(this.source, { ...span, sha256: await sha256(stored) }))) return false;
       } catch (error) {
-        if (error instanceof CairnError && [403, 404, 412].includes(error.status ?? 0)) return false;
+        if (error instanceof CairnError && [403, 404, 412, 422].includes(error.status ?? 0)) return false;
         throw error;
       }
     }

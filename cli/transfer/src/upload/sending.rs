@@ -167,7 +167,7 @@ impl<'a> ObjectUpload<'a> {
         })
     }
 
-    fn put_chunk(&self, piece: &ObjectPiece, bytes: &[u8]) -> Result<()> {
+    pub(super) fn put_chunk(&self, piece: &ObjectPiece, bytes: &[u8]) -> Result<()> {
         let path = format!("/cas/chunks/{}", piece.sha256);
         self.run
             .store

@@ -13,6 +13,8 @@ from ._workers import each
 # The length of the parts and ranges of objects that do not travel as chunks.
 PART_LENGTH = 8 << 20
 _BLINDLY = "is written without a comparison, and encrypted only if an option or its bucket says so"
+# Asks whether the store knows that the object cannot be read. Other stores ignore it.
+_DATA_CHECK = {"prefer": "cairn-check-data"}
 DENIED = "a policy denies chunks, the bucket belongs to another account, or an older store needs cairn:UseChunks"
 
 
@@ -31,6 +33,11 @@ class Listing:
     @property
     def hides_hashes(self) -> bool:
         return any(piece["sha256"] == "0" * 64 for piece in self.chunks)
+
+    @property
+    def unreadable(self) -> list[Json]:
+        """The whole chunks whose hashes the store withholds, because it cannot read them."""
+        return [piece for piece in self.chunks if piece["sha256"] == "0" * 64 and "chunk_length" not in piece]
 
     @property
     def obstacle(self) -> str:
@@ -114,10 +121,10 @@ class Object:
         self, notice: Callable[[str, str], None], names_encryption: bool = False, is_encrypted: bool = False
     ) -> Mapping[str, str]:
         """Return the headers of the object that a write replaces, or none if it is absent or hidden from the user."""
-        answer = self.read("HEAD", {"x-amz-checksum-mode": "ENABLED"})
+        answer = self.read("HEAD", {"x-amz-checksum-mode": "ENABLED", **_DATA_CHECK})
         if answer.status == 403:
             # Only the checksum needs the permission to use the KMS key.
-            answer = self.read("HEAD", {})
+            answer = self.read("HEAD", {**_DATA_CHECK})
         if not names_encryption and (answer.status == 400 or (answer.status == 403 and is_encrypted)):
             cause = self.read("GET", {"range": "bytes=0-0"}).refusal()
             message = f"the encryption of the old object cannot be kept, so name one: {cause.message}"

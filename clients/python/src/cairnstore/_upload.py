@@ -40,6 +40,8 @@ class Upload:
         self._lease = target.as_target(self._size)
         self._done_in_chunks = 0
         self._listing = target.listing()
+        if self._listing.size == self._size and self._listing.unreadable:
+            self._heal()
         pieces = self._listing.chunks
         self._has_hashes = self._listing.etag is not None and all("chunk_length" not in piece for piece in pieces)
         self._old: Mapping[str, str] = {}
@@ -66,6 +68,19 @@ class Upload:
                 raise CairnError("KeyExists", "the object exists already", 412) from error
             raise
         self._counter.add(files=1)
+
+    def _heal(self) -> None:
+        """Send the bytes of the unreadable chunks. If the file is the original, all objects with them are healed."""
+
+        def send(piece: Json) -> None:
+            chunk = self._shared.read(piece["offset"], piece["length"])
+            self._put(sha256(chunk), chunk)
+
+        # The store may refuse chunks and still accept the object.
+        with suppress(CairnError):
+            each(self._listing.unreadable, send)
+        self._end_leases()
+        self._listing = self._target.listing()
 
     def _keep(self) -> None:
         self._check_unchanged()
@@ -124,7 +139,7 @@ class Upload:
     def _is_stored(self) -> bool:
         if self._has_hashes:
             return self._fits_hashes
-        if not self._old:
+        if not self._old or self._old.get("x-cairn-data", "readable") != "readable":
             return False
         verdict = is_equal(self._shared, self._size, self._old)
         return self._reads_equal() if verdict is None else verdict
@@ -135,7 +150,7 @@ class Upload:
             try:
                 stored = self._target.range(self._old["etag"].strip('"'), offset, min(PART_LENGTH, self._size - offset))
             except CairnError as error:
-                if error.status in (403, 404, 412):
+                if error.status in (403, 404, 412, 422):
                     return False
                 raise
             self._counter.add(transferred=len(stored))
