@@ -34,6 +34,7 @@
 //! | [`master_key`] | passes the master key between members |
 //! | [`room`], [`levels`] | the members' free disk space and feature levels |
 //! | [`gateways`] | the gateways of older builds, which keep the feature level low |
+//! | [`offline`] | reads the rows of a stopped voter |
 
 mod agreement;
 mod appending;
@@ -58,6 +59,7 @@ mod messages;
 pub mod network;
 mod opening;
 mod origin;
+mod offline;
 mod proposals;
 mod reads;
 mod rebuild;
@@ -91,6 +93,7 @@ pub use log_storage::LogStorage;
 pub(crate) use master_key::LeaderVote;
 pub use members::Members;
 pub use origin::SnapshotOrigin;
+pub use offline::OfflineRows;
 pub(crate) use room::Room;
 pub use rows::{RunningHash, StateHash};
 pub use salvage::{Assessment, Condition, Damage, Loss, Remedy};
