@@ -18,6 +18,7 @@ mod files;
 mod identity;
 mod index;
 mod ledger;
+pub(crate) mod offline;
 mod open;
 mod read;
 mod recent;

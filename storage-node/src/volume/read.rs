@@ -137,14 +137,7 @@ impl Volume {
         read: &ShardRead,
         source: Source,
     ) -> Result<ShardCells, Unreadable> {
-        let reader = self.reader(entry, source)?;
-        if reader.takes_one_piece(read) {
-            return reader.whole(read);
-        }
-        let table = reader.table(read);
-        let mut cells = Vec::new();
-        reader.cells(reader.range(read), &mut cells)?;
-        Ok(given(cells, table?))
+        self.reader(entry, source)?.read(read)
     }
 
     fn reader<'a>(&self, entry: &'a Entry, source: Source) -> Result<Reader<'a>, Unreadable> {
@@ -181,14 +174,25 @@ fn given(cells: Vec<(Bytes, u32)>, cell_table: Option<Arc<[u32]>>) -> ShardCells
 }
 
 /// A record that is being read.
-struct Reader<'a> {
-    file: Arc<dyn DiskFile>,
-    source: Source,
-    salt: Salt,
-    entry: &'a Entry,
+pub(super) struct Reader<'a> {
+    pub(super) file: Arc<dyn DiskFile>,
+    pub(super) source: Source,
+    pub(super) salt: Salt,
+    pub(super) entry: &'a Entry,
 }
 
 impl Reader<'_> {
+    /// Reads and checks the requested cells.
+    pub(super) fn read(&self, read: &ShardRead) -> Result<ShardCells, Unreadable> {
+        if self.takes_one_piece(read) {
+            return self.whole(read);
+        }
+        let table = self.table(read);
+        let mut cells = Vec::new();
+        self.cells(self.range(read), &mut cells)?;
+        Ok(given(cells, table?))
+    }
+
     /// Whether the record is read completely, in one piece.
     fn takes_one_piece(&self, read: &ShardRead) -> bool {
         let shape = &self.entry.shape;
