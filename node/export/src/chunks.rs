@@ -1,0 +1,159 @@
+//! Where the stored bytes of chunks come from.
+
+use std::fmt::Debug;
+use std::ops::ControlFlow;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use cairn_data::chunk_reader::ChunkRow;
+use cairn_model::{ChunkId, DomainId, Incarnation, Sha256};
+use cairn_node::Fatal;
+use cairn_rpc::{ShardCells, ShardError, ShardRead};
+use cairn_storage_node::{OfflineDisk, OfflineShards, ScanEvent, ScanScope};
+use cairn_store::{LsmStore, OrderedStore};
+use cairn_wire::metadata as wire;
+
+use crate::overlay::Overlay;
+use crate::report::Report;
+use crate::scratch::{SMALL_STORE, Scratch};
+use crate::sources::{INDEX, SHARDS, Sources};
+
+/// The chunks that an export can read. All calls block.
+pub(crate) trait ChunkSource: Debug + Send + Sync {
+    /// Changes the row of a chunk if this source has the chunk in another form than the row says.
+    fn locate(&self, row: &mut wire::Chunk);
+
+    /// Reads verified cells of a shard.
+    fn read(&self, read: &ShardRead) -> Result<ShardCells, ShardError>;
+
+    /// Looks everywhere, because a chunk was not found. This may take long, and happens only once.
+    fn search(&self, report: &Report<'_>) -> Result<(), Fatal>;
+
+    /// Whether that search is complete.
+    fn has_searched(&self) -> bool;
+}
+
+/// The shards in data directories.
+#[derive(Debug)]
+pub(crate) struct DiskChunks {
+    shards: OfflineShards,
+    /// The folder of each disk.
+    folders: Vec<PathBuf>,
+    scratch: Scratch,
+    searched: OnceLock<Result<(), String>>,
+}
+
+impl DiskChunks {
+    /// Opens the disks, and scans the segments that their indexes do not cover.
+    pub(crate) fn open(
+        sources: &Sources,
+        scratch: &Scratch,
+        report: &Report<'_>,
+    ) -> Result<Self, Fatal> {
+        let (mut disks, mut folders) = (Vec::new(), Vec::new());
+        for dir in sources.dirs.iter().filter(|dir| dir.join(SHARDS).is_dir()) {
+            let folder = dir.join(SHARDS);
+            let index = scratch.open_store(&dir.join(INDEX), SMALL_STORE).ok();
+            let index = index.map(|store| Arc::new(store) as Arc<dyn OrderedStore>);
+            match OfflineDisk::open(Overlay::over(folder.clone(), scratch), index) {
+                Ok(disk) => {
+                    disks.push(disk);
+                    folders.push(folder);
+                }
+                Err(error) => {
+                    report.note(&format!("continuing without {}: {error}", folder.display()));
+                }
+            }
+        }
+        let scanned = LsmStore::open(scratch.unused_path(), SMALL_STORE);
+        let scanned = scanned.map_err(|error| scratch.failure(&error))?;
+        let chunks = Self {
+            shards: OfflineShards::new(disks, Arc::new(scanned)),
+            folders,
+            scratch: scratch.clone(),
+            searched: OnceLock::new(),
+        };
+        let scanned = chunks.scan(ScanScope::Unindexed, report);
+        scanned.map_err(|error| scratch.failure(&error))?;
+        Ok(chunks)
+    }
+
+    /// Scans all disks at the same time.
+    fn scan(&self, scope: ScanScope, report: &Report<'_>) -> Result<(), String> {
+        let scan_disk = |disk: usize, folder: &PathBuf| {
+            let folder = folder.display();
+            self.shards.scan(disk, scope, &|event| {
+                match event {
+                    ScanEvent::Scanned { left } => {
+                        report.status(|| {
+                            format!("scanning the shards, {left} segments left on a disk")
+                        });
+                    }
+                    ScanEvent::Unreadable(error) => report.note(&format!("{folder}/{error}")),
+                }
+                if report.has_stopped() {
+                    ControlFlow::Break(())
+                } else {
+                    ControlFlow::Continue(())
+                }
+            })
+        };
+        std::thread::scope(|threads| {
+            let folders = self.folders.iter().enumerate();
+            let start = |(disk, folder)| threads.spawn(move || scan_disk(disk, folder));
+            let scans: Vec<_> = folders.map(start).collect();
+            scans.into_iter().try_for_each(|scan| match scan.join() {
+                Ok(scanned) => scanned.map_err(|error| error.to_string()),
+                Err(panic) => std::panic::resume_unwind(panic),
+            })
+        })
+    }
+
+    fn adopt_successor(&self, row: &mut wire::Chunk) -> Option<()> {
+        let chunk = ChunkId {
+            domain: DomainId(row.domain),
+            sha256: Sha256(row.sha256.as_ref().try_into().ok()?),
+        };
+        let known = Incarnation::from_bytes(&row.incarnation)?;
+        let (incarnation, form) = self.shards.successor(chunk, known)?;
+        let successor = wire::Chunk {
+            incarnation: Bytes::copy_from_slice(&incarnation.to_bytes()),
+            coding: Some(form.coding.into()),
+            table_digest: Bytes::copy_from_slice(&form.table_digest?),
+            frame_ends: form.frame_ends,
+            ..row.clone()
+        };
+        ChunkRow::read(&successor).map(|_| *row = successor)
+    }
+}
+
+impl ChunkSource for DiskChunks {
+    fn locate(&self, row: &mut wire::Chunk) {
+        if self.has_searched() {
+            self.adopt_successor(row);
+        }
+    }
+
+    fn read(&self, read: &ShardRead) -> Result<ShardCells, ShardError> {
+        self.shards.read(read)
+    }
+
+    fn search(&self, report: &Report<'_>) -> Result<(), Fatal> {
+        let searched = self.searched.get_or_init(|| {
+            if !self.folders.is_empty() {
+                report.note("some shards were not found, so all segments are scanned");
+            }
+            self.scan(ScanScope::All, report)
+        });
+        // After an interrupted scan, no object may count as lost.
+        report.check_running()?;
+        searched
+            .clone()
+            .map_err(|error| self.scratch.failure(&error))
+    }
+
+    fn has_searched(&self) -> bool {
+        self.searched.get().is_some()
+    }
+}

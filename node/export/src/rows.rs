@@ -1,0 +1,312 @@
+//! Finds the newest intact state of the metadata.
+//!
+//! The copies of each voter are opened as its start would open them, and the voter whose log ends last is taken. If that
+//! does not prove that nothing is missing, every single copy, store and snapshot competes, and the report tells the time
+//! of the winner.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use cairn_metadata::journal::{Journal, JournalError};
+use cairn_metadata::mirror;
+use cairn_metadata::raft::{ForceError, OfflineRows, RaftSettings, look_at_log};
+use cairn_metadata::snapshot::Shelf;
+use cairn_model::limits;
+use cairn_node::Fatal;
+use cairn_objects::Timestamp;
+use cairn_storage_node::OfflineDisk;
+use cairn_store::View;
+use cairn_world::real::OsEntropy;
+use cairn_world::{Disk, Entropy, is_shortage};
+use tokio::runtime::Handle;
+
+use crate::backup;
+use crate::overlay::Overlay;
+use crate::report::Report;
+use crate::scratch::{METADATA_STORE, Scratch, ScratchStores, verify_tables};
+use crate::sources::{METADATA, SHARDS, Sources};
+
+type Error = Box<dyn std::error::Error>;
+
+/// The cluster and the node of a directory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Owner {
+    cluster: [u8; 16],
+    node: u64,
+}
+
+impl Owner {
+    /// Asks the journal and the shards, because a directory may have only one of them, or lost the other.
+    fn of(dir: &Path, scratch: &Scratch) -> Option<Self> {
+        let shards = Overlay::over(dir.join(SHARDS), scratch);
+        let of_shards = OfflineDisk::identity(shards.as_ref()).map(|identity| Self {
+            cluster: identity.cluster,
+            node: identity.node.0,
+        });
+        of_shards.or_else(|| {
+            let disk = Overlay::over(dir.join(METADATA), scratch);
+            let settings = Self::default().settings().journal;
+            disk.list(&settings.dir).ok()?;
+            // A journal names its owner when it refuses another one.
+            match Journal::open(disk, settings, &OsEntropy) {
+                Err(JournalError::Foreign { cluster, node }) => Some(Self {
+                    cluster: hex::decode(cluster).ok()?.try_into().ok()?,
+                    node,
+                }),
+                _ => None,
+            }
+        })
+    }
+
+    fn settings(self) -> RaftSettings {
+        let mut settings = RaftSettings::new(self.cluster, self.node).inline();
+        // Nothing is appended, so the journal needs neither a cache nor spare files.
+        settings.journal.cache_len = 0;
+        settings.journal.segments = 2;
+        settings
+    }
+}
+
+/// The metadata folders of each voter. Those with a store come first, because a start reads the first of equal copies.
+fn voters(sources: &Sources, scratch: &Scratch) -> Result<BTreeMap<Owner, Vec<PathBuf>>, Fatal> {
+    let owners = sources
+        .dirs
+        .iter()
+        .map(|dir| (dir, Owner::of(dir, scratch)));
+    let owners: Vec<(&PathBuf, Option<Owner>)> = owners.collect();
+    let mut known = owners
+        .iter()
+        .filter_map(|(dir, owner)| Some((dir, (*owner)?)));
+    let first = known.next();
+    if let Some((first_dir, first)) = first
+        && let Some((dir, _)) = known.find(|(_, owner)| owner.cluster != first.cluster)
+    {
+        let why = format!("it belongs to another store than {}", first_dir.display());
+        return Err(Fatal::new(dir.display(), why));
+    }
+    let usual = first.map(|(_, owner)| owner).unwrap_or_default();
+    let mut voters = BTreeMap::<Owner, Vec<PathBuf>>::new();
+    for (dir, owner) in &owners {
+        let folders = voters.entry(owner.unwrap_or(usual)).or_default();
+        folders.extend(Some(dir.join(METADATA)).filter(|folder| folder.is_dir()));
+        folders.sort_by_key(|folder| stores_in(folder).is_empty());
+    }
+    Ok(voters)
+}
+
+fn stores_in(folder: &Path) -> Vec<PathBuf> {
+    let entries = folder.read_dir().into_iter().flatten().flatten();
+    let stores = entries.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(b"gen-"));
+    stores.map(|entry| entry.path()).collect()
+}
+
+/// Whether one of the logs that were read has every acknowledged entry. That holds if the other voters are no majority.
+fn covers_every_majority(voters: &[u64], read: &BTreeSet<u64>) -> bool {
+    let unread = voters.iter().filter(|voter| !read.contains(voter)).count();
+    2 * unread <= voters.len()
+}
+
+/// Returns the rows of the backup if there is one, and otherwise those of the directories.
+pub(crate) fn open(
+    sources: &Sources,
+    scratch: &Scratch,
+    report: &Report<'_>,
+) -> Result<Arc<dyn View>, Fatal> {
+    let mut voters = voters(sources, scratch)?;
+    let time = |rows: &OfflineRows| Timestamp::from_millis(rows.time_ms).to_iso8601();
+    if let Some(path) = &sources.backup {
+        let (cluster, rows) = backup::open(path, scratch).map_err(|error| {
+            if is_shortage(&error) {
+                scratch.failure(&error)
+            } else {
+                Fatal::new(path.display(), error)
+            }
+        })?;
+        let is_foreign = |owner: &Owner| *owner != Owner::default() && owner.cluster != cluster;
+        if voters.keys().any(is_foreign) {
+            let why = "it is the backup of another store than that in the directories";
+            return Err(Fatal::new(path.display(), why));
+        }
+        let (path, time) = (path.display(), time(&rows));
+        report.note(&format!("{path} has the objects as they were at {time}"));
+        return Ok(rows.view.into());
+    }
+    voters.retain(|_, folders| !folders.is_empty());
+    let mut search = Search {
+        scratch,
+        best: None,
+        errors: Vec::new(),
+    };
+    let mut read = BTreeSet::new();
+    for (owner, folders) in &voters {
+        let names: Vec<_> = folders.iter().map(|dir| dir.to_string_lossy()).collect();
+        match search.offer(open_voter(*owner, folders, scratch))? {
+            None => drop(read.insert(owner.node)),
+            Some(error) => search.errors.push(format!("{}: {error}", names.join(", "))),
+        }
+    }
+    let is_complete = |rows: &mut OfflineRows| covers_every_majority(&rows.voters, &read);
+    if let Some(rows) = search.best.take_if(is_complete) {
+        for error in &search.errors {
+            report.note(&format!("using the other voters instead of {error}"));
+        }
+        return Ok(rows.view.into());
+    }
+    voters.retain(|owner, _| !read.contains(&owner.node));
+    let caveat = search.salvage(&voters)?;
+    let mut causes = search.errors;
+    let Some(rows) = search.best else {
+        let why = format!(
+            "{}. No part of the metadata can be used: add a backup from `cairn admin backup` to the directories",
+            causes.join("; ")
+        );
+        return Err(Fatal::new("export", why));
+    };
+    if rows.voters.len() > 1 || causes.is_empty() {
+        let all = rows.voters.len();
+        let read = rows.voters.iter().filter(|id| read.contains(id)).count();
+        causes.push(format!("the logs of only {read} of {all} voters were read"));
+    }
+    let (causes, time) = (causes.join("; "), time(&rows));
+    report.gap(&format!(
+        "{causes}. Changes after {time} may be missing{caveat}"
+    ));
+    Ok(rows.view.into())
+}
+
+/// Opens the copies of one voter, and applies its log.
+fn open_voter(owner: Owner, folders: &[PathBuf], scratch: &Scratch) -> Result<OfflineRows, Error> {
+    let settings = owner.settings();
+    let overlay = |folder: &PathBuf| Overlay::over(folder.clone(), scratch);
+    let disks: Vec<Arc<dyn Disk>> = folders.iter().map(overlay).collect();
+    let has_log = |disk: &&Arc<dyn Disk>| {
+        let files = disk.list(&settings.journal.dir).unwrap_or_default();
+        files.iter().any(|file| file != "lock")
+    };
+    // More copies than there are would be filled.
+    let copies = disks.iter().filter(has_log).count();
+    if copies == 0 {
+        return Err("the journal is missing or cannot be listed".into());
+    }
+    let mirrored = mirror::Folders {
+        log: settings.journal.dir.clone(),
+        snapshots: settings.snapshot_dir.clone(),
+    };
+    let ends = |disk| match look_at_log(&settings, disk, &OsEntropy) {
+        Ok(last) => Ok((last.term, last.index)),
+        Err(ForceError::Empty) => Ok((0, 0)),
+        Err(error) => Err(error.to_string()),
+    };
+    let entropy: Arc<dyn Entropy> = Arc::new(OsEntropy);
+    let copies = copies.min(limits::METADATA_COPIES);
+    let opened = mirror::open(&disks, mirrored, copies, &entropy, ends)?;
+    open_copy(owner, opened.disk, folders.get(opened.source), scratch)
+}
+
+fn open_copy(
+    owner: Owner,
+    disk: Arc<dyn Disk>,
+    folder: Option<&PathBuf>,
+    scratch: &Scratch,
+) -> Result<OfflineRows, Error> {
+    let (settings, stores) = (
+        owner.settings(),
+        ScratchStores::over(folder.cloned(), scratch),
+    );
+    let rows = OfflineRows::of_voter(&settings, disk, &OsEntropy, stores);
+    Ok(Handle::current().block_on(rows)?)
+}
+
+/// The newest state that was found so far.
+struct Search<'a> {
+    scratch: &'a Scratch,
+    best: Option<OfflineRows>,
+    /// Why voters could not be opened.
+    errors: Vec<String>,
+}
+
+impl Search<'_> {
+    /// Keeps the rows if they are the newest. Returns the error if there are none, unless it says nothing about the
+    /// source.
+    fn offer(&mut self, rows: Result<OfflineRows, Error>) -> Result<Option<Error>, Fatal> {
+        match rows {
+            Ok(rows) => {
+                if self
+                    .best
+                    .as_ref()
+                    .is_none_or(|best| best.position < rows.position)
+                {
+                    self.best = Some(rows);
+                }
+                Ok(None)
+            }
+            Err(error) if is_shortage(&error) => Err(self.scratch.failure(&error)),
+            Err(error) => Ok(Some(error)),
+        }
+    }
+
+    /// Tries the parts of voters that cannot be opened. Returns what the report must add about the result.
+    fn salvage(&mut self, voters: &BTreeMap<Owner, Vec<PathBuf>>) -> Result<&'static str, Fatal> {
+        for (owner, folders) in voters {
+            for folder in folders {
+                self.salvage_copy(*owner, folder)?;
+            }
+        }
+        if self.best.is_some() {
+            return Ok("");
+        }
+        for path in voters.values().flatten().flat_map(|dir| stores_in(dir)) {
+            let store = self.scratch.open_store(&path, METADATA_STORE);
+            let rows = store.map_err(Error::from);
+            self.offer(rows.and_then(|store| Ok(OfflineRows::of_store(&store)?)))?;
+        }
+        Ok(", and so may earlier changes, because a table is damaged")
+    }
+
+    fn salvage_copy(&mut self, owner: Owner, folder: &PathBuf) -> Result<(), Fatal> {
+        let scratch = self.scratch;
+        let overlay = || Overlay::over(folder.clone(), scratch);
+        self.offer(open_copy(owner, overlay(), Some(folder), scratch))?;
+        for path in stores_in(folder) {
+            let open = || {
+                let store = scratch.open_store(&path, METADATA_STORE)?;
+                verify_tables(&store)?;
+                Ok(OfflineRows::of_store(&store)?)
+            };
+            self.offer(open())?;
+        }
+        let shelf = Shelf::open(overlay(), &owner.settings().snapshot_dir, owner.cluster);
+        for snapshot in shelf.iter().flat_map(Shelf::snapshots) {
+            if snapshot.meta().position > self.best.as_ref().map(|best| best.position) {
+                let stores = ScratchStores::over(None, scratch);
+                let rows = OfflineRows::of_snapshot(&snapshot, Overlay::empty(scratch), stores);
+                self.offer(rows.map_err(Error::from))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_logs_are_complete_if_no_majority_is_without_them() {
+        for (voters, read, expected) in [
+            (1, &[1][..], true),
+            (1, &[], false),
+            (2, &[2], true),
+            (3, &[1], false),
+            (3, &[1, 7], false),
+            (3, &[1, 3], true),
+            (5, &[1, 2], false),
+            (5, &[1, 2, 5], true),
+        ] {
+            let voters: Vec<u64> = (1..=voters).collect();
+            let read = read.iter().copied().collect();
+            assert_eq!(covers_every_majority(&voters, &read), expected, "{read:?}");
+        }
+    }
+}
