@@ -1,0 +1,121 @@
+//! Writes the current versions of objects to plain files, from the directories of a stopped store.
+//!
+//! ```text
+//!   sources ─┬─> rows ──> listing ──┐
+//!            └─> chunks ────────────┴─> objects ──> folder ──> FOLDER/BUCKET/KEY
+//!                                       decodes, verifies      names: which path an object gets
+//!                                       and decrypts           report: what went wrong
+//! ```
+//!
+//! The rows are a [`cairn_store::View`] and the chunks a [`chunks::ChunkSource`], so the later steps do not depend on
+//! the kind of source.
+//!
+//! The metadata is opened by the code of a server's start, which writes. No file of a source is opened for writing:
+//! [`overlay`] and [`scratch`] redirect those writes to temporary files. `docs/runbooks/export.md` describes the command.
+
+mod backup;
+mod chunks;
+mod folder;
+mod listing;
+mod names;
+mod objects;
+mod overlay;
+mod report;
+mod rows;
+mod scratch;
+mod sources;
+
+use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex};
+
+use cairn_keys::MasterKey;
+use cairn_node::Fatal;
+use cairn_world::lock;
+
+use crate::chunks::DiskChunks;
+use crate::folder::{Failure, Folder};
+use crate::listing::Listed;
+use crate::objects::ObjectReader;
+use crate::report::Report;
+pub use crate::report::{ExportOutput, Summary, interruption};
+use crate::scratch::Scratch;
+use crate::sources::Sources;
+
+/// The objects that are exported at the same time. Most of their threads wait for a disk.
+const WORKERS: usize = 8;
+
+/// What to export, and where to.
+#[derive(Debug)]
+pub struct ExportSettings {
+    /// Data directories, metadata directories, and at most one backup of the metadata.
+    pub sources: Vec<PathBuf>,
+    /// The folder that gets the files. Its parent must exist.
+    pub folder: PathBuf,
+    /// The place of the temporary indexes, if that is not the folder.
+    pub scratch_dir: Option<PathBuf>,
+    /// The only bucket to export.
+    pub bucket: Option<String>,
+    /// The beginning of the keys to export.
+    pub prefix: String,
+    /// The master key that the operator has given.
+    pub master_key: Option<MasterKey>,
+}
+
+/// Runs an export, which ends early once `interrupted` is set. It blocks, and needs the context of a Tokio runtime.
+///
+/// # Errors
+/// The export cannot begin or continue. Objects that cannot be exported are in the [`Summary`] instead.
+pub fn export(
+    settings: &ExportSettings,
+    output: &dyn ExportOutput,
+    interrupted: &AtomicBool,
+) -> Result<Summary, Fatal> {
+    let sources = Sources::open(&settings.sources, output)?;
+    for written in std::iter::once(&settings.folder).chain(&settings.scratch_dir) {
+        sources.check_apart(written)?;
+    }
+    let folder = Folder::open(&settings.folder)?;
+    let elsewhere = settings.scratch_dir.as_deref().map(Folder::open);
+    let elsewhere = elsewhere.transpose()?;
+    let scratch = Scratch::new(elsewhere.as_ref().unwrap_or(&folder).temporary())?;
+    let report = Report::new(output, &folder, interrupted);
+
+    output.status("reading the metadata");
+    let rows = rows::open(&sources, &scratch, &report)?;
+    let listing = listing::list(rows.as_ref(), settings.bucket.as_deref(), &settings.prefix)?;
+    let master_key = sources.master_key(settings.master_key.as_ref(), rows.as_ref())?;
+    let chunks = Arc::new(DiskChunks::open(&sources, &scratch, &report)?);
+    let reader = ObjectReader::new(Arc::clone(&rows), chunks, master_key);
+
+    let listing = Mutex::new(listing);
+    let next = || lock(&listing).next();
+    std::thread::scope(|threads| {
+        for _ in 0..WORKERS {
+            threads.spawn(|| {
+                while !report.has_stopped()
+                    && let Some(listed) = next()
+                {
+                    match listed {
+                        Ok(listed) => export_object(&listed, &reader, &folder, &report),
+                        Err(gap) => report.gap(&gap),
+                    }
+                }
+            });
+        }
+    });
+    report.finish()
+}
+
+fn export_object(listed: &Listed, reader: &ObjectReader, folder: &Folder, report: &Report<'_>) {
+    let place = || folder.place(&listed.file(), &reader.content(listed, report));
+    let had_searched = reader.chunks().has_searched();
+    let mut placed = place();
+    if matches!(placed, Err(Failure::Lost)) && !had_searched {
+        placed = match reader.chunks().search(report) {
+            Ok(()) => place(),
+            Err(error) => Err(Failure::Fatal(error)),
+        };
+    }
+    report.object(listed, placed);
+}
