@@ -7,6 +7,7 @@ mod bucket_snapshots;
 mod codings;
 mod console;
 mod cp;
+mod export;
 mod find;
 mod import;
 mod import_all;
@@ -55,6 +56,7 @@ pub(crate) use console::ConsoleArgs;
 pub(crate) use cp::{
     AccessArgs, CpArgs, LsArgs, MvArgs, OutputArgs, Place, SyncArgs, TransferArgs,
 };
+pub(crate) use export::ExportArgs;
 pub(crate) use find::{DuArgs, FindArgs, SearchArgs};
 pub(crate) use import::{ImportArgs, ImportIamArgs, MissingKeys};
 pub(crate) use jobs::{JobArgs, JobCommand, Keys, Location, Operation, Versions};
@@ -94,6 +96,9 @@ pub(crate) enum Command {
     RootKeys(RootKeysArgs),
     /// Recover a cluster from a metadata backup, or from one surviving voter after losing quorum
     Restore(RestoreArgs),
+    /// Write the objects of a stopped or damaged store to plain files, without a server. Exits with 1 if any object is
+    /// missing or renamed
+    Export(ExportArgs),
     /// Check the health of a running process. Exits with 1 and prints the reason if the process is unhealthy
     Health(HealthArgs),
     /// Check that this machine can run Cairn: clock, ports, disks and limits. Exits with 1 if a check fails

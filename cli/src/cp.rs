@@ -25,7 +25,7 @@ use self::connection::SignedLine;
 pub(crate) use self::find::{find, show_sizes};
 pub(crate) use self::ls::list;
 pub(crate) use self::mv::rename;
-use self::output::TerminalOutput;
+pub(crate) use self::output::TerminalOutput;
 use crate::admin::printable;
 use crate::args::{AccessArgs, CpArgs, Place, SyncArgs, TransferArgs};
 use crate::{Fatal, console};

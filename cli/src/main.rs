@@ -12,6 +12,7 @@ mod cp;
 mod dev;
 mod directories;
 mod doctor;
+mod export;
 mod health;
 mod log_files;
 mod log_filter;
@@ -66,6 +67,7 @@ fn main() -> ExitCode {
         Command::Token(arguments) => block_on(token::run(arguments)),
         Command::RootKeys(arguments) => block_on(token::root_keys(arguments)),
         Command::Restore(arguments) => restore::run(&arguments),
+        Command::Export(arguments) => block_on(export::run(arguments)),
         Command::Health(arguments) => health::run(&arguments),
         Command::Doctor(arguments) => doctor::run(&arguments),
         Command::Profile(arguments) => profile::run(&arguments),
@@ -107,7 +109,10 @@ fn prepare(command: &Command) -> Result<(), Fatal> {
     {
         console::detach().map_err(|error| Fatal::new("the log", error))?;
     }
-    console::init_logs(matches!(command, Command::Server(server) if server.json))?;
+    // An export runs the code of a start on copies. Its log would tell of repairs that do not happen to the store.
+    if !matches!(command, Command::Export(_)) || std::env::var_os(log_filter::VARIABLE).is_some() {
+        console::init_logs(matches!(command, Command::Server(server) if server.json))?;
+    }
     dev::follow_parent()?;
     command.install_proxy()
 }

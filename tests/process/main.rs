@@ -16,6 +16,7 @@ mod disk_full;
 mod drain;
 mod encrypted_objects;
 mod etags;
+mod export;
 mod fast_dirs;
 mod flush_before_answer;
 mod flush_fails;

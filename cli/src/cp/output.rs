@@ -17,7 +17,7 @@ enum StatusStyle {
 }
 
 #[derive(Default)]
-pub(super) struct TerminalOutput {
+pub(crate) struct TerminalOutput {
     style: StatusStyle,
     lists_changes: bool,
     is_dry: bool,
@@ -33,7 +33,7 @@ impl TerminalOutput {
     }
 
     /// Returns an output that lists each change, unless it is quiet.
-    pub(super) fn of_changes(args: &OutputArgs) -> Self {
+    pub(crate) fn of_changes(args: &OutputArgs) -> Self {
         let style = if std::io::stderr().is_terminal() && !args.quiet && !args.no_progress {
             StatusStyle::LastLine
         } else if args.progress {
@@ -48,7 +48,7 @@ impl TerminalOutput {
         }
     }
 
-    pub(super) fn clear_status(&self) {
+    pub(crate) fn clear_status(&self) {
         if self.style == StatusStyle::LastLine {
             console::status("");
         }

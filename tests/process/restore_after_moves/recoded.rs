@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::server::{backup_of, restore_backup};
 use super::{admin, admin_until, await_thaw, fill, json};
+use crate::export::Exported;
 
 const DIRECTORIES: usize = 4;
 
@@ -86,6 +87,9 @@ fn compressed_chunks_are_recoded_adopted_after_a_restore_and_repaired() {
     server.stop();
 
     site.directories.pop();
+    let current = Exported::of(&site.directories, &[]).sums;
+    let with_backup = [&site.directories[..], &[backup_of(&site).into()]].concat();
+    assert!(!current.is_empty() && Exported::of(&with_backup, &[]).sums == current);
     site.directories.push(site.home().join("replacement"));
     restore_backup(&site);
     let server = site.launch();
