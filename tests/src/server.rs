@@ -118,6 +118,14 @@ impl Site {
         String::from_utf8_lossy(&printed).into_owned()
     }
 
+    /// Discards the output of earlier servers.
+    ///
+    /// # Panics
+    /// The file with the output cannot be written.
+    pub fn clear_output(&self) {
+        File::create(&self.log).expect("the log file is writable");
+    }
+
     /// Waits until the output contains `text`, and returns all of it. A running server writes its output in the background,
     /// so a line can arrive after the response that it describes.
     ///
@@ -429,7 +437,7 @@ fn show_output(mut command: Command) {
 
 /// Removes the environment variables that would configure a server. The server may use the whole disk except for
 /// two segments, so that a test does not depend on the free space of the machine.
-pub(crate) fn without_settings(command: &mut Command) {
+pub fn without_settings(command: &mut Command) {
     for name in [
         "CAIRN_ROOT_ACCESS_KEY",
         "CAIRN_ROOT_SECRET_KEY",
