@@ -12,6 +12,7 @@ mod closed_world;
 mod console;
 mod constant_memory;
 mod credentials;
+mod damage_sweep;
 mod disk_full;
 mod drain;
 mod encrypted_objects;

@@ -39,6 +39,7 @@
 //! - `CAIRN_CLIENTS`: the folder in which `cargo xtask clients` installs pip packages.
 //! - `CAIRN_CONFORMANCE`: the folder with the runner and the settings of the public S3 suite.
 //! - `CAIRN_SEED`: repeats a run with this seed.
+//! - `CAIRN_SWEEP`: limits the long damage sweeps to the cases whose names contain one of its comma-separated texts.
 //! - `CAIRN_LONG`: runs longer.
 //! - `CAIRN_PICTURES`: the folder to which the test of the web console writes the pictures of the manual.
 //! - `CI`: if `true`, missing clients and tools are failures.

@@ -81,6 +81,18 @@ pub(super) const PARTS: &[Part] = &[
             "cairn-tests/process::sites::",
         ],
     ),
+    part(
+        "damage-1",
+        &["cairn-tests/process::damage_sweep::one_directory"],
+    ),
+    part(
+        "damage-2",
+        &["cairn-tests/process::damage_sweep::two_directories"],
+    ),
+    part(
+        "damage-4",
+        &["cairn-tests/process::damage_sweep::four_directories"],
+    ),
     part("clusters", &["cairn-tests/cluster::"]),
     Part {
         repeated: &[
