@@ -1,9 +1,9 @@
 //! `cairn restore`: the offline commands after a disaster, described in `docs/internals/restore.md`.
 
-use cairn_node::restore::{Clock, LogPosition, Restored};
-use cairn_node::{damaged_metadata, master_key, restore};
 mod absent;
 
+use cairn_node::restore::{Clock, LogPosition, Restored};
+use cairn_node::{damaged_metadata, master_key, restore};
 
 use crate::args::RestoreArgs;
 use crate::{Fatal, console};
@@ -43,16 +43,13 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
         Clock::MustBeRight
     };
     let (generation, key) = (args.generation, key.as_ref());
-    let end = match &args.backup {
-        Some(backup) => restore::from_backup(dir, backup, generation, key, clock)?,
-        None => told(restore::restore_cluster(dir, generation, key, clock)?),
     let (end, absent_disks) = match &args.backup {
         Some(backup) => {
             let restored = restore::from_backup(dir, backup, generation, key, clock)?;
             (restored.end, restored.absent_disks)
         }
         None => (
-            restore::restore_cluster(dir, generation, key, clock)?,
+            told(restore::restore_cluster(dir, generation, key, clock)?),
             Vec::new(),
         ),
     };

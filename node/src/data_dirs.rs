@@ -41,8 +41,8 @@ use crate::member::{World, node_dir};
 use crate::server::cluster::default_coding;
 use index_dirs::SegmentIndex;
 
-pub(crate) use metadata_dirs::{MetadataDirs, folders, has_log, has_metadata, stores_in};
 pub(crate) use index_dirs::has_index_of;
+pub(crate) use metadata_dirs::{MetadataDirs, folders, has_log, has_metadata, stores_in};
 
 /// Subdirectory for metadata: journal, ordered stores, snapshots.
 pub(crate) const METADATA: &str = "metadata";

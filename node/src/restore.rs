@@ -8,8 +8,8 @@
 //!   look              the end of a voter's log, to choose the voter that has the most
 //! ```
 
-mod salvage;
 mod backup_target;
+mod salvage;
 
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};

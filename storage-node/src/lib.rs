@@ -40,5 +40,7 @@ pub use node::{
 };
 pub use rebuild::Rebuilder;
 pub use settings::{Drive, Settings, SettingsError};
-pub use volume::{Damage, IndexEngine, OpenError, ScrubCounts, VolumeIdentity, read_fence, restore_identity};
 pub use volume::offline::{OfflineDisk, OfflineShards, ScanEvent, ScanScope};
+pub use volume::{
+    Damage, IndexEngine, OpenError, ScrubCounts, VolumeIdentity, read_fence, restore_identity,
+};
