@@ -11,13 +11,14 @@ use cairn_world::{Disk, Entropy, WallMillis};
 
 use super::errors::OpenError;
 use super::generations::{Generations, StoreFactory};
+use super::opening::{self, Opened};
 use super::settings::RaftSettings;
 use super::stores::Stores;
 use super::types::entry_in;
-use super::{LogPosition, StateMachine as _, checkpoints, conflicts, rebuild, rows};
+use super::{LogPosition, StateMachine as _, checkpoints, rebuild, rows};
 use crate::journal::Journal;
 use crate::service::Machine;
-use crate::snapshot::{Shelf, SnapshotHandle};
+use crate::snapshot::SnapshotHandle;
 
 /// Bytes of the log that are applied with one batch.
 const REPLAY_BYTES: usize = 256 << 10;
@@ -47,11 +48,13 @@ impl OfflineRows {
         entropy: &dyn Entropy,
         stores: Arc<dyn StoreFactory>,
     ) -> Result<Self, OpenError> {
-        let journal = Journal::open(disk.clone(), settings.journal.clone(), entropy)?;
-        let shelf = Shelf::open(disk.clone(), &settings.snapshot_dir, settings.cluster_id)?;
-        conflicts::resolve(&journal, &shelf).await?;
-        let mut generations = Generations::open(disk, &settings.pointer, stores)?;
-        let (store, proof) = rebuild::open_store(&journal, &shelf, &mut generations)?;
+        let Opened {
+            journal,
+            shelf,
+            generations,
+            store,
+            proof,
+        } = opening::open(settings, &disk, entropy, &stores).await?;
         Machine.reset(store.view().as_ref())?;
         let stores = Stores::new(store.clone(), proof, generations, shelf, settings)?;
         replay(&journal, &stores)?;

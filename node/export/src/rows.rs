@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use cairn_metadata::journal::{Journal, JournalError};
+use cairn_metadata::journal::{self, JournalError};
 use cairn_metadata::mirror;
 use cairn_metadata::raft::{ForceError, OfflineRows, RaftSettings, look_at_log};
 use cairn_metadata::snapshot::Shelf;
@@ -47,15 +47,8 @@ impl Owner {
         of_shards.or_else(|| {
             let disk = Overlay::over(dir.join(METADATA), scratch);
             let settings = Self::default().settings().journal;
-            disk.list(&settings.dir).ok()?;
-            // A journal names its owner when it refuses another one.
-            match Journal::open(disk, settings, &OsEntropy) {
-                Err(JournalError::Foreign { cluster, node }) => Some(Self {
-                    cluster: hex::decode(cluster).ok()?.try_into().ok()?,
-                    node,
-                }),
-                _ => None,
-            }
+            let (cluster, node) = journal::owner(disk.as_ref(), &settings)?;
+            Some(Self { cluster, node })
         })
     }
 
@@ -193,9 +186,13 @@ fn open_voter(owner: Owner, folders: &[PathBuf], scratch: &Scratch) -> Result<Of
         log: settings.journal.dir.clone(),
         snapshots: settings.snapshot_dir.clone(),
     };
+    let complete = mirror::complete_copies(&disks, &mirrored)?;
+    let complete = complete.iter().filter_map(|at| disks.get(*at).cloned());
+    journal::mend(&complete.collect::<Vec<_>>(), &settings.journal)?;
     let ends = |disk| match look_at_log(&settings, disk, &OsEntropy) {
         Ok(last) => Ok((last.term, last.index)),
-        Err(ForceError::Empty) => Ok((0, 0)),
+        // Opening a damaged journal decides whether anything is missing.
+        Err(ForceError::Empty | ForceError::Journal(JournalError::Damaged { .. })) => Ok((0, 0)),
         Err(error) => Err(error.to_string()),
     };
     let entropy: Arc<dyn Entropy> = Arc::new(OsEntropy);

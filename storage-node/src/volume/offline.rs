@@ -24,11 +24,10 @@ use cairn_world::{Disk, DiskFile, lock};
 use super::files::{self, Files};
 use super::index::{Entry, Index};
 use super::read::Reader;
-use super::span::{self, Source};
-use super::{Item, Place, Scanner, VolumeIdentity, identity};
+use super::span::Source;
+use super::{Item, Place, Scanner, VolumeIdentity, identity, salt};
 use crate::format::fields::Fields;
-use crate::format::{Salt, SegmentHeader, Shape};
-use crate::tuning::UNIT_U64;
+use crate::format::{Salt, Shape};
 
 /// The open segment files of one disk.
 const FILES_OPEN: usize = 16;
@@ -102,11 +101,11 @@ impl OfflineDisk {
     }
 
     fn salt(&self, number: u64, file: &dyn DiskFile) -> Option<Salt> {
-        let unit = span::read(file, 0, UNIT_U64, Source::Disk).ok();
-        match unit.and_then(|unit| SegmentHeader::decode(&unit)) {
-            Some(header) => Some(header.salt),
-            None => self.indexed.get(&number).copied(),
-        }
+        let header = salt::read_header(file).ok().flatten();
+        header
+            .map(|header| header.salt)
+            .or_else(|| self.indexed.get(&number).copied())
+            .or_else(|| salt::of_first_unit(file).ok().flatten())
     }
 
     /// Passes the records of a segment to `found`, until that fails.
