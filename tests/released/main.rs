@@ -27,6 +27,7 @@ mod release;
 mod replication;
 mod row_versions;
 mod safe_merges;
+mod salvage;
 mod sites;
 mod stored;
 mod versions;
