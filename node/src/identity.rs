@@ -13,8 +13,10 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use cairn_model::NodeId;
+use cairn_storage_node::VolumeIdentity;
 use cairn_world::Entropy;
 
+use crate::data_dirs::SHARDS;
 use crate::member::node_dir;
 use crate::{Fatal, files, new_store};
 use file::{FileState, read};
@@ -197,18 +199,29 @@ pub(crate) fn is_taken(dir: &Path) -> Result<bool, Fatal> {
     Ok(read(dir)?.is_some())
 }
 
-/// The directories that belong to the same process as `dir`. A copy in another place has none.
+/// The directories that belong to the same process as `dir`. A copy of a store also lists the directories of the original,
+/// which must never be taken for its own. So only directories that list each other count, and none if a disk appears twice.
 pub(crate) fn siblings(dir: &Path) -> Vec<PathBuf> {
     let Ok(Some(own)) = read(dir) else {
         return Vec::new();
     };
-    let all = seen(&[dir.to_path_buf()]).unwrap_or_default();
-    if !all.contains(&place(dir)) {
-        return Vec::new();
+    let listed_in = |dir: &Path| seen(&[dir.to_path_buf()]).unwrap_or_default();
+    let is_sibling = |other: &PathBuf| {
+        matches!(read(other), Ok(Some(found)) if found == own)
+            && listed_in(other).contains(&place(dir))
+    };
+    let siblings: Vec<PathBuf> = listed_in(dir).into_iter().filter(is_sibling).collect();
+    let places: BTreeSet<PathBuf> = siblings.iter().map(|dir| place(dir)).collect();
+    let mut disks = BTreeSet::new();
+    let are_distinct = places
+        .iter()
+        .filter_map(|dir| VolumeIdentity::read(&dir.join(SHARDS)))
+        .all(|identity| disks.insert(identity.disk));
+    if are_distinct && places.contains(&place(dir)) {
+        siblings
+    } else {
+        Vec::new()
     }
-    all.into_iter()
-        .filter(|other| matches!(read(other), Ok(Some(found)) if found == own))
-        .collect()
 }
 
 /// `dir`, and then the other directories of the same process.

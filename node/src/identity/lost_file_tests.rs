@@ -9,7 +9,7 @@ use cairn_store::MemoryStore;
 use cairn_world::real::{OsEntropy, RealDisk};
 
 use super::*;
-use crate::data_dirs::{METADATA, SHARDS};
+use crate::data_dirs::METADATA;
 use crate::fast_dirs::{self, FastDirs};
 use crate::settings::{FastDirChoice, FastDirSettings};
 use crate::start_check;
@@ -203,4 +203,28 @@ fn the_files_of_a_fast_directory_are_rebuilt() {
         }
     }
     assert!(kept_aside(&mark) && kept_aside(&note));
+}
+
+#[test]
+fn a_copy_of_a_store_never_takes_the_directories_of_the_original() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path().canonicalize().unwrap();
+    let dirs = |name: &str| ["d0", "d1"].map(|dir| root.join(name).join(dir));
+    let copy = |from: &str, to: &str| {
+        let mut cp = std::process::Command::new("cp");
+        let status = cp.current_dir(&root).args(["-a", from, to]).status();
+        assert!(status.unwrap().success());
+    };
+    let siblings_in = |name: &str| siblings(&dirs(name)[0]);
+    store(&root.join("first"), 2);
+    copy("first", "second");
+    assert!(siblings_in("second").is_empty());
+    Directories::open(&dirs("second"), &OsEntropy).unwrap();
+    assert_eq!(siblings_in("first"), dirs("first"));
+    assert_eq!(siblings_in("second"), dirs("second"));
+
+    // Now both stores list all four directories.
+    std::fs::remove_dir_all(root.join("first")).unwrap();
+    copy("second", "first");
+    assert!(siblings_in("first").is_empty() && siblings_in("second").is_empty());
 }
