@@ -706,8 +706,8 @@ pub(crate) struct RestoreArgs {
     /// First data directory of a stopped voter, or a copy of it. All other voters must be stopped permanently: two
     /// clusters running on the same data would destroy each other's writes
     pub(crate) dir: PathBuf,
-    /// Minimum generation number of the restored cluster. Defaults to the directory's generation plus one. If this
-    /// backup has been restored before, choose a number higher than every generation used since
+    /// Minimum generation number of the restored cluster. Defaults to one above those of the metadata and of this
+    /// server's disks. If other disks have seen a later restore, choose a number higher than every generation used since
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(crate) generation: u16,
     /// Restore the metadata from this file or directory, written by `cairn admin backup`, instead of using the voter's

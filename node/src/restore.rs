@@ -62,8 +62,8 @@ pub fn look(dir: &Path) -> Result<LogPosition, Fatal> {
 }
 
 /// Turns a stopped voter into the only voter of its cluster. The cluster begins the next generation, or `generation` if
-/// that is higher. Damaged metadata is salvaged as far as it is intact. `key` is the master key of an operator. It is compared with
-/// the check value in the backup, and not stored.
+/// that is higher. Damaged metadata is salvaged as far as it is intact. `key` is the master key of an operator. It is
+/// compared with the check value in the backup, and not stored.
 ///
 /// # Errors
 /// A directory that is not a voter's, is in use, or has no log; a master key that is missing or that of another cluster.
@@ -111,6 +111,9 @@ pub fn from_backup(
         }
         Stopped::with_identity(dir, directories.clone(), || Ok(old.clone()))?.check_unused()?;
     }
+    // Disks reject the writes of a generation below their fence, which an earlier restore has raised.
+    let fence = salvage::highest_fence(&identity::with_siblings(dir));
+    let generation = generation.max(fence.saturating_add(1));
     let (unpacked, is_new) = (dir.join(UNPACKED), !dir.exists());
     let mut node = Stopped::create(dir, directories.clone(), &unpacked)?;
     let made = node.unpack(backup).and_then(|()| {

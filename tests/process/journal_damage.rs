@@ -13,6 +13,7 @@ use cairn_tests::random::{self, Random};
 use cairn_tests::s3::{self, make_bucket, must_put};
 use cairn_tests::server::Site;
 use cairn_tests::skip::long_run;
+use cairn_tests::tools::must_run;
 use cairn_tests::{binary, damage};
 
 const BUCKET: &str = "judged";
@@ -124,6 +125,9 @@ fn a_truncated_journal_is_salvaged_with_the_command_that_the_start_and_doctor_na
     let site = Site::new(2);
     put_and_stop(&site, "one");
     let first = &site.directories[..1];
+    let (server, backup) = (site.start(), site.home().join("backup"));
+    must_run(server.admin(&["backup"]).arg(&backup));
+    server.stop();
     // The part of the history that the journal loses includes a restore.
     assert!(run(&["restore", "--generation", "7"], first).0);
     put_and_stop(&site, "two");
@@ -154,6 +158,12 @@ fn a_truncated_journal_is_salvaged_with_the_command_that_the_start_and_doctor_na
         fences.iter().any(|name| name == "fence-00009"),
         "{fences:?}"
     );
+
+    // The disks would reject the writes of the generation after that of the backup.
+    let (is_done, said) = run(&["restore", "--backup"], &[backup, first[0].clone()]);
+    assert!(is_done, "{said}");
+    put_and_stop(&site, "three");
+    must_have(&site, &["one", "three"]);
 }
 
 /// Writes and deletes small and large objects, and kills the server.

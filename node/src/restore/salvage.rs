@@ -142,18 +142,19 @@ fn damage_of(assessment: &Assessment) -> Result<Option<(String, Option<Loss>)>, 
     }
 }
 
-/// A generation that the lost part of the history cannot have used, even if it included a restore. Every disk records the
-/// highest generation that it has heard of, and the next one may have run for a moment before the disks heard of it.
+/// A generation that the lost part of the history cannot have used, even if it included a restore. The generation after the
+/// highest fence may have run for a moment before the disks heard of it.
 fn unused_generation(data: &[PathBuf]) -> u16 {
+    highest_fence(data).saturating_add(2)
+}
+
+/// The highest generation that the disks in these data directories have heard of.
+pub(super) fn highest_fence(data: &[PathBuf]) -> u16 {
     let fence = |dir: &PathBuf| {
         let disk = RealDisk::open(dir.join(SHARDS)).ok()?;
         cairn_storage_node::read_fence(&disk).ok()
     };
-    data.iter()
-        .filter_map(fence)
-        .max()
-        .unwrap_or(0)
-        .saturating_add(2)
+    data.iter().filter_map(fence).max().unwrap_or(0)
 }
 
 /// Preserves the metadata of a directory in a new folder beside it.
