@@ -21,7 +21,7 @@ use cairn_world::real::RealDisk;
 use crate::data_dirs::{self, METADATA, StoreGenerations, StoreIn};
 use crate::identity::{self, Directories};
 use crate::member::node_dir::{NodeDir, State};
-use crate::{Fatal, fast_dirs, server};
+use crate::{Fatal, fast_dirs, files, server};
 
 /// The folder beside the metadata in which a store is opened for an examination.
 const EXAMINED: &str = "metadata-examined";
@@ -250,6 +250,13 @@ pub(crate) fn refusal(error: &OpenError, source: &Path, dir: &Path) -> Fatal {
 }
 
 fn advice(damage: &Damage, dir: &Path) -> String {
+    let all = identity::with_siblings(dir);
+    let all: Vec<String> = all.iter().map(|dir| shell_word(dir)).collect();
+    // An export also reads damaged tables, from which no store can continue.
+    let export = format!(
+        "Before that, `cairn export {} --to cairn-export` can save the readable objects as files",
+        all.join(" ")
+    );
     let (cause, dir) = (&damage.cause, shell_word(dir));
     match (
         damage.remedy,
@@ -259,11 +266,11 @@ fn advice(damage: &Damage, dir: &Path) -> String {
             "{cause}. This voter cannot prove that it still has its vote and all entries that it acknowledged, so it stays out of the cluster. While the other voters have a quorum, they have everything: replace this machine as the runbook \"Damaged metadata\" describes. Otherwise follow the runbook \"Lost quorum\""
         ),
         (Remedy::Salvage, Some(loss)) => format!(
-            "{cause}. {}. To continue from what is intact and keep the damaged files, run `cairn restore {dir}`, with --master-key-file if the server has that option",
+            "{cause}. {}. To continue from what is intact and keep the damaged files, run `cairn restore {dir}`, with --master-key-file if the server has that option. {export}",
             describe(loss)
         ),
         (Remedy::Salvage | Remedy::Backup, _) => format!(
-            "{cause}. No usable state is left here, but the objects are still in the shards. If this is the only voter, restore a backup of the metadata: `cairn restore --backup BACKUP {dir}`"
+            "{cause}. No usable state is left here, but the objects are still in the shards. If this is the only voter, restore a backup of the metadata: `cairn restore --backup BACKUP {dir}`. {export}"
         ),
     }
 }
@@ -283,13 +290,7 @@ pub fn describe(loss: &Loss) -> String {
 /// The absolute path, in quotes if a shell needs them.
 fn shell_word(dir: &Path) -> String {
     let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.to_path_buf());
-    let text = absolute.display().to_string();
-    let is_plain = |one: char| one.is_ascii_alphanumeric() || "/._-+:,@".contains(one);
-    if text.chars().all(is_plain) {
-        text
-    } else {
-        format!("'{}'", text.replace('\'', r"'\''"))
-    }
+    files::pasteable(&absolute)
 }
 
 #[cfg(test)]
@@ -317,6 +318,7 @@ mod tests {
             "{salvage}"
         );
         assert!(salvage.contains("after 1970-01-01T00:00:01.000Z may be missing"));
+        assert!(salvage.contains("`cairn export '/it"));
         assert!(told(Remedy::Salvage, false).contains("--backup"));
         assert!(!told(Remedy::Replace, true).contains("cairn restore"));
     }

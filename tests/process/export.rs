@@ -388,6 +388,31 @@ fn damaged_tables_are_rebuilt_outside_of_the_store() {
 }
 
 #[test]
+fn the_entries_before_a_lost_part_of_the_journal_are_exported() {
+    let site = Site::new(1);
+    let server = site.start();
+    let mut objects = Sums::new();
+    make_bucket(&server.client, "plain");
+    put(&server.client, &mut objects, "plain/before", SHARDED, &[]);
+    put(&server.client, &mut Sums::new(), "plain/lost", INLINE, &[]);
+    server.kill_nine();
+    let metadata = site.directories[0].join("metadata");
+    fs::remove_dir_all(metadata.join("gen-1")).expect("the store exists");
+    let segment = metadata.join("journal/segment-000001");
+    let mut log = fs::read(&segment).expect("the segment is readable");
+    let lost = log.windows(4).position(|bytes| bytes == b"lost");
+    log.truncate(lost.expect("the log has the key"));
+    fs::write(segment, log).expect("the segment is writable");
+    let exported = Exported::of(&site.directories, &[]);
+    assert!(exported.sums == objects, "{}", exported.said);
+    assert!(
+        exported.said.contains("may be missing"),
+        "{}",
+        exported.said
+    );
+}
+
+#[test]
 fn a_cluster_of_the_first_release_is_exported_without_two_of_its_nodes() {
     let release = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/2e85582");
     let home = tempfile::tempdir().expect("the folder is created");

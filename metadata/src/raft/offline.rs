@@ -12,6 +12,7 @@ use cairn_world::{Disk, Entropy, WallMillis};
 use super::errors::OpenError;
 use super::generations::{Generations, StoreFactory};
 use super::opening::{self, Opened};
+use super::salvage::Assessment;
 use super::settings::RaftSettings;
 use super::stores::Stores;
 use super::types::entry_in;
@@ -59,6 +60,21 @@ impl OfflineRows {
         let stores = Stores::new(store.clone(), proof, generations, shelf, settings)?;
         replay(&journal, &stores)?;
         Self::of_store(store.as_ref())
+    }
+
+    /// Like [`OfflineRows::of_voter`], with the state from which `cairn restore` would continue. Later changes are missing.
+    ///
+    /// # Errors
+    /// No state is left, or the files cannot be accessed.
+    #[boxed]
+    pub async fn of_damaged_voter(
+        settings: &RaftSettings,
+        disk: Arc<dyn Disk>,
+        entropy: &dyn Entropy,
+        stores: Arc<dyn StoreFactory>,
+    ) -> Result<Self, OpenError> {
+        Assessment::new(settings, &disk, &stores)?.cut_log(entropy)?;
+        Self::of_voter(settings, disk, entropy, stores).await
     }
 
     /// Creates a store with the rows of a snapshot. `disk` gets the file that names the store.

@@ -297,6 +297,16 @@ impl Assessment {
         self.continue_with(log, entropy).map(|()| end)
     }
 
+    /// Ends the log after the last intact entry. This forgets acknowledged changes without a new generation, so the files
+    /// must be a copy that no member ever runs with.
+    pub(super) fn cut_log(self, entropy: &dyn Entropy) -> Result<(), OpenError> {
+        let log = NewLog {
+            committed: self.best.position,
+            ..self.intact_log()
+        };
+        self.continue_with(log, entropy)
+    }
+
     /// A term above those of the files, and of the groups that are known to be lost.
     fn unused_term(&self) -> u64 {
         self.top_term + self.survey.lost_groups + 1

@@ -215,6 +215,14 @@ fn open_copy(
     Ok(Handle::current().block_on(rows)?)
 }
 
+/// Applies the log of one copy as far as it is intact.
+fn open_damaged_copy(owner: Owner, folder: &Path, scratch: &Scratch) -> Result<OfflineRows, Error> {
+    let (settings, disk) = (owner.settings(), Overlay::over(folder.to_owned(), scratch));
+    let stores = ScratchStores::over(Some(folder.to_owned()), scratch);
+    let rows = OfflineRows::of_damaged_voter(&settings, disk, &OsEntropy, stores);
+    Ok(Handle::current().block_on(rows)?)
+}
+
 /// The newest state that was found so far.
 struct Search<'a> {
     scratch: &'a Scratch,
@@ -250,13 +258,24 @@ impl Search<'_> {
                 self.salvage_copy(*owner, folder)?;
             }
         }
-        if self.best.is_some() {
+        let has_intact_base = self.best.is_some();
+        for (owner, folders) in voters {
+            for folder in folders {
+                self.offer(open_damaged_copy(*owner, folder, self.scratch))?;
+            }
+        }
+        if has_intact_base {
             return Ok("");
         }
+        // The beginning of a log alone can be far older than the damaged tables.
+        let of_log = self.best.as_ref().map(|best| best.position);
         for path in voters.values().flatten().flat_map(|dir| stores_in(dir)) {
             let store = self.scratch.open_store(&path, METADATA_STORE);
             let rows = store.map_err(Error::from);
             self.offer(rows.and_then(|store| Ok(OfflineRows::of_store(&store)?)))?;
+        }
+        if self.best.as_ref().map(|best| best.position) == of_log {
+            return Ok("");
         }
         Ok(", and so may earlier changes, because a table is damaged")
     }
