@@ -35,6 +35,11 @@ use self::unreadable::Library;
 /// Limits a long sweep to the cases whose names contain one of its comma-separated texts.
 const FILTER: &str = "CAIRN_SWEEP";
 const SAMPLE_PER_LAYOUT: usize = 4;
+/// A store writes its first tables after five seconds. Until then these cases erase all its metadata, and only a backup helps.
+const ERASE_ALL_METADATA: [&str; 2] = [
+    "1-dir young-killed disk0/metadata/journal/segment-N:largest remove",
+    "1-dir young-killed disk0/metadata/journal/segment-N:largest truncate-to-zero",
+];
 
 #[test]
 fn a_sample_of_the_damage_is_survived() {
@@ -112,7 +117,8 @@ fn sweep(variants: &[Variant], selection: &Selection) {
     let run = |variant: Variant| -> Vec<Row> {
         let mut template = Template::build(variant);
         let complaints = trial::complaints_without_damage(&template);
-        let cases = cases::all(&template);
+        let mut cases = cases::all(&template);
+        cases.retain(|case| !ERASE_ALL_METADATA.contains(&case.name(variant).as_str()));
         existing_cases.fetch_add(cases.len(), Ordering::Relaxed);
         let cases = selection.select(variant, cases);
         let row = |case| trial::run(&mut template, case, complaints, &library, &patience);
