@@ -176,7 +176,7 @@ impl FoundCopies {
         let condition = assessed.map(|assessment| assessment.condition().clone());
         // If this fails, the next examination removes it.
         let _ = std::fs::remove_dir_all(source.join(EXAMINED));
-        let refuse = |error| Err(refusal(&error, source, complete.data_dir(data)));
+        let refuse = |error| Err(refusal(&error, source, complete.data_dir(data), data));
         match condition {
             Ok(Condition::Intact) => Ok(MetadataState::Intact),
             Ok(Condition::Repairable(what)) => Ok(MetadataState::Repairable(what)),
@@ -240,21 +240,21 @@ impl StoreFactory for LinkedStores {
     }
 }
 
-/// Why the metadata in `source` does not open. After damage, the message has the command for the data directory `dir`.
-pub(crate) fn refusal(error: &OpenError, source: &Path, dir: &Path) -> Fatal {
+/// Why the metadata in `source` does not open. After damage, the message has the command for `dir`, which is one of the
+/// data directories `data`.
+pub(crate) fn refusal(error: &OpenError, source: &Path, dir: &Path, data: &[PathBuf]) -> Fatal {
     let folder = source.join(METADATA);
     match error {
-        OpenError::Damaged(damage) => Fatal::new(folder.display(), advice(damage, dir)),
+        OpenError::Damaged(damage) => Fatal::new(folder.display(), advice(damage, dir, data)),
         _ => Fatal::new(folder.display(), error),
     }
 }
 
-fn advice(damage: &Damage, dir: &Path) -> String {
-    let all = identity::with_siblings(dir);
-    let all: Vec<String> = all.iter().map(|dir| shell_word(dir)).collect();
+fn advice(damage: &Damage, dir: &Path, data: &[PathBuf]) -> String {
+    let all: Vec<String> = data.iter().map(|dir| shell_word(dir)).collect();
     // An export also reads damaged tables, from which no store can continue.
     let export = format!(
-        "Before that, `cairn export {} --to cairn-export` can save the readable objects as files",
+        "First, `cairn export {} --to cairn-export` can save the readable objects as files",
         all.join(" ")
     );
     let (cause, dir) = (&damage.cause, shell_word(dir));
@@ -266,11 +266,11 @@ fn advice(damage: &Damage, dir: &Path) -> String {
             "{cause}. This voter cannot prove that it still has its vote and all entries that it acknowledged, so it stays out of the cluster. While the other voters have a quorum, they have everything: replace this machine as the runbook \"Damaged metadata\" describes. Otherwise follow the runbook \"Lost quorum\""
         ),
         (Remedy::Salvage, Some(loss)) => format!(
-            "{cause}. {}. To continue from what is intact and keep the damaged files, run `cairn restore {dir}`, with --master-key-file if the server has that option. {export}",
+            "{cause}. {}. {export}. To continue from what is intact and keep the damaged files, run `cairn restore {dir}`, with --master-key-file if the server has that option",
             describe(loss)
         ),
         (Remedy::Salvage | Remedy::Backup, _) => format!(
-            "{cause}. No usable state is left here, but the objects are still in the shards. If this is the only voter, restore a backup of the metadata: `cairn restore --backup BACKUP {dir}`. {export}"
+            "{cause}. No usable state is left here, but the objects are still in the shards. {export}. If this is the only voter, restore a backup of the metadata: `cairn restore --backup BACKUP {dir}`"
         ),
     }
 }
@@ -310,7 +310,8 @@ mod tests {
                 remedy,
                 loss: Some(loss),
             };
-            advice(&damage, Path::new("/it's here"))
+            let dir = PathBuf::from("/it's here");
+            advice(&damage, &dir, &["/other".into(), dir.clone()])
         };
         let salvage = told(Remedy::Salvage, true);
         assert!(
@@ -318,7 +319,7 @@ mod tests {
             "{salvage}"
         );
         assert!(salvage.contains("after 1970-01-01T00:00:01.000Z may be missing"));
-        assert!(salvage.contains("`cairn export '/it"));
+        assert!(salvage.contains("`cairn export /other '/it"));
         assert!(told(Remedy::Salvage, false).contains("--backup"));
         assert!(!told(Remedy::Replace, true).contains("cairn restore"));
     }

@@ -7,7 +7,7 @@ use cairn_tests::binary;
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::HANG_LIMIT;
 use cairn_tests::server::Site;
-use cairn_tests::tools::must_run;
+use cairn_tests::tools::{must_fail, must_run};
 
 fn choose(site: &mut Site, dir: &Path) {
     let dir = dir.to_string_lossy();
@@ -81,6 +81,9 @@ fn a_restore_outranks_the_fast_disk_and_empty_data_directories_are_refused() {
     must_run(&mut server.admin(&["backup", &backup]));
     must_run(&mut server.admin(&["user", "add", "later"]));
     server.stop();
+    let mut misplaced = Command::new(binary::cairn());
+    let refused = must_fail(misplaced.args(["restore", "--backup", &backup]).arg(&ssd));
+    assert!(refused.contains("name a data directory"), "{refused}");
     must_run(
         Command::new(binary::cairn())
             .args(["restore", "--backup", &backup])

@@ -31,6 +31,8 @@ pub(crate) struct MetadataDirs {
     dirs: Vec<PathBuf>,
     /// The data directory to name in `cairn restore`.
     restore_dir: PathBuf,
+    /// All data directories.
+    data: Vec<PathBuf>,
     pub(super) disk: Arc<dyn Disk>,
 }
 
@@ -136,6 +138,7 @@ impl MetadataDirs {
             source,
             copies: opened.copies(),
             restore_dir: complete.data_dir(data).to_path_buf(),
+            data: data.to_vec(),
             dirs: found.dirs,
             disk: opened.disk,
         })
@@ -152,7 +155,7 @@ impl MetadataDirs {
         if !matches!(error, OpenError::Damaged(_)) {
             self.copies.leave_first();
         }
-        damaged_metadata::refusal(error, &self.source, &self.restore_dir)
+        damaged_metadata::refusal(error, &self.source, &self.restore_dir, &self.data)
     }
 
     /// Whether a directory has a complete copy now.

@@ -31,7 +31,7 @@ use crate::backup_file::BackupFile;
 use crate::data_dirs::{INDEX, METADATA, SHARDS};
 use crate::identity::{self, Directories, Identity};
 use crate::member::node_dir::{self, NodeDir};
-use crate::{Fatal, backup_dir, certificate, credentials, files, master_key, new_store};
+use crate::{Fatal, backup_dir, certificate, credentials, fast_dirs, files, master_key, new_store};
 
 /// The beginnings of the names that the remains of a data directory have.
 const REMAINS: [&str; 8] = [
@@ -49,6 +49,10 @@ const OPENED: &str = "opened";
 
 /// The identity that `dir` has with this backup: its own if any of its files has one, and otherwise that of the backup.
 pub(super) fn identify(dir: &Path, backup: &Path) -> Result<Directories, Fatal> {
+    if dir.join(fast_dirs::OWNER).exists() && !dir.join(identity::FILE).exists() {
+        let why = "it is a --metadata-dir or --index-dir: name a data directory. The next start copies the restored metadata here";
+        return Err(Fatal::new(dir.display(), why));
+    }
     let origin = origin(backup)?;
     let of_member = || {
         let member = NodeDir::open(dir)?;

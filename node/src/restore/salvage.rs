@@ -68,7 +68,9 @@ impl Stopped<'_> {
             assessed => Some(assessed.map_err(|error| fail(&error))?),
         };
         let found = assessment.as_ref().map(damage_of).transpose();
-        let found = found.map_err(|error| damaged_metadata::refusal(&error, dir, dir))?;
+        let found = found.map_err(|error| {
+            damaged_metadata::refusal(&error, dir, dir, &identity::with_siblings(dir))
+        })?;
         let (Some(assessment), Some((cause, loss))) = (assessment, found.flatten()) else {
             drop(lock);
             // An old copy lacks the end of its history too.
