@@ -11,6 +11,8 @@ use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 
 /// The unit of the times in `/proc`.
 const TICK: Duration = Duration::from_millis(10);
+/// The most runnable threads for each processor with which any time counts as spare.
+const RUNNABLE_MAX: usize = 4;
 
 /// The CPU time of this program and its reaped descendants so far.
 pub(crate) fn of_this_program() -> Duration {
@@ -50,6 +52,8 @@ pub(crate) struct MachineTimes {
     /// Ticks in which a processor was idle, waited for a disk, or ran a process of low priority.
     spare: u64,
     total: u64,
+    /// Whether so many threads are runnable that each of them gets little CPU time.
+    is_crowded: bool,
 }
 
 impl MachineTimes {
@@ -67,14 +71,25 @@ impl MachineTimes {
         let [_user, nice, _system, idle, iowait, ..] = ticks.as_slice() else {
             return None;
         };
+        let runnable = stat
+            .lines()
+            .find_map(|line| line.strip_prefix("procs_running "));
+        let runnable: usize = runnable.and_then(|count| count.parse().ok()).unwrap_or(0);
         (lines.count() <= usable_processors).then(|| Self {
             spare: nice + idle + iowait,
             total: ticks.iter().sum(),
+            is_crowded: runnable > RUNNABLE_MAX * usable_processors,
         })
     }
 
     /// The share of the time since `earlier` that processes of normal priority have left unused, in percent.
+    ///
+    /// Niceness counts only within a session or a control group. A program of low priority in another terminal keeps its share,
+    /// so nothing is spare while the run queue is long.
     pub(crate) fn spare_percent_since(self, earlier: Self) -> u64 {
+        if self.is_crowded {
+            return 0;
+        }
         let spare = self.spare.saturating_sub(earlier.spare);
         let total = self.total.saturating_sub(earlier.total);
         (100 * spare).checked_div(total).unwrap_or(0)
@@ -100,5 +115,9 @@ mod tests {
         assert_eq!(times.spare_percent_since(earlier), 40);
         assert_eq!(times.spare_percent_since(times), 0);
         assert_eq!(MachineTimes::parse(&later, 1), None);
+        for (runnable, spare) in [(2 * RUNNABLE_MAX, 40), (2 * RUNNABLE_MAX + 1, 0)] {
+            let times = MachineTimes::parse(&format!("{later}procs_running {runnable}\n"), 2);
+            assert_eq!(times.unwrap().spare_percent_since(earlier), spare);
+        }
     }
 }

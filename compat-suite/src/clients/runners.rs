@@ -16,8 +16,8 @@ use crate::runner;
 const AT_ONCE: usize = 2;
 /// The browser. It tests how Cairn behaves in web pages, and does not compare it with other servers.
 const BROWSER: &str = "chromium";
-/// Time limit of a runner.
-const TICKS: u32 = 6_000;
+/// Time limit of a runner. It only catches hangs: aws-cli starts a process for each call, which is slow on a busy machine.
+const TICKS: u32 = 15_000;
 const TICK: Duration = Duration::from_millis(100);
 
 /// Folders and programs that the runners need.
