@@ -16,6 +16,7 @@ use cairn_requests::json;
 use cairn_rpc::{ShardError, ShardService};
 use cairn_service::cluster::RepairInfo;
 use cairn_telemetry::prometheus;
+use cairn_wire::jobs::METADATA_REPAIR;
 use cairn_wire::metadata as wire;
 use cairn_world::Clock;
 use futures_util::future::join_all;
@@ -35,8 +36,6 @@ const DATA_UNREADABLE: &str =
     "some data has too few shards to be read: `cairn admin repair` says how much";
 const METADATA_UNREADABLE: &str =
     "some metadata cannot be read: `cairn admin cluster` says whether it is being repaired";
-/// The leader lists this task while it cannot read some rows.
-const METADATA_REPAIR: &str = "metadata-repair";
 const DATA_LOST: &str = "some data is lost: `cairn admin lost` lists the affected objects";
 const LACKS_SHARDS: &str =
     "some data lacks shards: `cairn admin repair` says what it still survives";

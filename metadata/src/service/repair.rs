@@ -9,7 +9,7 @@ use cairn_rpc::MetadataError;
 use cairn_state::keyspace::chunk_index::ChunkTotal;
 use cairn_state::query;
 use cairn_store::View;
-use cairn_wire::jobs::CODING_CHANGE;
+use cairn_wire::jobs::{CODING_CHANGE, METADATA_REPAIR};
 use cairn_wire::metadata::{ClusterAnswer, CodingPlan, Disk, PlanCoding, RepairAnswer, TaskState};
 use cairn_world::lock;
 
@@ -25,9 +25,6 @@ use cairn_maintenance::replica::{Replica as _, read_rows};
 /// For how long after its start a replica holds the answer back for the first reports. Nodes send one every two seconds.
 const FIRST_REPORTS_WITHIN: Duration = Duration::from_millis(2_500);
 const FIRST_REPORTS_POLL: Duration = Duration::from_millis(50);
-
-/// The task that is listed while rows cannot be read. `/health` looks for this name.
-const METADATA_REPAIR: &str = "metadata-repair";
 
 /// The rows that the state of the repair follows from. Their number grows with the partitions, and not with the chunks.
 struct RepairRows {
