@@ -2,6 +2,8 @@
 
 /// Segments and records of shards (`docs/internals/formats/segment.md`).
 pub const SEGMENT: u16 = 1;
+/// The files of complete backups (`docs/internals/formats/backup.md`).
+pub const BACKUP: u16 = 1;
 /// Frames between processes (`docs/internals/formats/wire.md`).
 pub const WIRE: u8 = 2;
 /// The oldest supported version of frames. HELLO uses it, before a version is negotiated.
@@ -25,11 +27,12 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// a target. Level 14: pools, so that codings can change, and kinds of disks. Level 15: snapshots are checkpoints of the
 /// store, checks store their positions, and there is a catalog. Level 16: renames, atomic changes, and snapshots of buckets.
 /// Level 17: compressed chunks. Level 18: sites have local buckets and buckets without versioning, need one open port, and take
-/// over from each other. Level 19: a store with data can join sites, and a site can leave and return.
+/// over from each other. Level 19: a store with data can join sites, and a site can leave and return. Level 20:
+/// rollbacks are detected, and there are complete backups.
 ///
 /// `tests/released/releases.tsv` says which levels are released. Whatever changes the outcome of their entries needs a new
 /// level.
-pub const FEATURE_LEVEL: u32 = 19;
+pub const FEATURE_LEVEL: u32 = 20;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -96,6 +99,10 @@ pub const LEVEL_OF_SITE_ROUTES: u32 = 18;
 pub const LEVEL_OF_FAILOVER: u32 = 18;
 /// From this level on, a store with data can join sites, a removed site can return, and a site can leave.
 pub const LEVEL_OF_UNITED_STORES: u32 = 19;
+/// From this level on, the metadata, the disks and the voters record counters about each other, which reveal rollbacks.
+pub const LEVEL_OF_ROLLBACK_COUNTERS: u32 = 20;
+/// From this level on, a backup can delay the deletion of chunks, and a restored store waits for its release.
+pub const LEVEL_OF_COMPLETE_BACKUPS: u32 = 20;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].

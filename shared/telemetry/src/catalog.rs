@@ -88,6 +88,8 @@ catalog! {
             "Always 1. The labels give the disk's directory and the address of its node.";
         DISK_READY: Gauge "cairn_disk_ready" ["node", "disk"]
             "1 if the disk is in service, 0 if it has failed or its node is offline.";
+        DISK_STALE: Gauge "cairn_disk_stale" ["node", "disk"]
+            "1 if the disk has gone back in time and is being rechecked. Its shards do not count as protection meanwhile.";
         DISK_FREE_BYTES: Gauge "cairn_disk_free_bytes" ["node", "disk"]
             "Free space available to clients, excluding the `--keep-free` reserve.";
         DISK_TOTAL_BYTES: Gauge "cairn_disk_total_bytes" ["node", "disk"]
@@ -146,6 +148,20 @@ catalog! {
             disks) or `too_few_domains` (too few failure domains are online).";
         METADATA_FULL: Gauge "cairn_metadata_full" []
             "1 if new objects are rejected because a metadata disk is out of space.";
+    }
+
+    "Backups":
+    "These metrics describe complete backups. The label `target` is the directory or URL that receives them." {
+        BACKUP_AGE_SECONDS: Gauge "cairn_backup_age_seconds" ["target"]
+            "Age of the newest backup without gaps. Until there is such a backup, the time since the target was first used.";
+        BACKUP_INTERVAL_SECONDS: Gauge "cairn_backup_interval_seconds" ["target"]
+            "Time between scheduled backups. It is missing for a target without a schedule.";
+        BACKUP_FAILED: Gauge "cairn_backup_failed" ["target"]
+            "1 if the last attempt failed or has gaps.";
+        BACKUP_HOLD_SECONDS: Gauge "cairn_backup_hold_seconds" []
+            "Time for which a running backup has delayed the deletion of chunks. 0 if no backup is running.";
+        RESTORE_UNRELEASED: Gauge "cairn_restore_unreleased" []
+            "1 if the store was restored from a complete backup, and its background work waits for `cairn backup release`.";
     }
 
     "Buckets and accounts":
