@@ -9,7 +9,7 @@ use cairn_digest::Salts;
 use cairn_maintenance::level::Level;
 use cairn_maintenance::repair::RepairReplica as _;
 use cairn_maintenance::repair_state::RepairNotes;
-use cairn_maintenance::replica::{UNEXPECTED_ANSWER, query_error};
+use cairn_maintenance::replica::{Replica as _, UNEXPECTED_ANSWER, query_error};
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{NodeId, limits};
@@ -203,6 +203,7 @@ impl Metadata {
         let disks = known.unwrap_or_default().disks;
         let metrics = self.host.metrics();
         let now = self.clock.monotonic();
+        let cluster = self.cluster_applied().ok().flatten().unwrap_or_default();
         let reported = self
             .reports
             .answer(self.host.members(), metrics.leader, &disks, now);
@@ -215,6 +216,7 @@ impl Metadata {
             change_log,
             builds: self.builds.list(now),
             clock: Some(self.clock_status()),
+            rollbacks: cluster.rollbacks,
             ..reported
         }
     }

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use cairn_model::format_version::LEVEL_OF_GROWTH;
 use cairn_model::planted::{Bug, planted};
 use cairn_wire::metadata::{
-    ChangeLogLimits, Disk, DiskRoom, Header, KindOfDisk, LeavingDisk, NodeMaintenance, Pool,
-    RepairSettings, StorageClass,
+    ChangeLogLimits, Disk, DiskRollback, DiskRoom, Header, KindOfDisk, LeavingDisk,
+    NodeMaintenance, Pool, RepairSettings, StorageClass,
 };
 use cairn_wire::pools::{PoolCoding, PoolSet};
 
@@ -104,6 +104,9 @@ pub struct ClusterRow {
     /// The key from which on the rows of a former site are still to be deleted, or nothing.
     #[prost(bytes = "bytes", tag = "28")]
     pub site_rows_from: Bytes,
+    /// The disks that have gone back in time in this generation, or that are newer than the metadata.
+    #[prost(message, repeated, tag = "29")]
+    pub rollbacks: Vec<DiskRollback>,
 }
 
 /// The layout of rows that this build reads and writes.

@@ -21,6 +21,7 @@ pub mod cluster;
 pub mod commit_token;
 pub mod condemned;
 pub mod deletion;
+pub mod disk_counter;
 pub mod encryption_key;
 mod fields;
 pub mod job;

@@ -227,6 +227,7 @@ fn no_two_kinds_share_a_prefix() {
         ClusterKey::PREFIX,
         CountersKey::PREFIX,
         SettingsKey::PREFIX,
+        disk_counter::DiskCounterKey::PREFIX,
         PartitionKey::PREFIX,
         UserKey::PREFIX,
         AccountKey::PREFIX,

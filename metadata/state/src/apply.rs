@@ -70,6 +70,7 @@ mod pools;
 mod recodings;
 mod repairs;
 pub(crate) mod replication;
+mod rollbacks;
 mod secrets;
 mod sessions;
 mod settings;
@@ -382,6 +383,7 @@ fn carry_out(
         Command::IndexChunks(_) => chunk_index::add_next(txn, context),
         Command::RecordMoves(command) => moves::record(txn, command),
         Command::RecordChecks(command) => checks::record(txn, context, &command),
+        Command::RecordCounters(command) => rollbacks::record(txn, context, &command),
         Command::RecordRepairBatch(command) => repairs::settle_batch(txn, context, &command),
         Command::BeginReleases(command) => slot_releases::begin(txn, context, command),
         Command::EndReleases(command) => slot_releases::end(txn, &command),

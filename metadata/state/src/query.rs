@@ -31,6 +31,7 @@ mod chunk_pages;
 mod cluster;
 mod commit_tokens;
 mod cursor;
+mod disk_counters;
 mod due;
 mod encryption_keys;
 mod garbage;
@@ -54,6 +55,7 @@ mod versions;
 mod waiting;
 
 use bucket_snapshots as snapshots;
+pub use disk_counters::disk_counter;
 pub(crate) use rows::Rows;
 use rows::{bucket, is_empty, page_size, second};
 pub use sites::site_work;
@@ -137,6 +139,7 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         }
         Asked::GetSessions(_) => Kind::Sessions(sessions(&rows)?),
         Asked::GetMembers(_) => Kind::Members(cluster::members(&rows)?),
+        Asked::GetDiskCounters(query) => Kind::DiskCounters(disk_counters::of_node(&rows, &query)?),
         // The service answers these, since they are not stored in rows.
         Asked::GetStatus(_) => return Err(QueryError::Malformed("status is no state")),
         Asked::PlanCoding(_) => return Err(QueryError::Malformed("a plan is no state")),
@@ -208,6 +211,14 @@ pub fn change_log(view: &dyn View) -> Result<ChangeLogStatus, ApplyError> {
 /// The store fails, or the row cannot be read.
 pub fn cluster_row(view: &dyn View) -> Result<Option<ClusterRow>, ApplyError> {
     Rows(view).get(&ClusterKey)
+}
+
+/// State-machine time.
+///
+/// # Errors
+/// The store fails, or the row cannot be read.
+pub fn time_ms(view: &dyn View) -> Result<u64, ApplyError> {
+    Ok(Rows(view).get(&CountersKey)?.unwrap_or_default().time_ms)
 }
 
 /// What the metadata knows about the master key, or `None` before the first one is used.

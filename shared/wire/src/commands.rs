@@ -95,6 +95,7 @@ pub enum NodeCommand<'a> {
     MarkSuspect(&'a wire::MarkSuspect),
     MoveNode(&'a wire::MoveNode),
     AddDisks(&'a wire::AddDisks),
+    RecordCounters(&'a wire::RecordCounters),
 }
 
 /// A command with the scope [`Scope::Account`].
@@ -274,6 +275,7 @@ commands! {
     IndexChunks          12    Rows                 Leader  Bucket  Background []
     RecordMoves          12    Deletes              Leader  Cluster Background []
     RecordChecks         15    Deletes              Leader  Cluster Background []
+    RecordCounters       20    Deletes              Node    Cluster Background []
     RecordRepairBatch    12    Deletes              Leader  Bucket  Background []
     BeginReleases        12    Deletes              Leader  Cluster Background []
     EndReleases          12    Deletes              Leader  Cluster Background []

@@ -19,6 +19,7 @@ pub mod frame;
 pub mod jobs;
 pub mod listing;
 pub mod pools;
+pub mod rollbacks;
 pub mod successors;
 
 #[allow(

@@ -3,7 +3,7 @@
 use cairn_model::{DiskId, Incarnation, limits};
 use cairn_wire::metadata::{CheckKind, CheckPosition, RecordChecks, Refusal, Reply};
 
-use super::{Context, Stop, Transaction, malformed, refuse};
+use super::{Context, Stop, Transaction, malformed, refuse, rollbacks};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::check::CheckKey;
 
@@ -35,6 +35,9 @@ pub(super) fn record(
         match &check.position {
             Some(position) => txn.put(&key, checked(position)?),
             None => txn.delete(&key),
+        }
+        if let Some(disk) = disk {
+            rollbacks::note_if_rechecked(txn, disk)?;
         }
     }
     Ok(Reply::default())

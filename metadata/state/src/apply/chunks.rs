@@ -8,6 +8,7 @@ use cairn_model::planted::{Bug, planted};
 use cairn_model::{ChunkId, DomainId, Incarnation, Sha256, limits};
 use cairn_wire::metadata::{Claim, ExtentWrite, MarkSuspect, MissingShard, Refusal, Reply};
 use cairn_wire::pools::PoolCoding;
+use cairn_wire::rollbacks::unchecked_session;
 
 use super::{
     ApplyError, Context, Stop, Transaction, chunk_classes, encryption_keys, leases, malformed,
@@ -53,7 +54,8 @@ pub(super) fn register(
     };
     let stored = txn.get(&key)?;
     let shared = chunk_classes::of_upload(context.cluster()?, stored.as_ref(), written);
-    let is_exposed = is_more_exposed(context.cluster()?, stored.as_ref(), &fresh);
+    let is_doubtful = is_more_exposed(context.cluster()?, stored.as_ref(), &fresh)
+        || is_unchecked(context.cluster()?, stored.as_ref());
     let mut row = match stored {
         None => fresh,
         Some(old) if old.incarnation == extent.incarnation => match old.state() {
@@ -68,7 +70,7 @@ pub(super) fn register(
         Some(old) if old.length != extent.chunk_length => {
             return malformed("the chunk has another length");
         }
-        Some(old) if shared.prefers_stored && !is_exposed && fit(txn, context, &old)? => {
+        Some(old) if shared.prefers_stored && !is_doubtful && fit(txn, context, &old)? => {
             condemn_row(txn, id, &fresh)?;
             extent.incarnation = old.incarnation.clone();
             extent.coding = old.coding;
@@ -225,6 +227,12 @@ pub(super) fn verify(
 /// ended since, and then the shards may have been deleted as orphans.
 fn is_written_by(incarnation: Incarnation, session: u64) -> bool {
     incarnation.session.0 == session || planted(Bug::IncarnationOfClosedSession)
+}
+
+/// Whether a disk that has gone back in time may lack shards of the chunk, although its row does not say so yet.
+fn is_unchecked(cluster: &ClusterRow, stored: Option<&ChunkRow>) -> bool {
+    let stamp = stored.and_then(|row| Incarnation::from_bytes(&row.incarnation));
+    stamp.is_some_and(|stamp| stamp.session.0 <= unchecked_session(&cluster.rollbacks))
 }
 
 /// Whether the stored incarnation of a chunk is good enough for another reference.

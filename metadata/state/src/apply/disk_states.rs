@@ -101,6 +101,7 @@ pub(super) fn mark_absent(
 pub(super) fn forget(cluster: &mut ClusterRow, disk: &Bytes) {
     cluster.absent.retain(|known| known != disk);
     cluster.rooms.retain(|known| known.disk != disk);
+    cluster.rollbacks.retain(|known| known.disk != disk);
 }
 
 /// Changes the rate, the deadline or the wait for silent disks.

@@ -21,7 +21,9 @@ use cairn_wire::metadata::{
     BumpGeneration, ChangeEvent, ChangeRecord, LiftFreeze, Refusal, Reply, Role,
 };
 
-use super::{Context, Stop, Transaction, changes, checks, cluster, malformed, refuse, sites};
+use super::{
+    Context, Stop, Transaction, changes, checks, cluster, malformed, refuse, rollbacks, sites,
+};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::{ClusterKey, ClusterRow};
 use crate::keyspace::node::NodeKey;
@@ -47,6 +49,8 @@ pub(super) fn bump(
     }
     cluster.generation = wanted;
     cluster.frozen_since = wanted;
+    // The check that ends the freeze covers all disks.
+    cluster.rollbacks.clear();
     if context.has_stamps() {
         cluster.site = other_site(cluster.site, command.site)?;
     }
@@ -167,6 +171,9 @@ pub(super) fn lift(
     }
     if !cluster.is_frozen() || command.generation != cluster.generation {
         return refuse(Refusal::RowChanged);
+    }
+    if rollbacks::is_behind_disks(&cluster) {
+        return refuse(Refusal::DeletionFrozen);
     }
     let seen: BTreeSet<&Bytes> = command.disks.iter().collect();
     if members(&cluster).any(|disk| !seen.contains(disk)) {

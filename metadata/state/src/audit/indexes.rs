@@ -14,6 +14,7 @@ use cairn_keyspace::chunk_index::TotalKey;
 use cairn_keyspace::cluster::ClusterKey;
 use cairn_keyspace::commit_token::CommitTokenKey;
 use cairn_keyspace::condemned::CondemnedKey;
+use cairn_keyspace::disk_counter::DiskCounterKey;
 use cairn_keyspace::lease::{LeaseEndKey, LeaseKey, LeaseRow, TargetLeaseEndKey, TargetLeaseKey};
 use cairn_keyspace::missing::{MissingDiskKey, MissingKey, MissingSlotKey, RepairKey};
 use cairn_keyspace::pin::{PinKey, SessionPinKey};
@@ -61,6 +62,7 @@ impl Audit {
                 }
             }
             CheckKey::PREFIX => drop(decode::<CheckKey>(key, value)?),
+            DiskCounterKey::PREFIX => drop(decode::<DiskCounterKey>(key, value)?),
             ChunkKey::PREFIX => {
                 let (ChunkKey(chunk), row) = decode::<ChunkKey>(key, value)?;
                 self.check_chunk(view, chunk, &row)?;

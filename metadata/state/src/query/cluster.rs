@@ -70,6 +70,7 @@ pub(crate) fn get(rows: &Rows<'_>) -> Result<ClusterAnswer, ApplyError> {
         pools: cluster.pools,
         kinds: cluster.kinds,
         coding_changes: cluster.coding_changes,
+        rollbacks: cluster.rollbacks,
     })
 }
 

@@ -132,7 +132,9 @@ fn call_of(requested: &RequestCall, caller: NodeId) -> Option<Call> {
             None => Some(Call::Propose),
         },
         RequestCall::Query(query) => match &query.query {
-            Some(Question::GetMembers(_) | Question::GetCluster(_)) => Some(Call::Look),
+            Some(
+                Question::GetMembers(_) | Question::GetCluster(_) | Question::GetDiskCounters(_),
+            ) => Some(Call::Look),
             _ => Some(Call::Query),
         },
         RequestCall::KeepAlive(alive) => {
@@ -166,6 +168,7 @@ fn is_about(command: &Command, node: NodeId) -> bool {
         NodeCommand::MoveNode(moved) => moved.node == node.0,
         NodeCommand::AddDisks(added) => added.disks.iter().all(|disk| disk.node == node.0),
         NodeCommand::MarkSuspect(_) => true,
+        NodeCommand::RecordCounters(recorded) => recorded.node == node.0,
     })
 }
 
