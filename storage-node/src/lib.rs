@@ -23,6 +23,7 @@
 //! the design and `docs/internals/formats/segment.md` the format on disk.
 
 mod background;
+pub mod counting;
 mod format;
 mod node;
 mod rebuild;
@@ -42,5 +43,6 @@ pub use rebuild::Rebuilder;
 pub use settings::{Drive, Settings, SettingsError};
 pub use volume::offline::{OfflineDisk, OfflineShards, ScanEvent, ScanScope};
 pub use volume::{
-    Damage, IndexEngine, OpenError, ScrubCounts, VolumeIdentity, read_fence, restore_identity,
+    Damage, IndexEngine, OpenError, RecordedCounter, ScrubCounts, VolumeIdentity, read_fence,
+    restore_identity,
 };

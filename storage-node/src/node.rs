@@ -25,6 +25,7 @@ use cairn_rpc::{
     ShardCells, ShardDelete, ShardError, ShardFound, ShardHeader, ShardRead, ShardService,
     ShardUpload,
 };
+use cairn_wire::rollbacks::Counter;
 use cairn_world::real::RealClock;
 use cairn_world::sim::SimClock;
 use cairn_world::{Clock, Disk, Entropy, buggify};
@@ -347,6 +348,17 @@ impl StorageNode {
         self.disks.contains_key(&disk)
     }
 
+    /// The open disks.
+    pub(crate) fn volumes(&self) -> impl Iterator<Item = &Volume> {
+        self.disks.values().map(|disk| disk.volume.as_ref())
+    }
+
+    /// Durably records the counter of a disk.
+    pub(crate) async fn save_counter(&self, disk: DiskId, next: Counter) -> Result<(), ShardError> {
+        let save = move |volume: &Volume| volume.save_counter(next);
+        self.disk(disk)?.on_reader(save).await
+    }
+
     #[cfg(test)]
     pub(crate) fn volume(&self, disk: DiskId) -> &Arc<Volume> {
         &self.disks[&disk].volume
@@ -569,6 +581,7 @@ impl ShardService for StorageNode {
     ) -> Result<(), ShardError> {
         let disk = self.disk(disk)?;
         fence::check(&self.generation, generation)?;
+        disk.volume.check_deletion()?;
         let deletes = only_named_incarnations(&disk.volume, deletes)?;
         disk.commit(|ack| Job::Delete { deletes, ack }).await
     }

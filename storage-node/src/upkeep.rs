@@ -5,6 +5,7 @@
 //!   metadata ──partition rows──> storage node         when a caller knew a newer row, and every 30 s
 //!   storage node ──damaged shards──> metadata         MarkSuspect; the leader orders their repair
 //!   storage node ──state of the disks──> voters       heartbeats
+//!   storage node <──counters──> metadata              see `counting`
 //! ```
 
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use cairn_wire::metadata::{
 };
 use cairn_world::Clock;
 
-use crate::{Damage, DiskState, PartitionUpdate, RowUpdate, ScrubReport, StorageNode};
+use crate::{Damage, DiskState, PartitionUpdate, RowUpdate, ScrubReport, StorageNode, counting};
 
 /// How often the partition rows are read when nothing requests them.
 const PARTITIONS_EVERY: Duration = Duration::from_secs(30);
@@ -31,13 +32,14 @@ const PARTITIONS_PAUSE: Duration = Duration::from_millis(500);
 /// How often damaged shards are reported.
 const DAMAGE_EVERY: Duration = Duration::from_secs(5);
 
-/// Updates the node's partition rows and reports damaged shards, for as long as the future is
+/// Updates the node's partition rows and counters, and reports damaged shards, for as long as the future is
 /// polled.
 #[boxed]
 pub async fn keep(storage: &Arc<StorageNode>, metadata: &dyn MetadataService, clock: &dyn Clock) {
     tokio::join!(
         keep_placement(storage, metadata, clock),
-        report_damage(storage, metadata, clock)
+        report_damage(storage, metadata, clock),
+        counting::keep(storage, metadata, clock)
     );
 }
 
@@ -61,7 +63,9 @@ async fn keep_placement(storage: &StorageNode, metadata: &dyn MetadataService, c
     }
 }
 
-async fn cluster(metadata: &dyn MetadataService) -> Result<ClusterAnswer, MetadataError> {
+pub(crate) async fn cluster(
+    metadata: &dyn MetadataService,
+) -> Result<ClusterAnswer, MetadataError> {
     let query = Query {
         query: Some(QueryKind::GetCluster(GetCluster {})),
     };

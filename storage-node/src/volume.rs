@@ -13,6 +13,8 @@
 //! retried. Reads still work, because every byte is verified.
 
 mod commit;
+pub(crate) mod counter;
+mod counting;
 mod damage;
 mod files;
 mod identity;
@@ -46,6 +48,8 @@ use crate::format::writer::Run;
 use crate::settings::Settings;
 pub(crate) use commit::Job;
 use commit::{CommitState, Queue};
+pub use counter::RecordedCounter;
+use counting::Counting;
 pub use damage::Damage;
 use damage::DamageLog;
 pub(crate) use damage::Unreadable;
@@ -91,8 +95,7 @@ pub(crate) struct Volume {
     fenced: AtomicU16,
     /// Some region could not be read when the disk was opened, so no tombstone may be removed.
     pub(crate) has_unreadable: bool,
-    /// Not 0 if the disk may have lost records without knowing which. Each such opening has another number.
-    pub(crate) doubt: u64,
+    counting: Counting,
     _lock: Box<dyn DiskLock>,
 }
 

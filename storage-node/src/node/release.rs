@@ -92,6 +92,7 @@ impl ShardRelease for StorageNode {
         let disk = self.disk(disk)?;
         let lock = Arc::clone(&disk.releasing).lock_owned().await;
         fence::check(&self.generation, generation)?;
+        disk.volume.check_deletion()?;
         if !planted(Bug::ReleaseIgnoresEpoch) {
             let ordered = self.rebuild_epoch.load(Ordering::SeqCst);
             self.partitions

@@ -51,7 +51,7 @@ pub struct DiskReport {
     pub state: DiskState,
     /// The disk durably refuses writes of generations before this one.
     pub fenced: u16,
-    /// Not 0 if the disk was opened after a crash or with a segment missing, so that shards may be
+    /// Not 0 if the disk was opened after a crash, with a segment missing, or is stale, so that shards may be
     /// lost. The metadata leader then checks whether all shards are still there. Each such opening
     /// uses another number.
     pub doubt: u64,
@@ -118,7 +118,7 @@ impl StorageNode {
                 used: room.live,
                 state,
                 fenced: volume.fenced(),
-                doubt: volume.doubt,
+                doubt: volume.doubt(),
                 directory: volume.directory(),
                 scrub: disk.maintenance.scrub_report(),
             }

@@ -7,6 +7,7 @@ mod damage;
 mod faults;
 mod groups;
 mod lost_files;
+mod older_files;
 mod real;
 mod recovery;
 mod release;

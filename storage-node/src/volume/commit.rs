@@ -113,6 +113,7 @@ impl Volume {
         group.stamp(self, commit_state)?;
         group.write(self)?;
         group.sync(self)?;
+        self.counting.note_commit();
         let effects = self
             .index
             .edit(|edit| group.settle(edit))

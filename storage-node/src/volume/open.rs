@@ -9,12 +9,15 @@ use cairn_store::StoreError;
 use cairn_world::{Disk, DiskLock, Entropy};
 
 use super::commit::{CommitState, Queue};
+use super::counting::Counting;
 use super::damage::DamageLog;
 use super::files::{self, Files};
 use super::identity::Origin;
 use super::index::{Index, IndexEngine};
 use super::recent::Recent;
-use super::{Volume, VolumeIdentity, identity, recovery};
+use super::recovery::Mixture;
+use super::{RecordedCounter, Volume, VolumeIdentity, identity, recovery};
+use crate::counting::tracker::Tracker;
 use crate::settings::{Settings, SettingsError};
 
 const LOCK: &str = "lock";
@@ -66,11 +69,13 @@ impl Volume {
         let indexed = || Some(Index::new(engine.open().ok()?).state().ok()??.disk);
         let (identity, origin) = identity::open_or_create(&disk, cluster, node, indexed, &entropy)?;
         let fenced = identity::read_fence(disk.as_ref())?;
+        let counter = RecordedCounter::read(disk.as_ref(), identity.disk)?;
+        let mixture = Mixture::shown_by(counter);
         disk.create_dir(files::DIR)?;
         warn_of_fallbacks(disk.as_ref(), &identity);
         let files = Files::new(Arc::clone(&disk)).keeping(settings.open_segments);
         let recover =
-            |index: &Index| recovery::recover(disk.as_ref(), &files, index, identity.disk);
+            |index: &Index| recovery::recover(disk.as_ref(), &files, index, identity.disk, mixture);
         let opened = open_index(engine).and_then(|index| Ok((recover(&index)?, index)));
         let (found, index) = match opened {
             // The index is only a cache, and the lock ensures that no other process uses it, so a
@@ -113,7 +118,7 @@ impl Volume {
             closed: AtomicBool::new(false),
             fenced: AtomicU16::new(fenced),
             has_unreadable: found.has_unreadable,
-            doubt,
+            counting: Counting::new(Tracker::new(counter, doubt)),
             _lock: lock,
         }))
     }

@@ -4,6 +4,7 @@
 //!  index is clean              -> used as it is, no segment is read
 //!  index is outdated           -> segments without an index row are scanned
 //!  index is missing or wrong   -> cleared, and all segments are scanned
+//!  older files among newer     -> the same, and the tombstones are cancelled
 //! ```
 //!
 //! Records and tombstones can be added in any order, because their sequences decide. A scanned
@@ -13,6 +14,7 @@
 mod admit;
 mod count;
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -26,10 +28,10 @@ use super::files::{self, Files};
 use super::index::{Entry, Index, SegmentRow, StateRow};
 use super::ledger::{Ledger, Phase, Segment};
 use super::span::{self, Source};
-use super::{OpenError, salt};
+use super::{OpenError, RecordedCounter, salt};
 use crate::format::{Salt, SegmentHeader};
 use crate::tuning::UNIT_U64;
-use admit::{Admission, admit};
+use admit::{Admission, Tombstones, admit};
 use count::count;
 
 /// The result of a recovery.
@@ -42,10 +44,33 @@ pub(super) struct Recovered {
     /// Whether the index was not that of a clean stop with all segments. A scan misses records with a
     /// damaged header or trailer, and cannot know of segments that are gone.
     pub(super) may_lack_shards: bool,
+    has_cancelled_tombstones: bool,
     /// Segments that were written to while records were compared. Their files stay open until they
     /// are synced.
     rewritten: BTreeMap<u64, Arc<dyn DiskFile>>,
 }
+
+/// Whether an older copy of the directory was written over it. The newer segments that are left have tombstones for the
+/// shards of the copy. Cancelling a tombstone is always safe, because the search for orphans finds the shard again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mixture {
+    /// The counter proves it.
+    Proven,
+    /// It does not. A copy from before the counters shows only by segments that its clean index does not know.
+    Unproven,
+}
+
+impl Mixture {
+    pub(super) fn shown_by(counter: RecordedCounter) -> Self {
+        if counter.is_mixed {
+            Self::Proven
+        } else {
+            Self::Unproven
+        }
+    }
+}
+
+const MIXED: IndexProblem = IndexProblem::Wrong("the directory has older and newer files");
 
 /// Why the index is not used as it is.
 #[derive(Debug)]
@@ -78,6 +103,7 @@ pub(super) fn recover(
     files: &Files,
     index: &Index,
     id: DiskId,
+    mixture: Mixture,
 ) -> Result<Recovered, OpenError> {
     disk.sync_dir(files::DIR)?;
     let names = disk.list(files::DIR)?;
@@ -90,6 +116,7 @@ pub(super) fn recover(
         files,
         index,
         id,
+        mixture,
         numbers,
         salts: BTreeMap::new(),
     };
@@ -113,6 +140,7 @@ struct Recovery<'a> {
     files: &'a Files,
     index: &'a Index,
     id: DiskId,
+    mixture: Mixture,
     numbers: Vec<u64>,
     /// The salts of segments with a damaged header, from an index that was cleared since.
     salts: BTreeMap<u64, Salt>,
@@ -126,6 +154,7 @@ impl Recovery<'_> {
             Some(state) if state.disk != self.id => {
                 return Err(IndexProblem::Wrong("it belongs to another disk"));
             }
+            Some(_) if self.mixture == Mixture::Proven => return Err(MIXED),
             None if !trusted.is_empty() || !self.numbers.is_empty() && self.holds_rows()? => {
                 return Err(IndexProblem::Wrong("it has no state row"));
             }
@@ -149,14 +178,24 @@ impl Recovery<'_> {
                 None => unknown.extend(self.look(*number, &mut found)?.then_some(*number)),
             }
         }
+        let was_closed = state.is_some_and(|state| state.clean);
+        let tombstones = if was_closed || self.mixture == Mixture::Proven {
+            Tombstones::Cancel
+        } else {
+            Tombstones::Apply
+        };
         for number in &unknown {
-            self.scan(*number, &mut found)?;
+            self.scan(*number, tombstones, &mut found)?;
+        }
+        // The index lists the shards that those tombstones have deleted, even if their space was freed.
+        if was_closed && found.has_cancelled_tombstones {
+            return Err(MIXED);
         }
         for file in found.rewritten.values() {
             file.sync()?;
         }
         found.rewritten.clear();
-        let clean = state.is_some_and(|state| state.clean) && unknown.is_empty();
+        let clean = was_closed && unknown.is_empty();
         found.may_lack_shards = !clean || !found.ledger.unreadable.is_empty();
         let can_punch = self.disk.capabilities().punch;
         count(self.index, &mut found, clean, can_punch)?;
@@ -164,7 +203,7 @@ impl Recovery<'_> {
         Ok(found)
     }
 
-    /// Checks that a sealed segment still has its file, with its full length.
+    /// Checks that a sealed segment still has its file, with the length that it was sealed with.
     fn check_file(&self, number: u64, row: &SegmentRow) -> Result<(), IndexProblem> {
         if self.numbers.binary_search(&number).is_err() {
             return Err(IndexProblem::Wrong(
@@ -175,11 +214,14 @@ impl Recovery<'_> {
             .disk
             .open(&files::name(number), OpenMode::Existing, Access::Buffered);
         // A file that cannot be accessed is reported when it is read.
-        let len = file.and_then(|file| file.len());
-        if len.is_ok_and(|len| len < u64::from(row.units) * UNIT_U64) {
-            return Err(IndexProblem::Wrong("a segment was cut short"));
+        let units = file.and_then(|file| file.len()).map(|len| len / UNIT_U64);
+        match units.map(|units| units.cmp(&row.units.into())) {
+            Ok(Ordering::Less) => Err(IndexProblem::Wrong("a segment was cut short")),
+            Ok(Ordering::Greater) => Err(IndexProblem::Wrong(
+                "a segment is a copy from before it was sealed",
+            )),
+            Ok(Ordering::Equal) | Err(_) => Ok(()),
         }
-        Ok(())
     }
 
     fn holds_rows(&self) -> Result<bool, StoreError> {
@@ -219,14 +261,19 @@ impl Recovery<'_> {
 
     /// Adds the content of a segment to the index and truncates the segment after its last valid
     /// item.
-    fn scan(&self, number: u64, found: &mut Recovered) -> Result<(), IndexProblem> {
+    fn scan(
+        &self,
+        number: u64,
+        tombstones: Tombstones,
+        found: &mut Recovered,
+    ) -> Result<(), IndexProblem> {
         let file = self.files.get(number)?;
         let mut admission = Admission {
             index: self.index,
             files: self.files,
             found,
         };
-        let (used, unreadable) = admit(&mut admission, file.as_ref(), number)?;
+        let (used, unreadable) = admit(&mut admission, file.as_ref(), number, tombstones)?;
         found.has_unreadable |= unreadable > 0;
         let units = salt::units(file.as_ref())?;
         // If something could not be read, the segment keeps its length.

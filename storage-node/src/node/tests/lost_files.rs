@@ -261,7 +261,7 @@ fn the_salt_is_never_taken_from_a_segment_that_is_stored_as_an_object() {
         }
         // Nothing confirms a salt, so the segment is reported and stays as it is.
         assert_eq!(rig.get(victim), Found::Missing);
-        assert_ne!(rig.volume().doubt, 0);
+        assert_ne!(rig.volume().doubt(), 0);
         rig.maintenance();
         rig.sim.poke(&file, 0, &before).unwrap();
         assert_eq!(rig.lose_index().get(victim), Found::Exact);

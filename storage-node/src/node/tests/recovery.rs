@@ -137,16 +137,16 @@ fn a_disk_with_a_segment_that_was_cut_short_asks_for_a_recheck() {
     for kept in [0, 100] {
         let (rig, names) = filled();
         let rig = rig.restart();
-        assert_eq!(rig.volume().doubt, 0);
+        assert_eq!(rig.volume().doubt(), 0);
         let (segment, at, _len) = rig.place(names[1]);
         let file = Disk::open(&rig.sim, &segment, OpenMode::Existing, Access::Buffered).unwrap();
         file.set_len(at + kept).unwrap();
         file.sync().unwrap();
         let rig = rig.restart();
-        assert_ne!(rig.volume().doubt, 0);
+        assert_ne!(rig.volume().doubt(), 0);
         assert_eq!(rig.get(names[1]), Found::Missing);
         assert_eq!(rig.get(names[0]), Found::Exact);
-        assert_eq!(rig.restart().volume().doubt, 0);
+        assert_eq!(rig.restart().volume().doubt(), 0);
     }
 }
 

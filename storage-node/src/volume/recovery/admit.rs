@@ -16,6 +16,14 @@ use crate::volume::{Item, Scanner, verify};
 /// Items per index batch.
 const BATCH: usize = 1_024;
 
+/// What a scan does with the tombstones that it finds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Tombstones {
+    Apply,
+    /// Their units are overwritten with empty ones, so that no later scan applies them either.
+    Cancel,
+}
+
 /// The state that [`admit`] needs for adding a segment to the index.
 pub(super) struct Admission<'a> {
     pub(super) index: &'a Index,
@@ -29,17 +37,26 @@ pub(super) fn admit(
     admission: &mut Admission<'_>,
     file: &dyn DiskFile,
     number: u64,
+    tombstones: Tombstones,
 ) -> Result<(u32, u64), IndexProblem> {
     let segment = admission.found.ledger.segments.get(&number);
     let salt = segment.map(|segment| segment.salt);
     let salt = salt.ok_or(IndexProblem::Wrong("the segment is unknown"))?;
     let mut scanner = Scanner::new(file, number, salt, 1)?;
     loop {
-        let items: Vec<Item> = scanner.by_ref().take(BATCH).collect();
+        let mut items: Vec<Item> = scanner.by_ref().take(BATCH).collect();
         let accessed = scanner.check();
         accessed.map_err(|error| admission.files.named(number, &error))?;
         if items.is_empty() {
             return Ok((scanner.used, scanner.unreadable));
+        }
+        if tombstones == Tombstones::Cancel {
+            for item in &mut items {
+                if let Item::Tombstones(_unit, entries) = item {
+                    admission.found.has_cancelled_tombstones |= !entries.is_empty();
+                    entries.clear();
+                }
+            }
         }
         write_again(file, &items, salt)?;
         let Admission {
