@@ -189,6 +189,7 @@ pub fn store_in(dirs: &[PathBuf]) -> Option<StoreIn> {
         incomplete: 0,
         missing: Vec::new(),
         repair: Default::default(),
+        rollbacks: Default::default(),
         shared: Vec::new(),
         voters: None,
     })))

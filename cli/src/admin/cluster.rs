@@ -94,6 +94,8 @@ struct Disk {
     partitions: u64,
     leaving: Option<String>,
     ready: Option<bool>,
+    /// `stale` if the disk has gone back in time, and `ahead` if the metadata has.
+    rollback: Option<String>,
     free: Option<u64>,
     total: Option<u64>,
     /// The directory of the disk on its node. Older gateways do not report it.
@@ -206,11 +208,7 @@ fn lines(cluster: &Cluster) -> Vec<String> {
         cluster.moving,
         cluster.feature_level.unwrap_or_default(),
     )];
-    if let Some(generation) = cluster.frozen_since {
-        lines.push(format!(
-            "deletion\tfrozen since generation {generation} was restored, until all counts are checked and every disk is looked at"
-        ));
-    }
+    lines.extend(deletion_line(cluster));
     if let Some(notice) = &cluster.clock_notice {
         lines.push(format!("clock\t{notice}"));
     }
@@ -264,6 +262,20 @@ fn lines(cluster: &Cluster) -> Vec<String> {
     }
     lines.extend(cluster.disks.iter().map(|disk| disk_line(cluster, disk)));
     lines
+}
+
+/// Why deletion is frozen, if it is.
+fn deletion_line(cluster: &Cluster) -> Option<String> {
+    let generation = cluster.frozen_since?;
+    let is_ahead = |disk: &Disk| disk.rollback.as_deref() == Some("ahead");
+    Some(if cluster.disks.iter().any(is_ahead) {
+        "deletion\tfrozen until an operator has decided, because the metadata is older than a disk"
+            .to_owned()
+    } else {
+        format!(
+            "deletion\tfrozen since generation {generation} was restored, until all counts are checked and every disk is looked at"
+        )
+    })
 }
 
 /// The room for objects, and the room that cannot be used. Less than 1 % of the disks is not worth a line.
@@ -327,7 +339,7 @@ fn disk_line(cluster: &Cluster, disk: &Disk) -> String {
     let silent = node.and_then(|node| node.silent_ms);
     let state = match (disk.leaving.as_deref(), disk.ready) {
         (Some(leaving), _) => leaving.to_owned(),
-        (None, Some(true)) => "ready".to_owned(),
+        (None, Some(true)) => disk.rollback.as_deref().unwrap_or("ready").to_owned(),
         (None, Some(false)) => "failed".to_owned(),
         (None, None) => silent.map_or_else(
             || "not heard of".to_owned(),

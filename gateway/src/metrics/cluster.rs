@@ -12,15 +12,17 @@ use cairn_service::cluster::is_ready;
 use cairn_telemetry::{Gauge, Metric, Registry, catalog};
 use cairn_wire::metadata::{
     ChangeLogStatus, CheckKind, CheckProgress, ClockStatus, DiskStatus, MarkStatus, NodeStatus,
-    RaftStatus, StatusAnswer, WorkStatus,
+    RaftStatus, Rollback, StatusAnswer, WorkStatus,
 };
+use cairn_wire::rollbacks::disks_in;
 
 /// A gauge without labels, and its value.
 type Plain = (Metric<Gauge, 0>, u64);
 
-/// The gauges of a disk: ready, free and total.
-const DISKS: [Metric<Gauge, 2>; 3] = [
+/// The gauges of a disk: ready, stale, free and total.
+const DISKS: [Metric<Gauge, 2>; 4] = [
     catalog::DISK_READY,
+    catalog::DISK_STALE,
     catalog::DISK_FREE_BYTES,
     catalog::DISK_TOTAL_BYTES,
 ];
@@ -63,7 +65,7 @@ pub(super) fn show(
         metric.series(registry, []).set(shown(value));
     }
     show_checks(registry, &status.checks);
-    show_nodes(registry, &status.nodes);
+    show_nodes(registry, status);
     show_scrubs(registry, &status.nodes);
     show_places(registry, &status.nodes, addresses);
 }
@@ -150,16 +152,18 @@ fn show_checks(registry: &Registry, checks: &[CheckProgress]) {
 }
 
 /// Updates the metrics of nodes and disks, and removes the series of those that are gone.
-fn show_nodes(registry: &Registry, nodes: &[NodeStatus]) {
+fn show_nodes(registry: &Registry, status: &StatusAnswer) {
     let (mut named, mut held) = (BTreeSet::new(), BTreeSet::new());
-    for node in nodes {
+    let stale: BTreeSet<_> = disks_in(&status.rollbacks, Rollback::Stale).collect();
+    for node in &status.nodes {
         let name = format!("{:016x}", node.node);
         let silent = catalog::NODE_SILENT_SECONDS.series(registry, [&name]);
         silent.set(shown(node.silent_ms / 1_000));
         for disk in node.disks.iter().filter(|disk| !disk.disk.is_empty()) {
             let id = hex(disk);
             let is_ready = is_ready(node, disk).unwrap_or_default();
-            let values = [u64::from(is_ready), disk.free, disk.total];
+            let is_stale = stale.contains(&disk.disk);
+            let values = [is_ready.into(), is_stale.into(), disk.free, disk.total];
             for (metric, value) in DISKS.into_iter().zip(values) {
                 metric.series(registry, [&name, &id]).set(shown(value));
             }

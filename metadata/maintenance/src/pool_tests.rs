@@ -128,6 +128,7 @@ fn assess(facts: &PlanFacts, away: &[u8]) -> Assessed {
         emptying: &BTreeSet::new(),
         copied: &BTreeMap::new(),
         sizes: &SlotSizes::new(&facts.totals),
+        rollbacks: &Default::default(),
     };
     let recoding = RecodingFacts {
         cluster: &facts.cluster,

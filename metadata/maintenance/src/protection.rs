@@ -11,11 +11,13 @@ use cairn_model::planted::{Bug, planted};
 use cairn_model::{Coding, DiskId};
 use cairn_placement::LossRule;
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey};
-use cairn_wire::metadata::Protection;
+use cairn_wire::metadata::{ClusterAnswer, Protection, Rollback};
 use cairn_wire::pools::STANDARD;
+use cairn_wire::rollbacks::disks_in;
 
 use super::orders::Seats;
 use super::passes::SlotCopied;
+use super::placement::disk_id;
 use super::slot_sizes::SlotSizes;
 
 /// A share of all chunks of a slot is a number of such parts.
@@ -32,6 +34,26 @@ pub(super) struct ProtectionFacts<'a> {
     /// For each moving slot, by partition and number, how much is on its next disk.
     pub(super) copied: &'a BTreeMap<(u32, u8), SlotCopied>,
     pub(super) sizes: &'a SlotSizes,
+    pub(super) rollbacks: &'a RolledBack,
+}
+
+/// The disks that have gone back in time.
+#[derive(Debug, Default)]
+pub(super) struct RolledBack {
+    /// Any chunk may lack its shards on these.
+    pub(super) stale: BTreeSet<DiskId>,
+    /// Only a suspect chunk may lack them on these, but on all of them at once.
+    pub(super) rechecked: BTreeSet<DiskId>,
+}
+
+impl RolledBack {
+    pub(super) fn of(cluster: &ClusterAnswer) -> Self {
+        let disks = |state| disks_in(&cluster.rollbacks, state).filter_map(disk_id);
+        Self {
+            stale: disks(Rollback::Stale).collect(),
+            rechecked: disks(Rollback::Rechecked).collect(),
+        }
+    }
 }
 
 /// The protection of all data, and the bytes of shards that are left to write.
@@ -89,6 +111,7 @@ impl ProtectionFacts<'_> {
         let mut classes: BTreeMap<(i32, i32, u32, bool), Protection> = BTreeMap::new();
         for total in totals {
             let mut shares = self.lacking_shares(total, &mut state);
+            let unproven = self.unproven_shards(&total.key);
             shares.sort_unstable();
             shares.push(WHOLE);
             // The chunks up to each share lack the shards of this slot and of all later ones.
@@ -101,13 +124,13 @@ impl ProtectionFacts<'_> {
                 if chunks == 0 && bytes == 0 {
                     continue;
                 }
-                let disks = spare(&total.key, lacking);
+                let disks = spare(&total.key, lacking, unproven);
                 state.least_spare_disks = Some(state.least_spare_disks.unwrap_or(disks).min(disks));
                 let spare = self.in_domains(total.key.pool, disks);
                 let parity = self
                     .in_domains(total.key.pool, total.key.parity.into())
                     .unsigned_abs();
-                let lacks_shards = disks < i32::from(total.key.parity);
+                let lacks_shards = disks < i32::from(total.key.parity) || unproven > 0;
                 if lacks_shards {
                     state.degraded_chunks += chunks;
                     state.least_spare = Some(state.least_spare.unwrap_or(spare).min(spare));
@@ -125,6 +148,27 @@ impl ProtectionFacts<'_> {
         }
         state.protection = classes.into_values().collect();
         state
+    }
+
+    /// The shards that are not known to be lacking, but are on disks that have gone back in time.
+    fn unproven_shards(&self, key: &TotalKey) -> i32 {
+        let RolledBack { stale, rechecked } = self.rollbacks;
+        if stale.is_empty() && rechecked.is_empty() {
+            return 0;
+        }
+        let is_unproven = |shard: &u8| {
+            let is_listed = key.missing.checked_shr((*shard).into()).unwrap_or(0) & 1 == 1;
+            let slot = self.seats.slot(key.partition, *shard);
+            let is_doubted =
+                |disk: DiskId| stale.contains(&disk) || key.suspect && rechecked.contains(&disk);
+            slot.is_some_and(|slot| {
+                !is_listed
+                    && !self.away.contains(&slot.write_disk())
+                    && slot.read_disks().any(is_doubted)
+            })
+        };
+        let shards = 0..key.data.saturating_add(key.parity);
+        i32::try_from(shards.filter(is_unproven).count()).unwrap_or(i32::MAX)
     }
 
     /// Whether the chunks of a total are lost. A repair has found that the shards in `gone` cannot be restored.
@@ -208,11 +252,13 @@ impl ProtectionFacts<'_> {
     }
 }
 
-/// The disks that chunks can still lose if they lack so many shards.
-fn spare(key: &TotalKey, lacking: usize) -> i32 {
+/// The disks that chunks can still lose if they lack so many shards, and may lack the `unproven` ones.
+fn spare(key: &TotalKey, lacking: usize, unproven: i32) -> i32 {
     // A suspect chunk has a damaged shard, unless the missing ones are the reason.
     let damaged = i32::from(key.suspect && key.missing == 0);
     let spare = i32::from(key.parity) - i32::try_from(lacking).unwrap_or(i32::MAX) - damaged;
+    // An unproven shard is no protection, but no reason to call the chunk unreadable either. It may be the damaged one.
+    let spare = (spare - (unproven - damaged).max(0)).max(spare.min(0));
     // Shards on other disks than their own can be read, but they may share a failure domain.
     spare.max((spare + i32::from(key.elsewhere)).min(0))
 }

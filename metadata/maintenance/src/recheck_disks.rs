@@ -1,6 +1,6 @@
 //! Rechecks disks that may have lost shards without noticing.
 //!
-//! A disk that was opened after a crash, or that lost the header of a segment, may hold fewer shards than
+//! A disk that was opened after a crash, lost the header of a segment or went back in time may hold fewer shards than
 //! were written to it. Its node says so in the heartbeat. The leader then compares the disk's inventory
 //! with the chunk rows. It marks each chunk suspect that lacks a shard there, and repair rebuilds the
 //! shard. Without this check the loss would show at the next read of the chunk, which may be too late.

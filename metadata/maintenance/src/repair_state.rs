@@ -13,7 +13,7 @@ use super::moves::{self, Progress};
 use super::orders::Seats;
 use super::passes::SlotCopied;
 use super::placement::{self, disk_id};
-use super::protection::{DataState, ProtectionFacts};
+use super::protection::{DataState, ProtectionFacts, RolledBack};
 use super::recoding_state::RecodingFacts;
 use super::repair_rate::{self, RateMeter};
 use super::slot_sizes::SlotSizes;
@@ -136,6 +136,7 @@ impl RepairFacts<'_> {
             emptying: &disks_of(&answer.away, |one| one.remedy() == Remedy::Emptying),
             copied: &copied.collect(),
             sizes: &sizes,
+            rollbacks: &RolledBack::of(self.cluster),
         };
         if answer.counting {
             let by_table = facts.assess(&self.one_chunk_each()).least_spare;
@@ -316,6 +317,9 @@ impl RepairFacts<'_> {
         }
         if !notes.remaining.is_empty() && !placement::is_weighed(self.cluster) {
             all.push("Nothing is balanced until every disk has reported its size.".to_owned());
+        }
+        for disk in RolledBack::of(self.cluster).stale.iter().take(DISKS_NAMED) {
+            all.push(format!("Disk {disk} has gone back in time. Its shards do not count until it has been rechecked."));
         }
         if self.cluster.frozen_since != 0 {
             all.push(

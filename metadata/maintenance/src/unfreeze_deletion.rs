@@ -24,8 +24,9 @@ use cairn_model::{DiskId, Incarnation, limits};
 use cairn_rpc::ShardRoutes;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
-    CheckKind, Chunk, ClusterAnswer, LiftFreeze, MissingShards, RecordMissing, Refusal,
+    CheckKind, Chunk, ClusterAnswer, LiftFreeze, MissingShards, RecordMissing, Refusal, Rollback,
 };
+use cairn_wire::rollbacks::disks_in;
 
 use super::check_ledger::{self, CheckLedger};
 use super::disk_walk::{DiskWalk, PAUSE, WalkGoal};
@@ -235,6 +236,12 @@ impl UnfreezeDeletion {
     }
 
     async fn unfreeze(&mut self, cluster: &ClusterAnswer) -> Result<(), StepError> {
+        if let Some(disk) = disks_in(&cluster.rollbacks, Rollback::Ahead).next() {
+            return Err(StepError::NeedsOperator(format!(
+                "the metadata is older than disk {}: `cairn admin cluster` says how to continue",
+                hex::encode(disk)
+            )));
+        }
         let disks = placement::staying(cluster);
         for disk in &disks {
             self.check_for_foreign_shards(cluster, *disk).await?;

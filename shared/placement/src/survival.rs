@@ -91,6 +91,15 @@ pub struct CodingFacts {
     pub advice: Option<String>,
 }
 
+/// The names of the disks whose counters do not fit the metadata.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Rollbacks {
+    /// Those that have gone back in time, until they are rechecked.
+    pub stale: Vec<String>,
+    /// Those that are newer than the metadata.
+    pub ahead: Vec<String>,
+}
+
 /// What a store consists of, as far as its survival depends on it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survival {
@@ -108,6 +117,8 @@ pub struct Survival {
     pub missing: Vec<String>,
     /// What has to be rebuilt.
     pub repair: PendingRepair,
+    /// What has gone back in time.
+    pub rollbacks: Rollbacks,
     /// The directories that share a device with others, one list for each device.
     pub shared: Vec<Vec<String>>,
     /// The voters of a cluster. A server has none: it keeps the metadata in its first directories.
@@ -239,7 +250,9 @@ impl Survival {
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
+        warnings.extend(self.older_metadata());
         warnings.extend(self.missing_parts());
+        warnings.extend(self.stale_disks());
         warnings.extend(self.lost_disks());
         warnings.extend(self.incomplete_chunks());
         warnings.extend(self.codings.old.iter().map(|old| self.old_coding(old)));
@@ -280,6 +293,25 @@ impl Survival {
             _ => "Start them again, or replace them",
         };
         Some(format!("missing: {names}. {advice}. {further}"))
+    }
+
+    fn stale_disks(&self) -> Option<String> {
+        let names = names(&self.rollbacks.stale)?;
+        let further = self.until_then("Some data cannot be read now");
+        Some(format!(
+            "stale, because they have gone back in time: {names}. They are being rechecked and repaired. {further}"
+        ))
+    }
+
+    fn older_metadata(&self) -> Option<String> {
+        let names = names(&self.rollbacks.ahead)?;
+        let stop = match self.voters {
+            Some(_) => "stop all voters, and run `cairn restore DIR` on one of them",
+            None => "stop the server, and run `cairn restore DIR`",
+        };
+        Some(format!(
+            "the metadata has gone back in time, because it is older than {names}. Later changes are missing, and deletion is frozen. To continue, {stop}, with the newer metadata put back if you have it: see docs/runbooks/rollback.md"
+        ))
     }
 
     fn lost_disks(&self) -> Option<String> {
@@ -378,6 +410,7 @@ mod tests {
             incomplete: 0,
             missing: Vec::new(),
             repair: PendingRepair::default(),
+            rollbacks: Default::default(),
             shared: Vec::new(),
             voters: None,
         }

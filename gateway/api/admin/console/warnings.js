@@ -30,6 +30,13 @@ const ofDisk = (disk, cluster) => {
       isBad: true,
     }
   }
+  if (disk.rollback === 'stale') {
+    return {
+      title: `Stale disk: ${place(disk, cluster)}`,
+      text: 'The disk has gone back in time, for example to a snapshot. It is being rechecked and repaired, and does not count as protection until then. No action is needed.',
+      command: 'cairn admin repair',
+    }
+  }
   if (disk.total && disk.free / disk.total < LOW) {
     return {
       title: `Disk almost full: ${place(disk, cluster)}`,
@@ -82,7 +89,14 @@ export const warnings = (cluster, clock) => {
       command: 'cairn admin clock accept',
     })
   }
-  if (cluster.frozen_since !== null) {
+  if (cluster.disks.some((disk) => disk.rollback === 'ahead')) {
+    found.unshift({
+      title: 'The metadata has gone back in time',
+      text: 'The metadata is older than a disk, so later changes are missing. Garbage collection stays paused until you decide how to continue. This command says what to do.',
+      command: 'cairn admin cluster',
+      isBad: true,
+    })
+  } else if (cluster.frozen_since !== null) {
     found.push({
       title: 'Garbage collection is paused after a restore',
       text: 'Garbage collection resumes automatically once all disks have been checked. If a disk is permanently gone, declare it lost.',

@@ -95,6 +95,7 @@ impl ClusterControl<'_> {
             incomplete: 0,
             missing: Vec::new(),
             repair: Default::default(),
+            rollbacks: Default::default(),
             shared: Vec::new(),
             voters: None,
         };

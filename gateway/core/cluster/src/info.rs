@@ -97,6 +97,8 @@ pub struct DiskInfo {
     pub leaving: Option<Leaving>,
     /// Whether it is in use. Unknown if its node has not reported for a while.
     pub is_ready: Option<bool>,
+    /// Whether it or the metadata has gone back in time.
+    pub rollback: wire::Rollback,
     /// What its node reported last.
     pub report: Option<ReportInfo>,
 }
@@ -236,6 +238,7 @@ impl DiskInfo {
         let partitions = partitions_on(&disk.disk, cluster);
         let mut leaving = cluster.leaving.iter();
         let leaving = leaving.find(|leaving| leaving.disk == disk.disk);
+        let rollback = cluster.rollbacks.iter().find(|one| one.disk == disk.disk);
         Self {
             id: disk.disk.to_vec(),
             node: disk.node,
@@ -248,6 +251,7 @@ impl DiskInfo {
                 (false, _) => Leaving::Moving,
             }),
             is_ready: is_ready.flatten(),
+            rollback: rollback.map_or(wire::Rollback::None, wire::DiskRollback::state),
             report: report.map(|report| ReportInfo {
                 free: report.free,
                 total: report.total,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cairn_model::limits;
-use cairn_placement::survival::{CodingFacts, Part, PendingRepair, Survival, Voters};
+use cairn_placement::survival::{CodingFacts, Part, PendingRepair, Rollbacks, Survival, Voters};
 use cairn_wire::metadata as wire;
 
 use super::info::{DiskInfo, Leaving, NodeInfo};
@@ -22,6 +22,7 @@ pub(super) fn of(
     let part = Part::named(&class.domain, is_server);
     let has_failed = |disk: &&DiskInfo| disk.is_ready == Some(false) && places.of(disk).is_some();
     let failed_directories = disks.iter().filter(has_failed).count();
+    let rollbacks = rollbacks(&places, disks);
     let has_data = |disk: &&DiskInfo| disk.leaving.is_none() || disk.partitions > 0;
     let disks: Vec<&DiskInfo> = disks.iter().filter(has_data).collect();
     let key = |disk: &&DiskInfo| match part {
@@ -63,9 +64,21 @@ pub(super) fn of(
             counted_spare: repair.and_then(|repair| counted_spare(repair, &missing)),
             failed_directories,
         },
+        rollbacks,
         shared: places.shared(&disks),
         voters: (!is_server).then(|| voters(nodes, &missing, &status.stalled)),
     })
+}
+
+fn rollbacks(places: &DiskPlaces<'_>, disks: &[DiskInfo]) -> Rollbacks {
+    let named = |state| {
+        let chosen = disks.iter().filter(|disk| disk.rollback == state);
+        chosen.map(|disk| places.name(disk)).collect()
+    };
+    Rollbacks {
+        stale: named(wire::Rollback::Stale),
+        ahead: named(wire::Rollback::Ahead),
+    }
 }
 
 /// How many of the `listed` chunks wait for their repair. Lost chunks have a warning of their own.

@@ -96,6 +96,8 @@ pub struct View {
     pub roles_need_consent: bool,
     /// The generation since which deletion is frozen, or 0 if it is not.
     pub frozen_since: u32,
+    /// Chunks of the sessions up to this one may lack shards on a stale disk. 0 if no disk is stale.
+    pub unchecked_session: u64,
     /// The feature level of the cluster.
     pub feature_level: u32,
     /// How often a coding was set.
@@ -157,6 +159,7 @@ impl View {
             roles_need_consent: setting(&answer.extra, "defaults.roles_need_consent")
                 == Some("true"),
             frozen_since: answer.frozen_since,
+            unchecked_session: cairn_wire::rollbacks::unchecked_session(&answer.rollbacks),
             feature_level: answer.feature_level,
             coding_changes: answer.coding_changes,
             pools,

@@ -38,6 +38,7 @@ fn assess(
         emptying: &BTreeSet::from([id(1)]),
         copied: &copied.collect(),
         sizes: &SlotSizes::new(totals),
+        rollbacks: &RolledBack::of(cluster),
     };
     facts.assess(totals)
 }
@@ -109,4 +110,32 @@ fn shards_on_other_disks_make_data_readable_but_not_protected() {
     assert_eq!(spare(restored), Some(-2));
     restored.key.elsewhere = 3;
     assert_eq!(spare(restored), Some(0));
+}
+
+#[test]
+fn shards_on_disks_that_went_back_in_time_are_no_protection_but_may_be_readable() {
+    let spare = |state: Rollback, disks: &[u8], suspect, away: &[u8]| {
+        let mut cluster = cluster(1, 3);
+        let rollback = |name: &u8| cairn_wire::metadata::DiskRollback {
+            disk: id(*name).0.to_vec().into(),
+            state: state.into(),
+            session: 1,
+        };
+        cluster.rollbacks = disks.iter().map(rollback).collect();
+        let mut total = total(0, 1, 10);
+        total.key.suspect = suspect;
+        assess(&cluster, &[total], away, &[]).least_spare
+    };
+    assert_eq!(spare(Rollback::Stale, &[1], false, &[]), Some(0));
+    assert_eq!(spare(Rollback::Stale, &[1, 2, 3], false, &[]), Some(0));
+    assert_eq!(spare(Rollback::Stale, &[1], false, &[2, 3]), Some(-1));
+    assert_eq!(spare(Rollback::Rechecked, &[1], false, &[]), None);
+    assert_eq!(spare(Rollback::Rechecked, &[1, 2], true, &[]), Some(0));
+    let key = TotalKey {
+        parity: 4,
+        suspect: true,
+        ..total(0, 1, 10).key
+    };
+    let left = [0, 1, 3].map(|unproven| super::spare(&key, 0, unproven));
+    assert_eq!(left, [3, 3, 1]);
 }

@@ -9,6 +9,7 @@ use cairn_service::cluster::{
     AuditInfo, BuildInfo, CapacityInfo, ClusterError, ClusterInfo, DiskInfo, Leaving, NodeInfo,
     ReportInfo, Survival,
 };
+use cairn_wire::metadata::Rollback;
 use http::{Request, Response, StatusCode};
 use serde_json::{Value, json};
 
@@ -137,6 +138,11 @@ fn render_disk(disk: &DiskInfo) -> Value {
             Leaving::Lost => "lost",
         }),
         "ready": disk.is_ready,
+        "rollback": match disk.rollback {
+            Rollback::Stale => Some("stale"),
+            Rollback::Ahead => Some("ahead"),
+            Rollback::None | Rollback::Rechecked => None,
+        },
         "free": report.map(|report| report.free),
         "total": report.map(|report| report.total),
         "usable": report.and_then(|report| report.usable),

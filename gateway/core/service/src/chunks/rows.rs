@@ -67,6 +67,7 @@ impl Service {
 /// check avoids entries that the state machine would refuse.
 ///
 /// While deletion is frozen, shards of an older generation may be lost, so the client must send the bytes again.
+/// The same holds while a disk is stale, unless the chunk has a lease, as it has after it was sent.
 pub(super) fn is_fit(view: &View, row: &wire::Chunk) -> bool {
     let Some(stored) = PoolCoding::of(&row.incarnation, row.coding) else {
         return false;
@@ -81,8 +82,10 @@ pub(super) fn is_fit(view: &View, row: &wire::Chunk) -> bool {
     };
     // Only the metadata can judge a chunk whose pool is newer than the view.
     let is_new = view.pools.get(stored.pool).is_none();
-    let is_recent = Incarnation::from_bytes(&row.incarnation)
-        .is_some_and(|stamp| u32::from(stamp.generation) >= view.frozen_since);
+    let is_recent = Incarnation::from_bytes(&row.incarnation).is_some_and(|stamp| {
+        u32::from(stamp.generation) >= view.frozen_since
+            && (row.is_leased || stamp.session.0 > view.unchecked_session)
+    });
     row.live
         && !row.suspect
         && is_recent
