@@ -97,7 +97,7 @@ fn told(restored: Restored) -> LogPosition {
     }
     for folder in &salvaged.kept_in {
         console::line(format_args!(
-            "The damaged files are kept in {}. Delete that folder once the store works.",
+            "The previous files are kept in {}. Delete that folder once the store works.",
             folder.display()
         ));
     }

@@ -35,6 +35,7 @@
 //! | [`room`], [`levels`] | the members' free disk space and feature levels |
 //! | [`gateways`] | the gateways of older builds, which keep the feature level low |
 //! | [`offline`] | reads the rows of a stopped voter |
+//! | [`disk_counters`] | finds the counters of the disks in the files of a stopped voter |
 
 mod agreement;
 mod appending;
@@ -43,6 +44,7 @@ mod checkpoints;
 mod clocks;
 mod commit;
 mod conflicts;
+mod disk_counters;
 mod errors;
 mod forced;
 mod gateways;
@@ -80,6 +82,7 @@ mod types;
 pub use crate::journal::LogPosition;
 pub use applier::Applier;
 pub use clocks::StampError;
+pub use disk_counters::StoredCounters;
 pub use errors::{
     ForceError, InitializeError, Member, MembershipError, OpenError, ProposeError, RaftMetrics,
     ReadError, UpkeepError,

@@ -21,7 +21,7 @@ use cairn_world::real::RealDisk;
 use crate::data_dirs::{self, METADATA, StoreGenerations, StoreIn};
 use crate::identity::{self, Directories};
 use crate::member::node_dir::{NodeDir, State};
-use crate::{Fatal, fast_dirs, files, server};
+use crate::{Fatal, fast_dirs, files, rollback, server};
 
 /// The folder beside the metadata in which a store is opened for an examination.
 const EXAMINED: &str = "metadata-examined";
@@ -73,6 +73,9 @@ pub fn examine(data: &[PathBuf]) -> Result<MetadataState, Fatal> {
             return Err(server::lost(first, state));
         }
         return Ok(MetadataState::Absent);
+    }
+    if member.is_none() {
+        rollback::check(&copies, data, &settings)?;
     }
     copies.examine_unless_used(data, &settings)
 }
@@ -151,13 +154,18 @@ impl FoundCopies {
         })
     }
 
+    /// Whether a running process uses one of these copies.
+    pub(crate) fn is_in_use(&self, settings: &RaftSettings) -> bool {
+        self.dirs.iter().any(|dir| is_in_use(dir, settings))
+    }
+
     /// Examines the complete copies. `data` are the data directories of the process.
     pub(crate) fn examine_unless_used(
         &self,
         data: &[PathBuf],
         settings: &RaftSettings,
     ) -> Result<MetadataState, Fatal> {
-        if self.dirs.iter().any(|dir| is_in_use(dir, settings)) {
+        if self.is_in_use(settings) {
             return Ok(MetadataState::InUse);
         }
         let complete = self.complete(settings);
@@ -168,14 +176,10 @@ impl FoundCopies {
             return Ok(MetadataState::Absent);
         };
         let disk: Arc<dyn Disk> = Arc::new(disk);
-        let stores: Arc<dyn StoreFactory> = Arc::new(LinkedStores {
-            original: source.join(METADATA),
-            linked: StoreGenerations::offline(source.join(EXAMINED)),
-        });
+        let stores: Arc<dyn StoreFactory> = Arc::new(LinkedStores::of(source));
         let assessed = Assessment::new(settings, &disk, &stores);
         let condition = assessed.map(|assessment| assessment.condition().clone());
-        // If this fails, the next examination removes it.
-        let _ = std::fs::remove_dir_all(source.join(EXAMINED));
+        drop(stores);
         let refuse = |error| Err(refusal(&error, source, complete.data_dir(data), data));
         match condition {
             Ok(Condition::Intact) => Ok(MetadataState::Intact),
@@ -218,9 +222,26 @@ impl FoundCopies {
 }
 
 /// Opens each store as a tree of hard links, because the engine tidies the folder that it opens.
-struct LinkedStores {
+pub(crate) struct LinkedStores {
     original: PathBuf,
     linked: StoreGenerations,
+}
+
+impl LinkedStores {
+    /// The stores of the metadata in a directory.
+    pub(crate) fn of(dir: &Path) -> Self {
+        Self {
+            original: dir.join(METADATA),
+            linked: StoreGenerations::offline(dir.join(EXAMINED)),
+        }
+    }
+}
+
+impl Drop for LinkedStores {
+    fn drop(&mut self) {
+        // If this fails, the next examination removes it.
+        let _ = std::fs::remove_dir_all(&self.linked.dir);
+    }
 }
 
 impl StoreFactory for LinkedStores {
@@ -288,7 +309,7 @@ pub fn describe(loss: &Loss) -> String {
 }
 
 /// The absolute path, in quotes if a shell needs them.
-fn shell_word(dir: &Path) -> String {
+pub(crate) fn shell_word(dir: &Path) -> String {
     let absolute = std::path::absolute(dir).unwrap_or_else(|_| dir.to_path_buf());
     files::pasteable(&absolute)
 }

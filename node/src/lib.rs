@@ -41,6 +41,7 @@ mod notice;
 mod notifications;
 mod outdated_options;
 pub mod restore;
+pub mod rollback;
 mod s3_port;
 pub mod server;
 pub mod settings;

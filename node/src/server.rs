@@ -202,6 +202,7 @@ async fn prepare(
         settings,
     )
     .await?;
+    parts.settle_counters().await;
     if settings.machine.advertised.is_none() {
         let cluster = startup_calls::cluster(metadata).await?;
         outdated_options::warn(&cluster, settings.coding, settings.domain);
@@ -243,6 +244,7 @@ async fn serve_alone(
         tracing::error!(%error, "the planner ended with an error");
     }
     drop(gateway);
+    parts.settle_counters().await;
     let closed = parts.close().await;
     Traces::finish(traces).await;
     served.and(closed)

@@ -24,7 +24,7 @@ use cairn_rpc::quic::{
     Dispatcher, HeartbeatHandler, MetadataHandler, Role, Roles, ShardHandler, TcpPort,
 };
 use cairn_rpc::trace::Recorder;
-use cairn_storage_node::{Rebuilder, StorageNode, upkeep};
+use cairn_storage_node::{Rebuilder, StorageNode, counting, upkeep};
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::MembersAnswer;
 use tokio::sync::watch;
@@ -51,6 +51,8 @@ use crate::{
 const VOTE_LOST: &str = "its metadata is lost, so it cannot vote under this id any more. Remove the node from the cluster, empty the directory, and join again";
 /// Time that a stopping leader waits for its successor.
 const HAND_OVER: Duration = Duration::from_secs(3);
+/// Time that a stopping node waits for the counters of its disks. The voters may have stopped before it.
+const LAST_COUNT_WITHIN: Duration = Duration::from_millis(500);
 /// How often a metadata node compares its master key with that of the cluster.
 const KEY_CHECK_EVERY: Duration = Duration::from_secs(5);
 
@@ -326,6 +328,8 @@ impl ClusterNode {
                 tracing::error!(%error, "a background task ended with an error");
             }
         }
+        let (group, clock) = (self.member.metadata.as_ref(), world.clock.as_ref());
+        counting::settle(&self.storage, group, clock, LAST_COUNT_WITHIN).await;
         if let Some(metadata) = &self.metadata {
             hand_over(metadata.host(), world).await;
         }

@@ -346,3 +346,27 @@ pub fn mend(disks: &[Arc<dyn Disk>], settings: &JournalSettings) -> Result<(), J
     }
     Ok(())
 }
+
+/// Removes the segments that are newer than the identity of the journal. An older copy that was unpacked over the journal
+/// leaves them. The caller must know that this has happened, because the identity can also be a lap behind after a crash.
+///
+/// # Errors
+/// The journal belongs to another member, or the disk failed.
+pub fn remove_later_segments(
+    disk: &Arc<dyn Disk>,
+    settings: &JournalSettings,
+) -> Result<(), JournalError> {
+    let copies = Copies::open(std::slice::from_ref(disk), settings)?;
+    let failed = |error| JournalError::failed("remove a later segment", &error);
+    for (file, lap) in &copies.laps {
+        if copies.noted_lap.is_some_and(|noted| lap.lap > noted) {
+            disk.remove(&segments::name(&settings.dir, *file))
+                .map_err(failed)?;
+            disk.sync_dir(&settings.dir).map_err(failed)?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

@@ -48,7 +48,7 @@ mod sweep;
 pub mod two_slot;
 mod writer;
 
-pub use copies::mend;
+pub use copies::{mend, remove_later_segments};
 pub use identity::owner;
 pub use log::{Done, Journal, JournalState, JournalUsage};
 pub use opening::lock;

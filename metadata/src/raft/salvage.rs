@@ -99,6 +99,8 @@ pub struct Assessment {
     /// No file has a higher term.
     top_term: u64,
     is_complete: bool,
+    /// Whether the journal and the store are intact, and together give the state at the end of the log.
+    is_self_contained: bool,
     condition: Condition,
 }
 
@@ -151,6 +153,7 @@ impl Assessment {
             best,
             top_term,
             is_complete: false,
+            is_self_contained: false,
             condition: Condition::Intact,
         };
         assessment.condition = assessment.judge(&store, snapshot_damage, &known)?;
@@ -173,6 +176,10 @@ impl Assessment {
             .log_end
             .is_some_and(|end| index_after(best.end) >= end);
         self.is_complete = mismatch.is_none() && has_all && keeps_promises;
+        self.is_self_contained = mismatch.is_none()
+            && survey.damage.is_none()
+            && store.is_intact()
+            && rebuild::reaches_log(store.applied(), survey.state().purged);
         let is_alone = reading.is_alone.unwrap_or_else(|| {
             known_membership.is_empty() || rebuild::is_only_voter(known_membership, node_id)
         });
@@ -232,6 +239,47 @@ impl Assessment {
     #[must_use]
     pub fn is_journal_damaged(&self) -> bool {
         self.survey.damage.is_some() && !self.survey.is_unused()
+    }
+
+    /// What [`Assessment::salvage`] loses if the files are known to be an older copy.
+    ///
+    /// # Errors
+    /// The disk has failed since the assessment.
+    pub fn loss_of_older_copy(&mut self) -> Result<Loss, OpenError> {
+        let reading = loss::read(&mut self.survey, &self.best, self.settings.node_id)?;
+        Ok(Loss {
+            entries: None,
+            ..reading.loss
+        })
+    }
+
+    /// Removes the snapshots and stores that an older copy has left when it was unpacked over newer files, and assesses
+    /// the rest. Nothing is removed unless the journal and the store of that copy need no other file.
+    ///
+    /// # Errors
+    /// Those of [`Assessment::new`], or the disk failed.
+    pub fn without_later_files(self) -> Result<Self, OpenError> {
+        if !self.is_self_contained {
+            return Ok(self);
+        }
+        let mut stores = self.stores.existing();
+        stores.retain(|name| Some(name) != self.store_name.as_ref());
+        stores
+            .iter()
+            .try_for_each(|name| self.stores.remove(name))?;
+        let mut later = self.shelf.snapshots();
+        later.retain(|snapshot| snapshot.meta().position > self.survey.state().last);
+        if later.is_empty() {
+            return Ok(self);
+        }
+        for snapshot in later {
+            self.disk.remove(snapshot.name())?;
+        }
+        self.disk.sync_dir(&self.settings.snapshot_dir)?;
+        let (settings, disk) = (self.settings.clone(), self.disk.clone());
+        let stores = self.stores.clone();
+        drop(self);
+        Self::new(&settings, &disk, &stores)
     }
 
     /// Whether every acknowledged change is there, and the member can keep its promises.
@@ -370,6 +418,10 @@ impl FoundStore {
             Some(index) => Err(OpenError::Diverged(index)),
             None => Ok(Self { opened, damage }),
         }
+    }
+
+    fn is_intact(&self) -> bool {
+        self.opened.is_some() && self.damage.is_none()
     }
 
     fn applied(&self) -> Option<LogPosition> {

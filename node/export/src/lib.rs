@@ -21,6 +21,7 @@ mod names;
 mod objects;
 mod overlay;
 mod report;
+mod rollback;
 mod rows;
 mod scratch;
 mod sources;
@@ -83,6 +84,7 @@ pub fn export(
 
     output.status("reading the metadata");
     let rows = rows::open(&sources, &scratch, &report)?;
+    rollback::check(&sources, rows.as_ref(), &report);
     let listing = listing::list(rows.as_ref(), settings.bucket.as_deref(), &settings.prefix)?;
     let master_key = sources.master_key(settings.master_key.as_ref(), rows.as_ref())?;
     let chunks = Arc::new(DiskChunks::open(&sources, &scratch, &report)?);

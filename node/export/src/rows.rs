@@ -14,6 +14,7 @@ use cairn_metadata::raft::{ForceError, OfflineRows, RaftSettings, look_at_log};
 use cairn_metadata::snapshot::Shelf;
 use cairn_model::limits;
 use cairn_node::Fatal;
+use cairn_node::rollback::CountedDisk;
 use cairn_objects::Timestamp;
 use cairn_storage_node::OfflineDisk;
 use cairn_store::View;
@@ -173,6 +174,11 @@ fn open_voter(owner: Owner, folders: &[PathBuf], scratch: &Scratch) -> Result<Of
     let settings = owner.settings();
     let overlay = |folder: &PathBuf| Overlay::over(folder.clone(), scratch);
     let disks: Vec<Arc<dyn Disk>> = folders.iter().map(overlay).collect();
+    for (folder, disk) in folders.iter().zip(&disks) {
+        if folder.parent().is_some_and(CountedDisk::is_mixed) {
+            journal::remove_later_segments(disk, &settings.journal)?;
+        }
+    }
     let has_log = |disk: &&Arc<dyn Disk>| {
         let files = disk.list(&settings.journal.dir).unwrap_or_default();
         files.iter().any(|file| file != "lock")

@@ -1,8 +1,11 @@
-//! `cairn restore DIR` for a voter whose own metadata is damaged.
+//! `cairn restore DIR` for a voter whose own metadata is damaged, or older than its disks.
 //!
 //! ```text
 //!   complete its journal from the other copies ──> assess ──> keep the files aside ──> new journal, next generation
 //! ```
+//!
+//! If an older copy was unpacked over the metadata, the newer files that are left would decide the state. They are
+//! removed before the assessment, once they are kept aside.
 //!
 //! The new journal takes effect in one step, so an interrupted command can be repeated.
 
@@ -21,6 +24,7 @@ use cairn_world::real::{OsEntropy, RealClock, RealDisk};
 use super::{Clock, Stopped, behind};
 use crate::damaged_metadata::{self, FoundCopies, links};
 use crate::data_dirs::{self, METADATA, SHARDS, StoreGenerations};
+use crate::rollback::{CountedDisk, Rollback};
 use crate::{Fatal, identity};
 
 /// The folders with damaged files are named like this, and numbered.
@@ -46,35 +50,47 @@ pub struct Salvaged {
     pub kept_in: Vec<PathBuf>,
 }
 
+/// Why the journal has to be replaced.
+struct Finding {
+    cause: String,
+    loss: Option<Loss>,
+}
+
 impl Stopped<'_> {
     /// Makes the voter a cluster of its own with all of its metadata that is intact.
     pub(super) fn restore_own(&mut self, generation: u16, clock: Clock) -> Result<Restored, Fatal> {
         let (dir, settings) = (self.dir, self.settings());
         let fail = |error: &dyn std::fmt::Display| Fatal::new(dir.display(), error);
+        let data = identity::with_siblings(dir);
+        let rollback = self.rollback(&data);
         let lock =
             journal::lock(self.disk.as_ref(), &settings.journal).map_err(|error| fail(&error))?;
-        let mut data = vec![dir.to_path_buf()];
-        data.extend(identity::siblings(dir));
         let copies = FoundCopies::find(&data, &settings)?
             .complete(&settings)
             .ok();
         let copies = copies.filter(|copies| copies.dirs.iter().any(|one| one == dir));
+        let mut kept_in = Vec::new();
+        if rollback.is_some() {
+            kept_in.push(keep_aside(dir)?);
+        }
+        if rollback.is_some() && CountedDisk::is_mixed(dir) {
+            journal::remove_later_segments(&self.disk, &settings.journal)
+                .map_err(|error| fail(&error))?;
+        }
         let store_dir = self.combine(copies.as_ref())?;
-        let stores: Arc<dyn StoreFactory> =
-            Arc::new(StoreGenerations::offline(store_dir.join(METADATA)));
-        let assessment = match Assessment::new(&settings, &self.disk, &stores) {
-            // The start refuses this store, with the reason.
-            Err(OpenError::Diverged(_)) => None,
-            assessed => Some(assessed.map_err(|error| fail(&error))?),
-        };
-        let found = assessment.as_ref().map(damage_of).transpose();
-        let found = found.map_err(|error| {
-            damaged_metadata::refusal(&error, dir, dir, &identity::with_siblings(dir))
-        })?;
-        let (Some(assessment), Some((cause, loss))) = (assessment, found.flatten()) else {
+        let found = self
+            .assess(&store_dir, rollback.as_ref())
+            .map_err(|error| match error {
+                OpenError::Damaged(_) => damaged_metadata::refusal(&error, dir, dir, &data),
+                _ => fail(&error),
+            })?;
+        let Some((assessment, Finding { cause, loss })) = found else {
             drop(lock);
             // An old copy lacks the end of its history too.
-            let least = copies.map_or_else(|| unused_generation(&data), |_| 0);
+            let least = match copies {
+                Some(_) => highest_fence(&data).saturating_add(1),
+                None => unused_generation(&data),
+            };
             let end = self.become_only_voter(generation.max(least), clock)?;
             return Ok(Restored {
                 end,
@@ -85,7 +101,9 @@ impl Stopped<'_> {
         if let (Clock::MustBeRight, Some(why)) = (clock, behind(last_ms, RealClock::new().wall())) {
             return Err(fail(&why));
         }
-        let mut kept_in = vec![keep_aside(dir)?];
+        if kept_in.is_empty() {
+            kept_in.push(keep_aside(dir)?);
+        }
         if store_dir != dir {
             kept_in.push(keep_aside(&store_dir)?);
         }
@@ -102,6 +120,44 @@ impl Stopped<'_> {
             kept_in,
         });
         Ok(Restored { end, salvaged })
+    }
+
+    /// Whether the metadata in this directory is older than the disks, whatever the other copies are. The log of a member
+    /// may also be behind because the other voters went on without it, so only a mixture counts there.
+    fn rollback(&self, data: &[PathBuf]) -> Option<Rollback> {
+        let own = FoundCopies {
+            dirs: vec![self.dir.to_path_buf()],
+            disks: vec![Arc::clone(&self.disk)],
+        };
+        let rollback = Rollback::find(&own, data, &self.settings())?;
+        (self.node_dir.is_none() || rollback.is_mixed).then_some(rollback)
+    }
+
+    /// Returns `None` if the journal can stay as it is.
+    fn assess(
+        &self,
+        store_dir: &Path,
+        rollback: Option<&Rollback>,
+    ) -> Result<Option<(Assessment, Finding)>, OpenError> {
+        let stores: Arc<dyn StoreFactory> =
+            Arc::new(StoreGenerations::offline(store_dir.join(METADATA)));
+        let mut assessment = match Assessment::new(&self.settings(), &self.disk, &stores) {
+            // The start refuses this store, with the reason.
+            Err(OpenError::Diverged(_)) => return Ok(None),
+            assessed => assessed?,
+        };
+        if rollback.is_some() && store_dir == self.dir {
+            assessment = assessment.without_later_files()?;
+        }
+        let is_degraded = matches!(assessment.condition(), Condition::Degraded(_));
+        let finding = match (damage_of(&assessment)?, rollback) {
+            (None | Some(Finding { loss: None, .. }), Some(rollback)) if !is_degraded => {
+                let (cause, loss) = (rollback.cause(), Some(assessment.loss_of_older_copy()?));
+                Some(Finding { cause, loss })
+            }
+            (damage, _) => damage,
+        };
+        Ok(finding.map(|finding| (assessment, finding)))
     }
 
     /// Completes a damaged journal from the other complete copies. Returns the directory with the store.
@@ -126,15 +182,17 @@ impl Stopped<'_> {
     }
 }
 
-/// The cause and the loss if the journal has to be replaced. Fails if nothing can be salvaged.
-fn damage_of(assessment: &Assessment) -> Result<Option<(String, Option<Loss>)>, OpenError> {
+/// The damage, if the journal has to be replaced. Fails if nothing can be salvaged.
+fn damage_of(assessment: &Assessment) -> Result<Option<Finding>, OpenError> {
+    let finding = |cause: &str, loss| {
+        let cause = cause.to_owned();
+        Ok(Some(Finding { cause, loss }))
+    };
     match assessment.condition() {
-        Condition::Repairable(cause) if assessment.is_journal_damaged() => {
-            Ok(Some((cause.clone(), None)))
-        }
+        Condition::Repairable(cause) if assessment.is_journal_damaged() => finding(cause, None),
         Condition::Intact | Condition::Repairable(_) | Condition::Degraded(_) => Ok(None),
         Condition::Refused(damage) => match &damage.loss {
-            Some(loss) if loss.has_cluster => Ok(Some((damage.cause.clone(), Some(loss.clone())))),
+            Some(loss) if loss.has_cluster => finding(&damage.cause, Some(loss.clone())),
             _ => Err(OpenError::Damaged(Box::new(Damage {
                 cause: damage.cause.clone(),
                 remedy: Remedy::Backup,
@@ -154,7 +212,9 @@ fn unused_generation(data: &[PathBuf]) -> u16 {
 pub(super) fn highest_fence(data: &[PathBuf]) -> u16 {
     let fence = |dir: &PathBuf| {
         let disk = RealDisk::open(dir.join(SHARDS)).ok()?;
-        cairn_storage_node::read_fence(&disk).ok()
+        let counter = CountedDisk::read(dir).and_then(|disk| disk.recorded.counter);
+        let counted = counter.and_then(|counter| u16::try_from(counter.generation).ok());
+        cairn_storage_node::read_fence(&disk).ok().max(counted)
     };
     data.iter().filter_map(fence).max().unwrap_or(0)
 }

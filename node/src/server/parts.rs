@@ -13,12 +13,13 @@ use cairn_metadata::{Metadata, Planner, recorded_check};
 use cairn_model::DiskId;
 use cairn_rpc::quic::Role;
 use cairn_rpc::{DiskRoute, MetadataService, ShardInventory, ShardRoutes, ShardService};
-use cairn_storage_node::{Rebuilder, StorageNode, upkeep};
+use cairn_storage_node::{Rebuilder, StorageNode, counting, upkeep};
 use cairn_telemetry::catalog;
 use cairn_world::Clock;
 
 use super::survival;
 use crate::budget::ProcessBudget;
+use crate::damaged_metadata::FoundCopies;
 use crate::data_dirs::MetadataDirs;
 use crate::fast_dirs::FastDirs;
 use crate::identity::Directories;
@@ -26,7 +27,7 @@ use crate::member::node_dir::{NodeDir, State};
 use crate::member::{RaftClient, World};
 use crate::settings::ServerSettings;
 use crate::storage_node::LocalServices;
-use crate::{Fatal, Notify, data_dirs, master_key, restore};
+use crate::{Fatal, Notify, data_dirs, master_key, restore, rollback};
 
 /// Interval at which the state of the metadata is checked.
 const FAILURE_EVERY: Duration = Duration::from_secs(1);
@@ -34,6 +35,8 @@ const FAILURE_EVERY: Duration = Duration::from_secs(1);
 const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// How long a start waits for Raft to name its members.
 const MEMBERS_WITHIN: Duration = Duration::from_secs(10);
+/// How long a start or a stop waits for the counters of the disks.
+const COUNTERS_WITHIN: Duration = Duration::from_secs(10);
 
 /// The running services of a server with metadata.
 #[derive(Debug)]
@@ -55,6 +58,9 @@ pub(super) async fn open(
     world: &World,
 ) -> Result<(LocalServices, Option<Parts>), Fatal> {
     let fast = FastDirs::open(&server.fast_dirs, directories)?;
+    if member.is_none() {
+        check_for_rollback(directories, &fast)?;
+    }
     let (keep_free, scrub_period) = (server.keep_free, server.scrub_period);
     let open_disks =
         || data_dirs::storage_node(directories, &fast, keep_free, scrub_period, budget, world);
@@ -94,6 +100,17 @@ pub(super) async fn open(
     };
     services.metadata = Some(Arc::clone(&parts.metadata));
     Ok((services, Some(parts)))
+}
+
+/// This comes before anything is opened, because opening tidies the files. The other voters of a cluster may have what
+/// the metadata of a member lacks.
+fn check_for_rollback(directories: &Directories, fast: &FastDirs) -> Result<(), Fatal> {
+    let settings = RaftSettings::new(directories.cluster, directories.node.0);
+    match FoundCopies::find(&fast.with_metadata(&directories.paths), &settings) {
+        Ok(copies) => rollback::check(&copies, &directories.paths, &settings),
+        // Opening the metadata reports this.
+        Err(_) => Ok(()),
+    }
 }
 
 async fn open_replica(
@@ -179,6 +196,12 @@ impl Parts {
         self.node.measure_room();
         let reports = self.node.report().into_iter();
         DiskWeights::new(reports.map(|report| (report.disk, report.usable)))
+    }
+
+    /// Compares the disks with the metadata, and advances their counters.
+    pub(super) async fn settle_counters(&self) {
+        let (metadata, clock) = (self.metadata.as_ref(), self.clock.as_ref());
+        counting::settle(&self.node, metadata, clock, COUNTERS_WITHIN).await;
     }
 
     /// Tells the operator what the store survives.
