@@ -5,6 +5,7 @@
 //!   template   writes a store, and records what was acknowledged
 //!   image      holds the files of the stopped store, finds their kinds, and puts them back for each case
 //!   cases      lists the damage for those kinds, and applies it; `unreadable` makes reads fail with EIO
+//!   older      adds the cases in which files, folders and directories go back to an older copy
 //!   trial      does what an operator would do: doctor, start, the command that a refusal names, reads and a write
 //!   verdict    what each damage may cost, and the wordings that the sweep relies on              (pure)
 //!   report     the table of all failed cases
@@ -15,6 +16,7 @@
 
 mod cases;
 mod image;
+mod older;
 mod report;
 mod template;
 mod trial;

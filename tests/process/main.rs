@@ -53,6 +53,7 @@ mod repair_state;
 mod replication;
 mod restore_after_moves;
 mod restore_bucket;
+mod rollbacks;
 mod rotten_metadata;
 mod shortage;
 mod sites;

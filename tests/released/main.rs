@@ -17,6 +17,7 @@ mod cluster_upgrade;
 mod cluster_versions;
 mod compression;
 mod contents;
+mod counters;
 mod digests_and_leases;
 mod growth;
 mod life;

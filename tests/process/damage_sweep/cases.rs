@@ -108,11 +108,13 @@ pub(super) fn fill_sector(path: &Path, offset: usize, byte: u8) -> io::Result<()
 }
 
 #[derive(Debug)]
-enum Step {
+pub(super) enum Step {
     Damage(PathBuf, Fault),
     RemoveFolder(PathBuf),
     AddFolder(PathBuf),
     AddFile(PathBuf),
+    /// Writes the older copy of this file or folder over it.
+    PutOlder(PathBuf),
 }
 
 #[derive(Debug)]
@@ -125,7 +127,12 @@ pub(super) struct Case {
 }
 
 impl Case {
-    fn new(target: &str, fault: impl fmt::Display, harm: Harm, steps: Vec<Step>) -> Self {
+    pub(super) fn new(
+        target: &str,
+        fault: impl fmt::Display,
+        harm: Harm,
+        steps: Vec<Step>,
+    ) -> Self {
         Self {
             target: target.to_owned(),
             fault: fault.to_string(),
@@ -139,7 +146,7 @@ impl Case {
     }
 
     /// Does the damage. Returns the variables that every process needs in order to meet it.
-    pub(super) fn apply(&self, library: &Library) -> io::Result<Vec<String>> {
+    pub(super) fn apply(&self, template: &Template, library: &Library) -> io::Result<Vec<String>> {
         let mut variables = Vec::new();
         for step in &self.steps {
             match step {
@@ -147,6 +154,10 @@ impl Case {
                 Step::RemoveFolder(path) => fs::remove_dir_all(path)?,
                 Step::AddFolder(path) => fs::create_dir(path)?,
                 Step::AddFile(path) => fs::write(path, b"This file is not Cairn's.\n")?,
+                Step::PutOlder(path) => {
+                    let older = template.older.as_ref();
+                    older.ok_or(io::ErrorKind::NotFound)?.unpack(path)?;
+                }
             }
         }
         Ok(variables)
@@ -172,12 +183,13 @@ pub(super) fn all(template: &Template) -> Vec<Case> {
         cases.extend(lost_directories(template));
     }
     cases.extend(foreign_entries(template));
+    cases.extend(super::older::cases(template));
     cases
 }
 
 /// Chooses among the files of a kind, and names them: the largest and the smallest in the first directory that has the kind,
 /// and the largest in the last. Unlike a hash, the size selects the same file in every run.
-fn representatives<'i>(files: &[&'i StoredFile]) -> Vec<(&'i StoredFile, String)> {
+pub(super) fn representatives<'i>(files: &[&'i StoredFile]) -> Vec<(&'i StoredFile, String)> {
     let mut directories: Vec<usize> = (files.first().into_iter().chain(files.last()))
         .map(|file| file.directory)
         .collect();

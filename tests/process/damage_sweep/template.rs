@@ -1,6 +1,7 @@
 //! Writes the store that the cases damage, and records every acknowledged change.
 
 use std::fmt;
+use std::process::Command;
 
 use cairn_compat_suite::{Call, Client, Response, Signing};
 use cairn_tests::content::Piece;
@@ -12,6 +13,7 @@ use cairn_world::Clock as _;
 use cairn_world::real::RealClock;
 
 use super::image::{Image, StoredFile};
+use super::older::OlderCopy;
 use super::verdict::{self, Change, Item, State, Subject};
 
 pub(super) const USER_ACCESS_KEY: &str = "CAROLACCESS";
@@ -56,6 +58,8 @@ pub(super) struct Template {
     pub(super) variant: Variant,
     pub(super) site: Site,
     pub(super) image: Image,
+    /// A young store that is killed has none, because the counters need not notice the last moments before a crash.
+    pub(super) older: Option<OlderCopy>,
     /// The number of directories whose loss the store survives, according to its status.
     pub(super) survived_losses: u32,
     pub(super) ledger: Ledger,
@@ -68,7 +72,7 @@ impl Template {
         site.listen = Some(format!("127.0.0.1:{}", free_port()));
         site.arguments = ["--console", "off"].map(str::to_owned).to_vec();
         let mut ledger = Ledger::default();
-        let status = ledger.write_store(&site, variant);
+        let (status, older) = ledger.write_store(&site, variant);
         site.credentials_given = variant.age == Age::Aged;
         let survived_losses = verdict::survived_losses(&status);
         assert_eq!(survived_losses > 0, variant.directories > 1, "{status}");
@@ -78,6 +82,7 @@ impl Template {
             variant,
             site,
             image,
+            older,
             survived_losses,
             ledger,
         }
@@ -125,8 +130,8 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
-    /// Returns the status of the store.
-    fn write_store(&mut self, site: &Site, variant: Variant) -> String {
+    /// Returns the status of the store, and a copy from before its second round of writes.
+    fn write_store(&mut self, site: &Site, variant: Variant) -> (String, Option<OlderCopy>) {
         let mut server = site.start();
         let status = must_run(&mut server.admin(&["cluster"]));
         make_bucket(&server.client, "plain");
@@ -137,6 +142,12 @@ impl Ledger {
         if variant.age == Age::Aged {
             make_checkpoint(site, &server);
         }
+        let mut older = match (variant.age, variant.ending) {
+            (Age::Young, Ending::Stopped) | (Age::Aged, Ending::Killed) => {
+                Some(snapshot_of(site, &server))
+            }
+            (Age::Young, Ending::Killed) | (Age::Aged, Ending::Stopped) => None,
+        };
         let mut add = server.admin(&["user", "add", "carol", "--access-key", USER_ACCESS_KEY]);
         must_run(add.args(["--secret-key", USER_SECRET_KEY]));
         self.record(Subject::UserKey, State::Accepted);
@@ -146,6 +157,7 @@ impl Ledger {
             make_checkpoint(site, &server);
             wait_for_purge(&server.client);
             server.stop();
+            older.get_or_insert_with(|| copy_of(site));
             server = site.start();
         }
         self.write_round(&server.client, 2);
@@ -159,7 +171,7 @@ impl Ledger {
             Ending::Stopped => server.stop(),
             Ending::Killed => server.kill_nine(),
         }
-        status
+        (status, older)
     }
 
     fn write_round(&mut self, client: &Client, round: u32) {
@@ -241,6 +253,37 @@ fn send(client: &Client, call: &Call) -> Response {
     let response = send_when_available(client, call);
     assert!(response.status < 300, "{}: {}", call.path, response.text());
     response
+}
+
+fn copy_of(site: &Site) -> OlderCopy {
+    OlderCopy {
+        time_ms: RealClock::new().wall(),
+        image: Image::read(&site.directories).expect("the store is readable"),
+    }
+}
+
+/// Copies a running server in one moment, as a snapshot of its file system would.
+fn snapshot_of(site: &Site, server: &Server<'_>) -> OlderCopy {
+    let pid = server.pid();
+    let signal = |name| {
+        must_run(
+            Command::new("sh")
+                .arg("-c")
+                .arg(format!("kill -{name} {pid}")),
+        )
+    };
+    signal("STOP");
+    eventually("all threads have stopped", HANG_LIMIT, || {
+        let threads = std::fs::read_dir(format!("/proc/{pid}/task"));
+        let threads = threads.map_err(|error| error.to_string())?.flatten();
+        let mut states = threads.flat_map(|one| std::fs::read_to_string(one.path().join("stat")));
+        states
+            .find(|state| !state.contains(") T "))
+            .map_or(Ok(()), Err)
+    });
+    let copy = copy_of(site);
+    signal("CONT");
+    copy
 }
 
 /// An incremental backup makes a checkpoint.

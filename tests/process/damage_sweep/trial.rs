@@ -69,7 +69,9 @@ pub(super) fn run(
     patience: &Patience,
 ) -> Row {
     template.image.put_back().expect("the store is writable");
-    let variables = case.apply(library).expect("the damage can be done");
+    let variables = case
+        .apply(template, library)
+        .expect("the damage can be done");
     let env = ["env", "-u", FILTER].map(str::to_owned);
     template.site.wrapper = env.into_iter().chain(variables).collect();
     template.site.clear_output();

@@ -28,12 +28,30 @@ pub(super) enum Harm {
     Metadata,
     /// Another file of the only directory. It repeats identifiers, or is a cache.
     OtherFile,
+    /// All shards are those of this time, and the metadata is current.
+    OlderShards {
+        time_ms: u64,
+    },
+    /// The same, but the newer files among the shards are left.
+    MixedShards {
+        time_ms: u64,
+    },
+    /// The whole store is its consistent copy of this time.
+    OlderCopy {
+        time_ms: u64,
+    },
+    /// That copy was unpacked over the newer files.
+    Mixture {
+        time_ms: u64,
+    },
 }
 
 impl Harm {
     fn may_need_command(&self) -> bool {
         match self {
             Self::Metadata | Self::OtherFile => true,
+            Self::MixedShards { .. } | Self::Mixture { .. } => true,
+            Self::OlderShards { .. } | Self::OlderCopy { .. } => false,
             Self::None | Self::Redundant | Self::Directories => false,
             Self::EveryMasterKey | Self::Segment(_) => false,
         }
@@ -42,6 +60,10 @@ impl Harm {
     fn may_lose(&self, item: &Item) -> bool {
         match self {
             Self::Metadata => true,
+            Self::OlderShards { time_ms } | Self::MixedShards { time_ms } => {
+                item.state_at(*time_ms) != item.latest()
+            }
+            Self::OlderCopy { .. } | Self::Mixture { .. } => false,
             Self::Segment(contents) => {
                 matches!(item.latest(), State::Content(piece) if contents.contains(&piece))
             }
@@ -104,6 +126,12 @@ impl Item {
     fn latest(&self) -> State {
         let latest = self.changes.last();
         latest.map_or(State::Absent, |change| change.state)
+    }
+
+    fn state_at(&self, time_ms: u64) -> State {
+        let mut changes = self.changes.iter();
+        let last = changes.rfind(|change| change.acknowledged_ms <= time_ms);
+        last.map_or(State::Absent, |change| change.state)
     }
 
     /// Whether the item was in this state at the time or later.
@@ -242,6 +270,7 @@ pub(super) enum Failure {
     NeverReady,
     EndedWhileServing,
     NeedlessLoss,
+    NotTheCopy,
     UnreadableButNotNamed,
     WriteFailed,
     DoctorMissedIt,
@@ -317,6 +346,14 @@ fn judge_read(
     seen: &Seen,
     missing_after_ms: Option<u64>,
 ) -> Result<Success, Failure> {
+    if let Harm::OlderCopy { time_ms } | Harm::Mixture { time_ms } = harm {
+        // The operator has asked for the state of the copy, and must get all of it.
+        return match seen {
+            Seen::State(state) if *state == item.state_at(*time_ms) => Ok(Success::Intact),
+            Seen::WrongBytes => Err(Failure::WrongBytes),
+            _ => Err(Failure::NotTheCopy),
+        };
+    }
     let loss = match seen {
         Seen::State(state) if *state == item.latest() => return Ok(Success::Intact),
         Seen::State(state) => match missing_after_ms {

@@ -153,3 +153,27 @@ fn commands_and_times_come_from_messages_and_not_from_the_log() {
     let status = "2+2: survives the loss of any 2 of 4 directories";
     assert_eq!(survived_losses(status), 2);
 }
+
+#[test]
+fn an_older_copy_is_served_completely_and_older_shards_cost_only_later_objects() {
+    let (time_ms, old) = (15_000, Seen::State(State::Content(OLD)));
+    for harm in [Harm::OlderCopy { time_ms }, Harm::Mixture { time_ms }] {
+        let read = |seen| verdict(&harm, &observed(None, seen));
+        assert_eq!(read(old.clone()), Ok(Success::Intact));
+        assert_eq!(read(INTACT), Err(Failure::NotTheCopy));
+        assert_eq!(read(Seen::NamedAsLost), Err(Failure::NotTheCopy));
+    }
+    let refused = verdict(
+        &Harm::OlderCopy { time_ms },
+        &observed(restored_to(15), old),
+    );
+    assert_eq!(refused, Err(Failure::NeedlessRefusal));
+    let lost = |time_ms| {
+        verdict(
+            &Harm::OlderShards { time_ms },
+            &observed(None, Seen::NamedAsLost),
+        )
+    };
+    assert_eq!(lost(15_000), Ok(Success::LossIsNamed));
+    assert_eq!(lost(25_000), Err(Failure::NeedlessLoss));
+}

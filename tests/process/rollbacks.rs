@@ -1,0 +1,186 @@
+//! Files of a server go back in time. The crates test the rules and the damage sweep every kind of file; these tests show
+//! what the operator sees.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use cairn_compat_suite::Call;
+use cairn_tests::binary;
+use cairn_tests::content::Piece;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
+use cairn_tests::s3::{make_bucket, must_put, send_when_available};
+use cairn_tests::server::{Server, Site};
+use cairn_tests::tools::{must_fail, must_run};
+
+fn content(seed: u64) -> Vec<u8> {
+    let length = 200_000;
+    Piece { seed, length }.bytes()
+}
+
+fn put(server: &Server<'_>, seed: u64) {
+    must_put(&server.client, &format!("bucket/{seed}"), &content(seed));
+}
+
+fn must_be_there(server: &Server<'_>, seed: u64) {
+    let read = send_when_available(&server.client, &Call::new("GET", &format!("bucket/{seed}")));
+    assert!(read.body == content(seed), "{seed}: {}", read.status);
+}
+
+/// A stopped store with the object 1.
+fn store(directories: usize) -> Site {
+    let site = Site::new(directories);
+    let server = site.start();
+    make_bucket(&server.client, "bucket");
+    put(&server, 1);
+    server.stop();
+    site
+}
+
+/// Copies a folder, or unpacks it over an existing one.
+fn copy(from: &Path, to: &Path) {
+    let mut copy = Command::new("cp");
+    copy.args(["-aT", "--sparse=always", "--remove-destination"]);
+    must_run(copy.arg(from).arg(to));
+}
+
+fn swap(one: &Path, other: &Path) {
+    let between = one.with_extension("swapped");
+    for (from, to) in [(one, between.as_path()), (other, one), (&between, other)] {
+        fs::rename(from, to).expect("the folders can be renamed");
+    }
+}
+
+fn cairn(command: &str, path: &Path) -> Command {
+    let mut cairn = Command::new(binary::cairn());
+    cairn.arg(command).arg(path);
+    cairn
+}
+
+#[test]
+fn a_directory_that_went_back_is_named_and_repaired() {
+    let site = store(2);
+    let (first, second) = (&site.directories[0], &site.directories[1]);
+    let saved = site.home().join("saved");
+    copy(second, &saved);
+    let server = site.start();
+    put(&server, 2);
+    server.stop();
+    swap(second, &saved);
+
+    let server = site.start();
+    let named = format!("gone back in time: {}.", second.display());
+    assert!(site.printed().contains(&named), "{}", site.printed());
+    assert!(site.printed().contains("Now it survives no loss"));
+    eventually("the disk is repaired", HANG_LIMIT, || {
+        let status = must_run(&mut server.admin(&["cluster"]));
+        let is_over = !status.contains("stale") && !status.contains("Now it survives");
+        is_over.then_some(()).ok_or(status)
+    });
+    server.stop();
+    fs::remove_dir_all(first).unwrap();
+    fs::create_dir(first).unwrap();
+    must_be_there(&site.start(), 2);
+}
+
+#[test]
+fn older_metadata_is_refused_until_the_newer_is_back() {
+    let site = store(1);
+    let data = &site.directories[0];
+    let (metadata, saved) = (data.join("metadata"), site.home().join("saved"));
+    copy(&metadata, &saved);
+    let server = site.start();
+    put(&server, 2);
+    server.kill_nine();
+    swap(&metadata, &saved);
+
+    site.refuses("the metadata is older than the shards");
+    let exported = site.home().join("exported");
+    let said = must_fail(cairn("export", data).arg("--to").arg(&exported));
+    assert!(said.contains("older than the shards"), "{said}");
+    assert!(fs::read(exported.join("bucket/1")).unwrap() == content(1));
+
+    swap(&metadata, &saved);
+    let server = site.start();
+    must_be_there(&server, 1);
+    must_be_there(&server, 2);
+}
+
+#[test]
+fn a_copy_that_is_unpacked_over_its_deletion_is_restored() {
+    let site = store(1);
+    let (data, saved) = (&site.directories[0], site.home().join("saved"));
+    copy(data, &saved);
+    let server = site.start();
+    let deleted = send_when_available(&server.client, &Call::new("DELETE", "bucket/1"));
+    assert_eq!(deleted.status, 204);
+    // This makes a checkpoint, which the copy does not overwrite.
+    must_run(
+        server
+            .admin(&["backup", "--incremental"])
+            .arg(site.home().join("backup")),
+    );
+    server.stop();
+    // The start ends the session that delays the deletion, and the tombstone gets a segment of its own.
+    let server = site.start();
+    eventually("the shard is deleted", HANG_LIMIT, || {
+        let segments = fs::read_dir(data.join("shards/segments")).unwrap();
+        let mut contents = segments.flatten().flat_map(|file| fs::read(file.path()));
+        let is_deleted = contents.any(|bytes| {
+            bytes
+                .chunks(4_096)
+                .any(|unit| unit.starts_with(b"CAIRNDEL"))
+        });
+        is_deleted
+            .then_some(())
+            .ok_or_else(|| "there is no tombstone".to_owned())
+    });
+    server.kill_nine();
+    copy(&saved, data);
+
+    site.refuses("a mixture of older and newer files");
+    let exported = site.home().join("exported");
+    must_fail(cairn("export", data).arg("--to").arg(&exported));
+    assert!(fs::read(exported.join("bucket/1")).unwrap() == content(1));
+    let said = must_run(&mut cairn("restore", data));
+    assert!(said.contains("may be missing"), "{said}");
+    must_be_there(&site.start(), 1);
+}
+
+#[test]
+fn a_cluster_with_older_metadata_freezes_deletion_until_it_is_restored() {
+    let mut site = store(1);
+    site.advertise();
+    site.start().stop();
+    let data = &site.directories[0];
+    let (metadata, saved) = (data.join("metadata"), site.home().join("saved"));
+    copy(&metadata, &saved);
+    let server = site.start();
+    server.wait_for_writes();
+    put(&server, 2);
+    server.stop();
+    swap(&metadata, &saved);
+
+    let server = site.start();
+    let wait_for = |server: &Server<'_>, is_frozen| {
+        eventually("deletion is frozen or not", HANG_LIMIT, || {
+            let status = must_run(&mut server.admin(&["cluster"]));
+            if status.contains("deletion\tfrozen") == is_frozen {
+                Ok(status)
+            } else {
+                Err(status)
+            }
+        })
+    };
+    let status = wait_for(&server, true);
+    assert!(status.contains("until an operator has decided"), "{status}");
+    assert!(status.contains("`cairn restore DIR`"), "{status}");
+    must_be_there(&server, 1);
+    server.stop();
+
+    swap(&metadata, &saved);
+    must_run(&mut cairn("restore", data));
+    let server = site.start();
+    wait_for(&server, false);
+    must_be_there(&server, 2);
+}
