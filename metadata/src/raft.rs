@@ -74,6 +74,7 @@ mod scrubbing;
 mod sending;
 mod settings;
 mod stall;
+mod standing;
 mod stores;
 mod transfer;
 mod transport;

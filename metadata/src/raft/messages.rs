@@ -341,6 +341,7 @@ pub(super) fn read_answer(bytes: Bytes) -> Result<Answer, Malformed> {
 pub(super) fn write_answer(answer: Answer) -> Bytes {
     let message = AnswerMessage {
         answer: Some(answer),
+        standing: None,
     };
     message.encode_to_vec().into()
 }

@@ -71,6 +71,7 @@ impl Peers {
             cluster_id: Bytes::copy_from_slice(&self.cluster_id),
             from: self.node_id,
             to: target.id,
+            standing: None,
             call: Some(call),
         };
         let bytes = tokio::select! {

@@ -4,7 +4,7 @@
 //! body, 1 for a proposal with its bytes, and 2 for a membership as a [`MembershipMessage`].
 
 use bytes::{BufMut, Bytes, BytesMut};
-use cairn_wire::raft::Position;
+use cairn_wire::raft::{self as wire, Position};
 use openraft::impls::leader_id_adv::LeaderId;
 use openraft::{BasicNode, EntryPayload, Membership, StoredMembership};
 use prost::Message;
@@ -22,6 +22,33 @@ openraft::declare_raft_types!(
         NodeId = u64,
         Node = BasicNode,
 );
+
+/// Tells a member that has rejoined from the earlier members with its node ID. A later incarnation is greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Incarnation {
+    /// The vote of the leader that added the member, and the index after that leader's log.
+    pub(super) admitted: LogPosition,
+    /// The random number with which the member asked.
+    pub(super) ticket: u64,
+}
+
+impl From<Incarnation> for wire::Incarnation {
+    fn from(incarnation: Incarnation) -> Self {
+        Self {
+            admitted: Some(incarnation.admitted.into()),
+            ticket: incarnation.ticket,
+        }
+    }
+}
+
+impl From<wire::Incarnation> for Incarnation {
+    fn from(message: wire::Incarnation) -> Self {
+        Self {
+            admitted: (&message.admitted.unwrap_or_default()).into(),
+            ticket: message.ticket,
+        }
+    }
+}
 
 /// The bytes of a proposal, which openraft does not interpret.
 #[derive(Clone, PartialEq, Eq)]

@@ -43,6 +43,7 @@ fn through_bytes(call: Call) -> Call {
         cluster_id: Bytes::from_static(&[9; 16]),
         from: 7,
         to: 2,
+        standing: None,
         call: Some(call),
     };
     let read = read_call(message.encode_to_vec().into()).unwrap();
@@ -236,6 +237,7 @@ proptest! {
             cluster_id: Bytes::from_static(&[9; 16]),
             from: 7,
             to: 2,
+            standing: None,
             call: Some(Call::Append(write_append(&sent).0)),
         };
         let mut bytes = message.encode_to_vec();

@@ -104,6 +104,7 @@ fn calls_have_a_fixed_encoding() {
             cluster_id: Bytes::from_static(&[9; 16]),
             from: 7,
             to: 2,
+            standing: None,
             call: Some(call),
         };
         let bytes = message.encode_to_vec();

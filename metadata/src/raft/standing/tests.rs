@@ -1,0 +1,164 @@
+use cairn_world::sim::SimDisk;
+
+use super::record::{OTHERS_KEPT, RUNS_KEPT};
+use super::*;
+
+const NOW: Duration = Duration::ZERO;
+
+fn at(term: u64, index: u64) -> LogPosition {
+    LogPosition {
+        term,
+        leader: 1,
+        index,
+    }
+}
+
+fn incarnation(term: u64, ticket: u64) -> Incarnation {
+    Incarnation {
+        admitted: at(term, 50),
+        ticket,
+    }
+}
+
+fn member(token: u64) -> Standing {
+    let run = Run {
+        number: 1,
+        token,
+        progress: None,
+    };
+    let record = Record {
+        runs: vec![run],
+        ..Record::default()
+    };
+    Standing::new(record, Some(at(1, 10)), token)
+}
+
+/// Starts a member from a copy of the files of another one.
+fn started(files: &Standing, token: u64) -> Standing {
+    let mut record = files.record.clone();
+    record.restart(files.progress, token);
+    Standing::new(record, files.progress, token)
+}
+
+/// Member 1 calls member 2. Returns whether the call counts.
+fn call(one: &mut Standing, two: &mut Standing) -> bool {
+    let counts = two.hear(1, &one.tell(2, None), NOW).is_ok();
+    let _ = one.hear(2, &two.tell(1, None), NOW);
+    counts
+}
+
+#[test]
+fn a_restart_counts_once_the_member_has_confirmed_the_record() {
+    let (mut one, mut two) = (member(1), member(2));
+    assert!(call(&mut one, &mut two));
+    let late = one.tell(2, None);
+    one.advance(at(1, 20));
+    let mut one = started(&one, 3);
+    assert!(!call(&mut one, &mut two));
+    assert!(call(&mut one, &mut two));
+    assert_eq!(two.hear(1, &late, NOW), Err(Distrust::Unconfirmed));
+    assert!(call(&mut one, &mut two));
+    assert_eq!((one.verdict, two.verdict), (None, None));
+}
+
+#[test]
+fn neither_starts_nor_writes_hide_a_rollback() {
+    let (mut one, mut two) = (member(1), member(2));
+    call(&mut one, &mut two);
+    let mut copy = started(&one, 3);
+    one.advance(at(1, 11));
+    call(&mut one, &mut two);
+    for token in 4..4 + 2 * RUNS_KEPT as u64 {
+        copy.advance(at(token, 1_000));
+        copy = started(&copy, token);
+    }
+    assert!(!call(&mut copy, &mut two));
+    assert!(copy.verdict.is_some());
+    assert!(!call(&mut copy, &mut two));
+}
+
+#[test]
+fn a_member_that_was_away_for_many_starts_raises_no_alarm() {
+    let (mut one, mut two, mut three) = (member(1), member(2), member(3));
+    call(&mut one, &mut two);
+    for token in 4..4 + 2 * RUNS_KEPT as u64 {
+        one = started(&one, token);
+        let _ = one.hear(3, &three.tell(1, None), NOW);
+        assert_eq!(three.hear(1, &one.tell(3, None), NOW), Ok(()));
+    }
+    assert_eq!(one.record.runs.len(), RUNS_KEPT);
+    call(&mut one, &mut two);
+    assert!(call(&mut one, &mut two));
+}
+
+#[test]
+fn files_from_before_the_counters_are_outdated() {
+    let (mut one, mut two) = (member(1), member(2));
+    call(&mut one, &mut two);
+    let mut old = Standing::new(Record::default(), Some(at(1, 10)), 3);
+    assert!(!call(&mut old, &mut two));
+    assert!(old.verdict.is_some());
+    let of_older_build = wire::Standing::default();
+    assert!(two.hear(1, &of_older_build, NOW).is_err());
+    assert!(two.hear(3, &of_older_build, NOW).is_ok());
+}
+
+#[test]
+fn only_a_later_leader_ends_an_incarnation() {
+    let mut one = member(1);
+    let own = Some(incarnation(5, 7));
+    one.record.incarnation = own;
+    assert_eq!(one.check_called(own, Some(at(9, 0))), Ok(()));
+    for leader in [None, Some(at(4, 0)), Some(at(5, 0))] {
+        assert!(one.check_called(None, leader).is_err());
+        assert_eq!(one.verdict, None);
+    }
+    assert!(one.check_called(None, Some(at(6, 0))).is_err());
+    assert!(one.verdict.is_some());
+}
+
+#[test]
+fn a_waiting_member_takes_only_the_incarnation_for_its_ticket() {
+    let record = Record {
+        phase: Phase::Waiting,
+        ..Record::default()
+    };
+    let mut one = Standing::new(record, None, 7);
+    for (ticket, offer) in [(6, None), (7, Some(incarnation(5, 7)))] {
+        let called = one.check_called(Some(incarnation(5, ticket)), Some(at(5, 0)));
+        assert_eq!((called, one.offer), (Err(Distrust::Unusable), offer));
+    }
+}
+
+#[test]
+fn the_longest_record_fits_its_file() {
+    let far = LogPosition {
+        term: u64::MAX,
+        leader: u64::MAX,
+        index: u64::MAX,
+    };
+    let mark = Mark {
+        incarnation: Some(Incarnation {
+            admitted: far,
+            ticket: 1,
+        }),
+        run: Run {
+            number: u64::MAX,
+            token: 1,
+            progress: Some(far),
+        },
+    };
+    let record = Record {
+        phase: Phase::CatchingUp,
+        incarnation: mark.incarnation,
+        runs: vec![mark.run; RUNS_KEPT],
+        is_heard: true,
+        others: (1..100).map(|member| (member, mark)).collect(),
+    };
+    let record = record.trimmed(|member| member == 99);
+    assert_eq!(record.others.len(), OTHERS_KEPT);
+    assert!(record.others.contains_key(&99));
+    let disk = SimDisk::new(1);
+    record.save(&disk).unwrap();
+    assert_eq!(Record::load(&disk).unwrap(), record);
+}
