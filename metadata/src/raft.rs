@@ -29,6 +29,8 @@
 //! | [`receiving`], [`appending`] | answer their calls |
 //! | [`sending`], [`transfer`] | send and receive snapshots |
 //! | [`members`], [`forced`] | change the members, or make one voter a cluster of its own |
+//! | [`standing`] | notices that the files of a member went back in time |
+//! | [`rejoin`], [`set_aside`], [`fence`] | rebuild a member with unusable files from the other voters |
 //! | [`agreement`], [`clocks`], [`stall`] | compare the voters' states and clocks, and detect a leader that hangs |
 //! | [`renewal`] | replaces all files of this member, so that old values leave no trace |
 //! | [`master_key`] | passes the master key between members |
@@ -46,6 +48,7 @@ mod commit;
 mod conflicts;
 mod disk_counters;
 mod errors;
+mod fence;
 mod forced;
 mod gateways;
 mod generations;
@@ -66,12 +69,14 @@ mod proposals;
 mod reads;
 mod rebuild;
 mod receiving;
+mod rejoin;
 mod renewal;
 mod room;
 mod rows;
 mod salvage;
 mod scrubbing;
 mod sending;
+mod set_aside;
 mod settings;
 mod stall;
 mod standing;
@@ -89,7 +94,7 @@ pub use errors::{
     ReadError, UpkeepError,
 };
 pub(crate) use forced::begin_after;
-pub use forced::{become_only_voter, look_at_log};
+pub use forced::{become_only_voter, look_at_all_logs, look_at_log};
 pub use generations::{FormerGeneration, StoreFactory, generation_number};
 pub use host::RaftHost;
 pub use last_time::last_time;
@@ -101,9 +106,10 @@ pub use origin::SnapshotOrigin;
 pub(crate) use room::Room;
 pub use rows::{RunningHash, StateHash};
 pub use salvage::{Assessment, Condition, Damage, Loss, Remedy};
+pub use set_aside::{SET_ASIDE, is_rejoining, rejoins_after, take_back};
 pub use settings::RaftSettings;
 pub use transport::{RaftTransport, TransportError};
-pub use types::{EntryBytes, Reply, TypeConfig};
+pub use types::{EntryBytes, RaftNode, Reply, TypeConfig};
 
 use bytes::Bytes;
 use cairn_store::{Batch, View};

@@ -108,9 +108,20 @@ fn raft_status(metrics: &RaftMetrics) -> RaftStatus {
     }
 }
 
+/// The host that runs a replica now, also after the replica has rebuilt its metadata.
+struct LatestHost(RaftHost);
+
+impl std::ops::Deref for LatestHost {
+    type Target = RaftHost;
+
+    fn deref(&self) -> &RaftHost {
+        self.0.latest()
+    }
+}
+
 /// The metadata service of a replica.
 pub struct Metadata {
-    host: RaftHost,
+    host: LatestHost,
     clock: Arc<dyn Clock>,
     /// `None` until this replica has led.
     clock_watch: Mutex<Option<ClockWatch>>,
@@ -144,7 +155,7 @@ impl Metadata {
         let mut secret = [0; 32];
         host.entropy().fill(&mut secret);
         Self {
-            host,
+            host: LatestHost(host),
             salts: Salts::new(secret),
             reports: Reports::new(clock.monotonic()),
             repair_notes: Arc::default(),
@@ -169,7 +180,7 @@ impl Metadata {
         self
     }
 
-    /// The Raft host of this replica.
+    /// The Raft host of this replica. It changes when the replica rebuilds its metadata, so callers must not keep it.
     #[must_use]
     pub fn host(&self) -> &RaftHost {
         &self.host
@@ -204,10 +215,13 @@ impl Metadata {
         let metrics = self.host.metrics();
         let now = self.clock.monotonic();
         let cluster = self.cluster_applied().ok().flatten().unwrap_or_default();
-        let reported = self
-            .reports
-            .answer(self.host.members(), metrics.leader, &disks, now);
+        let (mut members, rejoining) = (self.host.members(), self.host.rejoining_members());
+        let voters = &mut members.voters;
+        let unable = voters.extract_if(.., |voter| rejoining.contains(&voter.id));
+        members.learners.extend(unable);
+        let reported = self.reports.answer(members, metrics.leader, &disks, now);
         StatusAnswer {
+            rejoining: rejoining.into_iter().collect(),
             mark: self.audit_status(),
             checks,
             stalled: self.host.stalled_members(),
@@ -228,10 +242,14 @@ impl Metadata {
     }
 
     /// The nodes and disks, as far as this replica has applied them. A voter needs them before there is a leader to
-    /// ask. `None` if they cannot be read.
+    /// ask. `None` if they cannot be read, or while the replica replays an old part of the log.
     #[must_use]
     pub fn members_applied(&self) -> Option<MembersAnswer> {
-        members_in(self.host.stale_view().as_ref())
+        let host = self.host();
+        if host.is_rejoining() {
+            return None;
+        }
+        members_in(host.stale_view().as_ref())
     }
 
     /// Reads the nodes and disks with a linearizable read.
@@ -393,6 +411,10 @@ impl MetadataService for Metadata {
     }
 
     async fn query(&self, query: Query) -> Result<Answer, MetadataError> {
+        if self.host.is_rejoining() {
+            let why = "the replica rebuilds its metadata";
+            return Err(MetadataError::Unavailable(why.into()));
+        }
         if let Some(Asked::GetStatus(_)) = query.query {
             let answer = Some(Kind::Status(self.status().await));
             return Ok(Answer { answer });

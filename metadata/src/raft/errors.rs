@@ -1,9 +1,8 @@
 //! Errors and metrics of the host.
 
-use openraft::BasicNode;
-
 use super::LogPosition;
 use super::salvage::Damage;
+use super::types::RaftNode;
 use crate::journal::{JournalError, JournalUsage};
 use crate::snapshot::SnapshotError;
 
@@ -17,7 +16,7 @@ pub struct Member {
 }
 
 impl Member {
-    pub(super) fn of(id: Option<u64>, node: Option<BasicNode>) -> Option<Self> {
+    pub(super) fn of(id: Option<u64>, node: Option<RaftNode>) -> Option<Self> {
         Some(Self {
             id: id?,
             address: node?.addr,

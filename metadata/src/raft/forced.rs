@@ -15,14 +15,15 @@
 use bytes::Bytes;
 use cairn_model::limits;
 use cairn_world::{Disk, Entropy};
-use openraft::{BasicNode, EntryPayload, Membership};
+use openraft::{EntryPayload, Membership};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, mpsc};
 
 use super::errors::{ForceError, Member};
-use super::rows;
 use super::settings::RaftSettings;
-use super::types::{EntryBytes, RaftEntry, entry_out, log_id};
+use super::standing::Record;
+use super::types::{EntryBytes, RaftEntry, RaftNode, entry_out, log_id};
+use super::{rows, set_aside};
 use crate::journal::{Journal, JournalError, LogEntry, LogPosition, Vote};
 use crate::snapshot::SnapshotMeta;
 
@@ -40,6 +41,21 @@ pub fn look_at_log(
     let last = journal.state().last;
     journal.close()?;
     last.ok_or(ForceError::Empty)
+}
+
+/// Like [`look_at_log`], but of a voter that has not finished a rejoin, the log that it has set aside counts too.
+///
+/// # Errors
+/// See [`ForceError`].
+pub fn look_at_all_logs(
+    settings: &RaftSettings,
+    disk: Arc<dyn Disk>,
+    entropy: &dyn Entropy,
+) -> Result<LogPosition, ForceError> {
+    match set_aside::end_of_log(settings, &disk) {
+        Some(end) => Ok(end),
+        None => look_at_log(settings, disk, entropy),
+    }
 }
 
 /// Makes this stopped voter a cluster of its own, and `payload` the first proposal of that cluster. Returns where the
@@ -60,7 +76,7 @@ pub fn become_only_voter(
         ));
     }
     // Nothing may be written to an empty directory.
-    let journal = Journal::open(disk, settings.journal.clone(), entropy)?;
+    let journal = Journal::open(Arc::clone(&disk), settings.journal.clone(), entropy)?;
     let state = journal.state();
     let Some(last) = state.last else {
         journal.close()?;
@@ -69,6 +85,7 @@ pub fn become_only_voter(
     let voted = state.vote.map_or(0, |vote| vote.term);
     let entries = entries_behind(last, voted, alone, payload)?;
     let end = entries.last().map_or(last, |entry| entry.position);
+    Record::reset(disk.as_ref()).map_err(|error| JournalError::Failed(error.to_string()))?;
     durably(|done| {
         let vote = Vote {
             term: end.term,
@@ -124,13 +141,11 @@ pub(super) fn entries_behind(
         leader: alone.id,
         index: last.index + behind,
     };
-    let node = BasicNode {
-        addr: alone.address.clone(),
-    };
+    let node = RaftNode::new(&alone.address);
     let nodes = BTreeMap::from([(alone.id, node)]);
     let membership = Membership::new(vec![BTreeSet::from([alone.id])], nodes)
         .map_err(|_| ForceError::Refused("the membership is invalid"))?;
-    let entry = |behind, payload: EntryPayload<EntryBytes, Membership<u64, BasicNode>>| {
+    let entry = |behind, payload: EntryPayload<EntryBytes, Membership<u64, RaftNode>>| {
         entry_out(&RaftEntry {
             log_id: log_id(place(behind)),
             payload,

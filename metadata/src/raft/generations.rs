@@ -57,6 +57,20 @@ pub trait StoreFactory: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The same for the stores in a folder beside the others. Their names there begin with the folder and a slash.
+    fn existing_in(&self, _folder: &str) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Moves a store that is not in use to another folder, if the store exists. An engine without files has no folders,
+    /// and drops the store.
+    ///
+    /// # Errors
+    /// The store engine failed.
+    fn rename(&self, from: &str, _to: &str) -> Result<(), StoreError> {
+        self.remove(from)
+    }
+
     /// Whether a store exists, and is known to have no readers.
     fn is_closed(&self, _name: &str) -> bool {
         false
@@ -78,6 +92,8 @@ pub(super) struct Generations {
     number: u64,
     /// Whether this process has accepted or created the generation in use.
     is_accepted: bool,
+    /// Whether the stores belong to another host now.
+    is_closed: bool,
 }
 
 fn name(number: u64) -> String {
@@ -111,6 +127,19 @@ pub(super) fn find(
     stores: &dyn StoreFactory,
 ) -> io::Result<Option<String>> {
     Ok(in_use(number_in(disk, file, KIND)?.as_ref(), stores).map(name))
+}
+
+/// Chooses the first store of an emptied directory. Its name and those of its neighbours differ from the `former` store and
+/// its neighbours, whose engines may live on in a reader and still remove files by their paths.
+pub(super) fn begin_after(
+    former: Option<&str>,
+    disk: &dyn Disk,
+    file: &str,
+    stores: &dyn StoreFactory,
+) -> io::Result<()> {
+    let number = former.and_then(generation_number).unwrap_or(0) + 3;
+    stores.remove(&name(number)).map_err(io_error)?;
+    TwoSlot::create(disk, file, KIND, &number.to_le_bytes()).map(drop)
 }
 
 fn io_error(error: StoreError) -> io::Error {
@@ -158,6 +187,7 @@ impl Generations {
             pointer,
             number,
             is_accepted: false,
+            is_closed: false,
         })
     }
 
@@ -205,8 +235,7 @@ impl Generations {
 
     /// Creates the next generation as an empty store. It is not in use yet.
     pub(super) fn prepare(&self) -> Result<Arc<dyn OrderedStore>, StoreError> {
-        let next = name(self.number + 1);
-        self.stores.remove(&next)?;
+        let next = self.clear_next()?;
         self.open_by_name(&next)
     }
 
@@ -215,13 +244,27 @@ impl Generations {
         &self,
         image: &dyn ImageSource,
     ) -> Result<Arc<dyn OrderedStore>, StoreError> {
-        let next = name(self.number + 1);
-        self.stores.remove(&next)?;
+        let next = self.clear_next()?;
         let former = FormerGeneration {
             name: &name(self.number),
             is_trusted: self.is_accepted && !self.is_doubted(),
         };
         Ok(self.cached(self.stores.import(&next, image, former)?))
+    }
+
+    /// Removes what an earlier attempt has left of the next generation, and returns its name.
+    fn clear_next(&self) -> Result<String, StoreError> {
+        if self.is_closed {
+            return Err(StoreError::Inaccessible("it was set aside".to_owned()));
+        }
+        let next = name(self.number + 1);
+        self.stores.remove(&next)?;
+        Ok(next)
+    }
+
+    /// Refuses to create any further generation.
+    pub(super) fn close(&mut self) {
+        self.is_closed = true;
     }
 
     fn open_by_name(&self, name: &str) -> Result<Arc<dyn OrderedStore>, StoreError> {

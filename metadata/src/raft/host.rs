@@ -4,7 +4,7 @@ use cairn_boxed::boxed;
 use cairn_store::{StoreError, View};
 use cairn_world::{Clock, Disk, Entropy, lock};
 use openraft::errors::{InitializeError as RaftInitializeError, RaftError};
-use openraft::{BasicNode, Config, ServerState, SnapshotPolicy};
+use openraft::{Config, ServerState, SnapshotPolicy};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
@@ -17,6 +17,7 @@ use super::appending::WaitingRequests;
 use super::applier::{Applier, blocking};
 use super::clocks::{Clocks, watch_clocks};
 use super::errors::{InitializeError, Member, OpenError, RaftMetrics, ReadError, UpkeepError};
+use super::fence::FencedDisk;
 use super::gateways::Gateways;
 use super::generations::StoreFactory;
 use super::healing::{self, Healer};
@@ -24,23 +25,35 @@ use super::housekeeping::Housekeeper;
 use super::levels::{Levels, Reported};
 use super::log_storage::LogStorage;
 use super::network::Network;
-use super::opening::{self, Opened};
+use super::opening::Opened;
 use super::reads::Reads;
+use super::rejoin;
 use super::room::{Others, Own, Room};
 use super::rows::{self, StateHash};
 use super::scrubbing;
 use super::settings::RaftSettings;
 use super::stall;
+use super::standing::{Record, Standing};
 use super::stores::Stores;
 use super::transfer::Transfers;
 use super::transport::{Peers, RaftTransport};
-use super::types::{Raft, RaftMembership, RaftVote, TypeConfig, position};
+use super::types::{Raft, RaftMembership, RaftNode, RaftVote, TypeConfig, position};
 use crate::journal::Journal;
 use crate::keys::Keys;
 use crate::snapshot::{RowStream, Shelf};
 
-pub(super) struct Inner {
+/// What a host gets from its process, and passes on to the host that replaces it.
+pub(super) struct Resources {
     pub(super) disk: Arc<dyn Disk>,
+    pub(super) clock: Arc<dyn Clock>,
+    pub(super) entropy: Arc<dyn Entropy>,
+    pub(super) stores: Arc<dyn StoreFactory>,
+    pub(super) transport: Arc<dyn RaftTransport>,
+}
+
+pub(super) struct Inner {
+    pub(super) disk: Arc<FencedDisk>,
+    pub(super) factory: Arc<dyn StoreFactory>,
     pub(super) raft: Raft,
     pub(super) journal: Journal,
     pub(super) stores: Arc<Stores>,
@@ -63,7 +76,11 @@ pub(super) struct Inner {
     successor: Mutex<Option<u64>>,
     /// The free space of the own disk.
     room: Own,
-    entropy: Arc<dyn Entropy>,
+    pub(super) entropy: Arc<dyn Entropy>,
+    /// The content of the file `standing`. Locked while the file is written, and while the host is stopped or replaced.
+    pub(super) saved: tokio::sync::Mutex<Record>,
+    /// The host that has replaced this one.
+    pub(super) next: OnceLock<RaftHost>,
     /// Why the member stopped itself.
     stop_reason: Mutex<Option<String>>,
     stopping: watch::Sender<bool>,
@@ -122,23 +139,31 @@ impl RaftHost {
         machine: Box<dyn StateMachine>,
         transport: T,
     ) -> Result<Self, OpenError> {
-        let transport = Arc::new(transport);
-        Self::start(settings, disk, clock, entropy, stores, machine, transport).await
+        let resources = Resources {
+            disk,
+            clock,
+            entropy,
+            stores,
+            transport: Arc::new(transport),
+        };
+        Self::start(settings, resources, machine).await
     }
 
     /// Not generic, so that openraft is compiled once, in this crate.
     #[boxed]
-    async fn start(
+    pub(super) async fn start(
         settings: RaftSettings,
-        disk: Arc<dyn Disk>,
-        clock: Arc<dyn Clock>,
-        entropy: Arc<dyn Entropy>,
-        stores: Arc<dyn StoreFactory>,
+        resources: Resources,
         mut machine: Box<dyn StateMachine>,
-        transport: Arc<dyn RaftTransport>,
     ) -> Result<Self, OpenError> {
-        let config = config(&settings)?;
-        let opened = opening::open(&settings, &disk, entropy.as_ref(), &stores).await?;
+        let mut config = config(&settings)?;
+        let (clock, entropy, factory) = (resources.clock, resources.entropy, resources.stores);
+        let disk = Arc::new(FencedDisk::new(resources.disk));
+        let fenced: Arc<dyn Disk> = disk.clone();
+        let (opened, standing) =
+            rejoin::open(&settings, &fenced, entropy.as_ref(), &factory).await?;
+        config.enable_elect = !standing.is_rejoining();
+        let saved = tokio::sync::Mutex::new(standing.record.clone());
         let Opened {
             journal,
             shelf,
@@ -151,28 +176,16 @@ impl RaftHost {
         let gateways = Gateways::open(machine.level(), &journal, &stores, clock.monotonic());
         let applier = Applier::new(stores.clone(), machine, Some(journal.clone()));
         let healer = applier.healer.clone();
-        let log = LogStorage::new(journal.clone());
-        let peers = peers(&settings, &clock, transport);
+        let peers = peers(&settings, &clock, resources.transport, standing);
+        let log = LogStorage::new(journal.clone()).counting(peers.standing.clone());
         let network = Network(peers.clone());
         let raft = Raft::new(settings.node_id, Arc::new(config), network, log, applier)
             .await
             .map_err(|error| OpenError::Io(error.to_string()))?;
-        let (stopping, stopped) = watch::channel(false);
-        let housekeeper = Housekeeper {
-            raft: raft.clone(),
-            journal: journal.clone(),
-            stores: stores.clone(),
-            healer: healer.clone(),
-            clock: clock.clone(),
-            settings: settings.clone(),
-            peers: peers.clone(),
-            stop: stopped,
-        };
-        housekeeper.note_logged();
-        tokio::spawn(housekeeper.run());
         let reads = Reads::start(raft.clone(), peers.clone());
         let inner = Inner {
             disk,
+            factory,
             raft,
             journal,
             stores,
@@ -190,8 +203,10 @@ impl RaftHost {
             successor: Mutex::default(),
             room: Own::default(),
             entropy,
+            saved,
+            next: OnceLock::new(),
             stop_reason: Mutex::default(),
-            stopping,
+            stopping: watch::Sender::new(false),
             stopped: AtomicBool::new(false),
         };
         let inner = Arc::new(inner);
@@ -202,6 +217,21 @@ impl RaftHost {
     }
 
     fn start_tasks(&self) {
+        let inner = self.inner.as_ref();
+        let housekeeper = Housekeeper {
+            raft: inner.raft.clone(),
+            journal: inner.journal.clone(),
+            stores: inner.stores.clone(),
+            healer: inner.healer.clone(),
+            clock: inner.clock.clone(),
+            settings: inner.settings.clone(),
+            peers: inner.peers.clone(),
+            stop: inner.stopping.subscribe(),
+        };
+        housekeeper.note_logged();
+        tokio::spawn(housekeeper.run());
+        let heartbeat = inner.settings.heartbeat;
+        tokio::spawn(rejoin::run(self.weak(), inner.clock.clone(), heartbeat));
         tokio::spawn(Comparer::new(self.weak()).run());
         tokio::spawn(watch_clocks(self.weak()));
         tokio::spawn(stall::watch(self.weak()));
@@ -214,7 +244,7 @@ impl RaftHost {
     /// Makes a single voter begin its election at once.
     async fn lead_if_alone(&self) {
         let voters: Vec<u64> = self.inner.raft.voter_ids().collect();
-        if voters == [self.inner.settings.node_id] {
+        if voters == [self.inner.settings.node_id] && !self.is_rejoining() {
             let _ = self.inner.raft.trigger().elect(false).await;
         }
     }
@@ -256,16 +286,9 @@ impl RaftHost {
     /// See [`InitializeError`].
     #[boxed]
     pub async fn initialize(&self, members: Vec<Member>) -> Result<(), InitializeError> {
-        let nodes: BTreeMap<u64, BasicNode> = members
+        let nodes: BTreeMap<u64, RaftNode> = members
             .into_iter()
-            .map(|member| {
-                (
-                    member.id,
-                    BasicNode {
-                        addr: member.address,
-                    },
-                )
-            })
+            .map(|member| (member.id, RaftNode::new(&member.address)))
             .collect();
         match self.inner.raft.initialize(nodes).await {
             Ok(()) => Ok(()),
@@ -293,10 +316,12 @@ impl RaftHost {
         if !self.leads_alone() {
             self.inner.reads.confirm().await?;
         }
+        // The view comes first, because the store of a stopped host may be empty.
+        let view = self.inner.stores.view();
         if self.is_stopped() {
             return Err(ReadError::Stopped);
         }
-        Ok(self.inner.stores.view())
+        Ok(view)
     }
 
     /// A view of what is applied here, which may be old. It is for background tasks and metrics, not for answers.
@@ -492,6 +517,10 @@ impl RaftHost {
         let (applied, synced) = (stores.applied(), stores.synced());
         let watch = self.inner.raft.metrics();
         let metrics = watch.borrow_watched();
+        let raft_failure = metrics.running_state.as_ref().err();
+        let failure = journal_failure.or_else(|| raft_failure.map(ToString::to_string));
+        // A host that is being replaced has stopped on purpose. The verdict comes before the stop, so it is read after it.
+        let failure = failure.filter(|_| self.standing().verdict.is_none());
         RaftMetrics {
             node_id: self.inner.settings.node_id,
             term: metrics.current_term,
@@ -502,13 +531,7 @@ impl RaftHost {
             snapshot: metrics.snapshot.as_ref().map(position),
             purged: journal.purged,
             journal: self.inner.journal.usage(),
-            failure: stop_reason.or(journal_failure).or_else(|| {
-                metrics
-                    .running_state
-                    .as_ref()
-                    .err()
-                    .map(ToString::to_string)
-            }),
+            failure: stop_reason.or(failure),
         }
     }
 
@@ -563,6 +586,20 @@ impl RaftHost {
     /// One of these steps failed. The next start repairs the damage.
     #[boxed]
     pub async fn shutdown(&self) -> Result<(), UpkeepError> {
+        let mut saved = self.inner.saved.lock().await;
+        if let Some(next) = self.inner.next.get() {
+            return next.shutdown().await;
+        }
+        // The counters are written while the journal is still locked against other processes.
+        if !self.is_stopped()
+            && let Err(error) = self.save_standing(&mut saved).await
+        {
+            tracing::warn!(%error, "the counters of the members could not be stored");
+        }
+        self.close().await
+    }
+
+    pub(super) async fn close(&self) -> Result<(), UpkeepError> {
         self.inner.stopped.store(true, Ordering::Release);
         self.inner.stopping.send_replace(true);
         let raft = self.inner.raft.shutdown().await;
@@ -586,6 +623,7 @@ fn peers(
     settings: &RaftSettings,
     clock: &Arc<dyn Clock>,
     transport: Arc<dyn RaftTransport>,
+    standing: Standing,
 ) -> Arc<Peers> {
     Arc::new(Peers {
         cluster_id: settings.cluster_id,
@@ -598,6 +636,7 @@ fn peers(
         levels: Levels::default(),
         receivers: Reported::default(),
         offered: Reported::default(),
+        standing: Arc::new(Mutex::new(standing)),
     })
 }
 
@@ -615,6 +654,9 @@ fn config(settings: &RaftSettings) -> Result<Config, OpenError> {
         // A restarted leader would campaign at once and without a pre-vote, and so depose the leader that was elected
         // while it was down.
         enable_leader_restore: Some(false),
+        // A follower can lose entries of earlier leaders without a change of its counter, and has no counter below feature level
+        // 20. By default the leader would never send it those entries again.
+        allow_log_reversion: Some(true),
         // The housekeeper builds the snapshots and purges the log.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,

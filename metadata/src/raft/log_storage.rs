@@ -1,30 +1,52 @@
 //! Implements openraft's log storage with the journal.
 
+use cairn_world::lock;
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
+use std::sync::{Arc, Mutex};
 use tokio::sync::oneshot;
 
 use super::settings::{APPEND_BYTES, READ_BYTES};
+use super::standing::{Standing, progress_of_vote};
 use super::types::{
     RaftEntry, RaftLogId, RaftVote, TypeConfig, entry_in, entry_out, log_id, position, vote_in,
     vote_out,
 };
-use crate::journal::{Done, Journal, JournalError};
+use crate::journal::{Done, Journal, JournalError, LogEntry, LogPosition};
 
 /// The journal as openraft's log storage. Clones share it.
 #[derive(Clone, Debug)]
 pub struct LogStorage {
     journal: Journal,
+    /// Learns of every durable change before openraft does.
+    standing: Option<Arc<Mutex<Standing>>>,
+}
+
+fn note_durable(standing: Option<&Mutex<Standing>>, progress: LogPosition) {
+    if let Some(standing) = standing {
+        lock(standing).advance(progress);
+    }
 }
 
 impl LogStorage {
     /// Creates a log storage on `journal`.
     #[must_use]
     pub fn new(journal: Journal) -> Self {
-        Self { journal }
+        Self {
+            journal,
+            standing: None,
+        }
+    }
+
+    /// Makes the log storage advance the member's counter.
+    pub(super) fn counting(self, standing: Arc<Mutex<Standing>>) -> Self {
+        Self {
+            standing: Some(standing),
+            ..self
+        }
     }
 
     /// Makes a change and waits until it is durable.
@@ -111,7 +133,7 @@ impl RaftLogReader<TypeConfig> for LogStorage {
 struct Pieces {
     journal: Journal,
     range: std::ops::Range<u64>,
-    ready: std::vec::IntoIter<crate::journal::LogEntry>,
+    ready: std::vec::IntoIter<LogEntry>,
 }
 
 impl Pieces {
@@ -149,7 +171,9 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
     async fn save_vote(&mut self, vote: &RaftVote) -> Result<(), io::Error> {
         let vote = vote_out(vote);
         self.durably(|journal, done| journal.save_vote(vote, done))
-            .await
+            .await?;
+        note_durable(self.standing.as_deref(), progress_of_vote(vote));
+        Ok(())
     }
 
     async fn save_committed(&mut self, committed: Option<RaftLogId>) -> Result<(), io::Error> {
@@ -171,9 +195,15 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
         I: IntoIterator<Item = RaftEntry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let entries = entries.into_iter().map(|entry| entry_out(&entry)).collect();
-        let done: Done =
-            Box::new(move |result| callback.io_completed(result.map_err(io::Error::other)));
+        let entries: Vec<LogEntry> = entries.into_iter().map(|entry| entry_out(&entry)).collect();
+        let last = entries.last().map(|entry| entry.position);
+        let standing = self.standing.clone();
+        let done: Done = Box::new(move |result| {
+            if let (Ok(()), Some(last)) = (&result, last) {
+                note_durable(standing.as_deref(), last);
+            }
+            callback.io_completed(result.map_err(io::Error::other));
+        });
         self.journal.append(entries, done).map_err(io::Error::other)
     }
 
@@ -186,7 +216,9 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
     async fn purge(&mut self, upto: RaftLogId) -> Result<(), io::Error> {
         let upto = position(&upto);
         self.durably(|journal, done| journal.purge(upto, done))
-            .await
+            .await?;
+        note_durable(self.standing.as_deref(), upto);
+        Ok(())
     }
 }
 

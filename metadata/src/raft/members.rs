@@ -7,19 +7,21 @@
 //! ```
 //!
 //! Each step is one entry, which adds or removes at most one voter. So every majority before the step shares a voter
-//! with every majority after it. The next step begins when this one is committed. An id is never used again, and a
-//! member that lost its journal has to join under a new one.
+//! with every majority after it. The next step begins when this one is committed. A member that has lost its files
+//! comes back only under a new id, or as a new incarnation ([`super::rejoin`]).
 
 use cairn_boxed::boxed;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::Precondition;
-use openraft::{BasicNode, EntryPayload, Membership};
+use openraft::{EntryPayload, Membership};
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::LogPosition;
 use super::errors::{Member, MembershipError};
 use super::host::RaftHost;
 use super::settings::PROMOTE_LAG;
-use super::types::{RaftMembership, TypeConfig};
+use super::standing::Request;
+use super::types::{Incarnation, RaftMembership, RaftNode, TypeConfig};
 
 /// The members of the Raft group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +35,7 @@ pub struct Members {
 /// A change of the members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
-    Add(Member),
+    Add(u64, RaftNode),
     Promote(u64),
     Demote(u64),
     Remove(u64),
@@ -43,15 +45,14 @@ enum Step {
 fn after(
     step: &Step,
     mut voters: BTreeSet<u64>,
-    mut nodes: BTreeMap<u64, BasicNode>,
-) -> Result<(BTreeSet<u64>, BTreeMap<u64, BasicNode>), MembershipError> {
+    mut nodes: BTreeMap<u64, RaftNode>,
+) -> Result<(BTreeSet<u64>, BTreeMap<u64, RaftNode>), MembershipError> {
     match step {
-        Step::Add(member) => {
-            if member.id == 0 || nodes.contains_key(&member.id) {
-                return Err(MembershipError::IdInUse(member.id));
+        Step::Add(id, node) => {
+            if *id == 0 || nodes.contains_key(id) {
+                return Err(MembershipError::IdInUse(*id));
             }
-            let addr = member.address.clone();
-            nodes.insert(member.id, BasicNode { addr });
+            nodes.insert(*id, node.clone());
         }
         Step::Promote(id) => {
             if !nodes.contains_key(id) {
@@ -84,7 +85,7 @@ impl RaftHost {
     pub fn members(&self) -> Members {
         let stored = self.membership();
         let voters: BTreeSet<u64> = stored.membership().voter_ids().collect();
-        let member = |(id, node): (&u64, &BasicNode)| Member {
+        let member = |(id, node): (&u64, &RaftNode)| Member {
             id: *id,
             address: node.addr.clone(),
         };
@@ -109,7 +110,32 @@ impl RaftHost {
     /// See [`MembershipError`].
     #[boxed]
     pub async fn add_learner(&self, member: Member) -> Result<(), MembershipError> {
-        self.change(&Step::Add(member)).await
+        let node = RaftNode::new(&member.address);
+        self.change(&Step::Add(member.id, node)).await
+    }
+
+    /// Removes a member that has given up its files. Once that is committed, adds its next incarnation as a learner.
+    pub(super) async fn readmit(&self, id: u64, request: Request) -> Result<(), MembershipError> {
+        let _one = self.begin_change()?;
+        let node = self.membership().membership().get_node(&id).cloned();
+        let Some(mut node) = node.filter(|node| node.incarnation == request.replaces) else {
+            return Ok(());
+        };
+        self.commit_step(&Step::Remove(id)).await?;
+        let (leader, last) = (self.vote().leader_id, self.inner.journal.state().last);
+        node.incarnation = Some(Incarnation {
+            admitted: LogPosition {
+                term: leader.term,
+                leader: leader.node_id,
+                index: last.map_or(0, |last| last.index + 1),
+            },
+            ticket: request.ticket,
+        });
+        self.commit_step(&Step::Add(id, node)).await?;
+        tracing::warn!(
+            "node {id:016x} has outdated or damaged metadata, so it is a learner until it has caught up"
+        );
+        Ok(())
     }
 
     /// Makes a learner a voter. Does nothing if it is one.
@@ -169,6 +195,9 @@ impl RaftHost {
         if id == self.inner.settings.node_id {
             return Ok(0);
         }
+        if self.rejoining_members().contains(&id) {
+            return Ok(u64::MAX);
+        }
         let watch = self.inner.raft.metrics();
         let metrics = watch.borrow_watched();
         let known = metrics.replication.as_ref().and_then(|all| all.get(&id));
@@ -215,12 +244,19 @@ impl RaftHost {
     }
 
     async fn change(&self, step: &Step) -> Result<(), MembershipError> {
+        let _one = self.begin_change()?;
+        self.commit_step(step).await
+    }
+
+    fn begin_change(&self) -> Result<tokio::sync::MutexGuard<'_, ()>, MembershipError> {
         if self.is_stopped() {
             return Err(MembershipError::Stopped);
         }
-        let Ok(_one) = self.inner.changing.try_lock() else {
-            return Err(MembershipError::InProgress);
-        };
+        let locked = self.inner.changing.try_lock();
+        locked.map_err(|_| MembershipError::InProgress)
+    }
+
+    async fn commit_step(&self, step: &Step) -> Result<(), MembershipError> {
         let stored = self.membership();
         let membership = stored.membership();
         let [voters] = membership.get_joint_config().as_slice() else {
@@ -280,17 +316,14 @@ mod tests {
         ids.iter().copied().collect()
     }
 
-    fn nodes(ids: &[u64]) -> BTreeMap<u64, BasicNode> {
-        ids.iter().map(|id| (*id, BasicNode::new("here"))).collect()
+    fn nodes(ids: &[u64]) -> BTreeMap<u64, RaftNode> {
+        ids.iter().map(|id| (*id, RaftNode::new("here"))).collect()
     }
 
     #[test]
     fn a_step_changes_one_member() {
-        let member = Member {
-            id: 4,
-            address: "there".to_owned(),
-        };
-        let (voters, all) = after(&Step::Add(member), ids(&[1, 2]), nodes(&[1, 2])).unwrap();
+        let add = Step::Add(4, RaftNode::new("there"));
+        let (voters, all) = after(&add, ids(&[1, 2]), nodes(&[1, 2])).unwrap();
         assert_eq!(voters, ids(&[1, 2]));
         assert_eq!(all[&4].addr, "there");
         let (voters, all) = after(&Step::Promote(4), voters, all).unwrap();
@@ -302,17 +335,11 @@ mod tests {
 
     #[test]
     fn impossible_steps_are_refused() {
-        let known = Member {
-            id: 2,
-            address: "elsewhere".to_owned(),
-        };
         let step = |step| after(&step, ids(&[1]), nodes(&[1, 2])).unwrap_err();
-        assert_eq!(step(Step::Add(known)), MembershipError::IdInUse(2));
-        let without_id = Member {
-            id: 0,
-            address: String::new(),
-        };
-        assert_eq!(step(Step::Add(without_id)), MembershipError::IdInUse(0));
+        for id in [2, 0] {
+            let add = Step::Add(id, RaftNode::new("elsewhere"));
+            assert_eq!(step(add), MembershipError::IdInUse(id));
+        }
         assert_eq!(step(Step::Promote(3)), MembershipError::NotAMember(3));
         assert_eq!(step(Step::Remove(3)), MembershipError::NotAMember(3));
         assert_eq!(step(Step::Remove(1)), MembershipError::LastVoter);

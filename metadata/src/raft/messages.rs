@@ -23,9 +23,9 @@ use super::types::{
 };
 use crate::journal::LogEntry;
 
-use cairn_wire::raft::AnswerMessage;
 pub(super) use cairn_wire::raft::answer_message::Answer;
 pub(super) use cairn_wire::raft::call_message::Call;
+use cairn_wire::raft::{AnswerMessage, Standing};
 pub(super) use cairn_wire::raft::{
     Append, Appended, Ballot, BallotAnswer, CallMessage, Empty, Entry, Hash, Hashes, Leader,
     MasterKey as MasterKeyMessage, Piece, Position, SnapshotAnswer, Transfer, Vote,
@@ -329,19 +329,21 @@ pub(super) fn read_call(bytes: Bytes) -> Result<CallMessage, Malformed> {
     CallMessage::decode(bytes).map_err(|_| Malformed("a call that cannot be read"))
 }
 
-pub(super) fn read_answer(bytes: Bytes) -> Result<Answer, Malformed> {
+/// Reads an answer, and what it says about the files of the two members.
+pub(super) fn read_answer(bytes: Bytes) -> Result<(Answer, Standing), Malformed> {
     check_length(&bytes)?;
     let message =
         AnswerMessage::decode(bytes).map_err(|_| Malformed("an answer that cannot be read"))?;
-    message
+    let answer = message
         .answer
-        .ok_or(Malformed("an answer of no known kind"))
+        .ok_or(Malformed("an answer of no known kind"))?;
+    Ok((answer, message.standing.unwrap_or_default()))
 }
 
-pub(super) fn write_answer(answer: Answer) -> Bytes {
+pub(super) fn write_answer(answer: Answer, standing: Option<Standing>) -> Bytes {
     let message = AnswerMessage {
         answer: Some(answer),
-        standing: None,
+        standing,
     };
     message.encode_to_vec().into()
 }

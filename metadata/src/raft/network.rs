@@ -9,15 +9,17 @@ use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::{BasicNode, OptionalSend, RaftNetworkFactory};
+use openraft::{OptionalSend, RaftNetworkFactory};
 use std::fmt::Display;
 use std::future::Future;
 use std::sync::Arc;
 
 use super::errors::Member;
 use super::messages::{self, Answer, Call, Empty};
-use super::transport::{Peers, RaftTransport, TransportError, transport_error, unexpected_answer};
-use super::types::{RaftVote, TypeConfig};
+use super::transport::{
+    Peers, RaftTransport, TransportError, transport_error, unexpected_answer, unless_refused,
+};
+use super::types::{Incarnation, RaftNode, RaftVote, TypeConfig};
 use crate::snapshot::SnapshotHandle;
 
 /// A snapshot in openraft's calls: its position and a handle on its file.
@@ -44,18 +46,20 @@ pub(super) struct Network(pub(super) Arc<Peers>);
 pub(super) struct Peer {
     pub(super) peers: Arc<Peers>,
     pub(super) target: Member,
+    pub(super) incarnation: Option<Incarnation>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Peer;
 
-    async fn new_client(&mut self, target: u64, node: &BasicNode) -> Peer {
+    async fn new_client(&mut self, target: u64, node: &RaftNode) -> Peer {
         Peer {
             peers: self.0.clone(),
             target: Member {
                 id: target,
                 address: node.addr.clone(),
             },
+            incarnation: node.incarnation,
         }
     }
 }
@@ -65,8 +69,12 @@ fn unreachable(error: impl Display) -> Unreachable<TypeConfig> {
 }
 
 impl Peer {
+    pub(super) async fn call(&self, call: Call) -> Result<Answer, TransportError> {
+        self.peers.call(&self.target, self.incarnation, call).await
+    }
+
     async fn ask(&self, call: Call) -> Result<Answer, TransportError> {
-        self.peers.ask(&self.target, call).await
+        unless_refused(self.call(call).await?)
     }
 
     async fn ballot(&self, call: Call) -> Result<VoteResponse<TypeConfig>, TransportError> {

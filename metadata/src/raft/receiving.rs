@@ -7,6 +7,8 @@ use cairn_model::planted::{Bug, planted};
 use super::errors::ReadError;
 use super::host::RaftHost;
 use super::messages::{self, Answer, Call, CallMessage, Empty, Leader, Malformed};
+use super::standing::progress_of_vote;
+use super::types::vote_out;
 
 /// Why a call was refused.
 pub(super) enum Refusal {
@@ -29,34 +31,82 @@ impl RaftHost {
     /// certificate.
     ///
     /// The member refuses malformed calls, calls in the name of another member, of another cluster or for another
-    /// member, and all calls if it has lost its journal.
+    /// member, all calls if it has lost its journal, and all calls while either of the two members may have gone back in time.
     #[boxed]
     pub async fn handle(&self, caller: u64, call: Bytes) -> Bytes {
-        let answer = match messages::read_call(call) {
-            Ok(call) if call.from != caller => Err(Malformed("a call in another's name").into()),
-            Ok(call) => self.answer(call).await,
-            Err(malformed) => Err(malformed.into()),
+        let host = self.latest();
+        let (answer, standing) = match host.read_call(caller, call) {
+            Ok(message) => {
+                let answer = host.answer(message).await;
+                // Another member may have shown a rollback meanwhile.
+                let standing = host.standing();
+                let usable = standing.check_usable().map_err(failed);
+                (usable.and(answer), Some(standing.tell(caller, None)))
+            }
+            Err(malformed) => (Err(malformed.into()), None),
         };
-        messages::write_answer(answer.unwrap_or_else(|refusal| match refusal {
+        let answer = answer.unwrap_or_else(|refusal| match refusal {
             Refusal::Malformed(malformed) => {
                 tracing::warn!(%malformed, "a call was refused");
                 Answer::Refused(malformed.to_string())
             }
             Refusal::Failed(reason) => Answer::Refused(reason),
-        }))
+        });
+        messages::write_answer(answer, standing)
+    }
+
+    fn read_call(&self, caller: u64, call: Bytes) -> Result<CallMessage, Malformed> {
+        let (message, settings) = (messages::read_call(call)?, &self.inner.settings);
+        if message.from != caller {
+            return Err(Malformed("a call in another's name"));
+        }
+        if message.cluster_id != settings.cluster_id.as_slice() {
+            return Err(Malformed("a call of another cluster"));
+        }
+        if message.to != settings.node_id || message.from == settings.node_id {
+            return Err(Malformed("a call for another member"));
+        }
+        Ok(message)
+    }
+
+    /// Checks that neither member went back in time, and that the call is for this incarnation.
+    fn check_standing(&self, message: &CallMessage) -> Result<(), Refusal> {
+        let from = message.from;
+        // After a restore, the former members know this one only from the abandoned history.
+        let is_stranger = || self.membership().membership().get_node(&from).is_none();
+        if self.is_alone() && is_stranger() && !self.is_rejoining() {
+            return Ok(());
+        }
+        let told = message.standing.unwrap_or_default();
+        let to = told.to.map(Into::into);
+        let mut standing = self.standing();
+        let heard = standing.hear(from, &told, self.inner.clock.monotonic());
+        heard.map_err(failed)?;
+        let checked = match &message.call {
+            Some(Call::Append(append)) => {
+                let vote = vote_out(&messages::read_leader(append.vote, from)?);
+                standing.check_called(to, Some(progress_of_vote(vote)))
+            }
+            Some(Call::Vote(_) | Call::PreVote(_) | Call::Piece(_) | Call::Transfer(_)) => {
+                standing.check_called(to, None)
+            }
+            Some(
+                Call::Abort(_)
+                | Call::ReadIndex(_)
+                | Call::Clock(_)
+                | Call::MasterKey(_)
+                | Call::Hashes(_),
+            )
+            | None => standing.check_usable(),
+        };
+        checked.map_err(failed)
     }
 
     async fn answer(&self, message: CallMessage) -> Result<Answer, Refusal> {
-        let settings = &self.inner.settings;
-        if message.cluster_id != settings.cluster_id.as_slice() {
-            return Err(Malformed("a call of another cluster").into());
-        }
-        if message.to != settings.node_id || message.from == settings.node_id {
-            return Err(Malformed("a call for another member").into());
-        }
         if self.is_stopped() {
             return Err(failed("the node has stopped"));
         }
+        self.check_standing(&message)?;
         if self.has_lost_journal() {
             return Err(failed(
                 "the directory is empty, and this member is not new: its journal is lost",
@@ -116,7 +166,7 @@ impl RaftHost {
     /// answer any more.
     fn has_lost_journal(&self) -> bool {
         let is_lost = !self.inner.settings.joining && !self.is_initialized();
-        is_lost && !planted(Bug::LostJournalVotes)
+        is_lost && !self.is_rejoining() && !planted(Bug::LostJournalVotes)
     }
 
     async fn read_index(&self) -> Result<Answer, Refusal> {

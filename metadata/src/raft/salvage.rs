@@ -25,6 +25,7 @@ use super::generations::{self, StoreFactory};
 use super::rebuild::{self, Verdict};
 use super::rows::{self, Proof};
 use super::settings::RaftSettings;
+use super::standing::Record;
 use super::{LogPosition, checkpoints, forced};
 use crate::journal::{JournalError, NewLog, Survey, Vote};
 use crate::snapshot::{CheckpointOrigin, Shelf, SnapshotHandle};
@@ -60,7 +61,7 @@ pub struct Damage {
 pub enum Remedy {
     /// It is the only voter, and can continue from what is intact.
     Salvage,
-    /// The other voters have everything, and this member must join them under a new id.
+    /// The other voters have everything, and this member must join them under a new identity.
     Replace,
     /// It is the only voter as far as its files show, and they have no state.
     Backup,
@@ -342,6 +343,7 @@ impl Assessment {
             committed: Some(end),
             ..self.intact_log()
         };
+        Record::reset(self.disk.as_ref())?;
         self.continue_with(log, entropy).map(|()| end)
     }
 

@@ -101,7 +101,7 @@ impl Peer {
     async fn send_piece(&self, piece: SnapshotPiece) -> Result<SnapshotAnswer, SendError> {
         let is_whole = piece.at == piece.len;
         let call = Call::Piece(messages::write_piece(piece));
-        match self.peers.call(&self.target, call).await? {
+        match self.call(call).await? {
             Answer::Snapshot(message) => Ok(message),
             Answer::Refused(reason) if is_whole => Err(SendError::File(reason)),
             Answer::Refused(reason) => Err(TransportError(reason).into()),

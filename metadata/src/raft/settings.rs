@@ -88,6 +88,10 @@ pub struct RaftSettings {
     pub snapshot_segments: usize,
     /// Whether all members can read a checkpoint of these rows. Otherwise snapshots are files of rows.
     pub allows_checkpoints: fn(&dyn View) -> bool,
+    /// Whether all members of a cluster with these rows record each other's counters, and know incarnations.
+    pub counts_runs: fn(&dyn View) -> bool,
+    /// The directory that messages name in `cairn restore`, as a word of the shell.
+    pub restore_dir: String,
     /// With several voters, the number of entries below the newest snapshot that stay in the log for followers that are
     /// a little behind.
     pub log_kept: u64,
@@ -128,6 +132,8 @@ impl RaftSettings {
             snapshot_entries: 100_000,
             snapshot_segments: 8,
             allows_checkpoints: super::checkpoints::has_level,
+            counts_runs: super::rejoin::has_level,
+            restore_dir: "DIR".to_owned(),
             log_kept: 5_000,
             heartbeat: Duration::from_millis(200),
             election: (Duration::from_millis(800), Duration::from_millis(1_600)),

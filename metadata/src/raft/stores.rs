@@ -1,7 +1,7 @@
 //! The store in use. It applies batches, is synced, and is the source and the target of snapshots.
 
 use bytes::Bytes;
-use cairn_store::{OldFiles, OrderedStore, StoreError, StoredTable, View};
+use cairn_store::{MemoryStore, OldFiles, OrderedStore, StoreError, StoredTable, View};
 use cairn_world::{is_shortage, lock, read_lock, write_lock};
 use openraft::{EntryPayload, StoredMembership};
 use std::io;
@@ -280,6 +280,17 @@ impl Stores {
         rows::put_diverged(&mut batch, index);
         current.store.commit(&batch)?;
         current.store.persist()
+    }
+
+    /// Lets go of the store for good, so that its files can be moved. Later views are empty.
+    pub(super) fn close(&self) {
+        let _one = lock(&self.syncing);
+        lock(&self.generations).close();
+        let empty: Arc<dyn OrderedStore> = Arc::new(MemoryStore::new());
+        *write_lock(&self.serving) = empty.clone();
+        let mut current = lock(&self.current);
+        current.store = empty;
+        current.failed = Some("it was set aside".to_owned());
     }
 
     /// The number of the store in use.

@@ -2,15 +2,17 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cairn_world::Clock;
+use cairn_world::{Clock, lock};
 use prost::Message;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::errors::Member;
 use super::levels::{Levels, Reported};
 use super::messages::{self, Answer, Call, CallMessage};
 use super::room::Others;
+use super::standing::Standing;
+use super::types::Incarnation;
 
 /// Why a call got no answer. The other member may have received it all the same.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -47,6 +49,7 @@ pub(super) struct Peers {
     pub(super) receivers: Reported<u64>,
     /// Since when each member has been offered entries or a snapshot without taking them.
     pub(super) offered: Reported<Option<Duration>>,
+    pub(super) standing: Arc<Mutex<Standing>>,
 }
 
 impl Peers {
@@ -57,22 +60,31 @@ impl Peers {
         self.offered.note(member, Some(since), now);
     }
 
-    /// Calls `target`. A refusal is an error.
+    /// Asks `target` for something that any of its incarnations may answer. A refusal is an error.
     pub(super) async fn ask(&self, target: &Member, call: Call) -> Result<Answer, TransportError> {
-        match self.call(target, call).await? {
-            Answer::Refused(reason) => Err(TransportError(reason)),
-            answer => Ok(answer),
-        }
+        unless_refused(self.call(target, None, call).await?)
     }
 
-    /// Calls `target`. A refusal is returned as an answer.
-    pub(super) async fn call(&self, target: &Member, call: Call) -> Result<Answer, TransportError> {
+    /// Calls an incarnation of `target`. A refusal is returned as an answer. No other answer is returned if either of the two
+    /// members may have gone back in time.
+    pub(super) async fn call(
+        &self,
+        target: &Member,
+        incarnation: Option<Incarnation>,
+        call: Call,
+    ) -> Result<Answer, TransportError> {
+        let is_append = matches!(call, Call::Append(_));
+        let standing = {
+            let standing = lock(&self.standing);
+            standing.check_usable().map_err(transport_error)?;
+            standing.tell(target.id, incarnation)
+        };
         let message = CallMessage {
             cluster_id: Bytes::copy_from_slice(&self.cluster_id),
             from: self.node_id,
             to: target.id,
-            standing: None,
             call: Some(call),
+            standing: Some(standing),
         };
         let bytes = tokio::select! {
             biased;
@@ -81,7 +93,25 @@ impl Peers {
                 return Err(TransportError("no answer in time".to_owned()));
             }
         };
-        messages::read_answer(bytes).map_err(transport_error)
+        let (answer, told) = messages::read_answer(bytes).map_err(transport_error)?;
+        let mut standing = lock(&self.standing);
+        let heard = standing.hear(target.id, &told, self.clock.monotonic());
+        if is_append {
+            standing.note_ticket(target.id, incarnation, told.ticket);
+        }
+        if !matches!(answer, Answer::Refused(_)) {
+            let believed = heard.and(standing.check_usable());
+            believed.map_err(transport_error)?;
+        }
+        Ok(answer)
+    }
+}
+
+/// Turns a refusal into an error.
+pub(super) fn unless_refused(answer: Answer) -> Result<Answer, TransportError> {
+    match answer {
+        Answer::Refused(reason) => Err(TransportError(reason)),
+        answer => Ok(answer),
     }
 }
 

@@ -6,7 +6,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use cairn_wire::raft::{self as wire, Position};
 use openraft::impls::leader_id_adv::LeaderId;
-use openraft::{BasicNode, EntryPayload, Membership, StoredMembership};
+use openraft::{EntryPayload, Membership, StoredMembership};
 use prost::Message;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -20,8 +20,25 @@ openraft::declare_raft_types!(
         D = EntryBytes,
         R = Reply,
         NodeId = u64,
-        Node = BasicNode,
+        Node = RaftNode,
 );
+
+/// What a membership says about a member, besides its node ID.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RaftNode {
+    pub(super) addr: String,
+    /// `None` for a member that has never rejoined.
+    pub(super) incarnation: Option<Incarnation>,
+}
+
+impl RaftNode {
+    pub(super) fn new(address: &str) -> Self {
+        Self {
+            addr: address.to_owned(),
+            incarnation: None,
+        }
+    }
+}
 
 /// Tells a member that has rejoined from the earlier members with its node ID. A later incarnation is greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -194,6 +211,8 @@ pub(crate) struct NodeMessage {
     pub(crate) id: u64,
     #[prost(string, tag = "2")]
     pub(crate) address: String,
+    #[prost(message, optional, tag = "3")]
+    pub(crate) incarnation: Option<wire::Incarnation>,
 }
 
 /// A membership and the position of its entry.
@@ -205,8 +224,8 @@ pub(crate) struct StoredMembershipMessage {
     pub(crate) membership: Option<MembershipMessage>,
 }
 
-impl From<&Membership<u64, BasicNode>> for MembershipMessage {
-    fn from(membership: &Membership<u64, BasicNode>) -> Self {
+impl From<&Membership<u64, RaftNode>> for MembershipMessage {
+    fn from(membership: &Membership<u64, RaftNode>) -> Self {
         let configs = membership
             .get_joint_config()
             .iter()
@@ -219,6 +238,7 @@ impl From<&Membership<u64, BasicNode>> for MembershipMessage {
             .map(|(id, node)| NodeMessage {
                 id: *id,
                 address: node.addr.clone(),
+                incarnation: node.incarnation.map(Into::into),
             })
             .collect();
         Self { configs, nodes }
@@ -226,20 +246,21 @@ impl From<&Membership<u64, BasicNode>> for MembershipMessage {
 }
 
 impl MembershipMessage {
-    fn membership(&self) -> io::Result<Membership<u64, BasicNode>> {
+    fn membership(&self) -> io::Result<Membership<u64, RaftNode>> {
         let configs: Vec<BTreeSet<u64>> = self
             .configs
             .iter()
             .map(|voters| voters.ids.iter().copied().collect())
             .collect();
-        let nodes: std::collections::BTreeMap<u64, BasicNode> = self
+        let nodes: std::collections::BTreeMap<u64, RaftNode> = self
             .nodes
             .iter()
             .map(|node| {
                 (
                     node.id,
-                    BasicNode {
+                    RaftNode {
                         addr: node.address.clone(),
+                        incarnation: node.incarnation.map(Into::into),
                     },
                 )
             })

@@ -1,6 +1,7 @@
 use super::*;
+use crate::raft::types::RaftNode;
 use crate::raft::types::{EntryBytes, MembershipMessage};
-use openraft::{BasicNode, EntryPayload, Membership};
+use openraft::{EntryPayload, Membership};
 use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,7 +56,7 @@ fn through_bytes(call: Call) -> Call {
 fn a_request_with_entries_is_read_back() {
     let membership = Membership::new(
         vec![BTreeSet::from([1, 2])],
-        BTreeMap::from([(1, BasicNode::new("a")), (2, BasicNode::new("b"))]),
+        BTreeMap::from([(1, RaftNode::new("a")), (2, RaftNode::new("b"))]),
     )
     .unwrap();
     let mut entries = vec![proposal(10, 5), proposal(11, 0), proposal(12, 3)];
@@ -152,8 +153,8 @@ fn answers_are_read_back() {
         Err(conflict),
         Err(AppendError::HigherVote(a_vote(9, 1, true))),
     ] {
-        let bytes = write_answer(Answer::Appended(write_appended(&result)));
-        let Answer::Appended(read) = read_answer(bytes).unwrap() else {
+        let bytes = write_answer(Answer::Appended(write_appended(&result)), None);
+        let Answer::Appended(read) = read_answer(bytes).unwrap().0 else {
             panic!("another answer");
         };
         assert_eq!(read_appended(&read, Some(previous), Some(last)), Ok(result));
@@ -161,8 +162,8 @@ fn answers_are_read_back() {
     let partial = read_appended(&partial_success(5), Some(previous), Some(last));
     assert_eq!(partial, Ok(Ok(Some(at(5)))));
     let response = VoteResponse::new(a_vote(4, 2, false), Some(at(8)), true);
-    let bytes = write_answer(Answer::Ballot(write_ballot_answer(&response)));
-    let Answer::Ballot(read) = read_answer(bytes).unwrap() else {
+    let bytes = write_answer(Answer::Ballot(write_ballot_answer(&response)), None);
+    let Answer::Ballot(read) = read_answer(bytes).unwrap().0 else {
         panic!("another answer");
     };
     assert_eq!(read_ballot_answer(&read).unwrap(), response);

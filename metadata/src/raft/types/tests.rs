@@ -9,7 +9,7 @@ fn position_strategy() -> impl Strategy<Value = LogPosition> {
     })
 }
 
-fn membership() -> impl Strategy<Value = Membership<u64, BasicNode>> {
+fn membership() -> impl Strategy<Value = Membership<u64, RaftNode>> {
     let voters = prop::collection::btree_set(0u64..20, 1..5);
     (
         prop::collection::vec(voters, 1..3),
@@ -20,12 +20,20 @@ fn membership() -> impl Strategy<Value = Membership<u64, BasicNode>> {
             let node = |id: u64| {
                 (
                     id,
-                    BasicNode {
+                    RaftNode {
                         addr: format!("node-{id}:7000"),
+                        incarnation: (id > 10).then_some(Incarnation {
+                            admitted: LogPosition {
+                                term: 2,
+                                leader: 3,
+                                index: id,
+                            },
+                            ticket: id,
+                        }),
                     },
                 )
             };
-            let nodes: std::collections::BTreeMap<u64, BasicNode> = ids.map(node).collect();
+            let nodes: std::collections::BTreeMap<u64, RaftNode> = ids.map(node).collect();
             Membership::new(configs, nodes).unwrap()
         })
 }

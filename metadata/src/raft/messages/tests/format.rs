@@ -119,7 +119,7 @@ fn calls_have_a_fixed_encoding() {
 #[test]
 fn answers_have_a_fixed_encoding() {
     for (answer, expected) in answers() {
-        let bytes = write_answer(answer.clone());
+        let bytes = write_answer(answer.clone(), None);
         assert_eq!(hex::encode(&bytes), expected, "{answer:?}");
     }
 }
