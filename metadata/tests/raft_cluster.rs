@@ -31,6 +31,9 @@ mod pieces;
 #[path = "raft_cluster/refusals.rs"]
 mod refusals;
 #[cfg(test)]
+#[path = "raft_cluster/rollbacks.rs"]
+mod rollbacks;
+#[cfg(test)]
 #[path = "raft_cluster/room.rs"]
 mod room;
 #[cfg(test)]

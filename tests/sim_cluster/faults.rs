@@ -459,6 +459,7 @@ impl Faults {
         }
         self.keep_returning_disks(cluster).await?;
         self.replace(cluster).await?;
+        Self::check_rejoins(cluster)?;
         Ok(leapt)
     }
 

@@ -135,6 +135,8 @@ pub(crate) struct Machine {
     pub(crate) members: Arc<Mutex<MembersAnswer>>,
     /// Whether a voter with this id has had a journal. The journal must then never be missing.
     pub(crate) has_joined: bool,
+    /// Whether a fault has given the voter a reason to rebuild its metadata from the others.
+    pub(crate) may_rejoin: bool,
     pub(crate) boots: u64,
     losing: Option<u64>,
     random: SeededRng,
@@ -161,6 +163,7 @@ impl Machine {
             time,
             members: Arc::default(),
             has_joined: false,
+            may_rejoin: false,
             boots: 0,
             losing: None,
             random,

@@ -4,8 +4,8 @@ use super::network::Exchange;
 use super::slow_disks::{Gate, GatedDisk};
 use super::world::{Counter, Machine, check, payload};
 use cairn_metadata::raft::{Member, ProposeError, RaftHost, RaftMetrics, StateMachine};
-use cairn_world::Disk;
 use cairn_world::sim::{SimClock, SimEntropy};
+use cairn_world::{Clock as _, Disk};
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
@@ -118,11 +118,13 @@ impl Cluster {
             Some(gate) => Arc::new(GatedDisk { disk, gate }),
             None => Arc::new(disk),
         };
+        // Each start draws other numbers.
+        let now = u64::try_from(self.clock.monotonic().as_millis()).unwrap();
         RaftHost::open(
             machine.settings.clone(),
             disk,
             Arc::new(self.clocks[&id].clone()),
-            Arc::new(SimEntropy::new(self.seed * 1_000 + id)),
+            Arc::new(SimEntropy::new((now << 24) + self.seed * 1_000 + id)),
             Arc::new(machine.stores.clone()),
             with,
             self.exchange.from(id),

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use cairn_metadata::raft::{SET_ASIDE, is_rejoining};
+use cairn_world::Disk as _;
+
 use super::{Faults, Undo, disks};
 use crate::cluster::Cluster;
 use crate::machine::End;
@@ -14,10 +17,18 @@ impl Faults {
     fn doomed_voter(&mut self, cluster: &Cluster) -> Option<u64> {
         let id = self.victim(cluster)?;
         let votes = cluster.nodes.get(&id)?.metadata.is_some();
-        (votes && self.leaving.is_empty() && self.journal_lost.is_none()).then_some(id)
+        // The loss of a second journal before the first one is rebuilt would be the loss of the majority.
+        let mut disks = cluster
+            .machines
+            .values()
+            .filter_map(|one| one.voter.as_ref());
+        let is_any_rejoining = disks.any(|voter| is_rejoining(&voter.disk));
+        let is_whole = self.leaving.is_empty() && self.journal_lost.is_none() && !is_any_rejoining;
+        (votes && is_whole).then_some(id)
     }
 
-    /// Damages the journal of a voter. A voter that detects the damage does not start and must be replaced.
+    /// Damages the journal of a voter. A voter that detects the damage rebuilds its metadata from the others. Below the
+    /// feature level for that, it does not start and must be replaced.
     /// The journal of a stopped voter has a seal, so that the error must be a damaged journal. After a crash
     /// the last group may be incomplete, and then the store can detect that entries are missing.
     pub(super) async fn journal_rot(&mut self, cluster: &mut Cluster) -> bool {
@@ -32,7 +43,14 @@ impl Faults {
             cluster.crash(id, how);
         }
         let done = disks::rot_journal(cluster, id, &mut self.random);
-        match cluster.start(id).await {
+        let started = cluster.start(id).await;
+        if let Some(machine) = cluster.machines.get_mut(&id) {
+            // A voter finds all damage in a sealed journal itself.
+            let has_noticed =
+                (machine.voter.as_ref()).is_some_and(|voter| is_rejoining(&voter.disk));
+            machine.may_rejoin |= has_noticed || !is_sealed;
+        }
+        match started {
             Ok(()) => done,
             Err(error) => {
                 tracing::info!(
@@ -72,6 +90,7 @@ impl Faults {
         cluster.crash(id, End::PowerCut);
         if let Some(machine) = cluster.machines.get_mut(&id) {
             machine.empty_voter();
+            machine.may_rejoin = true;
         }
         self.journal_lost = Some(id);
         cluster.network.mend_lines();
@@ -81,6 +100,21 @@ impl Faults {
         self.start(cluster, id).await;
         self.later(cluster, 15 * SECOND, Undo::Lines);
         true
+    }
+
+    /// Checks that no voter has rebuilt its metadata without a cause. A rejoin would hide every bug that loses a durable
+    /// change.
+    pub(super) fn check_rejoins(cluster: &Cluster) -> Result<(), String> {
+        for machine in cluster.machines.values().filter(|one| !one.may_rejoin) {
+            let voter = machine.voter.as_ref();
+            if voter.is_some_and(|voter| voter.disk.list(SET_ASIDE).is_ok()) {
+                let id = machine.id;
+                return Err(format!(
+                    "node {id} has set its metadata aside, although no fault has harmed its journal"
+                ));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn voters(cluster: &Cluster) -> Vec<u64> {

@@ -185,7 +185,7 @@ pub(super) const PARTS: &[Part] = &[
     },
     Part {
         repeated: &["cairn-metadata/raft_cluster::faults::"],
-        ..part("raft", &[])
+        ..part("raft", &["cairn-metadata/raft_cluster::rollbacks::"])
     },
     Part {
         repeated: &["suite/simulation::"],
