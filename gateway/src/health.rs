@@ -40,6 +40,8 @@ const DATA_LOST: &str = "some data is lost: `cairn admin lost` lists the affecte
 const LACKS_SHARDS: &str =
     "some data lacks shards: `cairn admin repair` says what it still survives";
 
+const VOTER_REJOINS: &str = "a voter rebuilds its metadata, and cannot vote until then: `cairn admin cluster` says what the metadata still survives";
+
 /// Whether requests can be served, or the reason why not.
 type Verdict = Result<(), Cow<'static, str>>;
 
@@ -183,8 +185,15 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
             fields.insert("members".to_owned(), members::render(&members));
         }
     }
-    if let (Some(0..), Some(fields)) = (leader.least_spare, summary.as_object_mut()) {
-        fields.insert("warning".to_owned(), LACKS_SHARDS.into());
+    let mut warnings = Vec::new();
+    if let Some(0..) = leader.least_spare {
+        warnings.push(LACKS_SHARDS);
+    }
+    if code == StatusCode::OK && inner.has_rejoining_voter() {
+        warnings.push(VOTER_REJOINS);
+    }
+    if let (false, Some(fields)) = (warnings.is_empty(), summary.as_object_mut()) {
+        fields.insert("warning".to_owned(), warnings.join("; ").into());
     }
     json::answer(code, &summary)
 }

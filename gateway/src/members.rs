@@ -10,6 +10,10 @@ use serde_json::{Value, json};
 use crate::gateway::Gateway;
 use crate::state::AppState;
 
+const NO_MAJORITY_TO_REJOIN: &str = "a voter has outdated or damaged metadata, and the other voters have no majority to \
+    rebuild it. Start the voters that do not answer. If they cannot come back, only `cairn restore DIR` continues: see \
+    docs/runbooks/lost-quorum.md";
+
 /// A member that other processes call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberState {
@@ -19,6 +23,8 @@ pub struct MemberState {
     pub votes: bool,
     /// Whether it has answered recently.
     pub answers: bool,
+    /// Whether it cannot vote for now, because its metadata was outdated or damaged and is rebuilt from the other voters.
+    pub rejoins: bool,
 }
 
 /// Knows which members answer.
@@ -41,6 +47,12 @@ impl AppState {
         is_majority_lost(&members).then_some(members)
     }
 
+    /// Whether a voter rebuilds its metadata.
+    pub(crate) fn has_rejoining_voter(&self) -> bool {
+        let members = self.members.get().map(|watch| watch.members());
+        members.is_some_and(|members| members.iter().any(|member| member.rejoins))
+    }
+
     /// Why the metadata does not answer.
     pub(crate) fn metadata_silence(&self) -> Cow<'static, str> {
         match self.without_majority() {
@@ -52,12 +64,16 @@ impl AppState {
 
 fn is_majority_lost(members: &[MemberState]) -> bool {
     let voters = members.iter().filter(|member| member.votes);
-    let silent = voters.clone().filter(|voter| !voter.answers).count();
-    silent > 0 && (voters.count() - silent) <= silent
+    let is_missing = |voter: &&MemberState| !voter.answers || voter.rejoins;
+    let missing = voters.clone().filter(is_missing).count();
+    missing > 0 && (voters.count() - missing) <= missing
 }
 
 fn explain(members: &[MemberState]) -> String {
     let voters = members.iter().filter(|member| member.votes);
+    if voters.clone().any(|voter| voter.rejoins) {
+        return NO_MAJORITY_TO_REJOIN.to_owned();
+    }
     let silent = voters.clone().filter(|voter| !voter.answers);
     let names: Vec<&str> = silent.map(|voter| voter.address.as_str()).collect();
     format!(
@@ -70,7 +86,14 @@ fn explain(members: &[MemberState]) -> String {
 
 /// The JSON form of the members.
 pub(crate) fn render(members: &[MemberState]) -> Value {
-    let member = |member: &MemberState| json!({ "address": member.address, "votes": member.votes, "answers": member.answers });
+    let member = |member: &MemberState| {
+        json!({
+            "address": member.address,
+            "votes": member.votes,
+            "answers": member.answers,
+            "rejoins": member.rejoins,
+        })
+    };
     members.iter().map(member).collect()
 }
 
@@ -83,11 +106,13 @@ mod tests {
             address: format!("n{number}:9100"),
             votes: true,
             answers: *answers,
+            rejoins: false,
         };
         let gateway = MemberState {
             address: "n9:9100".to_owned(),
             votes: false,
             answers: false,
+            rejoins: false,
         };
         let voters = (1..).zip(answers).map(voter);
         voters.chain([gateway]).collect()
@@ -103,5 +128,15 @@ mod tests {
             said,
             "2 of 3 voters do not answer, so the metadata has no majority: n2:9100, n3:9100"
         );
+    }
+
+    #[test]
+    fn a_voter_that_rebuilds_its_metadata_is_no_part_of_a_majority() {
+        let mut all = members(&[true, true, true]);
+        all[0].rejoins = true;
+        assert!(!is_majority_lost(&all));
+        all[1].answers = false;
+        assert!(is_majority_lost(&all));
+        assert!(explain(&all).contains("`cairn restore DIR`"));
     }
 }

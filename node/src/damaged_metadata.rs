@@ -11,6 +11,7 @@ use cairn_metadata::journal::Survey;
 use cairn_metadata::mirror::{self, MirrorError, ReadOnlyCopies};
 use cairn_metadata::raft::{
     Assessment, Condition, Damage, Loss, OpenError, RaftSettings, Remedy, StoreFactory,
+    is_rejoining, rejoins_after,
 };
 use cairn_objects::Timestamp;
 use cairn_rpc::quic::Role;
@@ -39,6 +40,8 @@ pub enum MetadataState {
     Repairable(String),
     /// The process starts, but cannot read the rows in this damaged table.
     Degraded(String),
+    /// For this reason, the voter rebuilds its metadata from the other voters.
+    Rejoins(String),
 }
 
 /// Reads all metadata that a start with the data directories `data` would need.
@@ -176,6 +179,15 @@ impl FoundCopies {
             return Ok(MetadataState::Absent);
         };
         let disk: Arc<dyn Disk> = Arc::new(disk);
+        let rejoins = |cause: &str| {
+            let dir = shell_word(complete.data_dir(data));
+            Ok(MetadataState::Rejoins(format!(
+                "{cause}. The start will rebuild the metadata from the other voters, and keeps the old files. Without a majority of the other voters, follow the runbook \"Lost quorum\": if no other voter has current metadata, `cairn restore {dir}` continues without the later changes"
+            )))
+        };
+        if is_rejoining(disk.as_ref()) {
+            return rejoins("it was outdated or damaged");
+        }
         let stores: Arc<dyn StoreFactory> = Arc::new(LinkedStores::of(source));
         let assessed = Assessment::new(settings, &disk, &stores);
         let condition = assessed.map(|assessment| assessment.condition().clone());
@@ -185,6 +197,9 @@ impl FoundCopies {
             Ok(Condition::Intact) => Ok(MetadataState::Intact),
             Ok(Condition::Repairable(what)) => Ok(MetadataState::Repairable(what)),
             Ok(Condition::Degraded(what)) => Ok(MetadataState::Degraded(what)),
+            Ok(Condition::Refused(damage)) if rejoins_after(&damage, disk.as_ref()) => {
+                rejoins(&damage.cause)
+            }
             Ok(Condition::Refused(damage)) => refuse(OpenError::Damaged(damage)),
             Err(error) => refuse(error),
         }

@@ -32,13 +32,13 @@ use cairn_store::{ImageSource, LsmSettings, LsmStore, OrderedStore, StoreError};
 use cairn_world::real::RealDisk;
 use cairn_world::{Disk, is_shortage};
 
-use crate::Fatal;
 use crate::budget::ProcessBudget;
 use crate::fast_dirs::FastDirs;
 use crate::files::{self, PRIVATE};
 use crate::identity::Directories;
 use crate::member::{World, node_dir};
 use crate::server::cluster::default_coding;
+use crate::{Fatal, damaged_metadata};
 use index_dirs::SegmentIndex;
 
 pub(crate) use index_dirs::has_index_of;
@@ -282,6 +282,7 @@ pub(crate) async fn raft_host<T: RaftTransport>(
     space_out_snapshots(&mut settings, space.total);
     settings.keep_free = self::settings(space.total, keep_free).metadata_room(space.total);
     settings.journal.cache_len = settings.journal.cache_len.min(budget.metadata_cache());
+    settings.restore_dir = damaged_metadata::shell_word(&place.restore_dir);
     let stores = Arc::new(StoreGenerations {
         dir: dir.clone(),
         budget,
@@ -382,6 +383,21 @@ impl StoreFactory for StoreGenerations {
 
     fn existing(&self) -> Vec<String> {
         stores_in(&self.dir)
+    }
+
+    fn existing_in(&self, folder: &str) -> Vec<String> {
+        stores_in(&self.dir.join(folder))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> Result<(), StoreError> {
+        let (from, to) = (self.dir.join(from), self.dir.join(to));
+        if !from.exists() {
+            return Ok(());
+        }
+        remove_store(&to)?;
+        // The caller syncs both folders.
+        std::fs::rename(&from, &to)
+            .map_err(|error| cairn_store::access::named(&from, &error).into())
     }
 
     fn is_closed(&self, name: &str) -> bool {

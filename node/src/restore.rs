@@ -18,7 +18,9 @@ use std::sync::Arc;
 use cairn_keys::MasterKey;
 use cairn_metadata::journal::JournalError;
 use cairn_metadata::mirror;
-use cairn_metadata::raft::{ForceError, Member, RaftSettings, last_time, look_at_log};
+use cairn_metadata::raft::{
+    ForceError, Member, RaftSettings, last_time, look_at_all_logs, look_at_log,
+};
 use cairn_metadata::restore::{Unpacking, restore};
 use cairn_model::{DiskId, limits};
 use cairn_rpc::quic::Role;
@@ -57,7 +59,7 @@ pub enum Clock {
 /// A directory that is not a voter's, is in use, or has no log.
 pub fn look(dir: &Path) -> Result<LogPosition, Fatal> {
     let node = Stopped::open(dir)?;
-    let last = look_at_log(&node.settings(), Arc::clone(&node.disk), &OsEntropy);
+    let last = look_at_all_logs(&node.settings(), Arc::clone(&node.disk), &OsEntropy);
     last.map_err(|error| node.fail(&error))
 }
 

@@ -365,7 +365,7 @@ async fn replica(
         raft.clone(),
     );
     let host = host.await?;
-    if node_dir.state() == State::Member && !host.is_initialized() {
+    if node_dir.state() == State::Member && !host.is_initialized() && !host.is_rejoining() {
         return Err(Fatal::new(directories.first()?.display(), VOTE_LOST));
     }
     let recorded = recorded_check(&host);
@@ -442,12 +442,12 @@ fn voter(
 
 /// Hands the lead to another voter, so that the cluster does not wait for an election.
 async fn hand_over(host: &RaftHost, world: &World) {
-    let me = host.metrics().node_id;
+    let (me, rejoining) = (host.metrics().node_id, host.rejoining_members());
     let successor = host
         .members()
         .voters
         .into_iter()
-        .find(|member| member.id != me);
+        .find(|member| member.id != me && !rejoining.contains(&member.id));
     let Some(successor) = successor.filter(|_| host.is_leader()) else {
         return;
     };

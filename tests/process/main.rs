@@ -49,6 +49,7 @@ mod ownership;
 mod packaged_settings;
 mod quota;
 mod receipts;
+mod rejoin;
 mod repair_state;
 mod replication;
 mod restore_after_moves;

@@ -117,6 +117,8 @@ struct Member {
     address: String,
     votes: bool,
     answers: bool,
+    #[serde(default)]
+    rejoins: bool,
 }
 
 /// Shows the cluster. Without a majority of the voters only the health check answers, so it comes first.
@@ -138,15 +140,15 @@ pub(super) fn show_json(client: &Client) -> Result<(), Fatal> {
 }
 
 /// What to do without a majority of the voters.
-const LOST: &str = "nothing can be read or written. Start the voters that do not answer. If they cannot come back, follow \
-                    \"Recover from one voter\" in docs/runbooks/lost-quorum.md";
+const LOST: &str = "nothing can be read or written. Start the voters that do not answer. If they cannot come back, only \
+                    `cairn restore DIR` continues: follow \"Recover from one voter\" in docs/runbooks/lost-quorum.md";
 
 fn member(member: &Member) -> String {
     let kind = if member.votes { "voter" } else { "node" };
-    let state = if member.answers {
-        "answers"
-    } else {
-        "does NOT answer"
+    let state = match (member.answers, member.rejoins) {
+        (true, false) => "answers",
+        (true, true) => "can NOT vote: its metadata is outdated or damaged",
+        (false, _) => "does NOT answer",
     };
     format!("{kind} {}\t{state}", member.address)
 }

@@ -31,6 +31,7 @@ pub(super) fn finding(args: &DoctorArgs, facts: &Facts) -> Option<Finding> {
                 "{what}. No copy of this table is intact, so the server starts but cannot read its rows: see the runbook \"Damaged metadata\""
             ),
         ),
+        Ok(MetadataState::Rejoins(what)) => (Verdict::Warning, what),
         Err(refusal) => (Verdict::Failure, refusal.to_string()),
     };
     Some(Finding::new(verdict, "metadata", says))

@@ -212,6 +212,7 @@ impl members::MemberWatch for SilentLearner {
             address: "m2:9100".to_owned(),
             votes: true,
             answers: false,
+            rejoins: false,
         }]
     }
 }

@@ -10,7 +10,9 @@ use std::sync::Arc;
 
 use cairn_metadata::journal::{self, JournalError};
 use cairn_metadata::mirror;
-use cairn_metadata::raft::{ForceError, OfflineRows, RaftSettings, look_at_log};
+use cairn_metadata::raft::{
+    ForceError, OfflineRows, RaftSettings, SET_ASIDE, is_rejoining, look_at_log,
+};
 use cairn_metadata::snapshot::Shelf;
 use cairn_model::limits;
 use cairn_node::Fatal;
@@ -133,9 +135,19 @@ pub(crate) fn open(
         errors: Vec::new(),
     };
     let mut read = BTreeSet::new();
-    for (owner, folders) in &voters {
-        let names: Vec<_> = folders.iter().map(|dir| dir.to_string_lossy()).collect();
-        match search.offer(open_voter(*owner, folders, scratch))? {
+    for (owner, folders) in &mut voters {
+        let names: Vec<_> = folders
+            .iter()
+            .map(|dir| dir.display().to_string())
+            .collect();
+        let aside = set_aside(folders, scratch);
+        let rows = if aside.is_empty() {
+            open_voter(*owner, folders, scratch)
+        } else {
+            Err("the metadata was outdated or damaged, and is not rebuilt yet".into())
+        };
+        folders.extend(aside);
+        match search.offer(rows)? {
             None => drop(read.insert(owner.node)),
             Some(error) => search.errors.push(format!("{}: {error}", names.join(", "))),
         }
@@ -167,6 +179,14 @@ pub(crate) fn open(
         "{causes}. Changes after {time} may be missing{caveat}"
     ));
     Ok(rows.view.into())
+}
+
+/// The folders with the old files of a voter that has not finished a rejoin. They may have its newest state.
+fn set_aside(folders: &[PathBuf], scratch: &Scratch) -> Vec<PathBuf> {
+    let rejoins =
+        |folder: &&PathBuf| is_rejoining(Overlay::over((*folder).clone(), scratch).as_ref());
+    let aside = |folder: &PathBuf| folder.join(SET_ASIDE);
+    folders.iter().filter(rejoins).map(aside).collect()
 }
 
 /// Opens the copies of one voter, and applies its log.

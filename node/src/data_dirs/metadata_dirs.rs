@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Once};
 
 use cairn_metadata::journal::{self, JournalError};
-use cairn_metadata::raft::{ForceError, OpenError, RaftSettings, generation_number, look_at_log};
+use cairn_metadata::raft::{
+    ForceError, OpenError, RaftSettings, SET_ASIDE, generation_number, look_at_log,
+};
 use cairn_metadata::{mirror, snapshot};
 use cairn_model::limits;
 use cairn_world::real::RealDisk;
@@ -30,7 +32,7 @@ pub(crate) struct MetadataDirs {
     /// The directories in the order of the places in the mirror.
     dirs: Vec<PathBuf>,
     /// The data directory to name in `cairn restore`.
-    restore_dir: PathBuf,
+    pub(super) restore_dir: PathBuf,
     /// All data directories.
     data: Vec<PathBuf>,
     pub(super) disk: Arc<dyn Disk>,
@@ -239,12 +241,14 @@ pub(crate) fn has_log(directories: &[PathBuf], settings: &RaftSettings) -> bool 
     directories.iter().any(has_files)
 }
 
-/// Whether any of the directories has a journal, a snapshot or a store.
+/// Whether any of the directories has a journal, a snapshot or a store, or has set them aside.
 pub(crate) fn has_metadata(directories: &[PathBuf], settings: &RaftSettings) -> bool {
     let has_state = |dir: &PathBuf| {
         let folder = dir.join(METADATA);
         let mut snapshots = names_in(&folder.join(&settings.snapshot_dir));
-        snapshots.any(|name| snapshot::is_finished_file(&name)) || !stores_in(&folder).is_empty()
+        snapshots.any(|name| snapshot::is_finished_file(&name))
+            || !stores_in(&folder).is_empty()
+            || folder.join(SET_ASIDE).is_dir()
     };
     has_log(directories, settings) || directories.iter().any(has_state)
 }

@@ -9,6 +9,7 @@ use cairn_rpc::{
     DiskRoute, Distance, MetadataService, Replica, Replicas, ShardRoutes, ShardService,
 };
 use cairn_storage_node::{Rebuilder, StorageNode};
+use cairn_world::lock;
 
 use super::peers::Peers;
 
@@ -53,10 +54,11 @@ impl MemberWatch for Peers {
     fn members(&self) -> Vec<MemberState> {
         let voters = self.members.voters();
         let addresses = self.members.all_addresses().into_iter();
-        let state = |(node, address)| MemberState {
+        let state = |(node, address): (NodeId, String)| MemberState {
             address,
             votes: voters.contains(&node),
             answers: node == self.members.me() || self.network.is_reachable(node),
+            rejoins: lock(&self.rejoining).contains(&node.0),
         };
         addresses.map(state).collect()
     }

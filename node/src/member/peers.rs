@@ -1,5 +1,6 @@
 //! The other members of the cluster, as one process sees and calls them.
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -74,6 +75,8 @@ pub struct Peers {
     pub(super) network: Arc<dyn PeerNetwork>,
     pub(super) clock: Arc<dyn Clock>,
     store: Arc<dyn MemberStore>,
+    /// The voters that rebuild their metadata. Only a process with a replica knows them.
+    pub(super) rejoining: Arc<Mutex<BTreeSet<u64>>>,
 }
 
 impl Peers {
@@ -91,6 +94,7 @@ impl Peers {
             network,
             clock,
             store,
+            rejoining: Arc::default(),
         }
     }
 
@@ -157,6 +161,8 @@ impl Peers {
             let disks = upkeep::status(storage);
             if let Some(own) = own {
                 own.note_status(me, disks.clone());
+                let rejoining = own.host().rejoining_members();
+                *lock(&self.rejoining) = rejoining;
             }
             let voters = self.members.voters().into_iter();
             for voter in voters.filter(|voter| *voter != me) {

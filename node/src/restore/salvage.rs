@@ -15,7 +15,8 @@ use std::sync::Arc;
 use cairn_metadata::journal::{self, Survey};
 use cairn_metadata::mirror;
 use cairn_metadata::raft::{
-    Assessment, Condition, Damage, LogPosition, Loss, OpenError, Remedy, StoreFactory,
+    Assessment, Condition, Damage, LogPosition, Loss, OpenError, Remedy, StoreFactory, last_time,
+    take_back,
 };
 use cairn_metadata::restore::next_generation;
 use cairn_world::Clock as _;
@@ -62,6 +63,7 @@ impl Stopped<'_> {
         let (dir, settings) = (self.dir, self.settings());
         let fail = |error: &dyn std::fmt::Display| Fatal::new(dir.display(), error);
         let data = identity::with_siblings(dir);
+        let was_rejoining = self.end_rejoin(&data)?;
         let rollback = self.rollback(&data);
         let lock =
             journal::lock(self.disk.as_ref(), &settings.journal).map_err(|error| fail(&error))?;
@@ -87,15 +89,13 @@ impl Stopped<'_> {
         let Some((assessment, Finding { cause, loss })) = found else {
             drop(lock);
             // An old copy lacks the end of its history too.
-            let least = match copies {
+            let least = match copies.filter(|_| !was_rejoining) {
                 Some(_) => highest_fence(&data).saturating_add(1),
                 None => unused_generation(&data),
             };
+            let salvaged = was_rejoining.then(|| self.outdated());
             let end = self.become_only_voter(generation.max(least), clock)?;
-            return Ok(Restored {
-                end,
-                salvaged: None,
-            });
+            return Ok(Restored { end, salvaged });
         };
         let last_ms = loss.as_ref().map_or(0, |loss| loss.after_ms);
         if let (Clock::MustBeRight, Some(why)) = (clock, behind(last_ms, RealClock::new().wall())) {
@@ -158,6 +158,34 @@ impl Stopped<'_> {
             (damage, _) => damage,
         };
         Ok(finding.map(|finding| (assessment, finding)))
+    }
+
+    /// Gives every copy of a voter that has not finished a rejoin its old files back. Returns whether it is such a voter.
+    fn end_rejoin(&self, data: &[PathBuf]) -> Result<bool, Fatal> {
+        let settings = self.settings();
+        let copies = FoundCopies::find(data, &settings)?;
+        let mut was_rejoining = false;
+        for (dir, disk) in copies.dirs.iter().zip(&copies.disks) {
+            let stores = StoreGenerations::offline(dir.join(METADATA));
+            let taken = take_back(&settings, disk, &stores);
+            was_rejoining |= taken.map_err(|error| Fatal::new(dir.display(), error))?;
+        }
+        Ok(was_rejoining)
+    }
+
+    /// What the intact files of a voter lack that was to be rebuilt from the other voters.
+    fn outdated(&self) -> Salvaged {
+        let last_ms = last_time(&self.settings(), &self.disk, &OsEntropy);
+        let loss = Loss {
+            after_ms: last_ms.ok().flatten().unwrap_or(0),
+            has_cluster: true,
+            ..Loss::default()
+        };
+        Salvaged {
+            cause: "the metadata is older than what this voter has acknowledged".to_owned(),
+            loss: Some(loss),
+            kept_in: Vec::new(),
+        }
     }
 
     /// Completes a damaged journal from the other complete copies. Returns the directory with the store.

@@ -151,7 +151,7 @@ async fn open_replica(
         raft,
     );
     let host = host.await?;
-    if !host.is_initialized() {
+    if !host.is_initialized() && !host.is_rejoining() {
         check_new().await?;
         if state.is_none() {
             let member = Member {
@@ -214,6 +214,10 @@ impl Parts {
     /// The voters, as far as this replica knows. A single one answers without the network.
     pub(super) async fn voters(&self) -> Vec<u64> {
         let host = self.metadata.host();
+        if host.is_rejoining() {
+            // The old part of the log may name this node as the only voter.
+            return Vec::new();
+        }
         // Raft publishes its members shortly after its start.
         let deadline = self.clock.monotonic() + MEMBERS_WITHIN;
         while host.is_initialized()

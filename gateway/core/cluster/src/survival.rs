@@ -66,7 +66,7 @@ pub(super) fn of(
         },
         rollbacks,
         shared: places.shared(&disks),
-        voters: (!is_server).then(|| voters(nodes, &missing, &status.stalled)),
+        voters: (!is_server).then(|| voters(nodes, &missing, status)),
     })
 }
 
@@ -104,10 +104,12 @@ fn counted_spare(repair: &wire::RepairAnswer, missing: &[&DiskInfo]) -> Option<i
 }
 
 /// The metadata nodes. Each of them gets a vote, up to a limit, unless its zone has enough.
-fn voters(nodes: &[NodeInfo], missing_disks: &[&DiskInfo], stalled: &[u64]) -> Voters {
+fn voters(nodes: &[NodeInfo], missing_disks: &[&DiskInfo], status: &wire::StatusAnswer) -> Voters {
     let knows_votes = nodes.iter().any(|node| node.votes);
     let nodes = nodes.iter().filter(|node| node.roles.contains(&"metadata"));
-    let nodes = nodes.filter(|node| node.votes || node.zone.is_empty() || !knows_votes);
+    let rejoins = |node: &NodeInfo| status.rejoining.contains(&node.id);
+    let nodes =
+        nodes.filter(|node| node.votes || rejoins(node) || node.zone.is_empty() || !knows_votes);
     let is_unheard = |node: &NodeInfo| {
         node.silent_ms.is_none() && missing_disks.iter().any(|disk| disk.node == node.id)
     };
@@ -115,7 +117,13 @@ fn voters(nodes: &[NodeInfo], missing_disks: &[&DiskInfo], stalled: &[u64]) -> V
         if node.is_silent() || is_unheard(node) {
             return Some(node.name());
         }
-        let is_stalled = stalled.contains(&node.id);
+        if rejoins(node) {
+            let name = node.name();
+            return Some(format!(
+                "{name} (it runs, but rebuilds its metadata from the other voters)"
+            ));
+        }
+        let is_stalled = status.stalled.contains(&node.id);
         is_stalled.then(|| format!("{} (it runs, but is behind)", node.name()))
     });
     Voters {
@@ -356,6 +364,11 @@ pub(super) mod tests {
         assert_eq!(
             survival(&store).voters.unwrap().missing,
             ["n4 (it runs, but is behind)"]
+        );
+        store.1.rejoining = store.1.stalled.clone();
+        assert_eq!(
+            survival(&store).voters.unwrap().missing,
+            ["n4 (it runs, but rebuilds its metadata from the other voters)"]
         );
     }
 
