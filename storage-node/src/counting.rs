@@ -10,6 +10,7 @@
 
 pub(crate) mod tracker;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use cairn_boxed::boxed;
@@ -51,20 +52,15 @@ struct Outcome {
 
 /// Compares and advances the counters for as long as the future is polled.
 pub(crate) async fn keep(storage: &StorageNode, metadata: &dyn MetadataService, clock: &dyn Clock) {
-    let volumes: Vec<&Volume> = storage.volumes().collect();
-    if volumes.is_empty() {
-        return;
-    }
     let mut pause = PAUSE_MIN;
     loop {
         let outcome = compare(storage, metadata, clock).await;
         let for_size = PAUSE_PER_DISK * outcome.as_ref().map_or(0, |done| done.cluster_disks);
         match outcome {
             Ok(done) if !done.has_advanced => {
-                let writes = volumes.iter().map(|one| Box::pin(one.until_written()));
                 tokio::select! {
                     biased;
-                    _ = select_all(writes) => {}
+                    () = until_written(storage) => {}
                     () = clock.sleep(PAUSE_MAX) => pause = PAUSE_MIN,
                 }
                 continue;
@@ -75,6 +71,16 @@ pub(crate) async fn keep(storage: &StorageNode, metadata: &dyn MetadataService, 
         clock.sleep(pause.max(for_size)).await;
         pause = (pause * 2).min(PAUSE_MAX);
     }
+}
+
+async fn until_written(storage: &StorageNode) {
+    let volumes = storage.volumes();
+    if volumes.is_empty() {
+        return std::future::pending().await;
+    }
+    let writes = volumes.iter().map(|one| Box::pin(one.until_written()));
+    let writes: Vec<_> = writes.collect();
+    select_all(writes).await;
 }
 
 /// Compares and advances the counters once, for a start or a stop. It gives up after `limit`, and a later comparison
@@ -102,12 +108,15 @@ async fn compare(
 ) -> Result<Outcome, MetadataError> {
     let mut outcome = Outcome::default();
     // Voters of an older release do not know the query.
-    if !storage.volumes().any(|one| one.tracker().has_counter())
+    let has_counter = |volume: &Arc<Volume>| volume.tracker().has_counter();
+    if !storage.volumes().iter().any(has_counter)
         && upkeep::cluster(metadata).await?.feature_level < LEVEL_OF_ROLLBACK_COUNTERS
     {
         return Ok(outcome);
     }
-    storage.volumes().for_each(Volume::note_writes);
+    for volume in storage.volumes() {
+        volume.note_writes();
+    }
     let mut failed = Vec::new();
     for round in 0..ROUNDS_MAX {
         let answer = read_rows(storage, metadata).await?;
@@ -147,13 +156,15 @@ async fn read_rows(
 
 /// The open disks that the metadata lists, with their rows.
 fn listed<'a>(
-    storage: &'a StorageNode,
+    storage: &StorageNode,
     answer: &'a DiskCountersAnswer,
-) -> impl Iterator<Item = (&'a Volume, &'a DiskCounter)> {
-    answer.counters.iter().filter_map(|row| {
-        let mut volumes = storage.volumes();
-        let volume = volumes.find(|volume| row.disk == volume.id().0.as_slice())?;
-        Some((volume, row))
+) -> impl Iterator<Item = (Arc<Volume>, &'a DiskCounter)> + use<'a> {
+    let volumes = storage.volumes();
+    answer.counters.iter().filter_map(move |row| {
+        let volume = volumes
+            .iter()
+            .find(|volume| row.disk == volume.id().0.as_slice())?;
+        Some((Arc::clone(volume), row))
     })
 }
 

@@ -5,6 +5,7 @@ mod inventory;
 mod maintenance;
 mod partitions;
 mod release;
+mod reopen;
 mod repair;
 mod report;
 mod share;
@@ -44,6 +45,7 @@ use crate::volume::{
 use maintenance::Maintenance;
 use partitions::{Access, Partitions};
 pub use partitions::{PartitionUpdate, RowUpdate};
+use reopen::DiskSlot;
 use repair::Rebuilds;
 pub(crate) use repair::{Existing, Repair};
 pub use report::{DiskReport, DiskState, DiskStatus};
@@ -71,7 +73,6 @@ impl std::fmt::Debug for DiskSource {
 /// A disk that is open.
 #[derive(Debug)]
 struct OpenDisk {
-    position: usize,
     volume: Arc<Volume>,
     uploads: Arc<Semaphore>,
     rebuilds: Rebuilds,
@@ -100,7 +101,7 @@ pub struct DirectoryNotes {
 #[derive(Debug)]
 pub struct StorageNode {
     node: NodeId,
-    disks: BTreeMap<DiskId, Arc<OpenDisk>>,
+    disks: BTreeMap<DiskId, Arc<DiskSlot>>,
     unopened: Vec<(usize, String)>,
     notes: DirectoryNotes,
     partitions: Partitions,
@@ -177,14 +178,20 @@ impl StorageNode {
         let mut first_error = None;
         for (position, source) in disks.into_iter().enumerate() {
             let volume = Volume::open(
-                source.disk,
+                Arc::clone(&source.disk),
                 source.index.as_ref(),
                 cluster,
                 node,
                 settings.clone(),
                 Arc::clone(entropy),
             );
-            if let Err(error) = volume.and_then(|volume| opened.add(position, volume, clock)) {
+            let added = volume.and_then(|volume| opened.start_disk(volume, clock));
+            let added = added.map(|disk| {
+                let id = disk.volume.id();
+                let slot = DiskSlot::new(position, source, disk, entropy, clock);
+                opened.disks.insert(id, Arc::new(slot));
+            });
+            if let Err(error) = added {
                 tracing::error!(position, %error, "a disk cannot be opened");
                 opened.unopened.push((position, error.to_string()));
                 first_error.get_or_insert(error);
@@ -205,36 +212,16 @@ impl StorageNode {
         &self.notes
     }
 
-    fn add(
-        &mut self,
-        position: usize,
+    fn start_disk(
+        &self,
         volume: Arc<Volume>,
         clock: &Arc<dyn Clock>,
-    ) -> Result<(), OpenError> {
+    ) -> Result<OpenDisk, OpenError> {
         if self.disks.contains_key(&volume.id()) {
             return Err(OpenError::Twice);
         }
-        tracing::info!(disk = %volume.id(), directory = volume.directory(), "a disk is open");
         self.keep_fence(&volume);
-        volume.measure_space();
-        let maintenance = Arc::new(Maintenance::new(&volume, clock));
-        let threads = match volume.settings.drive {
-            Drive::Threads => Some(DiskThreads::start(&volume, &maintenance)?),
-            Drive::Inline => None,
-        };
-        let disk = OpenDisk {
-            position,
-            volume,
-            uploads: Arc::new(Semaphore::new(OPEN_UPLOADS)),
-            rebuilds: Rebuilds::default(),
-            share: Arc::new(DiskShare::new(clock)),
-            releasing: Arc::default(),
-            maintenance,
-            threads,
-            timing: OnceLock::new(),
-        };
-        self.disks.insert(disk.volume.id(), Arc::new(disk));
-        Ok(())
+        OpenDisk::start(volume, clock)
     }
 
     /// The node's id.
@@ -326,31 +313,19 @@ impl StorageNode {
     /// The error of the first disk that could not be closed properly. The other disks are closed
     /// all the same.
     pub fn close(&self) -> Result<(), ShardError> {
-        let outcomes: Vec<_> = self
-            .disks
-            .values()
-            .map(|disk| {
-                if let Some(threads) = &disk.threads {
-                    threads.stop_work();
-                }
-                let closed = disk.volume.close();
-                if let Some(threads) = &disk.threads {
-                    threads.stop();
-                }
-                closed
-            })
-            .collect();
+        let outcomes: Vec<_> = self.open_disks().map(|disk| disk.close()).collect();
         outcomes.into_iter().collect()
     }
 
-    /// Whether the disk belongs to this node and is open.
+    /// Whether the disk belongs to this node.
     pub(crate) fn has(&self, disk: DiskId) -> bool {
         self.disks.contains_key(&disk)
     }
 
-    /// The open disks.
-    pub(crate) fn volumes(&self) -> impl Iterator<Item = &Volume> {
-        self.disks.values().map(|disk| disk.volume.as_ref())
+    /// The open disks. None of them can be opened again until the result is dropped.
+    pub(crate) fn volumes(&self) -> Vec<Arc<Volume>> {
+        let volumes = self.open_disks().map(|disk| Arc::clone(&disk.volume));
+        volumes.collect()
     }
 
     /// Durably records the counter of a disk.
@@ -360,12 +335,19 @@ impl StorageNode {
     }
 
     #[cfg(test)]
-    pub(crate) fn volume(&self, disk: DiskId) -> &Arc<Volume> {
-        &self.disks[&disk].volume
+    pub(crate) fn volume(&self, disk: DiskId) -> Arc<Volume> {
+        Arc::clone(&self.disk(disk).unwrap().volume)
     }
 
-    fn disk(&self, disk: DiskId) -> Result<&Arc<OpenDisk>, ShardError> {
-        self.disks.get(&disk).ok_or(ShardError::NotMine)
+    fn disk(&self, disk: DiskId) -> Result<Arc<OpenDisk>, ShardError> {
+        self.disks
+            .get(&disk)
+            .ok_or(ShardError::NotMine)?
+            .open_disk()
+    }
+
+    fn open_disks(&self) -> impl Iterator<Item = Arc<OpenDisk>> {
+        self.disks.values().filter_map(|slot| slot.open_disk().ok())
     }
 
     /// Returns the disk if a call with this incarnation and epoch may use it.
@@ -375,13 +357,13 @@ impl StorageNode {
         incarnation: Incarnation,
         epoch: u64,
         access: Access,
-    ) -> Result<&Arc<OpenDisk>, ShardError> {
+    ) -> Result<Arc<OpenDisk>, ShardError> {
         let open = self.disk(disk)?;
         self.partitions.check(disk, incarnation, epoch, access)?;
         Ok(open)
     }
 
-    fn disk_to_read(&self, read: &ShardRead) -> Result<&Arc<OpenDisk>, ShardError> {
+    fn disk_to_read(&self, read: &ShardRead) -> Result<Arc<OpenDisk>, ShardError> {
         let disk = self.disk_at(read.disk, read.incarnation, read.epoch, Access::Read)?;
         if buggify("node-takes-no-read") {
             return Err(ShardError::Unavailable("the disk is busy".to_owned()));
@@ -410,6 +392,38 @@ impl StorageNode {
 }
 
 impl OpenDisk {
+    /// Starts the threads and the background work of a volume.
+    fn start(volume: Arc<Volume>, clock: &Arc<dyn Clock>) -> Result<Self, OpenError> {
+        tracing::info!(disk = %volume.id(), directory = volume.directory(), "a disk is open");
+        volume.measure_space();
+        let maintenance = Arc::new(Maintenance::new(&volume, clock));
+        let threads = match volume.settings.drive {
+            Drive::Threads => Some(DiskThreads::start(&volume, &maintenance)?),
+            Drive::Inline => None,
+        };
+        Ok(Self {
+            volume,
+            uploads: Arc::new(Semaphore::new(OPEN_UPLOADS)),
+            rebuilds: Rebuilds::default(),
+            share: Arc::new(DiskShare::new(clock)),
+            releasing: Arc::default(),
+            maintenance,
+            threads,
+            timing: OnceLock::new(),
+        })
+    }
+
+    fn close(&self) -> Result<(), ShardError> {
+        if let Some(threads) = &self.threads {
+            threads.stop_work();
+        }
+        let closed = self.volume.close();
+        if let Some(threads) = &self.threads {
+            threads.stop();
+        }
+        closed
+    }
+
     /// Whether so few clients upload to the disk that each upload may use more memory.
     fn has_few_uploads(&self) -> bool {
         let open = self.open_uploads();
@@ -540,7 +554,7 @@ impl ShardService for StorageNode {
         let permit = permit.ok_or_else(busy)?;
         let reservation = disk.reserve(units).await?;
         Ok(Box::new(Upload::new(
-            Arc::clone(disk),
+            disk,
             shape,
             reservation,
             Some((permit, Arc::clone(&self.generation))),

@@ -32,14 +32,15 @@ const PARTITIONS_PAUSE: Duration = Duration::from_millis(500);
 /// How often damaged shards are reported.
 const DAMAGE_EVERY: Duration = Duration::from_secs(5);
 
-/// Updates the node's partition rows and counters, and reports damaged shards, for as long as the future is
-/// polled.
+/// Updates the node's partition rows and counters, reports damaged shards and rebuilds damaged indexes,
+/// for as long as the future is polled.
 #[boxed]
 pub async fn keep(storage: &Arc<StorageNode>, metadata: &dyn MetadataService, clock: &dyn Clock) {
     tokio::join!(
         keep_placement(storage, metadata, clock),
         report_damage(storage, metadata, clock),
-        counting::keep(storage, metadata, clock)
+        counting::keep(storage, metadata, clock),
+        storage.keep_indexes()
     );
 }
 

@@ -43,6 +43,7 @@ use cairn_model::{DiskId, Incarnation};
 use cairn_rpc::{ShardDelete, ShardError, ShardFound};
 use cairn_store::StoreError;
 use cairn_world::{Disk, DiskLock, Entropy, is_shortage, lock};
+use tokio::sync::Notify;
 
 use crate::format::writer::Run;
 use crate::settings::Settings;
@@ -84,6 +85,8 @@ pub(crate) struct Volume {
     /// Locked during a commit step.
     commit_state: Mutex<CommitState>,
     fault: OnceLock<String>,
+    /// Notified if the first failure of the disk is damage in its index, which another opening repairs.
+    pub(crate) index_damaged: Notify,
     damage: DamageLog,
     measured_room: Mutex<MeasuredRoom>,
     /// Dead large records that still occupy blocks.
@@ -196,7 +199,12 @@ impl Volume {
 
     /// Makes the disk read-only after an error of the index.
     pub(crate) fn index_failed(&self, error: &StoreError) -> ShardError {
-        self.poison("an index operation", error)
+        let is_first = self.fault().is_none();
+        let failed = self.poison("an index operation", error);
+        if is_first && matches!(error, StoreError::Failed(_)) {
+            self.index_damaged.notify_one();
+        }
+        failed
     }
 
     /// Converts an error of reading the index. If its files cannot be accessed now, a later read

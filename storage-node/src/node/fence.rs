@@ -50,7 +50,8 @@ impl StorageNode {
     pub async fn fence_generation(&self, generation: u16) -> Result<(), ShardError> {
         self.refuse_before(generation);
         let mut outcome = Ok(());
-        for disk in self.disks.values() {
+        // A disk that is closed now gets the fence with a later update.
+        for disk in self.open_disks().collect::<Vec<_>>() {
             if disk.volume.fenced() < generation {
                 // The check after a restore relies on what it finds on a fenced disk.
                 disk.await_releases().await;

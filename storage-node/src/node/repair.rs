@@ -94,9 +94,8 @@ impl StorageNode {
         disk: DiskId,
         shard: ShardFound,
     ) -> Result<Shape, ShardError> {
-        let located = self
-            .disk(disk)?
-            .on_reader(move |volume| volume.locate(shard.incarnation, shard.shard));
+        let disk = self.disk(disk)?;
+        let located = disk.on_reader(move |volume| volume.locate(shard.incarnation, shard.shard));
         let entry = located.await?.filter(|entry| entry.chunk == shard.chunk);
         entry.map(|entry| entry.shape).ok_or(ShardError::Missing)
     }
@@ -113,7 +112,7 @@ impl StorageNode {
         // The partition's row may have changed while the order waited.
         self.disk_at(order.disk, stamp, epoch, Access::Write)?;
         Ok(Repair {
-            disk: Arc::clone(disk),
+            disk,
             epoch: order.epoch,
             shape: Shape {
                 incarnation: order.incarnation,

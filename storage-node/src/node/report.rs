@@ -2,10 +2,10 @@
 //! one that hangs must not delay the heartbeats of its node.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use cairn_model::DiskId;
 
+use super::reopen::SlotState;
 use super::{OpenDisk, StorageNode};
 use crate::background::ScrubReport;
 use crate::settings::Drive;
@@ -16,7 +16,8 @@ use crate::volume::MeasuredRoom;
 pub enum DiskState {
     /// The disk accepts reads and writes.
     Ready,
-    /// A write or a sync failed. The disk is read-only until the node is restarted.
+    /// A write, a sync or the index failed. The disk is read-only until the node is restarted, or closed while its index
+    /// is rebuilt.
     Failed(String),
     /// The disk could not be opened.
     NotOpened(String),
@@ -68,6 +69,27 @@ impl OpenDisk {
             None => DiskState::Ready,
         }
     }
+
+    /// `device` has the measurements of all directories on the disk's device, if there are several.
+    pub(super) fn report(&self, id: DiskId, device: Option<&[MeasuredRoom]>) -> DiskReport {
+        let volume = &self.volume;
+        let own = [volume.measured_room()];
+        let [room] = own;
+        let free = volume.measured_for_clients();
+        let state = self.state();
+        DiskReport {
+            disk: id,
+            free: if state == DiskState::Ready { free } else { 0 },
+            total: room.total,
+            usable: usable(device.unwrap_or(&own), volume.settings.headroom(room.total)),
+            used: room.live,
+            state,
+            fenced: volume.fenced(),
+            doubt: volume.doubt(),
+            directory: volume.directory(),
+            scrub: self.maintenance.scrub_report(),
+        }
+    }
 }
 
 impl StorageNode {
@@ -83,10 +105,13 @@ impl StorageNode {
                 state: DiskState::NotOpened(why.clone()),
             })
             .collect();
-        all.extend(self.disks.iter().map(|(id, disk)| DiskStatus {
-            position: disk.position,
+        all.extend(self.disks.iter().map(|(id, slot)| DiskStatus {
+            position: slot.position,
             disk: Some(*id),
-            state: disk.state(),
+            state: match slot.state() {
+                SlotState::Open(disk) => disk.state(),
+                SlotState::Closed(report) => report.state,
+            },
         }));
         all.sort_by_key(|status| status.position);
         all
@@ -97,38 +122,25 @@ impl StorageNode {
     /// space.
     #[must_use]
     pub fn report(&self) -> Vec<DiskReport> {
-        let is_inline = |disk: &&Arc<OpenDisk>| disk.volume.settings.drive == Drive::Inline;
-        for disk in self.disks.values().filter(is_inline) {
-            disk.volume.measure_space();
+        for disk in self.open_disks() {
+            if disk.volume.settings.drive == Drive::Inline {
+                disk.volume.measure_space();
+            }
         }
         let shared = self.shared_devices();
-        let report = |(id, disk): (&DiskId, &Arc<OpenDisk>)| {
-            let volume = &disk.volume;
-            let own = [volume.measured_room()];
-            let [room] = own;
-            let device = self.notes.shared.get(id).and_then(|name| shared.get(name));
-            let directories = device.map_or(own.as_slice(), Vec::as_slice);
-            let free = volume.measured_for_clients();
-            let state = disk.state();
-            DiskReport {
-                disk: *id,
-                free: if state == DiskState::Ready { free } else { 0 },
-                total: room.total,
-                usable: usable(directories, volume.settings.headroom(room.total)),
-                used: room.live,
-                state,
-                fenced: volume.fenced(),
-                doubt: volume.doubt(),
-                directory: volume.directory(),
-                scrub: disk.maintenance.scrub_report(),
+        let reports = self.disks.iter().map(|(id, slot)| match slot.state() {
+            SlotState::Open(disk) => {
+                let device = self.notes.shared.get(id).and_then(|name| shared.get(name));
+                disk.report(*id, device.map(Vec::as_slice))
             }
-        };
-        self.disks.iter().map(report).collect()
+            SlotState::Closed(report) => *report,
+        });
+        reports.collect()
     }
 
     /// Measures the room of all disks now, for the next report. This function blocks.
     pub fn measure_room(&self) {
-        for disk in self.disks.values() {
+        for disk in self.open_disks() {
             disk.volume.measure_space();
         }
     }
@@ -136,8 +148,8 @@ impl StorageNode {
     /// The last measurements of the directories on each device that has several.
     fn shared_devices(&self) -> BTreeMap<&String, Vec<MeasuredRoom>> {
         let mut devices: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for (id, disk) in &self.disks {
-            if let Some(device) = self.notes.shared.get(id) {
+        for disk in self.open_disks() {
+            if let Some(device) = self.notes.shared.get(&disk.volume.id()) {
                 let directories = devices.entry(device).or_default();
                 directories.push(disk.volume.measured_room());
             }

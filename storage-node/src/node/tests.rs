@@ -11,6 +11,7 @@ mod older_files;
 mod real;
 mod recovery;
 mod release;
+mod reopen;
 mod rig;
 mod room;
 mod scrub;

@@ -17,7 +17,7 @@ use super::{OpenError, Volume, is_full, salt};
 use crate::format::checksum::crc32c;
 use crate::format::fields::Fields;
 
-const FILE: &str = "identity";
+pub(super) const FILE: &str = "identity";
 /// The name that a damaged identity gets.
 const DAMAGED: &str = "identity.damaged";
 const MAGIC: &[u8; 8] = b"CAIRNDSK";

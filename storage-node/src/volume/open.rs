@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 use cairn_model::NodeId;
 use cairn_store::StoreError;
-use cairn_world::{Disk, DiskLock, Entropy};
+use cairn_world::{Access, Disk, DiskLock, Entropy, OpenMode};
+use tokio::sync::Notify;
 
 use super::commit::{CommitState, Queue};
 use super::counting::Counting;
@@ -111,6 +112,7 @@ impl Volume {
                 next_sequence: found.next_sequence,
             }),
             fault: OnceLock::new(),
+            index_damaged: Notify::new(),
             damage: DamageLog::default(),
             measured_room: Mutex::default(),
             punches: Mutex::new(VecDeque::from(found.punches)),
@@ -121,6 +123,12 @@ impl Volume {
             counting: Counting::new(Tracker::new(counter, doubt)),
             _lock: lock,
         }))
+    }
+
+    /// Fails if the file system of a disk is read-only, as the kernel makes it after errors.
+    pub(crate) fn check_writable(disk: &dyn Disk) -> std::io::Result<()> {
+        disk.open(identity::FILE, OpenMode::Existing, Access::Buffered)?
+            .sync()
     }
 }
 

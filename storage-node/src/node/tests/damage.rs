@@ -249,7 +249,8 @@ fn a_record_forged_inside_an_object_never_counts() {
     assert_eq!(forgeries_believed(|_rig| Salt([0; 16])), 0);
     // Only the salt prevents forgery: with the correct salt, the forged record is accepted.
     let known = forgeries_believed(|rig| {
-        let ledger = rig.volume().ledger();
+        let volume = rig.volume();
+        let ledger = volume.ledger();
         ledger.segments.values().next_back().unwrap().salt
     });
     assert_eq!(known, 1);

@@ -2,8 +2,9 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
-use super::super::{DiskSource, StorageNode};
+use super::super::{DiskSource, DiskState, StorageNode};
 use super::rig::{CLUSTER, NODE, Name};
 use crate::settings::Settings;
 use crate::tuning::READ_NOW_LEN;
@@ -11,14 +12,19 @@ use crate::volume::IndexEngine;
 use cairn_model::DiskId;
 use cairn_rpc::{ShardError, ShardService};
 use cairn_store::{LsmSettings, LsmStore, OrderedStore, StoreError};
-use cairn_world::real::{OsEntropy, RealDisk};
-use cairn_world::{Access, AlignedBuf, Disk, Entropy, OpenMode};
+use cairn_world::real::{OsEntropy, RealClock, RealDisk};
+use cairn_world::{Access, AlignedBuf, Clock as _, Disk, Entropy, OpenMode};
 
 struct Index(PathBuf);
 
 impl IndexEngine for Index {
     fn open(&self) -> Result<Arc<dyn OrderedStore>, StoreError> {
-        let store = LsmStore::open(&self.0, LsmSettings::default())?;
+        // Without a cache, a read finds damage at once.
+        let settings = LsmSettings {
+            cache_bytes: 0,
+            ..LsmSettings::default()
+        };
+        let store = LsmStore::open(&self.0, settings)?;
         Ok(Arc::new(store))
     }
 
@@ -178,7 +184,7 @@ async fn maintenance_keeps_the_report_current() {
     while node.report()[0].total != 32 << 20 {
         waits += 1;
         assert!(waits < 6_000, "never looked again");
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+        tokio::time::sleep(Duration::from_millis(50)).await;
     }
     node.close().unwrap();
 }
@@ -233,4 +239,35 @@ async fn a_damaged_index_is_rebuilt_from_the_segments() {
         assert_eq!(gone, Err(ShardError::Missing), "{what}");
         node.close().unwrap();
     }
+}
+
+/// The old volume has the locks of the directory and of the index, and its threads have the volume.
+#[tokio::test]
+async fn a_damaged_table_of_the_index_is_replaced_while_the_node_runs() {
+    let home = tempfile::tempdir().unwrap();
+    let node = Arc::new(open(home.path()));
+    let disk = node.disks()[0].disk.unwrap();
+    let [old, new] = [1, 2].map(|counter| Name::new(counter, 9_000));
+    put(Arc::clone(&node), disk, old).await.unwrap();
+    node.volume(disk).index.persist().unwrap();
+    for table in home.path().join("index/rows/tables").read_dir().unwrap() {
+        let path = table.unwrap().path();
+        std::fs::write(&path, vec![0; path.metadata().unwrap().len() as usize]).unwrap();
+    }
+    let refused = node.read(old.read(disk)).await;
+    assert!(matches!(refused, Err(ShardError::Failed(_))), "{refused:?}");
+    let healed = async {
+        let clock = RealClock::new();
+        while node.disks()[0].state != DiskState::Ready {
+            assert!(clock.monotonic().as_secs() < 120, "{:?}", node.disks());
+            clock.sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::select! {
+        () = healed => {}
+        () = node.keep_indexes() => panic!("the task has ended"),
+    }
+    check(&node, disk, old).await;
+    put(Arc::clone(&node), disk, new).await.unwrap();
+    node.close().unwrap();
 }

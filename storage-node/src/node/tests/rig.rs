@@ -197,8 +197,8 @@ impl Rig {
         })
     }
 
-    pub(super) fn volume(&self) -> &Arc<Volume> {
-        &self.node.disks[&self.disk].volume
+    pub(super) fn volume(&self) -> Arc<Volume> {
+        self.node.volume(self.disk)
     }
 
     /// Simulates a power failure and a restart. The index keeps `batches` of the batches that were

@@ -1,0 +1,171 @@
+//! A damaged index is rebuilt while the node runs.
+
+use std::future::Future;
+use std::pin::{Pin, pin};
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Waker};
+use std::time::Duration;
+
+use cairn_rpc::{ShardError, ShardService};
+use cairn_store::{Batch, MemoryStore, OrderedStore, StoreError};
+use cairn_world::sim::{Fault, FaultOn, SimClock, SimDisk, SimEntropy};
+use cairn_world::{Clock, Entropy, lock};
+
+use super::rig::*;
+use crate::node::{DiskSource, DiskState, StorageNode};
+use crate::settings::Settings;
+use crate::volume::IndexEngine;
+
+const LEN: u64 = 9_000;
+
+/// An index that can be discarded, and opens only while it is `Some`.
+#[derive(Clone)]
+struct Engine(Arc<Mutex<Option<MemoryStore>>>);
+
+impl IndexEngine for Engine {
+    fn open(&self) -> Result<Arc<dyn OrderedStore>, StoreError> {
+        let store = lock(&self.0).clone();
+        Ok(Arc::new(
+            store.ok_or(StoreError::Inaccessible("denied".into()))?,
+        ))
+    }
+
+    fn discard(&self) -> Result<(), StoreError> {
+        *lock(&self.0) = Some(MemoryStore::new());
+        Ok(())
+    }
+}
+
+/// A node with the shards 1 to 3, of which the second is deleted.
+fn filled(clock: &SimClock) -> (Rig, Engine) {
+    let (sim, store) = (SimDisk::new(1), MemoryStore::new());
+    sim.set_capacity(64 << 20);
+    let engine = Engine(Arc::new(Mutex::new(Some(store.clone()))));
+    let source = DiskSource {
+        disk: Arc::new(sim.clone()),
+        index: Box::new(engine.clone()),
+    };
+    let entropy: Arc<dyn Entropy> = Arc::new(SimEntropy::new(1));
+    let clock: Arc<dyn Clock> = Arc::new(clock.clone());
+    let settings = Settings::inline(SEGMENT);
+    let node =
+        StorageNode::open_with_clock(CLUSTER, NODE, vec![source], &settings, &entropy, &clock);
+    let node = node.unwrap();
+    let disk = node.disks()[0].disk.unwrap();
+    let rig = Rig {
+        sim,
+        store,
+        node,
+        disk,
+    };
+    for counter in 1..=3 {
+        rig.put(Name::new(counter, LEN)).unwrap();
+    }
+    rig.delete(Name::new(2, LEN)).unwrap();
+    (rig, engine)
+}
+
+/// Damages the row of the first shard, and lets a read find that.
+fn damage_index(rig: &Rig) {
+    let view = rig.store.view();
+    let mut rows = view.scan(std::ops::Bound::Included(b"r"), std::ops::Bound::Unbounded);
+    let mut batch = Batch::default();
+    batch.put(rows.next().unwrap().unwrap().0.to_vec(), &b"nonsense"[..]);
+    rig.store.commit(&batch).unwrap();
+    assert!(matches!(read(rig, 1), Err(ShardError::Failed(_))));
+}
+
+fn read(rig: &Rig, counter: u64) -> Result<(), ShardError> {
+    now(rig.node.read(Name::new(counter, LEN).read(rig.disk))).map(drop)
+}
+
+fn pass(keep: &mut Pin<&mut impl Future<Output = ()>>, clock: &SimClock, seconds: u64) {
+    for _ in 0..=seconds {
+        assert!(
+            keep.as_mut()
+                .poll(&mut Context::from_waker(Waker::noop()))
+                .is_pending()
+        );
+        clock.advance(Duration::from_secs(1));
+    }
+}
+
+fn failure(rig: &Rig) -> String {
+    let report = rig.node.report().remove(0);
+    assert_eq!(
+        (&report.state, report.free),
+        (&rig.node.disks()[0].state, 0)
+    );
+    let DiskState::Failed(why) = report.state else {
+        panic!("the disk counts as {:?}", report.state);
+    };
+    why
+}
+
+fn assert_healed(rig: &Rig) {
+    let report = rig.node.report().remove(0);
+    assert_eq!(report.state, DiskState::Ready);
+    assert_ne!(report.doubt, 0, "the leader has to check the disk");
+    rig.put(Name::new(4, LEN)).unwrap();
+    let found = [1, 2, 3, 4].map(|counter| rig.get(Name::new(counter, LEN)));
+    assert_eq!(
+        found,
+        [Found::Exact, Found::Missing, Found::Exact, Found::Exact]
+    );
+}
+
+#[test]
+fn a_damaged_index_is_rebuilt_once_the_uploads_have_ended() {
+    let clock = SimClock::new();
+    let (rig, _) = filled(&clock);
+    let mut keep = pin!(rig.node.keep_indexes());
+    let upload = rig.begin(Name::new(9, LEN)).unwrap();
+    damage_index(&rig);
+    pass(&mut keep, &clock, 5);
+    assert!(failure(&rig).contains("index"));
+    assert_eq!(read(&rig, 3), Ok(()));
+    drop(upload);
+    pass(&mut keep, &clock, 1);
+    assert_healed(&rig);
+}
+
+#[test]
+fn a_disk_that_does_not_open_again_denies_no_shard_and_is_tried_again() {
+    let clock = SimClock::new();
+    let (rig, engine) = filled(&clock);
+    let mut keep = pin!(rig.node.keep_indexes());
+    damage_index(&rig);
+    let store = lock(&engine.0).take();
+    pass(&mut keep, &clock, 1);
+    assert!(failure(&rig).contains("denied"));
+    assert!(matches!(read(&rig, 3), Err(ShardError::Unavailable(_))));
+    *lock(&engine.0) = store;
+    pass(&mut keep, &clock, 11);
+    assert_healed(&rig);
+}
+
+#[test]
+fn a_disk_that_cannot_be_written_keeps_serving_reads() {
+    let clock = SimClock::new();
+    let (rig, _) = filled(&clock);
+    let mut keep = pin!(rig.node.keep_indexes());
+    damage_index(&rig);
+    rig.sim.inject(Fault::new(FaultOn::Sync).lasting());
+    pass(&mut keep, &clock, 5);
+    assert_eq!(read(&rig, 3), Ok(()));
+    rig.sim.clear_faults();
+    pass(&mut keep, &clock, 11);
+    assert_healed(&rig);
+}
+
+#[test]
+fn a_disk_whose_sync_has_failed_stays_failed() {
+    let clock = SimClock::new();
+    let (rig, _) = filled(&clock);
+    let mut keep = pin!(rig.node.keep_indexes());
+    rig.sim.inject(Fault::new(FaultOn::Sync));
+    rig.put(Name::new(4, LEN)).unwrap_err();
+    damage_index(&rig);
+    pass(&mut keep, &clock, 60);
+    assert!(failure(&rig).contains("sync"));
+}
