@@ -24,11 +24,17 @@ struct LostObject {
     key: String,
     kind: String,
     id: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    annotation: Option<String>,
 }
 
 impl LostObject {
     fn line(&self) -> String {
-        let columns = [&self.bucket, &self.key, &self.kind, &self.id];
+        let kind = match &self.annotation {
+            Some(name) => format!("{} {name}", self.kind),
+            None => self.kind.clone(),
+        };
+        let columns = [&self.bucket, &self.key, &kind, &self.id];
         columns.map(|text| printable(text)).join("\t")
     }
 }
@@ -100,6 +106,7 @@ mod tests {
             key: "a\tb\n\x1b[2J".to_owned(),
             kind: "current".to_owned(),
             id: "null".to_owned(),
+            annotation: None,
         };
         assert_eq!(object.line(), "photos\ta\\tb\\n\\u{1b}[2J\tcurrent\tnull");
     }

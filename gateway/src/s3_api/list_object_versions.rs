@@ -8,7 +8,7 @@ use cairn_s3::api::list_object_versions::{
 use cairn_s3::api::{ListedDetails, Response};
 use cairn_service::listings::ListedVersion;
 
-use super::listing;
+use super::{data_check, listing};
 use crate::call::Call;
 
 pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
@@ -38,7 +38,11 @@ pub(super) async fn list(call: &Call) -> Result<Response, S3Error> {
         }),
         input,
     };
-    Ok(output.into_response())
+    let mut response = output.into_response();
+    if data_check::is_wanted(call) {
+        data_check::of_listing(call, &mut response).await?;
+    }
+    Ok(response)
 }
 
 fn entry<'a>(

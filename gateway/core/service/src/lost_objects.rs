@@ -2,7 +2,7 @@
 //!
 //! Chunks do not know their objects, so the search goes through all buckets by name: first the versions of a bucket, then
 //! its open uploads. A page of versions comes with the names of its chunks, and costs a few queries. Only versions with
-//! doubtful chunks or with pages of chunks are looked up one by one, and only doubtful chunks are read
+//! doubtful chunks, pages of chunks or annotations are looked up one by one, and only doubtful chunks are read
 //! ([`cairn_data::readability`]).
 //!
 //! The search keeps no state. Each answer has the position at which the next request continues.
@@ -17,15 +17,15 @@ use cairn_data::error;
 use cairn_data::metadata::QueryError;
 use cairn_data::readability::{Readability, ReadabilityCheck};
 use cairn_model::{ChunkId, DomainId, RowVersion, Sha256, limits};
-use cairn_objects::{S3Error, VersionId};
+use cairn_objects::{ObjectKey, S3Error, VersionId};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::find_version::Which;
 use serde::{Deserialize, Serialize};
 
-use crate::objects::to_row_version;
+use crate::objects::{Version, to_bytes, to_row_version};
 use crate::uploads::{as_object, id_text};
 use crate::version_scan::{ScanStart, VersionScan};
-use crate::{Service, tuning};
+use crate::{BucketAccess, Service, tuning};
 
 /// A version or an open upload with lost data.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +45,8 @@ pub enum LostContent {
     Current(VersionId),
     /// An older version.
     Noncurrent(VersionId),
+    /// The annotation with this name of a version.
+    Annotation(VersionId, String),
     /// A part of the multipart upload with this ID.
     Upload(String),
 }
@@ -60,6 +62,15 @@ pub struct LostPage {
     pub unavailable: u64,
     /// Where the next page begins.
     pub next: Option<String>,
+}
+
+/// What cannot be read of a version.
+#[derive(Clone, Debug, Default)]
+pub struct UnreadableParts {
+    /// Whether its bytes cannot be read.
+    pub content: bool,
+    /// The names of the annotations.
+    pub annotations: Vec<String>,
 }
 
 /// The last version or upload that the search has looked at.
@@ -137,6 +148,38 @@ impl Service {
         };
         search.run().await.map_err(error::of_query)
     }
+
+    /// Finds out which parts of a version are known to be unreadable. A comparison must treat them as absent.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn unreadable_parts(
+        &self,
+        access: &BucketAccess,
+        key: &ObjectKey,
+        id: VersionId,
+    ) -> Result<UnreadableParts, S3Error> {
+        let is_possible = self.path.may_have_unreadable_data().await;
+        if !is_possible.map_err(error::of_query)? {
+            return Ok(UnreadableParts::default());
+        }
+        let session = self.enter().await?;
+        let Some(object) = self
+            .named_row(access, to_bytes(key), Version::Id(id))
+            .await?
+        else {
+            return Ok(UnreadableParts::default());
+        };
+        let check = ReadabilityCheck::begin(&self.path, &session).await;
+        let mut check = check.map_err(error::of_query)?;
+        let annotations = of_annotations(self, &mut check, access.bucket(), &object).await;
+        let annotations = annotations.map_err(error::of_query)?;
+        Ok(UnreadableParts {
+            content: self.readability(access, &object).await? != Readability::Readable,
+            annotations: annotations.into_iter().map(|(name, _)| name).collect(),
+        })
+    }
 }
 
 impl Search<'_> {
@@ -185,12 +228,16 @@ impl Search<'_> {
         self.position.key = String::from_utf8_lossy(key).into_owned();
         self.position.id = hex::encode(id);
         self.page.checked += 1;
+        self.note(key, verdict, content);
+    }
+
+    fn note(&mut self, key: &[u8], verdict: Readability, content: LostContent) {
         match verdict {
             Readability::Readable => {}
             Readability::Unavailable => self.page.unavailable += 1,
             Readability::Lost => self.page.objects.push(LostObject {
                 bucket: self.position.bucket.clone(),
-                key: self.position.key.clone(),
+                key: String::from_utf8_lossy(key).into_owned(),
                 content,
             }),
         }
@@ -210,7 +257,7 @@ impl Search<'_> {
         for version in &listed.versions {
             let id = VersionId::of_row(version.versioned, &version.version);
             // A leader that runs 0.2.0 names no chunks.
-            let is_unknown = version.chunks.is_none() && version.length > 0;
+            let is_unknown = version.chunks.is_none() && !version.delete_marker;
             let is_doubtful = chunks_of(bucket, version).any(|one| doubtful.contains_key(&one));
             let mut verdict = Readability::Readable;
             if is_unknown || is_doubtful {
@@ -245,10 +292,15 @@ impl Search<'_> {
             bare: true,
             which: Some(Which::Version(to_row_version(id))),
         };
-        match self.service.path.metadata.find_version(query).await?.object {
-            Some(object) => self.of_object(bucket, &object).await,
-            None => Ok(Readability::Readable),
+        let Some(object) = self.service.path.metadata.find_version(query).await?.object else {
+            return Ok(Readability::Readable);
+        };
+        for (name, verdict) in
+            of_annotations(self.service, &mut self.check, bucket, &object).await?
+        {
+            self.note(key, verdict, LostContent::Annotation(id, name));
         }
+        self.of_object(bucket, &object).await
     }
 
     async fn of_object(
@@ -311,6 +363,45 @@ impl Search<'_> {
             }
         }
     }
+}
+
+/// Returns the annotations of a version that cannot be read.
+async fn of_annotations(
+    service: &Service,
+    check: &mut ReadabilityCheck<'_>,
+    bucket: &wire::Bucket,
+    object: &wire::Object,
+) -> Result<Vec<(String, Readability)>, QueryError> {
+    const { assert!(limits::ANNOTATIONS_MAX <= limits::LIST_KEYS_MAX) };
+    let mut unreadable = Vec::new();
+    if object.annotations.is_none() {
+        return Ok(unreadable);
+    }
+    let ask = |name: String| {
+        service.path.metadata.annotations(wire::GetAnnotations {
+            bucket: bucket.id,
+            key: object.key.clone(),
+            version: object.version.clone(),
+            name,
+            limit: limits::LIST_KEYS_MAX,
+            ..wire::GetAnnotations::default()
+        })
+    };
+    // Only the answer for a name says where the bytes are.
+    for listed in ask(String::new()).await?.annotations {
+        let found = ask(listed.name.clone()).await?.annotations.pop();
+        let Some(text) = found.and_then(|found| found.content).map(as_object) else {
+            continue;
+        };
+        let (domain, all) = (DomainId(bucket.domain), 0..text.length);
+        let verdict = check
+            .of_object(domain, &text, all, Readability::Lost)
+            .await?;
+        if verdict != Readability::Readable {
+            unreadable.push((listed.name, verdict));
+        }
+    }
+    Ok(unreadable)
 }
 
 /// The chunks that a listing names for a version.

@@ -19,6 +19,7 @@ mod bucket;
 mod compare;
 mod conditions;
 mod encryption;
+mod healing;
 mod history;
 mod import_all;
 mod later;

@@ -12,6 +12,7 @@ use crate::fakes::{Got, OldBucket, Site};
 use crate::settings::Settings;
 
 mod kept;
+mod lost;
 mod versions;
 
 /// How often a step is repeated before the objects that cannot be transferred now count as failures.

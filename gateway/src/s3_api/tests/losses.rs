@@ -278,6 +278,10 @@ async fn all_versions_and_uploads_with_a_lost_chunk_are_listed_until_it_is_uploa
         verdict(&site, Method::GET, "/bucket?list-type=2").await,
         "unknown"
     );
+    assert_eq!(
+        verdict(&site, Method::GET, "/bucket?versions").await,
+        "unknown"
+    );
     assert_eq!(site.call(Method::GET, "/v1/lost", "").await.status, 403);
     let invalid = site.call_as("root", Method::GET, "/v1/lost?after=x", &[], "");
     assert_eq!(invalid.await.status, 400);
@@ -339,4 +343,21 @@ async fn after_an_aborted_response_the_next_request_is_told_the_cause() {
         let suspect = site.metadata.rows::<ChunkKey>().into_iter();
         assert_eq!(suspect.filter(|(_, row)| row.suspect).count(), 1);
     }
+}
+
+#[tokio::test]
+async fn a_lost_annotation_is_listed_with_its_name() {
+    let site = Site::new(1, 0).with_bucket().await;
+    let annotation = |name| format!("/bucket/empty?annotation=&annotationName={name}");
+    must(&site, Method::PUT, "/bucket/empty", "").await;
+    must(&site, Method::PUT, &annotation("long"), "x".repeat(9_000)).await;
+    must(&site, Method::PUT, &annotation("short"), "x").await;
+    destroy_all(&site);
+    assert_eq!(lost(&site).await, ["bucket empty annotation"]);
+    assert_eq!(
+        lost_page(&site, "").await["objects"][0]["annotation"],
+        "long"
+    );
+    must(&site, Method::PUT, &annotation("long"), "x".repeat(9_000)).await;
+    assert_eq!(lost(&site).await, [""; 0]);
 }

@@ -200,9 +200,12 @@ pub(super) fn listed(key: Bytes, version: &Next) -> Result<ListedVersion, RowErr
     })
 }
 
-/// The chunks of a version, if its row names all of them.
+/// The chunks of a version, if its row names all of them. It does not name those of annotations.
 fn chunks_in_row(version: &Next) -> Result<Option<ListedChunks>, RowError> {
     let row = ObjectKey::decode_row(&version.value)?;
+    if row.annotations.is_some() {
+        return Ok(None);
+    }
     Ok(match row.content.and_then(|content| content.place) {
         None | Some(Place::Inline(_)) => Some(ListedChunks::default()),
         Some(Place::Extents(list)) => Some(ListedChunks {

@@ -35,6 +35,12 @@ fn render(object: &LostObject) -> Value {
     let (kind, id) = match &object.content {
         LostContent::Current(version) => ("current", version.to_string()),
         LostContent::Noncurrent(version) => ("noncurrent", version.to_string()),
+        LostContent::Annotation(version, name) => {
+            return json!({
+                "bucket": object.bucket, "key": object.key, "kind": "annotation", "id": version.to_string(),
+                "annotation": name,
+            });
+        }
         LostContent::Upload(upload) => ("upload", upload.clone()),
     };
     json!({ "bucket": object.bucket, "key": object.key, "kind": kind, "id": id })

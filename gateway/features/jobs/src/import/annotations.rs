@@ -7,7 +7,7 @@ use cairn_remote::s3::Ask;
 use cairn_s3::client::{StoredAnnotation, StoredVersion};
 use cairn_s3::sigv4::PayloadSigning;
 use cairn_s3::upload::Upload;
-use cairn_s3::{AnnotationName, Code, S3Error};
+use cairn_s3::{AnnotationName, Code, S3Error, VersionId};
 use cairn_service::BucketAccess;
 use cairn_service::acls::ObjectRequest;
 use cairn_service::annotations::AnnotationRange;
@@ -59,6 +59,7 @@ impl Transfer<'_> {
         &self,
         access: &BucketAccess,
         object: ObjectRequest<'_>,
+        id: VersionId,
         version: &StoredVersion,
         answer: &HeaderMap,
     ) -> Result<Option<Difference>, S3Error> {
@@ -84,7 +85,14 @@ impl Transfer<'_> {
             etag: one.etag,
             length: one.size,
         });
-        let here: Vec<StoredAnnotation> = here.collect();
+        let mut here: Vec<StoredAnnotation> = here.collect();
+        if !here.is_empty() && !there.is_empty() {
+            let unreadable = self
+                .service
+                .unreadable_parts(access, object.key, id)
+                .await?;
+            here.retain(|one| !unreadable.annotations.contains(&one.name));
+        }
         // Texts are encrypted like their object.
         Difference::new(&here, &there, plan::has_md5(answer))
     }

@@ -108,7 +108,7 @@ impl Transfer<'_> {
     }
 
     /// Lists a version with details that cannot be brought.
-    fn note(
+    pub(super) fn note(
         &self,
         updated: Result<(), S3Error>,
         version: &StoredVersion,
@@ -148,10 +148,10 @@ impl Transfer<'_> {
             Err(_) => return Ok(()),
         };
         let headers = answer.headers();
-        let id = id.to_string();
+        let id_text = id.to_string();
         let object = |actions| ObjectRequest {
             key,
-            version_id: Some(&id),
+            version_id: Some(&id_text),
             actions,
         };
         let tags = self.tags_there(version, headers, &here.tags).await?;
@@ -161,7 +161,8 @@ impl Transfer<'_> {
         }
         // A locked version keeps its annotations, so they come first.
         let object_of_annotations = object(&["s3:PutObjectAnnotation"]);
-        let difference = self.annotations_differ(access, object_of_annotations, version, headers);
+        let difference =
+            self.annotations_differ(access, object_of_annotations, id, version, headers);
         if let Some(difference) = difference.await?
             && self
                 .may_change(job, missing, here, Detail::Annotations)

@@ -38,7 +38,7 @@ pub(super) struct Missing<'a> {
     /// The delete markers for versions that have arrived since.
     outdated: Vec<StandIn>,
     /// The newest version here, if it is an object.
-    last: Option<Held>,
+    pub(super) last: Option<Held>,
 }
 
 /// What is written in the place of the missing versions.

@@ -223,7 +223,10 @@ impl Transfer<'_> {
                 Err(error)
                     if matches!(error.code(), Code::PreconditionFailed | Code::NoSuchKey) => {}
                 Err(error) => return Err(error),
-                Ok(()) => return self.catch_up(&missing, moved).await,
+                Ok(()) => {
+                    self.heal(&missing, moved).await?;
+                    return self.catch_up(&missing, moved).await;
+                }
             }
         }
         Err(busy())
@@ -389,7 +392,7 @@ impl Transfer<'_> {
     }
 
     /// Transfers a version. Returns `None` if the other store does not have it any more.
-    async fn version(
+    pub(super) async fn version(
         &self,
         missing: &Missing<'_>,
         writing: &Writing,
