@@ -17,6 +17,8 @@ use crate::remote::{self, RemoteBucket};
 pub(crate) struct KnownVersions {
     /// From the newest to the oldest.
     by_key: BTreeMap<String, Vec<StoredVersion>>,
+    /// Whether the destination has said that it may have data which it cannot read.
+    pub(crate) may_be_unreadable: bool,
 }
 
 impl KnownVersions {

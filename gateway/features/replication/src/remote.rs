@@ -17,6 +17,7 @@ use http::{HeaderMap, HeaderValue, Method};
 
 use crate::fault::{CopyFault, FaultKind};
 use crate::line::StoreLine;
+use crate::presence::KnownVersions;
 
 /// The versions in the first page of a listing. Most keys have fewer, and the rest of a page belongs to other keys.
 const FIRST_PAGE: usize = 8;
@@ -122,6 +123,19 @@ pub(crate) fn etag(answer: &Answer) -> &str {
     answer.header("etag").unwrap_or_default().trim_matches('"')
 }
 
+/// The headers that ask Cairn about known damage. Other stores ignore them.
+fn check_data() -> HeaderMap {
+    let mut headers = HeaderMap::new();
+    set(&mut headers, "prefer", "cairn-check-data");
+    headers
+}
+
+fn is_doubtful(answer: &Answer) -> bool {
+    answer
+        .header("x-cairn-data")
+        .is_some_and(|verdict| verdict != "readable")
+}
+
 /// Returns a request for an object.
 pub(crate) fn call(method: Method, key: &str, query: &[(&'static str, &str)]) -> Call {
     let query = query
@@ -194,7 +208,8 @@ impl RemoteBucket<'_> {
         prefix: &str,
         length: usize,
         markers: Vec<(&'static str, String)>,
-    ) -> Result<Page, CopyFault> {
+        headers: HeaderMap,
+    ) -> Result<(Page, Answer), CopyFault> {
         let mut query = vec![
             ("versions", String::new()),
             ("prefix", prefix.to_owned()),
@@ -204,9 +219,13 @@ impl RemoteBucket<'_> {
         query.extend(markers);
         let listed = self.send(Call {
             query,
+            headers,
             ..Call::default()
         });
-        parse_page(&listed.await?.body).map_err(|error| CopyFault::unanswered(error.message()))
+        let answer = listed.await?;
+        let page =
+            parse_page(&answer.body).map_err(|error| CopyFault::unanswered(error.message()))?;
+        Ok((page, answer))
     }
 
     /// Lists one page of the versions with a prefix, from the key that follows `after` on.
@@ -214,13 +233,25 @@ impl RemoteBucket<'_> {
         &self,
         prefix: &str,
         after: &str,
-    ) -> Result<Vec<StoredVersion>, CopyFault> {
+    ) -> Result<KnownVersions, CopyFault> {
         let mut markers = Vec::new();
         // MinIO refuses a marker without the prefix.
         if !after.is_empty() && after.starts_with(prefix) {
             markers.push(("key-marker", after.to_owned()));
         }
-        Ok(self.list(prefix, PAGE, markers).await?.versions)
+        let (page, answer) = self.list(prefix, PAGE, markers, check_data()).await?;
+        let mut known = KnownVersions::new(page.versions);
+        known.may_be_unreadable = is_doubtful(&answer);
+        Ok(known)
+    }
+
+    /// Returns whether the destination knows that it cannot read the data of a version.
+    pub(crate) async fn is_unreadable(&self, key: &str, version: &str) -> Result<bool, CopyFault> {
+        let head = self.send(Call {
+            headers: check_data(),
+            ..call(Method::HEAD, key, &[("versionId", version)])
+        });
+        Ok(is_doubtful(&head.await?))
     }
 
     /// Lists the versions of a key from the newest on: at most `most`, and only those that are newer than `until`.
@@ -238,7 +269,7 @@ impl RemoteBucket<'_> {
             if let Some(after) = after {
                 markers.extend([("key-marker", key.to_owned()), ("version-id-marker", after)]);
             }
-            let page = self.list(key, length, markers).await?;
+            let (page, _) = self.list(key, length, markers, HeaderMap::new()).await?;
             let goes_on =
                 page.is_truncated && page.versions.last().is_some_and(|last| last.key == key);
             for mut version in page.versions.into_iter().filter(|one| one.key == key) {

@@ -38,7 +38,7 @@ pub enum DifferenceKind {
     Missing,
     /// It has the current version of the source, but shows something else.
     NotCurrent,
-    /// It refuses to describe the version.
+    /// It refuses to describe the version, or cannot read its data.
     Unreadable,
 }
 

@@ -35,6 +35,8 @@ pub(super) struct FakeBucket {
     pub(super) intercept: Option<fn(&Call) -> Option<Answer>>,
     /// The text that another site writes just before the next request for an object arrives.
     pub(super) rival: Option<&'static str>,
+    /// The text whose data is lost, as Cairn tells a client that asks.
+    pub(super) lost: Option<&'static str>,
     pub(super) requests: usize,
     writes: usize,
 }
@@ -47,7 +49,18 @@ pub(super) struct FakeStore {
 #[async_trait]
 impl Loopback for FakeStore {
     async fn call(&self, _: &Arc<User>, call: Call) -> Result<Answer, String> {
-        Ok(lock(&self.bucket).serve(&call))
+        let mut bucket = lock(&self.bucket);
+        let mut served = bucket.serve(&call);
+        if let Some(lost) = bucket.lost.filter(|_| call.headers.contains_key("prefer")) {
+            let is_lost = served.header("etag") == Some(&hex::encode(Md5::of(lost.as_bytes())));
+            let verdict = match &call.key {
+                None => "unknown",
+                Some(_) if is_lost => "lost",
+                Some(_) => "readable",
+            };
+            set(&mut served.headers, "x-cairn-data", verdict);
+        }
+        Ok(served)
     }
 }
 

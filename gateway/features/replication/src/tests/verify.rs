@@ -172,3 +172,14 @@ async fn a_destination_that_cannot_be_listed_is_an_error_and_not_a_difference() 
         assert_eq!(refusal.unwrap_err().code(), expected);
     }
 }
+
+#[tokio::test]
+async fn a_replica_whose_data_is_lost_is_a_difference() {
+    let fixture = damaged("a b", "", "").await;
+    fixture.there().lost = Some("b");
+    assert_eq!(differences(&fixture).await, [DifferenceKind::Unreadable]);
+    fixture.there().versions.pop();
+    fixture.there().lost = None;
+    repair(&fixture).await;
+    assert_eq!(fixture.there().history("k"), "a b");
+}

@@ -66,7 +66,7 @@ impl PageComparison<'_> {
         if let Some(rule) = first_rule {
             // The key of the target may be limited to the prefix.
             let after = String::from_utf8_lossy(after_key);
-            self.known = KnownVersions::new(self.remote.page_after(rule.prefix(), &after).await?);
+            self.known = self.remote.page_after(rule.prefix(), &after).await?;
         }
         Ok(())
     }
@@ -161,13 +161,23 @@ impl PageComparison<'_> {
         Ok(different(version, DifferenceKind::Missing, message))
     }
 
-    /// Checks that the replica with this ID is current if its source is.
+    /// Checks that the replica with this ID is readable, and current if its source is.
     async fn compare_current(
         &self,
         version: &ListedVersion,
         id: &str,
     ) -> Result<Finding, CopyFault> {
         let key = String::from_utf8_lossy(&version.key);
+        if self.known.may_be_unreadable
+            && !version.delete_marker
+            && self.remote.is_unreadable(&key, id).await?
+        {
+            let message = format!(
+                "The destination cannot read the data of the replica {id}. If `cairn admin lost` lists it there, delete that \
+                 version there and verify with --repair."
+            );
+            return Ok(different(version, DifferenceKind::Unreadable, &message));
+        }
         let is_shown = |newest: &StoredVersion| {
             newest.version_id.as_deref() == Some(id) || looks_alike(version, newest)
         };
