@@ -6,7 +6,7 @@ use std::time::Duration;
 use cairn_model::DiskId;
 use cairn_placement::{LossRule, Move, PlacementError};
 use cairn_state::keyspace::chunk_index::{ChunkTotal, TotalKey, TotalRow};
-use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Remedy, RepairAnswer};
+use cairn_wire::metadata::{AwayDisk, ClusterAnswer, Protection, Remedy, RepairAnswer};
 
 use super::absence::AbsenceFacts;
 use super::moves::{self, Progress};
@@ -18,7 +18,7 @@ use super::recoding_state::RecodingFacts;
 use super::repair_rate::{self, RateMeter};
 use super::slot_sizes::SlotSizes;
 use super::verified::{RefinedTotals, VerifiedTotals};
-use crate::disk_health::HealthMap;
+use crate::disk_health::{DiskHealth, HealthMap};
 
 /// How long a rebuild that failed is reported.
 const FAILURE_SHOWN: Duration = Duration::from_secs(30);
@@ -118,6 +118,29 @@ impl RepairFacts<'_> {
         self.add_data(&seats, &away, &notes, &mut answer);
         self.add_times(&notes, &mut answer);
         answer
+    }
+
+    /// Takes back the claim that data cannot be read, if that claim rests only on disks that have not had the time to
+    /// report. `answer` counts these disks as away, and these facts do not.
+    pub fn withdraw_outage(&self, notes: RepairNotes, answer: &mut RepairAnswer) {
+        let is_outage = |data: &Protection| data.spare < 0 && !data.is_lost;
+        let is_awaited = |disk: &&DiskHealth| matches!(disk, DiskHealth::Unheard(_));
+        let awaited = self.health.values().filter(is_awaited).count();
+        if awaited == 0 || !answer.protection.iter().any(is_outage) {
+            return;
+        }
+        let hopeful = self.answer(notes);
+        if hopeful.protection.iter().any(is_outage) {
+            return;
+        }
+        for data in answer.protection.iter_mut().filter(|data| is_outage(data)) {
+            (data.spare, data.more_disks) = (0, 0);
+        }
+        answer.least_spare = Some(hopeful.least_spare.unwrap_or(0).min(0));
+        answer.least_spare_disks = Some(hopeful.least_spare_disks.unwrap_or(0).min(0));
+        answer.obstacles.push(format!(
+            "The protection of the data is not known yet, because disks have not reported since a restart: {awaited}. Ask again in a few seconds."
+        ));
     }
 
     fn add_data(

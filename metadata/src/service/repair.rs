@@ -88,7 +88,13 @@ impl Metadata {
             now_ms: self.clock.wall(),
         };
         let notes = lock(&self.repair_notes).clone();
-        let mut answer = facts.answer(notes);
+        let mut answer = facts.answer(notes.clone());
+        let heard = self.health(&rows.cluster.disks);
+        RepairFacts {
+            health: &heard,
+            ..facts
+        }
+        .withdraw_outage(notes, &mut answer);
         let is_ready = |disk: &DiskId| matches!(health.get(disk), Some(DiskHealth::Ready { .. }));
         let chunks = rows.totals.iter().map(|total| total.row.chunks).sum();
         answer

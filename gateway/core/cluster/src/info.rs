@@ -167,11 +167,10 @@ impl ClusterInfo {
         let nodes: Vec<_> = nodes.map(|node| NodeInfo::new(node, status)).collect();
         let disks = disks.map(|disk| DiskInfo::new(disk, cluster, status));
         let disks: Vec<_> = disks.collect();
-        let mut survival =
-            class.and_then(|class| survival::of(class, &nodes, &disks, status, repair.as_ref()));
-        if let Some(survival) = &mut survival {
-            survival.codings = codings::facts(cluster, &disks, repair.as_ref()).unwrap_or_default();
-        }
+        let survival = class.and_then(|class| {
+            let codings = codings::facts(cluster, &disks, repair.as_ref()).unwrap_or_default();
+            survival::of(class, &nodes, &disks, status, repair.as_ref(), codings)
+        });
         let mut info = Self {
             id: cluster.cluster.to_vec(),
             coding: coding.map(|coding| (coding.data, coding.parity)),

@@ -44,7 +44,8 @@ pub enum Obstacle {
     /// The disk still has this number of partitions.
     #[error(
         "The disk still has {0} of the cluster's partitions, which are moving to other disks. \
-        Remove the disk when `cairn admin cluster` shows 0 partitions for it."
+        Remove the disk when `cairn admin cluster` shows 0 partitions for it. \
+        Lost data can stop the move: `cairn admin lost` lists the objects to upload again or to delete."
     )]
     DiskHasPartitions(usize),
     /// The disk has shards that other disks lack.
@@ -55,7 +56,9 @@ pub enum Obstacle {
     /// The node still has this number of disks.
     #[error(
         "The node still has {0} of the cluster's disks. First remove each of them with `cairn admin disk leave` and \
-        `cairn admin disk remove`, or with `cairn admin disk lost` if the node does not work any more."
+        `cairn admin disk remove`, or with `cairn admin disk lost` if the node does not work any more. \
+        A lost disk goes away once its shards are rebuilt, which `cairn admin repair` shows. \
+        Lost data can stop that: `cairn admin lost` lists the objects to upload again or to delete."
     )]
     NodeHasDisks(usize),
     /// The node has no disks that a maintenance could concern.

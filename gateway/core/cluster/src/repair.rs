@@ -195,10 +195,16 @@ impl RepairInfo {
     fn unreadable(&self) -> impl Iterator<Item = String> {
         let state = &self.state;
         let lost = Self::lost(state);
+        let is_blocking = state.moving_slots > 0 || Self::recoding_bytes(state) > 0;
+        let blocked = if is_blocking {
+            ". Until then, they can hold up re-encoding and the removal of disks and nodes"
+        } else {
+            ""
+        };
         let loss = (lost.chunks > 0).then(|| {
             format!(
                 "{} of data is LOST, and waiting cannot bring it back. `cairn admin lost` lists the affected objects. \
-                 Upload them again, or delete them",
+                 Upload them again, or delete them{blocked}",
                 size(lost.bytes)
             )
         });

@@ -16,7 +16,9 @@ pub(super) fn of(
     disks: &[DiskInfo],
     status: &wire::StatusAnswer,
     repair: Option<&wire::RepairAnswer>,
+    codings: CodingFacts,
 ) -> Option<Survival> {
+    let coding = class.coding.as_ref()?.read()?;
     let places = DiskPlaces::new(nodes);
     let is_server = places.is_server;
     let part = Part::named(&class.domain, is_server);
@@ -50,11 +52,18 @@ pub(super) fn of(
         let parts: BTreeSet<_> = disks.iter().filter(has_slots).map(key).collect();
         parts.len()
     };
+    // A lost part never returns. It counts only in the place of a replacement that the coding needs.
+    let staying: Vec<&DiskInfo> = disks
+        .iter()
+        .copied()
+        .filter(|disk| !is_lost(disk))
+        .collect();
+    let needed = coding.shards().div_ceil(codings.per_part.max(1));
     Some(Survival {
-        coding: class.coding.as_ref()?.read()?,
-        codings: CodingFacts::default(),
+        coding,
+        codings,
         part,
-        parts: count_parts(&disks),
+        parts: count_parts(&staying).max(count_parts(&disks).min(needed)),
         incomplete: count_parts(&missing),
         missing: places.missing(&disks, &missing, status),
         repair: PendingRepair {
@@ -402,6 +411,23 @@ pub(super) mod tests {
         store.0.partitions[0].current[3] = id(5);
         let found = survival(&store);
         assert_eq!((found.losses_now(), found.warnings().len()), (Some(2), 0));
+    }
+
+    #[test]
+    fn a_lost_node_that_has_a_replacement_is_not_counted() {
+        let mut store = store("node", &["n1", "n2", "n3", "n4", "n5"]);
+        store.0.leaving.push(wire::LeavingDisk {
+            disk: id(4),
+            lost: true,
+        });
+        store.0.partitions.push(wire::PartitionRow {
+            current: (1..=4).map(id).collect(),
+            ..Default::default()
+        });
+        assert_eq!(
+            survival(&store).data(),
+            "2+2: survives the loss of any 2 of 4 nodes when it is whole. Now it survives the loss of 1"
+        );
     }
 
     #[test]

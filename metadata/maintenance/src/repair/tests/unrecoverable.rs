@@ -157,3 +157,35 @@ async fn a_chunk_is_lost_only_if_no_disk_that_is_away_can_help() {
         assert_eq!(lost_chunks(&fake.answer(&clock)), 0, "after a restore");
     }
 }
+
+#[test]
+fn disks_that_have_not_reported_since_a_restart_are_no_outage() {
+    let waited = Duration::from_secs(3);
+    // The coding is 2+2, and disks 1 to 3 have not reported.
+    for (silent, spare) in [(0, 0), (2, 0), (3, -1)] {
+        let (clock, fake) = (SimClock::new(), growth::stored(1));
+        let all = (1..=3).map(|name| (id(name), DiskHealth::Silent(waited)));
+        fake.health.lock().unwrap().extend(all);
+        let mut answer = fake.answer(&clock);
+        assert_eq!(answer.least_spare, Some(-1));
+        let mut health = fake.health.lock().unwrap().clone();
+        health.extend((silent + 1..=3).map(|name| (id(name), DiskHealth::Unheard(waited))));
+        let facts = RepairFacts {
+            cluster: &fake.with(|state| view(state)),
+            totals: &fake.with(|state| query::chunk_totals(&*state).unwrap()),
+            least_spare_listed: None,
+            health: &health,
+            now: waited,
+            now_ms: 0,
+        };
+        facts.withdraw_outage(Default::default(), &mut answer);
+        assert_eq!(
+            (answer.least_spare, answer.protection[0].spare),
+            (Some(spare), spare)
+        );
+        assert_eq!(
+            answer.obstacles.concat().contains("not known yet"),
+            spare == 0
+        );
+    }
+}
