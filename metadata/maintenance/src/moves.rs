@@ -22,6 +22,7 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{
     AbandonMove, BeginMove, ClusterAnswer, EndReleases, MoveUnderWay, Pool, RemoveDisk,
 };
+use cairn_wire::pools::STANDARD;
 
 use super::orders::Seats;
 pub use super::passes::{Pass, Progress};
@@ -199,10 +200,8 @@ pub(super) fn plan(cluster: &ClusterAnswer, seats: &Seats, mut fill: StoreFill) 
         let is_timely = !cluster.movement_paused
             && seats.reachable.contains(&step.to)
             && (may_balance || step.reason != MoveReason::Balance);
-        if rows.contains(&step.partition)
-            || !traffic.admits(is_urgent, step.to, size)
-            || !(is_urgent || is_timely)
-        {
+        let is_admitted = traffic.admits(is_urgent, step.to, size) || unblocks_writes(seats, &step);
+        if rows.contains(&step.partition) || !is_admitted || !(is_urgent || is_timely) {
             continue;
         }
         if let Some((free, size)) = fill.free.get_mut(&step.to).zip(size) {
@@ -219,6 +218,18 @@ pub(super) fn plan(cluster: &ClusterAnswer, seats: &Seats, mut fill: StoreFill) 
         plan.commands.extend(first_step(cluster, seats, &step));
     }
     plan
+}
+
+/// Whether a move takes a slot off a lost disk, in a partition that has too few other disks for an upload. Such a move must
+/// not wait for the end of others, which takes minutes even if there is nothing to copy.
+fn unblocks_writes(seats: &Seats, step: &Move) -> bool {
+    let is_blocked = || {
+        let coding = seats.pools.of_class(STANDARD)?.coding;
+        let slots = seats.table.row(step.partition)?.slots.iter();
+        let lost = slots.filter(|slot| seats.lost.contains(&slot.write_disk()));
+        Some(lost.count() > coding.shards() - coding.ack_shards())
+    };
+    seats.lost.contains(&step.from) && is_blocked() == Some(true)
 }
 
 /// After a restore the shards may be anywhere, and nothing that moves gives its room back. A disk without a size might get

@@ -377,3 +377,19 @@ fn balancing_waits_for_the_sizes_of_all_disks() {
     }
     assert_ne!(begun(&cluster), []);
 }
+
+#[test]
+fn no_limit_keeps_a_partition_from_taking_uploads_again() {
+    let mut cluster = cluster(10, 6);
+    lose(&mut cluster, 2, true);
+    lose(&mut cluster, 3, true);
+    for partition in 0..1_024 {
+        moving(&mut cluster, partition, 1, 4, 0);
+    }
+    const { assert!(limits::MOVES_URGENT_MAX <= 1_024) };
+    assert_eq!(begun(&cluster).len(), 1_024);
+    // With 1+2, two shards are enough for an upload.
+    let coding = cluster.classes[0].coding.as_mut().unwrap();
+    (coding.data, coding.parity) = (1, 2);
+    assert_eq!(begun(&cluster), []);
+}
