@@ -162,6 +162,9 @@ fn root_credentials(
         Origin::Kept => {
             console::line("root credentials: as before (root-credentials in the first directory)");
         }
+        Origin::Edited => console::line(
+            "root credentials: CHANGED to those in root-credentials (the old keys are in root-credentials.replaced)",
+        ),
         Origin::Generated => {
             let endpoint = endpoint::local(address, certificate.is_some());
             first_steps(address, &endpoint, certificate, root);

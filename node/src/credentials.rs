@@ -16,6 +16,8 @@ use crate::{Fatal, files, text};
 
 /// Name of the file in the first data directory.
 pub(crate) const FILE: &str = "root-credentials";
+/// The keys that an edit of the file has replaced.
+const REPLACED: &str = "root-credentials.replaced";
 /// This file records that the credentials follow the variables of MinIO, with which the store was created.
 const FOLLOWS_MINIO: &str = "root-credentials-from-minio";
 const UPPER: &[u8] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
@@ -46,6 +48,8 @@ pub enum Origin {
     MinioVariables,
     /// The data directory or the metadata, where an earlier start stored them.
     Kept,
+    /// The file in the data directory, which has other keys than the metadata had.
+    Edited,
     /// This start generated them and shows them to the operator.
     Generated,
 }
@@ -80,7 +84,7 @@ impl Origin {
                     "{error}. The generated root credentials are in {path}"
                 ))
             }
-            Self::Environment | Self::MinioVariables | Self::Kept => error,
+            Self::Environment | Self::MinioVariables | Self::Kept | Self::Edited => error,
         }
     }
 }
@@ -220,6 +224,22 @@ impl Credentials {
         }
     }
 
+    /// Saves these keys before those in the file replace them. No start can tell an edit of the file from a flipped bit,
+    /// and the metadata has no other copy of the old keys.
+    fn keep_replaced(&self, dir: &Path) {
+        let (file, replaced) = (dir.join(FILE), dir.join(REPLACED));
+        let [to, from] = [&file, &replaced].map(|path| files::pasteable(path));
+        match files::replace(&replaced, self.text().as_bytes(), files::SECRET) {
+            Ok(()) => tracing::warn!(
+                "{to} has other keys than root had, so clients with the old keys are rejected from now on. If nobody has edited the file, it is damaged: run `cp {from} {to}` and restart"
+            ),
+            Err(error) => tracing::error!(
+                %error,
+                "{to} has other keys than root had, and the old keys could not be saved. If nobody has edited the file, it is damaged: write the old keys into it and restart"
+            ),
+        }
+    }
+
     /// Finds the root credentials, or generates and writes new ones. `of_store` are those in the metadata.
     ///
     /// If only the directory has credentials, an interrupted first start wrote them before it could show them to the
@@ -245,6 +265,10 @@ impl Credentials {
         let kept = if is_damaged { None } else { Self::read(dir)? };
         match (kept, of_store) {
             (Some(found), None) => return Ok((found, Origin::Generated)),
+            (Some(found), Some(known)) if found != known => {
+                known.keep_replaced(dir);
+                return Ok((found, Origin::Edited));
+            }
             (Some(found), Some(_)) | (None, Some(found)) => return Ok((found, Origin::Kept)),
             (None, None) => {}
         }
@@ -333,6 +357,26 @@ mod tests {
             let kept = std::fs::read(dir.path().join("root-credentials.damaged"));
             assert_eq!(kept.unwrap(), damaged);
         }
+    }
+
+    #[test]
+    fn keys_that_a_changed_file_replaces_can_be_put_back() {
+        let dir = tempfile::tempdir().unwrap();
+        let known = Credentials::typed("root", "password2");
+        let flipped = Credentials::typed("root", "password3");
+        flipped.write(dir.path()).unwrap();
+        let find = |of_store: &Credentials| {
+            Credentials::find(dir.path(), Some(of_store.clone()), &OsEntropy).unwrap()
+        };
+        assert_eq!(find(&known), (flipped.clone(), Origin::Edited));
+        assert_eq!(find(&flipped).1, Origin::Kept);
+        let replaced = dir.path().join(REPLACED);
+        assert_eq!(
+            replaced.metadata().unwrap().permissions().mode() & 0o777,
+            0o600
+        );
+        std::fs::copy(replaced, dir.path().join(FILE)).unwrap();
+        assert_eq!(find(&flipped), (known, Origin::Edited));
     }
 
     #[test]
