@@ -44,20 +44,48 @@ impl Listed {
     }
 }
 
-/// The rows whose keys begin with `prefix`. The first error ends them, because a damaged table would repeat it.
+/// The rows whose keys begin with `prefix`. An error stands for the rows in a damaged part of a table.
 fn scan<'a, K: KeyKind>(
     view: &'a dyn View,
     prefix: &[u8],
 ) -> impl Iterator<Item = Result<(K, K::Row), String>> + Send + use<'a, K> {
-    let end = prefix_end(prefix);
-    let rows = view.scan(Bound::Included(prefix), end.as_ref().map(Vec::as_slice));
-    let mut has_failed = false;
-    rows.map_while(move |row| {
-        (!std::mem::replace(&mut has_failed, row.is_err())).then(|| {
-            let (key, value) = row.map_err(|error| error.to_string())?;
-            let decoded = K::decode(&key).and_then(|key| Ok((key, K::decode_row(&value)?)));
-            decoded.map_err(|error| error.to_string())
+    let (end, prefix_len) = (prefix_end(prefix), prefix.len());
+    let scan_from =
+        move |key: &[u8]| view.scan(Bound::Included(key), end.as_ref().map(Vec::as_slice));
+    let mut last = Bytes::copy_from_slice(prefix);
+    let mut rows = Some(scan_from(prefix));
+    std::iter::from_fn(move || {
+        if rows.is_none() {
+            last = first_after_damage(view, &last, prefix_len)?;
+            rows = Some(scan_from(&last));
+        }
+        Some(match rows.as_mut()?.next()? {
+            Ok((key, value)) => {
+                let decoded = K::decode(&key).and_then(|key| Ok((key, K::decode_row(&value)?)));
+                last = key;
+                decoded.map_err(|error| error.to_string())
+            }
+            Err(error) => {
+                rows = None;
+                Err(error.to_string())
+            }
         })
+    })
+}
+
+/// The first readable key behind the damage that follows `last`, among the keys that share `prefix_len` bytes with `last`.
+/// The search jumps ever further ahead, and reads backwards from there.
+fn first_after_damage(view: &dyn View, last: &[u8], prefix_len: usize) -> Option<Bytes> {
+    (prefix_len..=last.len()).rev().find_map(|len| {
+        let end = prefix_end(last.get(..len)?);
+        let mut first = None;
+        for row in view.scan_back(Bound::Excluded(last), end.as_ref().map(Vec::as_slice)) {
+            match row {
+                Ok((key, _)) => first = Some(key),
+                Err(_) => break,
+            }
+        }
+        first
     })
 }
 
@@ -72,7 +100,7 @@ fn objects<'a>(
     let listed = rows.map(move |row| {
         let (ObjectKey { key, .. }, row) = row.map_err(|error| {
             let bucket = &bucket.name;
-            format!("objects after {bucket}/{last} cannot be listed: {error}")
+            format!("some objects after {bucket}/{last} cannot be listed: {error}")
         })?;
         last = String::from_utf8_lossy(&key).into_owned();
         let below = ObjectKey::keys_with(bucket.id, &[&key[..], b"/"].concat());
