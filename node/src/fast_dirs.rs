@@ -10,7 +10,12 @@
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
+use cairn_metadata::mirror;
+use cairn_metadata::raft::RaftSettings;
+use cairn_world::Disk;
+use cairn_world::real::RealDisk;
 use serde::{Deserialize, Serialize};
 
 use crate::identity::{self, Directories, NEW_DISK};
@@ -139,12 +144,13 @@ impl FastDirs {
         let notes = directories.paths.iter().filter_map(|dir| any_note_in(dir));
         // A damaged note is no sign that the data directories were put back from a copy.
         let is_damaged = directories.paths.iter().any(|dir| dir.join(NOTE).exists());
+        let is_in_step =
+            |fast: &PathBuf| directories.paths.iter().any(|dir| are_in_step(fast, dir));
         let unknown = || {
-            metadata
+            let known = metadata
                 .both()
-                .map(|dir| starts_in(dir))
-                .max()
-                .filter(|_| is_damaged)
+                .filter(|fast| is_damaged || is_in_step(fast));
+            known.map(|dir| starts_in(dir)).max()
         };
         let starts = notes
             .map(|note| note.starts)
@@ -211,6 +217,18 @@ fn check_age(dir: &Path, starts: u64) -> Result<(), Fatal> {
         return Err(Fatal::new(format!("--metadata-dir {}", dir.display()), why));
     }
     Ok(())
+}
+
+/// Whether the metadata in a data directory was mirrored from `fast` until the end. A copy of the data directory from before
+/// the first use of `fast` has no note either, but its metadata was not.
+fn are_in_step(fast: &Path, data: &Path) -> bool {
+    let open = |dir: &Path| {
+        Some(Arc::new(RealDisk::open(dir.join(data_dirs::METADATA)).ok()?) as Arc<dyn Disk>)
+    };
+    let folders = data_dirs::folders(&RaftSettings::new([0; 16], 0));
+    open(fast)
+        .zip(open(data))
+        .is_some_and(|disks| mirror::are_in_step(&disks.into(), &folders))
 }
 
 fn starts_in(dir: &Path) -> u64 {

@@ -119,3 +119,15 @@ fn the_fast_disk_does_not_replace_a_data_directory_that_was_put_back() {
     std::fs::remove_dir_all(&ssd).unwrap();
     run_in(&site, &mut objects, &ssd, "with an empty fast disk");
 }
+
+#[test]
+fn the_fast_disk_is_used_without_a_note_if_the_data_directory_has_the_same_metadata() {
+    let mut site = Site::new(1);
+    let ssd = site.home().join("ssd");
+    choose(&mut site, &ssd);
+    let mut objects = Objects::new(&site.start().client, "kept");
+    let note = site.directories[0].join("cairn-fast-dirs");
+    std::fs::remove_file(&note).unwrap();
+    run_in(&site, &mut objects, &ssd, "without the note");
+    assert!(note.exists());
+}

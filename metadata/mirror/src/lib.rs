@@ -142,6 +142,21 @@ pub fn complete_copies(
     superblock::complete(&read_superblocks(disks, folders)?.0)
 }
 
+/// Whether both disks have a complete copy, and have seen the same last change of the mirror. Nothing is written.
+#[must_use]
+pub fn are_in_step(disks: &[Arc<dyn Disk>; 2], folders: &Folders) -> bool {
+    let Ok((found, _)) = read_superblocks(disks, folders) else {
+        return false;
+    };
+    let mut histories = found
+        .iter()
+        .map(|one| Some(&one.superblock.as_ref()?.history));
+    let first = histories.next().flatten();
+    first.is_some()
+        && histories.all(|other| other == first)
+        && superblock::complete(&found).is_ok_and(|complete| complete.len() == disks.len())
+}
+
 /// Opens the metadata on `disks`, and keeps it on as many of them as `copies` says. A single disk that was never part
 /// of a mirror is returned as it is.
 ///
