@@ -72,10 +72,11 @@ pub(crate) async fn join(
     world: &World,
 ) -> Result<NodeDir, Fatal> {
     let mut found = NodeDir::open(first)?;
-    if let Some(node_dir) = found.take_if(|node_dir| node_dir.state() != State::Asking) {
+    if let Some(mut node_dir) = found.take_if(|node_dir| node_dir.state() != State::Asking) {
         if node_dir.profile.roles != roles {
             return Err(Fatal::new(first.display(), other_roles(&node_dir, roles)));
         }
+        node_dir.rewrite_lost();
         return Ok(node_dir);
     }
     let parsed = need(token)?.read(world).await?;

@@ -14,13 +14,14 @@
 //! it and cannot vote under its id any more.
 
 mod copies;
+mod derived;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use cairn_model::{DiskId, NodeId, format_version};
-use cairn_rpc::quic::{Certificate, ClusterCa, ClusterId, Identity, NodeKey, Role, Roles};
+use cairn_rpc::quic::{ClusterCa, ClusterId, Identity, NodeKey, Role, Roles};
 use cairn_wire::control::Joined;
 use cairn_wire::metadata::{Disk, MembersAnswer, Node};
 use cairn_world::Clock as _;
@@ -141,12 +142,37 @@ pub(crate) struct NodeDir {
 
 /// Whether `first` is the first data directory of a cluster member.
 pub(crate) fn is_node_dir(first: &Path) -> bool {
-    first.join(DIR).join(NODE).exists()
+    first.join(DIR).join(NODE).exists() || NodeDir::derive(first).is_some()
+}
+
+/// The error of a server whose metadata belongs to a cluster, and whose data directories `dirs` have no identity.
+pub(crate) fn missing(dirs: &[PathBuf]) -> Fatal {
+    Fatal(format!(
+        "the metadata belongs to a cluster, but the identity of the node is missing: name all directories. {}",
+        way_out(dirs)
+    ))
+}
+
+fn way_out(dirs: &[PathBuf]) -> String {
+    let folder = dirs.first().map(|dir| dir.join(DIR)).unwrap_or_default();
+    let dirs: Vec<String> = dirs.iter().map(|dir| files::pasteable(dir)).collect();
+    format!(
+        "Put a saved copy of the folder `{DIR}` at {}. Without a copy, the keys of this node are lost: while the other voters have a quorum, replace the machine as the runbook \"Replace a failed machine\" describes. If there is no other machine, `cairn export {} --to cairn-export` writes the objects to a folder",
+        folder.display(),
+        dirs.join(" ")
+    )
 }
 
 impl NodeDir {
     /// Reads the identity in data directory `first`. Returns `None` if there is none.
     pub(crate) fn open(first: &Path) -> Result<Option<Self>, Fatal> {
+        match Self::read(first) {
+            Ok(Some(found)) => Ok(Some(found)),
+            lost => Self::derive(first).map_or(lost, |derived| Ok(Some(derived))),
+        }
+    }
+
+    fn read(first: &Path) -> Result<Option<Self>, Fatal> {
         let dir = first.join(DIR);
         let path = dir.join(NODE);
         let Some(text) = text::find(&path)? else {
@@ -305,10 +331,7 @@ impl NodeDir {
 
     /// The certificates with which the node proves its identity and checks others.
     pub(crate) fn identity(&self) -> Result<Identity, Fatal> {
-        let read = |name| {
-            let pem = self.get(name)?;
-            Certificate::from_pem(&pem).map_err(|error| self.damaged(name, &error))
-        };
+        let read = |name| self.certificate(name);
         Identity::new(&read(CERTIFICATE)?, &self.key()?, &read(AUTHORITY)?)
             .map_err(|error| Fatal::new(self.dir.display(), error))
     }
@@ -607,5 +630,54 @@ mod tests {
         assert!(node_dir.members().unwrap().nodes.is_empty());
         std::fs::write(dir.path().join(DIR).join(NODE), "state = \"member\"").unwrap();
         assert!(NodeDir::open(dir.path()).is_err());
+    }
+
+    #[test]
+    fn the_only_copy_needs_nothing_but_its_private_keys() {
+        let harms: [fn(&Path); 3] = [
+            |path| std::fs::write(path, [0; 512]).unwrap(),
+            |path| std::fs::write(path, &std::fs::read(path).unwrap()[..40]).unwrap(),
+            |path| std::fs::remove_file(path).unwrap(),
+        ];
+        let files = [NODE, CERTIFICATE, AUTHORITY, KEY, AUTHORITY_KEY];
+        for (name, harm) in files
+            .into_iter()
+            .flat_map(|name| harms.map(|harm| (name, harm)))
+        {
+            let home = tempfile::tempdir().unwrap();
+            let dirs = [home.path().to_owned()];
+            let (key, ca) = (NodeKey::draw(&OsEntropy).unwrap(), authority());
+            let created = NodeDir::create(
+                home.path(),
+                profile(&Role::ALL),
+                State::Member,
+                &key,
+                Some(&ca),
+            );
+            let own = Node {
+                zone: "east".to_owned(),
+                ..node(42, &key)
+            };
+            let members = MembersAnswer {
+                nodes: vec![own],
+                disks: Vec::new(),
+            };
+            created.unwrap().keep_members(&members).unwrap();
+            let path = home.path().join(DIR).join(name);
+            harm(&path);
+            let found = NodeDir::newest(&dirs);
+            if [KEY, AUTHORITY_KEY].contains(&name) {
+                assert!(found.unwrap_err().to_string().contains("`cairn export "));
+                continue;
+            }
+            let mut found = found.unwrap().unwrap();
+            assert_eq!(found.profile, profile(&Role::ALL), "{name}");
+            found.rewrite_lost();
+            assert!(std::fs::read_to_string(path).unwrap().len() > 100, "{name}");
+            let again = NodeDir::read(home.path()).unwrap().unwrap();
+            assert_eq!(again.identity().unwrap().me().key, key.public());
+            let advertised = again.addresses().map(|both| both.advertised.as_str());
+            assert_eq!(advertised, (name == NODE).then_some("there:9100"));
+        }
     }
 }

@@ -8,13 +8,11 @@
 //!
 //! The first node keeps the ids of its store and its Raft group, so nothing is copied. Every step can be repeated.
 
-use std::net::{Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use cairn_metadata::Metadata;
 use cairn_model::format_version::FEATURE_LEVEL;
-use cairn_model::typed;
 use cairn_rpc::quic::{ClusterCa, ClusterId, NodeKey, Role, Roles};
 use cairn_rpc::sockets;
 
@@ -180,13 +178,7 @@ fn addresses(machine: &MachineSettings, before: Option<&NodeAddresses>) -> Optio
         .as_ref()
         .or(before.map(|before| &before.advertised))?;
     let kept = before.filter(|before| before.advertised == *advertised);
-    let usual = || match typed::listen_address(advertised) {
-        Ok(local) if local.ip().is_loopback() => Some(local),
-        _ => Some(SocketAddr::from((
-            Ipv6Addr::UNSPECIFIED,
-            advertised.rsplit_once(':')?.1.parse().ok()?,
-        ))),
-    };
+    let usual = || NodeAddresses::usual_listen(advertised);
     Some(NodeAddresses {
         advertised: advertised.clone(),
         listen: machine

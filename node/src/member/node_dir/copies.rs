@@ -53,7 +53,8 @@ impl NodeDir {
         };
         match (found.into_iter().min_by_key(rank), damage) {
             (None, Some(error)) => Err(Fatal(format!(
-                "{error}. No directory has an intact copy of the folder `{DIR}`, which is the identity of this node. Put a saved copy back, or replace the machine like a failed one"
+                "{error}. No directory has an intact copy of the folder `{DIR}`, which is the identity of this node. {}",
+                super::way_out(dirs)
             ))),
             (newest, _) => Ok(newest),
         }
@@ -88,6 +89,7 @@ impl NodeDir {
     /// Keeps the identity with these addresses in the first of `dirs` that take it, and removes it from the others.
     /// Failures are only logged, because a server with full disks has to start.
     pub(crate) fn spread(&mut self, dirs: &[PathBuf], addresses: &NodeAddresses) {
+        self.rewrite_lost();
         let mut kept = Vec::new();
         let mut spare = Vec::new();
         for dir in dirs.iter().map(|dir| dir.join(DIR)) {
