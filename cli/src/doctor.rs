@@ -12,6 +12,8 @@ mod start_files;
 
 use std::fmt;
 
+use cairn_node::damaged_metadata::StoredFacts;
+
 use crate::args::DoctorArgs;
 use crate::{Fatal, console};
 
@@ -59,8 +61,9 @@ impl fmt::Display for Finding {
 pub(crate) fn run(args: &DoctorArgs) -> Result<(), Fatal> {
     let facts = look::look(args)?;
     let mut findings = judge::judge(&facts);
-    findings.extend(metadata::finding(args, &facts));
-    findings.extend(start_files::findings(args, &facts));
+    let mut stored = StoredFacts::default();
+    findings.extend(metadata::finding(args, &facts, &mut stored));
+    findings.extend(start_files::findings(args, &facts, &stored));
     findings.iter().for_each(console::line);
     let count = |verdict| findings.iter().filter(|one| one.verdict == verdict).count();
     match count(Verdict::Failure) {

@@ -50,25 +50,42 @@ pub(crate) fn run(args: &RestoreArgs) -> Result<(), Fatal> {
         }
         None => (
             told(restore::restore_cluster(dir, generation, key, clock)?),
-            Vec::new(),
+            Some(Vec::new()),
         ),
     };
+    tell_next_steps(args, end, key.is_some());
+    absent::tell(dir, absent_disks.as_deref());
+    Ok(())
+}
+
+fn tell_next_steps(args: &RestoreArgs, end: LogPosition, has_key: bool) {
+    let dir = &args.dir;
+    let is_member = restore::is_member(dir);
+    let (state, start) = if is_member {
+        ("is a cluster of one voter now", "it as before")
+    } else {
+        ("is restored", "the server with all its directories")
+    };
     console::line(format_args!(
-        "{} is a cluster of one voter now, from log index {} on. Start it as before. Nothing is deleted until every disk has been looked at.",
+        "{} {state}, from log index {} on. Start {start}. Nothing is deleted until every disk has been looked at.",
         dir.display(),
         end.index
     ));
-    if key.is_some() {
+    if has_key {
         console::line("The master key fits and was not stored: provide it at every start, too.");
     }
-    console::line(
-        "Never start another voter of the old cluster again with its metadata: `cairn restore --disks-only DIR` makes a storage node of it.",
-    );
-    console::line(
-        "Disks that joined after the backup may hold the only copies of shards, so do not empty them. Start a server with all its directories, and run `cairn restore --join-again DIR` on later storage nodes.",
-    );
-    absent::tell(dir, &absent_disks);
-    Ok(())
+    if is_member {
+        console::line(
+            "Never start another voter of the old cluster again with its metadata: `cairn restore --disks-only DIR` makes a storage node of it.",
+        );
+        console::line(
+            "Disks that joined after the backup may hold the only copies of shards, so do not empty them. Start a server with all its directories, and run `cairn restore --join-again DIR` on later storage nodes.",
+        );
+    } else if args.backup.is_some() {
+        console::line(
+            "Directories that were added after the backup may hold the only copies of shards, so do not empty them.",
+        );
+    }
 }
 
 /// Says what a salvage has lost. Returns where the log ends.
@@ -87,10 +104,14 @@ fn told(restored: Restored) -> LogPosition {
                 "{}. Objects that were written since are gone, and their shards are deleted after the next start has checked the disks. Objects that were deleted since are listed again, but may lack their data.",
                 damaged_metadata::describe(loss)
             ));
-            for key in &loss.keys {
+            for (id, key) in &loss.keys {
                 let key = String::from_utf8_lossy(key);
+                let bucket = match loss.buckets.get(id) {
+                    Some(name) => format!("the bucket {name}"),
+                    None => format!("the bucket with the id {id}"),
+                };
                 console::line(format_args!(
-                    "A change of this key is among the lost ones: {key:?}"
+                    "A change of this key in {bucket} is among the lost ones: {key:?}"
                 ));
             }
         }

@@ -58,6 +58,7 @@ mod housekeeping;
 mod last_time;
 mod levels;
 mod log_storage;
+mod lost_rows;
 mod master_key;
 mod members;
 mod messages;

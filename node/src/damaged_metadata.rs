@@ -4,20 +4,26 @@
 
 pub(crate) mod links;
 
+use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
+use bytes::Bytes;
+use cairn_metadata::Machine;
 use cairn_metadata::journal::Survey;
 use cairn_metadata::mirror::{self, MirrorError, ReadOnlyCopies};
 use cairn_metadata::raft::{
-    Assessment, Condition, Damage, Loss, OpenError, RaftSettings, Remedy, StoreFactory,
-    is_rejoining, rejoins_after,
+    ApplyError, Assessment, Condition, Damage, Loss, OpenError, RaftSettings, Remedy,
+    StateMachine as _, StoreFactory, is_rejoining, rejoins_after,
 };
 use cairn_objects::Timestamp;
 use cairn_rpc::quic::Role;
-use cairn_store::{OrderedStore, StoreError};
-use cairn_world::Disk;
+use cairn_state::keyspace::KeyKind as _;
+use cairn_state::keyspace::node::NodeKey;
+use cairn_state::query;
+use cairn_store::{OrderedStore, StoreError, View};
 use cairn_world::real::RealDisk;
+use cairn_world::{Disk, lock};
 
 use crate::data_dirs::{self, METADATA, StoreGenerations, StoreIn};
 use crate::identity::{self, Directories};
@@ -38,17 +44,26 @@ pub enum MetadataState {
     Intact,
     /// The process repairs this damage by itself.
     Repairable(String),
-    /// The process starts, but cannot read the rows in this damaged table.
+    /// The process cannot read the rows in a damaged table. The text has the commands that continue.
     Degraded(String),
     /// For this reason, the voter rebuilds its metadata from the other voters.
     Rejoins(String),
 }
 
-/// Reads all metadata that a start with the data directories `data` would need.
+/// What the rows in the store mean for the files outside the metadata. It is empty if no store was read.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StoredFacts {
+    /// The check value of the master key.
+    pub(crate) key_check: Option<Bytes>,
+    /// Whether the store is a cluster, so that a start needs the identity of a member.
+    pub(crate) has_nodes: bool,
+}
+
+/// Reads all metadata that a start with the data directories `data` would need, and notes what it finds in `facts`.
 ///
 /// # Errors
 /// The start would fail, with this message.
-pub fn examine(data: &[PathBuf]) -> Result<MetadataState, Fatal> {
+pub fn examine(data: &[PathBuf], facts: &mut StoredFacts) -> Result<MetadataState, Fatal> {
     let found = data
         .iter()
         .find_map(|dir| Some((dir, Directories::existing(dir).ok()?)));
@@ -80,18 +95,11 @@ pub fn examine(data: &[PathBuf]) -> Result<MetadataState, Fatal> {
     if member.is_none() {
         rollback::check(&copies, data, &settings)?;
     }
-    copies.examine_unless_used(data, &settings)
+    copies.examine_unless_used(data, &settings, facts)
 }
 
 fn is_in_use(dir: &Path, settings: &RaftSettings) -> bool {
-    let lock = dir.join(METADATA).join(&settings.journal.dir).join("lock");
-    let lock = std::fs::File::open(lock);
-    lock.is_ok_and(|lock| {
-        matches!(
-            lock.try_lock_shared(),
-            Err(std::fs::TryLockError::WouldBlock)
-        )
-    })
+    files::is_locked(&dir.join(METADATA).join(&settings.journal.dir).join("lock"))
 }
 
 /// The folders of the metadata in the directories of one process.
@@ -167,6 +175,7 @@ impl FoundCopies {
         &self,
         data: &[PathBuf],
         settings: &RaftSettings,
+        facts: &mut StoredFacts,
     ) -> Result<MetadataState, Fatal> {
         if self.is_in_use(settings) {
             return Ok(MetadataState::InUse);
@@ -188,15 +197,24 @@ impl FoundCopies {
         if is_rejoining(disk.as_ref()) {
             return rejoins("it was outdated or damaged");
         }
-        let stores: Arc<dyn StoreFactory> = Arc::new(LinkedStores::of(source));
+        let linked = Arc::new(LinkedStores::of(source));
+        let stores: Arc<dyn StoreFactory> = linked.clone();
         let assessed = Assessment::new(settings, &disk, &stores);
         let condition = assessed.map(|assessment| assessment.condition().clone());
-        drop(stores);
-        let refuse = |error| Err(refusal(&error, source, complete.data_dir(data), data));
+        let dir = complete.data_dir(data);
+        let refuse = |error| Err(refusal(&error, source, dir, data));
+        match lock(&linked.found).clone() {
+            Ok(found) => *facts = found,
+            Err(newer) => return refuse(newer.into()),
+        }
         match condition {
             Ok(Condition::Intact) => Ok(MetadataState::Intact),
             Ok(Condition::Repairable(what)) => Ok(MetadataState::Repairable(what)),
-            Ok(Condition::Degraded(what)) => Ok(MetadataState::Degraded(what)),
+            Ok(Condition::Degraded(what)) => Ok(MetadataState::Degraded(advice(
+                &lost_table(&what),
+                dir,
+                data,
+            ))),
             Ok(Condition::Refused(damage)) if rejoins_after(&damage, disk.as_ref()) => {
                 rejoins(&damage.cause)
             }
@@ -240,6 +258,26 @@ impl FoundCopies {
 pub(crate) struct LinkedStores {
     original: PathBuf,
     linked: StoreGenerations,
+    /// What the opened store has, or why this release cannot use it.
+    found: Mutex<Result<StoredFacts, ApplyError>>,
+}
+
+/// Damaged rows count as absent here, because the assessment reports them.
+fn read_facts(view: &dyn View) -> Result<StoredFacts, ApplyError> {
+    if query::cluster_row(view).is_ok() {
+        Machine.reset(view)?;
+    }
+    let mut nodes = view.scan(
+        Bound::Included(&[NodeKey::PREFIX]),
+        Bound::Excluded(&[NodeKey::PREFIX + 1]),
+    );
+    Ok(StoredFacts {
+        key_check: query::master_key_row(view)
+            .ok()
+            .flatten()
+            .map(|row| row.check),
+        has_nodes: nodes.next().is_some_and(|row| row.is_ok()),
+    })
 }
 
 impl LinkedStores {
@@ -248,6 +286,7 @@ impl LinkedStores {
         Self {
             original: dir.join(METADATA),
             linked: StoreGenerations::offline(dir.join(EXAMINED)),
+            found: Mutex::new(Ok(StoredFacts::default())),
         }
     }
 }
@@ -264,7 +303,9 @@ impl StoreFactory for LinkedStores {
         self.linked.remove(name)?;
         let linked = links::link_tree(&self.original.join(name), &self.linked.dir.join(name));
         linked.map_err(|error| StoreError::Inaccessible(error.to_string()))?;
-        self.linked.open(name)
+        let store = self.linked.open(name)?;
+        *lock(&self.found) = read_facts(store.view().as_ref());
+        Ok(store)
     }
 
     fn remove(&self, name: &str) -> Result<(), StoreError> {
@@ -283,6 +324,17 @@ pub(crate) fn refusal(error: &OpenError, source: &Path, dir: &Path, data: &[Path
     match error {
         OpenError::Damaged(damage) => Fatal::new(folder.display(), advice(damage, dir, data)),
         _ => Fatal::new(folder.display(), error),
+    }
+}
+
+/// The damage of a single voter with a table that nothing can repair.
+pub(crate) fn lost_table(what: &str) -> Damage {
+    Damage {
+        cause: format!(
+            "{what}. No copy of this table is intact, so its rows are lost, and the first change that needs such a row stops the server for good"
+        ),
+        remedy: Remedy::Backup,
+        loss: None,
     }
 }
 

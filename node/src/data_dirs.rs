@@ -195,6 +195,13 @@ pub fn store_in(dirs: &[PathBuf]) -> Option<StoreIn> {
     })))
 }
 
+/// Whether a running process uses the shards of a data directory. The copy of a directory has the address of the
+/// original's process.
+#[must_use]
+pub fn is_in_use(dir: &Path) -> bool {
+    files::is_locked(&dir.join(SHARDS).join("lock"))
+}
+
 /// Finds out which directories are missing, and which of the open ones share a device. `dirs` are in the order in which
 /// the node was given them.
 fn notes(directories: &Directories, dirs: &[&PathBuf], node: &StorageNode) -> DirectoryNotes {

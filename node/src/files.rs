@@ -63,6 +63,17 @@ pub(crate) fn keep_damaged(path: &Path) {
     }
 }
 
+/// Whether a process has locked this file.
+pub(crate) fn is_locked(path: &Path) -> bool {
+    let file = std::fs::File::open(path);
+    file.is_ok_and(|file| {
+        matches!(
+            file.try_lock_shared(),
+            Err(std::fs::TryLockError::WouldBlock)
+        )
+    })
+}
+
 /// A path as one word of a shell command.
 #[must_use]
 pub fn pasteable(path: &Path) -> String {

@@ -120,10 +120,20 @@ impl Directories {
         self.note_founded()
     }
 
-    /// The directories that held a disk at an earlier start and are not among the `open` ones.
+    /// The directories that held a disk at an earlier start and are not among the `open` ones. The directories of the
+    /// store that these were copied from do not count.
     pub(crate) fn missing(&self, open: &[&Path]) -> Vec<PathBuf> {
+        let disk_in = |dir: &Path| Some(VolumeIdentity::read(&dir.join(SHARDS))?.disk);
+        let disks: BTreeSet<_> = open.iter().filter_map(|dir| disk_in(dir)).collect();
         let open: BTreeSet<PathBuf> = open.iter().map(|dir| place(dir)).collect();
-        let seen = seen(&self.paths).unwrap_or_default();
+        let unmoved: Vec<PathBuf> = self
+            .paths
+            .iter()
+            .filter(|dir| !has_moved(dir))
+            .cloned()
+            .collect();
+        let mut seen = seen(&unmoved).unwrap_or_default();
+        seen.retain(|dir| disk_in(dir).is_none_or(|disk| !disks.contains(&disk)));
         let known = seen.iter().chain(&self.left_out).chain(&self.paths);
         let known: BTreeSet<PathBuf> = known.map(|dir| place(dir)).collect();
         known.difference(&open).cloned().collect()
@@ -222,6 +232,12 @@ pub(crate) fn siblings(dir: &Path) -> Vec<PathBuf> {
     } else {
         Vec::new()
     }
+}
+
+/// Whether a directory was copied or moved since its last start, so that the paths in its list say nothing about it.
+pub(crate) fn has_moved(dir: &Path) -> bool {
+    let is_own = |path: &str| names(dir).contains(&PathBuf::from(path));
+    list_in(dir).is_some_and(|list| !list.lines().any(is_own))
 }
 
 /// `dir`, and then the other directories of the same process.

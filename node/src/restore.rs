@@ -31,7 +31,7 @@ use cairn_world::{Clock as _, Disk, WallMillis};
 use crate::backup_file::BackupFile;
 use crate::data_dirs::METADATA;
 use crate::identity::{self, Directories};
-use crate::member::node_dir::{NodeDir, State};
+use crate::member::node_dir::{self, NodeDir, State};
 use crate::{Fatal, backup_dir, file_permissions, files, master_key};
 use backup_target::BackupRows;
 
@@ -85,8 +85,9 @@ pub fn restore_cluster(
 pub struct RestoredBackup {
     /// Where the log ends.
     pub end: LogPosition,
-    /// The disks that the server had, and that the restore has not found. They may be in other directories.
-    pub absent_disks: Vec<DiskId>,
+    /// The disks that the server had, and that the restore has not found. They may be in other directories. `None` if the
+    /// directory was copied or moved, so that the restore does not know where to look.
+    pub absent_disks: Option<Vec<DiskId>>,
 }
 
 /// As [`restore_cluster`], with the metadata in the file or directory `backup` instead of that in `dir`, which is put aside if
@@ -142,10 +143,17 @@ pub fn from_backup(
     let renamed = renamed.and_then(|()| std::fs::rename(&unpacked, &old));
     let synced = renamed.and_then(|()| std::fs::File::open(dir)?.sync_all());
     synced.map_err(|error| Fatal::new(dir.display(), error))?;
+    let has_moved = identity::has_moved(dir);
     // This comes last, so that an interrupted restore leaves no directory in which a start would create an empty store.
     directories.mark_restored()?;
-    let absent_disks = rows.absent_disks(dir, directories.node);
+    let absent_disks = (!has_moved).then(|| rows.absent_disks(dir, directories.node));
     Ok(RestoredBackup { end, absent_disks })
+}
+
+/// Whether a directory belongs to a member of a cluster, and not to a single server.
+#[must_use]
+pub fn is_member(dir: &Path) -> bool {
+    node_dir::is_node_dir(dir)
 }
 
 /// Checks that the store can be used with this master key, or with one in its directories if none is given.

@@ -16,7 +16,7 @@ use cairn_wire::rollbacks::Standing;
 use cairn_world::Disk;
 
 use crate::Fatal;
-use crate::damaged_metadata::{FoundCopies, LinkedStores, shell_word};
+use crate::damaged_metadata::{FoundCopies, LinkedStores, StoredFacts, shell_word};
 use crate::data_dirs::{METADATA, SHARDS};
 
 /// The counter of the disk in a data directory.
@@ -175,7 +175,7 @@ pub(crate) fn check(
         return Ok(());
     };
     if !rollback.is_mixed {
-        copies.examine_unless_used(data, settings)?;
+        copies.examine_unless_used(data, settings, &mut StoredFacts::default())?;
     }
     Err(rollback.refusal())
 }

@@ -31,7 +31,7 @@ use crate::certificate::Certificate;
 use crate::credentials::{Credentials, Origin};
 use crate::fast_dirs::FastDirs;
 use crate::identity::Directories;
-use crate::member::World;
+use crate::member::{World, node_dir};
 use crate::s3_port::S3Port;
 use crate::settings::ServerSettings;
 use crate::signals::Signals;
@@ -94,7 +94,8 @@ async fn run_until_stopped(settings: ServerSettings) -> Result<(), Fatal> {
         parts::open(&directories, &settings, member, budget, master_key, &world).await?;
     let root = match (&parts, member) {
         (Some(parts), None) => {
-            Some(prepare(parts, &directories, &settings, bootstrap.as_ref(), &world).await?)
+            let root = prepare(parts, &directories, &settings, bootstrap.as_ref(), &world).await;
+            Some(parts.explain(root).await?)
         }
         _ => None,
     };
@@ -110,8 +111,12 @@ async fn run_until_stopped(settings: ServerSettings) -> Result<(), Fatal> {
         world,
     };
     match (membership, parts) {
-        (Some(membership), parts) => {
-            machine::serve(&server, membership, &services, parts.as_ref(), s3, clients).await
+        (Some(membership), None) => {
+            machine::serve(&server, membership, &services, None, s3, clients).await
+        }
+        (Some(membership), Some(parts)) => {
+            let served = machine::serve(&server, membership, &services, Some(&parts), s3, clients);
+            parts.explain(served.await).await
         }
         (None, Some(parts)) => serve_alone(&server, parts, s3, clients).await,
         (None, None) => Err(Fatal::new(
@@ -191,8 +196,7 @@ async fn prepare(
     let is_member =
         parts.voters().await.len() > 1 || !startup_calls::members(metadata).await?.nodes.is_empty();
     if is_member {
-        let why = "its metadata belongs to a cluster, but the identity of the node is missing: name all directories, or put a copy of the folder `cluster` back";
-        return Err(Fatal::new(dir.display(), why));
+        return Err(node_dir::missing(&directories.paths));
     }
     cluster::ensure(
         metadata,
@@ -239,6 +243,7 @@ async fn serve_alone(
         () = parts.keep() => Ok(()),
         failure = parts.until_failed(&gateway) => Err(failure),
     };
+    let served = parts.explain(served).await;
     stop.send_replace(true);
     if let Err(error) = planner.await {
         tracing::error!(%error, "the planner ended with an error");

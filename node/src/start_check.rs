@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use cairn_metadata::KeyError;
 use cairn_rpc::quic::Role;
 
+use crate::damaged_metadata::StoredFacts;
 use crate::fast_dirs::FastDirs;
 use crate::identity::{self, Survey};
-use crate::member::node_dir::NodeDir;
+use crate::member::node_dir::{self, NodeDir};
 use crate::settings::FastDirSettings;
 use crate::{Fatal, master_key};
 
@@ -21,11 +22,15 @@ pub struct StartOutlook {
     pub has_master_key: bool,
 }
 
-/// Looks at the directories as a start with this `--master-key-file` would.
+/// Looks at the directories as a start with this `--master-key-file` would. `stored` comes from the metadata.
 ///
 /// # Errors
 /// The error with which that start would end.
-pub fn check(dirs: &[PathBuf], key_file: Option<&Path>) -> Result<StartOutlook, Fatal> {
+pub fn check(
+    dirs: &[PathBuf],
+    key_file: Option<&Path>,
+    stored: &StoredFacts,
+) -> Result<StartOutlook, Fatal> {
     let given = master_key::given_for(key_file, dirs)?;
     let member = NodeDir::newest(dirs)?.map(|member| member.profile);
     let survey = match &member {
@@ -52,10 +57,16 @@ pub fn check(dirs: &[PathBuf], key_file: Option<&Path>) -> Result<StartOutlook, 
         has_master_key: false,
     };
     let data = &survey.directories.paths;
+    if stored.has_nodes && member.is_none() {
+        return Err(node_dir::missing(data));
+    }
     let fast = FastDirs::find(&FastDirSettings::default(), &survey.directories)?;
     let places = fast.with_metadata(data);
-    match master_key::check(given.as_ref(), &places, None) {
-        Ok(()) => outlook.has_master_key = places.iter().any(|dir| master_key::is_used(dir)),
+    match master_key::check(given.as_ref(), &places, stored.key_check.as_deref()) {
+        Ok(()) => {
+            outlook.has_master_key =
+                stored.key_check.is_some() || places.iter().any(|dir| master_key::is_used(dir));
+        }
         Err(error) if member.is_none() || (error == KeyError::Other && given.is_some()) => {
             return Err(master_key::refusal(error, data));
         }

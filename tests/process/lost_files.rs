@@ -5,6 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cairn_compat_suite::Call;
+use cairn_model::format_version::FEATURE_LEVEL;
+use cairn_state::keyspace::KeyKind as _;
+use cairn_state::keyspace::cluster::ClusterKey;
+use cairn_state::keyspace::object::InlineKey;
+use cairn_store::{Batch, LsmSettings, LsmStore, OrderedStore as _};
 use cairn_tests::binary;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put, put};
@@ -51,6 +56,25 @@ fn accept_writes_again(server: &Server<'_>, printed: &str) {
         output.status.success().then_some(()).ok_or_else(refusal)
     });
     must_answer(server, &put("kept/new", vec![8; 50_000]), b"");
+}
+
+fn doctor(directories: &[PathBuf]) -> Command {
+    let mut doctor = Command::new(binary::cairn());
+    doctor
+        .args(["doctor", "--listen=127.0.0.1:0"])
+        .args(directories);
+    doctor
+}
+
+/// Returns the failure that doctor finds in `subject`, with which the start must be refused too.
+fn foreseen_refusal(site: &Site, subject: &str) -> String {
+    let said = must_fail(&mut doctor(&site.directories));
+    let mut failures = said.lines().filter(|line| line.starts_with("FAILED"));
+    let finding = failures.find_map(|line| line.split_once(&format!(" {subject}: ")));
+    let (_, why) = finding.unwrap_or_else(|| panic!("{said}"));
+    site.clear_output();
+    site.refuses(why);
+    why.to_owned()
 }
 
 fn text(path: &Path) -> &str {
@@ -159,15 +183,86 @@ fn doctor_and_the_start_say_the_same_about_a_damaged_master_key() {
     filled(&site).stop();
     let key = site.directories[0].join("master-key");
     std::fs::write(&key, [0; 65]).unwrap();
-    let mut doctor = Command::new(binary::cairn());
-    doctor.args(["doctor", "--listen=127.0.0.1:0"]);
-    let said = must_fail(doctor.args(&site.directories));
-    let finding = said.lines().find_map(|line| line.split_once(" start: "));
-    let (_, why) = finding.expect("the start is checked");
+    let why = foreseen_refusal(&site, "start");
     assert!(
         why.contains("is damaged") && why.contains("`cairn export "),
         "{why}"
     );
-    site.refuses(why);
-    assert_eq!(std::fs::read(key).unwrap(), [0; 65]);
+    assert_eq!(std::fs::read(&key).unwrap(), [0; 65]);
+    // Only the metadata still says that the store has a key.
+    std::fs::remove_file(&key).unwrap();
+    std::fs::remove_file(key.with_file_name("master-key-check")).unwrap();
+    assert!(foreseen_refusal(&site, "start").contains("is missing"));
+}
+
+#[test]
+fn the_only_identity_of_a_member_is_rebuilt_unless_its_keys_are_lost() {
+    let mut site = Site::new(1);
+    site.add_arguments(&["--advertise", &format!("127.0.0.1:{}", free_port())]);
+    filled(&site).stop();
+    site.arguments.clear();
+    let folder = site.directories[0].join("cluster");
+    for name in ["node.toml", "node.crt"] {
+        std::fs::remove_file(folder.join(name)).unwrap();
+        let server = site.start();
+        must_have(&server, "kept/large", &LARGE);
+        server.stop();
+        assert!(folder.join(name).exists());
+    }
+    std::fs::remove_dir_all(folder).unwrap();
+    assert!(foreseen_refusal(&site, "start").contains("`cairn export "));
+}
+
+fn set_feature_level(dir: &Path, level: u32) {
+    let settings = LsmSettings {
+        apart: Some(InlineKey::PREFIX),
+        ..LsmSettings::default()
+    };
+    let store = LsmStore::open(dir.join("metadata/gen-1"), settings).expect("the store opens");
+    let row = cairn_state::query::cluster_row(store.view().as_ref());
+    let mut row = row.ok().flatten().expect("the cluster exists");
+    row.level = level;
+    let mut batch = Batch::default();
+    batch.put(ClusterKey.encode(), ClusterKey::encode_row(&row));
+    let written = store.commit(&batch).and_then(|()| store.persist());
+    written.expect("the store is writable");
+}
+
+#[test]
+fn the_store_of_a_newer_release_is_refused_and_no_disk_is_blamed() {
+    let site = Site::new(2);
+    filled(&site).stop();
+    set_feature_level(&site.directories[0], FEATURE_LEVEL + 1);
+    for _ in 0..2 {
+        assert!(foreseen_refusal(&site, "metadata").contains("feature level"));
+        let printed = site.printed();
+        assert!(!printed.contains("ERROR"), "{printed}");
+    }
+    assert!(!site.directories[1].join("metadata/gen-1").exists());
+    set_feature_level(&site.directories[0], FEATURE_LEVEL);
+    must_have(&site.start(), "kept/large", &LARGE);
+}
+
+#[test]
+fn advice_about_a_copy_never_concerns_the_original() {
+    let site = Site::new(2);
+    let (backup, copies) = (site.home().join("backup"), site.home().join("copies"));
+    let server = filled(&site);
+    must_run(&mut server.admin(&["backup", text(&backup)]));
+    std::fs::create_dir(&copies).unwrap();
+    must_run(
+        Command::new("cp")
+            .arg("-a")
+            .args(&site.directories)
+            .arg(&copies),
+    );
+    let copy = |dir: &PathBuf| copies.join(dir.file_name().unwrap());
+    let copies: Vec<PathBuf> = site.directories.iter().map(copy).collect();
+    let examined = doctor(&copies).output().unwrap().stdout;
+    let said =
+        String::from_utf8(examined).unwrap() + &must_run(&mut restore(text(&backup), &copies[0]));
+    assert!(said.contains("its server does not run"), "{said}");
+    for wrong in [text(&site.directories[1]), "disk lost", "voter"] {
+        assert!(!said.contains(wrong), "{wrong}: {said}");
+    }
 }

@@ -3,11 +3,17 @@
 
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
+use std::process::Command;
 
 use cairn_compat_suite::{Call, Signing};
+use cairn_tests::binary;
 use cairn_tests::oracle::Observation;
-use cairn_tests::s3::{make_bucket, must_put, observe};
+use cairn_tests::patience::{HANG_LIMIT, eventually};
+use cairn_tests::s3::{make_bucket, must_put, observe, put};
 use cairn_tests::server::Site;
+use cairn_tests::tools::{must_fail, must_run};
+
+use crate::export::Exported;
 
 const OBJECTS: u32 = 400;
 const ROTTEN: u32 = 200;
@@ -95,4 +101,98 @@ fn health_and_status_show_a_damaged_row_that_cannot_be_repaired() {
         .send(&Call::new("GET", "health").signing(Signing::None));
     let health = health.expect("the server answers").text();
     assert!(health.contains("some metadata cannot be read"), "{health}");
+}
+
+/// Flips a bit in the first row with this ETag, in every file of a folder.
+fn rot_all(folder: &Path, etag: &[u8]) {
+    for file in folder.read_dir().into_iter().flatten().flatten() {
+        let mut bytes = std::fs::read(file.path()).unwrap_or_default();
+        let at = bytes.windows(etag.len()).position(|window| window == etag);
+        if let Some(byte) = at.and_then(|at| bytes.get_mut(at)) {
+            *byte ^= 1;
+            std::fs::write(file.path(), bytes).expect("the file is writable");
+        }
+    }
+}
+
+/// Fills a store, backs it up, and damages a row in the store and in all checkpoints. The log no longer has that row.
+fn lose_table(site: &Site, backup: &Path) {
+    let server = site.start();
+    make_bucket(&server.client, "rotting");
+    for number in 0..OBJECTS {
+        must_put(&server.client, &path(number), &content(number));
+    }
+    let Ok(Observation::Present { etag, .. }) = observe(&server.client, &path(ROTTEN)) else {
+        panic!("it was put");
+    };
+    eventually("the log is purged", HANG_LIMIT, || {
+        must_put(&server.client, &path(0), &content(0));
+        must_run(server.admin(&["backup", "--incremental"]).arg(backup));
+        let metrics = server
+            .client
+            .send(&Call::new("GET", "metrics").signing(Signing::None));
+        let metrics = metrics.expect("the server answers").text();
+        let purged = metrics
+            .lines()
+            .find_map(|line| line.strip_prefix("cairn_raft_purged_index "));
+        let purged = purged.and_then(|index| index.parse::<u32>().ok());
+        purged
+            .filter(|index| *index > OBJECTS)
+            .ok_or_else(|| format!("{purged:?}"))
+    });
+    server.stop();
+    for dir in &site.directories {
+        for folder in ["metadata/snapshots", "metadata/gen-1/kept/rows"] {
+            rot_all(&dir.join(folder), etag.trim_matches('"').as_bytes());
+        }
+    }
+}
+
+#[test]
+fn a_table_that_is_lost_in_every_copy_leaves_the_commands_that_the_server_names() {
+    let site = Site::new(2);
+    let (first, backup) = (&site.directories[0], site.home().join("backup"));
+    lose_table(&site, &backup);
+
+    let dirs = format!("{} {}", first.display(), site.directories[1].display());
+    let commands = [
+        format!("`cairn export {dirs} --to cairn-export`"),
+        "`cairn restore --backup BACKUP ".to_owned(),
+    ];
+    let must_advise = |said: &str| assert!(commands.iter().all(|one| said.contains(one)), "{said}");
+    let cairn = || Command::new(binary::cairn());
+    let doctor = || {
+        must_fail(
+            cairn()
+                .args(["doctor", "--listen=127.0.0.1:0"])
+                .args(&site.directories),
+        )
+    };
+    must_advise(&doctor());
+    must_advise(&must_fail(cairn().arg("restore").arg(first)));
+    let server = site.start();
+    drop(server.client.send(&put(&path(ROTTEN), b"new".to_vec())));
+    assert!(!server.wait_exit().success());
+    must_advise(&site.printed());
+    for _ in 0..2 {
+        site.clear_output();
+        site.refuses(&commands[0]);
+    }
+    must_advise(&doctor());
+
+    let exported = Exported::of(&site.directories, &[]).sums;
+    assert!(
+        exported.len() > 300 && !exported.contains_key(&path(ROTTEN)),
+        "{}",
+        exported.len()
+    );
+    must_run(
+        cairn()
+            .args(["restore", "--backup"])
+            .arg(&backup)
+            .arg(first),
+    );
+    let server = site.start();
+    let seen = observe(&server.client, &path(ROTTEN));
+    assert!(matches!(seen, Ok(Observation::Present { bytes, .. }) if bytes == content(ROTTEN)));
 }

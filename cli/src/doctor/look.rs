@@ -134,9 +134,10 @@ fn directories(clock: &RealClock, args: &DoctorArgs) -> Vec<Directory> {
 
 /// Finds out what the store in the directories survives. Nodes of a cluster do not know that themselves.
 fn store(dirs: &[PathBuf]) -> Option<Store> {
+    let mut in_use = dirs.iter().filter(|dir| data_dirs::is_in_use(dir));
     match data_dirs::store_in(dirs)? {
         StoreIn::Nothing(survival) => Some(Store::New(survival.data())),
-        StoreIn::Server(missing) => Some(match dirs.iter().find_map(|dir| survival(dir)) {
+        StoreIn::Server(missing) => Some(match in_use.find_map(|dir| survival(dir)) {
             Some((survives, warnings)) => Store::Running(survives, warnings),
             None => Store::Stopped(missing),
         }),

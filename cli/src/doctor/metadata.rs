@@ -1,18 +1,22 @@
 //! Whatever in the metadata would stop a start, in the words of the start.
 
-use cairn_node::damaged_metadata::{self, MetadataState};
+use cairn_node::damaged_metadata::{self, MetadataState, StoredFacts};
 
 use super::facts::Facts;
 use super::{Finding, Verdict};
 use crate::args::DoctorArgs;
 
 /// Reads the journal and verifies the tables, unless a server is running.
-pub(super) fn finding(args: &DoctorArgs, facts: &Facts) -> Option<Finding> {
+pub(super) fn finding(
+    args: &DoctorArgs,
+    facts: &Facts,
+    stored: &mut StoredFacts,
+) -> Option<Finding> {
     // A directory that is refused has its finding already, and must not get files of this user.
     if facts.directories.iter().any(|one| one.refused.is_some()) {
         return None;
     }
-    let (verdict, says) = match damaged_metadata::examine(&args.dirs) {
+    let (verdict, says) = match damaged_metadata::examine(&args.dirs, stored) {
         Ok(MetadataState::Absent) => return None,
         Ok(MetadataState::InUse) => (
             Verdict::Fine,
@@ -25,12 +29,7 @@ pub(super) fn finding(args: &DoctorArgs, facts: &Facts) -> Option<Finding> {
                 "{what}. Nothing is lost, and the server repairs this by itself. Check the health of the disk"
             ),
         ),
-        Ok(MetadataState::Degraded(what)) => (
-            Verdict::Failure,
-            format!(
-                "{what}. No copy of this table is intact, so the server starts but cannot read its rows: see the runbook \"Damaged metadata\""
-            ),
-        ),
+        Ok(MetadataState::Degraded(advice)) => (Verdict::Failure, advice),
         Ok(MetadataState::Rejoins(what)) => (Verdict::Warning, what),
         Err(refusal) => (Verdict::Failure, refusal.to_string()),
     };

@@ -8,7 +8,13 @@ use cairn_node::files::pasteable;
 use crate::console;
 
 /// Prints the commands that make the store accept writes again. Only the operator knows whether a disk can come back.
-pub(super) fn tell(dir: &Path, disks: &[DiskId]) {
+pub(super) fn tell(dir: &Path, disks: Option<&[DiskId]>) {
+    let Some(disks) = disks else {
+        console::line(
+            "The directory was copied or moved, so its other directories were not looked at. The start names each disk that is missing.",
+        );
+        return;
+    };
     if disks.is_empty() {
         return;
     }

@@ -24,6 +24,7 @@ use super::healing::{self, Healer};
 use super::housekeeping::Housekeeper;
 use super::levels::{Levels, Reported};
 use super::log_storage::LogStorage;
+use super::lost_rows;
 use super::network::Network;
 use super::opening::Opened;
 use super::reads::Reads;
@@ -179,9 +180,11 @@ impl RaftHost {
         let peers = peers(&settings, &clock, resources.transport, standing);
         let log = LogStorage::new(journal.clone()).counting(peers.standing.clone());
         let network = Network(peers.clone());
-        let raft = Raft::new(settings.node_id, Arc::new(config), network, log, applier)
-            .await
-            .map_err(|error| OpenError::Io(error.to_string()))?;
+        let raft = Raft::new(settings.node_id, Arc::new(config), network, log, applier).await;
+        let raft = match raft {
+            Ok(raft) => raft,
+            Err(error) => return Err(lost_rows::explain(&error, &stores, &healer, &settings).await),
+        };
         let reads = Reads::start(raft.clone(), peers.clone());
         let inner = Inner {
             disk,

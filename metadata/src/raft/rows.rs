@@ -15,6 +15,8 @@
 
 use cairn_model::limits;
 use cairn_model::planted::{Bug, planted};
+use cairn_state::keyspace::KeyKind as _;
+use cairn_state::keyspace::cluster::ClusterKey;
 use cairn_store::{Batch, StoreError, View};
 use cairn_wire::raft::Position;
 use prost::Message;
@@ -265,6 +267,8 @@ pub(super) struct Proof {
 /// # Errors
 /// The store could not be read.
 pub(super) fn prove(view: &dyn View) -> Result<Result<Proof, String>, StoreError> {
+    // The state machine reads this row at every start. If it is damaged, the store has to be rebuilt too.
+    view.get(&ClusterKey.encode())?;
     let found = applied(view)?;
     let synced = progress_at(view, &SYNCED, "the last sync")?.unwrap_or_default();
     let installed = progress_at(view, &INSTALLED, "the snapshot installed")?;

@@ -168,7 +168,10 @@ impl Assessment {
         known_membership: &[u8],
     ) -> Result<Condition, OpenError> {
         let (node_id, best) = (self.settings.node_id, &self.best);
-        let reading = loss::read(&mut self.survey, best, node_id)?;
+        let mut reading = loss::read(&mut self.survey, best, node_id)?;
+        if let Some((opened, _)) = &store.opened {
+            reading.loss.name_buckets(opened.view().as_ref());
+        }
         let mismatch = store.mismatch(&self.survey);
         let survey = &self.survey;
         let keeps_promises = reading.was_always_alone

@@ -5,7 +5,7 @@ use cairn_store::{MemoryStore, OldFiles, OrderedStore, StoreError, StoredTable, 
 use cairn_world::{is_shortage, lock, read_lock, write_lock};
 use openraft::{EntryPayload, StoredMembership};
 use std::io;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, RwLock};
 use tokio::sync::Notify;
 
@@ -135,6 +135,7 @@ pub(super) struct Stores {
     building: Mutex<()>,
     /// Signals that the store could not be read.
     pub(super) doubted: Arc<Notify>,
+    lacks_snapshot: AtomicBool,
     node_id: u64,
     allows_checkpoints: fn(&dyn View) -> bool,
     /// Locked during a full sync.
@@ -170,6 +171,7 @@ impl Stores {
             expected: AtomicU64::new(0),
             building: Mutex::default(),
             doubted,
+            lacks_snapshot: AtomicBool::new(false),
             node_id: settings.node_id,
             allows_checkpoints: settings.allows_checkpoints,
             inline: settings.inline,
@@ -357,6 +359,18 @@ impl Stores {
         }
     }
 
+    /// Whether a read has failed, and no repair has succeeded since.
+    pub(super) fn is_doubted(&self) -> bool {
+        self.generations
+            .try_lock()
+            .map_or(true, |generations| generations.is_doubted())
+    }
+
+    /// Whether the last rebuild has found no intact snapshot that reaches the log.
+    pub(super) fn lacks_snapshot(&self) -> bool {
+        self.lacks_snapshot.load(Ordering::Acquire)
+    }
+
     /// Notes that all tables are intact again.
     pub(super) fn trust(&self) -> io::Result<()> {
         lock(&self.generations).trust()
@@ -376,6 +390,8 @@ impl Stores {
         let target = lock(&self.current).progress;
         let mut build = || {
             let store = rebuild::prepare(journal, &self.shelf, &generations, target.position);
+            let is_hopeless = matches!(store, Err(rebuild::RebuildError::NoSnapshot(_)));
+            self.lacks_snapshot.store(is_hopeless, Ordering::Release);
             let store = store.map_err(io::Error::other)?;
             let proof = rows::prove(store.view().as_ref()).map_err(io::Error::other)?;
             let next = Current::new(

@@ -16,7 +16,7 @@ use cairn_world::real::RealDisk;
 use cairn_world::{Disk, Entropy};
 
 use super::{METADATA, made};
-use crate::damaged_metadata::{self, FoundCopies};
+use crate::damaged_metadata::{self, FoundCopies, StoredFacts};
 use crate::fast_dirs::FastDirs;
 use crate::master_key::{self, KeyDirs};
 use crate::{Fatal, credentials, file_system, identity};
@@ -115,9 +115,15 @@ impl MetadataDirs {
             has_metadata(alone, settings)
                 && !(complete.dirs.contains(dir) && has_log(alone, settings))
         };
-        if found.dirs.iter().any(has_other_files) && complete.is_journal_damaged(settings) {
-            // Old copies are about to be overwritten, and a missing journal to be created. Neither may happen before a refusal.
-            found.examine_unless_used(data, settings)?;
+        let has_store = |dir: &PathBuf| !stores_in(&dir.join(METADATA)).is_empty();
+        let loses_last_store =
+            found.dirs.iter().any(has_store) && !complete.dirs.iter().any(has_store);
+        if found.dirs.iter().any(has_other_files)
+            && (loses_last_store || complete.is_journal_damaged(settings))
+        {
+            // Old copies are about to be overwritten, and a missing journal to be created. Neither may happen before a
+            // refusal: an export can still read the intact rows of a damaged store.
+            found.examine_unless_used(data, settings, &mut StoredFacts::default())?;
         }
         let mended = Once::new();
         let ends = |disk| {
@@ -154,9 +160,15 @@ impl MetadataDirs {
 
     /// Explains why the metadata has not opened. Unless all copies were examined, the next start reads another one.
     pub(super) fn failed(&self, error: &OpenError) -> Fatal {
-        if !matches!(error, OpenError::Damaged(_)) {
+        // The state machine refuses the rows of a newer release, which all copies have.
+        if !matches!(error, OpenError::Damaged(_) | OpenError::Machine(_)) {
             self.copies.leave_first();
         }
+        self.refusal(error)
+    }
+
+    /// The message for an error of the metadata, with the commands that continue.
+    pub(crate) fn refusal(&self, error: &OpenError) -> Fatal {
         damaged_metadata::refusal(error, &self.source, &self.restore_dir, &self.data)
     }
 

@@ -9,6 +9,7 @@ use cairn_store::MemoryStore;
 use cairn_world::real::{OsEntropy, RealDisk};
 
 use super::*;
+use crate::damaged_metadata::StoredFacts;
 use crate::data_dirs::METADATA;
 use crate::fast_dirs::{self, FastDirs};
 use crate::settings::{FastDirChoice, FastDirSettings};
@@ -64,7 +65,8 @@ fn add_journal(dir: &Path, store: &Directories) {
 
 /// Starts, after the check of `cairn doctor`, which must predict the outcome.
 fn start(dirs: &[PathBuf]) -> Result<Directories, String> {
-    let predicted = start_check::check(dirs, None).map_err(|error| error.to_string());
+    let predicted =
+        start_check::check(dirs, None, &StoredFacts::default()).map_err(|error| error.to_string());
     let opened = Directories::open(dirs, &OsEntropy).map_err(|error| error.to_string());
     assert_eq!(predicted.err().as_ref(), opened.as_ref().err());
     opened
@@ -90,7 +92,7 @@ fn every_file_that_repeats_ids_is_rebuilt_and_the_damaged_one_kept() {
         {
             let before = std::fs::read(&path).unwrap();
             harm(&path);
-            start_check::check(&store.paths, None).unwrap();
+            start_check::check(&store.paths, None, &StoredFacts::default()).unwrap();
             assert!(!kept_aside(&path), "the check changes nothing");
             assert_eq!(start(&store.paths).as_ref(), Ok(&store), "{path:?}");
             assert_eq!(std::fs::read(&path).unwrap(), before, "{path:?}");
@@ -219,7 +221,16 @@ fn a_copy_of_a_store_never_takes_the_directories_of_the_original() {
     store(&root.join("first"), 2);
     copy("first", "second");
     assert!(siblings_in("second").is_empty());
+    let missing = || crate::data_dirs::store_in(&dirs("second"));
+    assert_eq!(
+        missing(),
+        Some(crate::data_dirs::StoreIn::Server(Vec::new()))
+    );
     Directories::open(&dirs("second"), &OsEntropy).unwrap();
+    assert_eq!(
+        missing(),
+        Some(crate::data_dirs::StoreIn::Server(Vec::new()))
+    );
     assert_eq!(siblings_in("first"), dirs("first"));
     assert_eq!(siblings_in("second"), dirs("second"));
 

@@ -149,9 +149,8 @@ impl Stopped<'_> {
         if rollback.is_some() && store_dir == self.dir {
             assessment = assessment.without_later_files()?;
         }
-        let is_degraded = matches!(assessment.condition(), Condition::Degraded(_));
         let finding = match (damage_of(&assessment)?, rollback) {
-            (None | Some(Finding { loss: None, .. }), Some(rollback)) if !is_degraded => {
+            (None | Some(Finding { loss: None, .. }), Some(rollback)) => {
                 let (cause, loss) = (rollback.cause(), Some(assessment.loss_of_older_copy()?));
                 Some(Finding { cause, loss })
             }
@@ -218,7 +217,10 @@ fn damage_of(assessment: &Assessment) -> Result<Option<Finding>, OpenError> {
     };
     match assessment.condition() {
         Condition::Repairable(cause) if assessment.is_journal_damaged() => finding(cause, None),
-        Condition::Intact | Condition::Repairable(_) | Condition::Degraded(_) => Ok(None),
+        Condition::Intact | Condition::Repairable(_) => Ok(None),
+        Condition::Degraded(what) => Err(OpenError::Damaged(Box::new(
+            damaged_metadata::lost_table(what),
+        ))),
         Condition::Refused(damage) => match &damage.loss {
             Some(loss) if loss.has_cluster => finding(&damage.cause, Some(loss.clone())),
             _ => Err(OpenError::Damaged(Box::new(Damage {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use cairn_gateway::{Gateway, Settings};
 use cairn_keys::MasterKey;
 use cairn_metadata::planner::placement::DiskWeights;
-use cairn_metadata::raft::{Member, RaftHost, RaftSettings};
+use cairn_metadata::raft::{Member, OpenError, RaftHost, RaftSettings};
 use cairn_metadata::{Metadata, Planner, recorded_check};
 use cairn_model::DiskId;
 use cairn_rpc::quic::Role;
@@ -263,6 +263,18 @@ impl Parts {
             }
             self.clock.sleep(FAILURE_EVERY).await;
         }
+    }
+
+    /// Adds the commands that continue to the error of a server whose metadata has lost rows.
+    pub(super) async fn explain<T>(&self, outcome: Result<T, Fatal>) -> Result<T, Fatal> {
+        let Err(error) = outcome else {
+            return outcome;
+        };
+        let Some(damage) = self.metadata.host().lost_rows().await else {
+            return Err(error);
+        };
+        let refusal = self.dirs.refusal(&OpenError::Damaged(Box::new(damage)));
+        Err(Fatal(format!("{error}. {refusal}")))
     }
 
     /// The background work of the metadata leader.

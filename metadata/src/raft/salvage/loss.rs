@@ -2,13 +2,15 @@
 
 use bytes::Bytes;
 use cairn_state::keyspace::KeyKind as _;
+use cairn_state::keyspace::bucket::BucketKey;
 use cairn_state::keyspace::cluster::ClusterKey;
+use cairn_store::View;
 use cairn_wire::Codec as _;
 use cairn_wire::metadata::Entry;
 use cairn_wire::metadata::entry::Command;
 use cairn_world::WallMillis;
 use openraft::EntryPayload;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Base, Candidate, index_after};
 use crate::journal::Survey;
@@ -26,8 +28,10 @@ pub struct Loss {
     pub after_ms: WallMillis,
     /// How many entries of the log are missing. `None` if the end of the log is lost too.
     pub entries: Option<u64>,
-    /// Some keys whose changes are missing. Their entries can be read, but follow a lost one.
-    pub keys: BTreeSet<Bytes>,
+    /// Some keys whose changes are missing, with the ids of their buckets. Their entries can be read, but follow a lost one.
+    pub keys: BTreeSet<(u64, Bytes)>,
+    /// The names of these buckets, as far as the store has them.
+    pub buckets: BTreeMap<u64, String>,
     /// Whether the state includes the creation of the cluster. Otherwise a start would create a new one.
     pub has_cluster: bool,
 }
@@ -60,6 +64,7 @@ pub(super) fn read(
         // A log that ends before the state is an older one, and says nothing about later entries.
         entries: survey.log_end.and_then(|log_end| log_end.checked_sub(end)),
         keys: BTreeSet::new(),
+        buckets: BTreeMap::new(),
         has_cluster,
     };
     let mut is_alone = (best.position).map(|_| rebuild::is_only_voter(&best.membership, node_id));
@@ -95,27 +100,37 @@ pub(super) fn read(
 }
 
 impl Loss {
+    /// Looks up the names of the buckets. Their ids are never reused, so an older or damaged store will do.
+    pub(super) fn name_buckets(&mut self, view: &dyn View) {
+        let name = |id: u64| {
+            let row = view.get(&BucketKey(id).encode()).ok()??;
+            Some((id, BucketKey::decode_row(&row).ok()?.name))
+        };
+        self.buckets = self.keys.iter().filter_map(|(id, _)| name(*id)).collect();
+    }
+
     fn note_kept(&mut self, entry: &Entry) {
         self.after_ms = self.after_ms.max(entry.stamp_ms);
         self.has_cluster |= matches!(entry.command, Some(Command::InitCluster(_)));
     }
 
     fn note_dropped(&mut self, entry: Entry) {
-        let keys = match entry.command {
-            Some(Command::PutObject(put)) => vec![put.key],
-            Some(Command::CopyObject(copy)) => vec![copy.key],
-            Some(Command::CompleteUpload(upload)) => vec![upload.key],
+        let (bucket, keys) = match entry.command {
+            Some(Command::PutObject(put)) => (put.bucket, vec![put.key]),
+            Some(Command::CopyObject(copy)) => (copy.bucket, vec![copy.key]),
+            Some(Command::CompleteUpload(upload)) => (upload.bucket, vec![upload.key]),
             Some(Command::DeleteObjects(delete)) => {
-                delete.items.into_iter().map(|item| item.key).collect()
+                let keys = delete.items.into_iter().map(|item| item.key);
+                (delete.bucket, keys.collect())
             }
-            _ => Vec::new(),
+            _ => return,
         };
         let room = KEYS_MAX.saturating_sub(self.keys.len());
         // A slice would keep the whole read buffer in memory.
         let copies = keys
             .iter()
             .take(room)
-            .map(|key| Bytes::copy_from_slice(key));
+            .map(|key| (bucket, Bytes::copy_from_slice(key)));
         self.keys.extend(copies);
     }
 }
