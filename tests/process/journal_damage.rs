@@ -1,7 +1,7 @@
 //! The journal of a stopped server is damaged. All acknowledged writes must exist, or the server must refuse to start and
 //! name the command that continues. The crates sweep over all blocks; these tests show that the parts are connected.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -11,7 +11,7 @@ use cairn_tests::content::{Content, Piece};
 use cairn_tests::oracle::{Answer, Observation, Oracle};
 use cairn_tests::random::{self, Random};
 use cairn_tests::s3::{self, make_bucket, must_put};
-use cairn_tests::server::Site;
+use cairn_tests::server::{Server, Site};
 use cairn_tests::skip::long_run;
 use cairn_tests::tools::must_run;
 use cairn_tests::{binary, damage};
@@ -164,6 +164,79 @@ fn a_truncated_journal_is_salvaged_with_the_command_that_the_start_and_doctor_na
     assert!(is_done, "{said}");
     put_and_stop(&site, "three");
     must_have(&site, &["one", "three"]);
+}
+
+/// Writes versions of a key. Returns their IDs.
+fn write_versions(server: &Server<'_>, count: u8) -> BTreeSet<String> {
+    let write = |number| {
+        let put = s3::send_when_available(
+            &server.client,
+            &s3::put(&format!("{BUCKET}/key"), vec![number]),
+        );
+        put.header("x-amz-version-id")
+            .expect("it has an ID")
+            .to_owned()
+    };
+    (0..count).map(write).collect()
+}
+
+/// The positions of the changes of the bucket after a position.
+fn positions(server: &Server<'_>, after: Option<&str>) -> Vec<String> {
+    let mut call = Call::new("GET", "v1/changes").query("bucket", BUCKET);
+    if let Some(after) = after {
+        call = call.query("after", after);
+    }
+    let lines = s3::send_when_available(&server.client, &call).text();
+    let position = |line: &str| {
+        let change: serde_json::Value = serde_json::from_str(line).ok()?;
+        // A line without a bucket only moves the position.
+        change.get("bucket")?;
+        Some(change.get("position")?.as_str()?.to_owned())
+    };
+    lines.lines().filter_map(position).collect()
+}
+
+#[test]
+fn a_salvage_names_the_lost_keys_and_never_uses_their_ids_again() {
+    let site = Site::new(1);
+    let metadata = site.directories[0].join("metadata");
+    let (store, older) = (metadata.join("gen-1"), site.home().join("older"));
+    let server = site.start();
+    make_bucket(&server.client, BUCKET);
+    let enabled = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
+    let enable = s3::put(BUCKET, enabled.into()).query("versioning", "");
+    assert_eq!(s3::send_when_available(&server.client, &enable).status, 200);
+    write_versions(&server, 1);
+    let kept = positions(&server, None);
+    server.stop();
+    copy(&store, &older);
+    let segment = metadata.join("journal/segment-000001");
+    let kept_blocks = damage::blocks_with_data(&segment).len() as u64;
+    let server = site.start();
+    let lost_ids = write_versions(&server, 40);
+    let lost_positions = positions(&server, kept.last().map(String::as_str));
+    assert_eq!(lost_positions.len(), 40);
+    server.stop();
+    // As after a crash, only the journal has these writes, and it loses the entries before them.
+    std::fs::remove_dir_all(&store).unwrap();
+    copy(&older, &store);
+    (1..6).for_each(|block| zero_block(&site.directories[0], kept_blocks + block));
+    let (is_done, said) = run(&["restore"], &site.directories);
+    assert!(
+        is_done && said.contains("in the bucket judged is among the lost ones: \"key\""),
+        "{said}"
+    );
+
+    let server = site.start();
+    assert_eq!(positions(&server, None), kept);
+    assert!(write_versions(&server, 60).is_disjoint(&lost_ids));
+    let new_positions = positions(&server, kept.last().map(String::as_str));
+    assert_eq!(new_positions.len(), 60);
+    assert!(
+        new_positions
+            .iter()
+            .all(|position| !lost_positions.contains(position))
+    );
 }
 
 /// Writes and deletes small and large objects, and kills the server.

@@ -19,6 +19,7 @@ mod compression;
 mod contents;
 mod counters;
 mod digests_and_leases;
+mod export;
 mod growth;
 mod life;
 mod offered;

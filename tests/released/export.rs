@@ -1,0 +1,124 @@
+//! `cairn export` reads the directories of every feature level without a server having converted them.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use cairn_compat_suite::{Call, xml};
+use cairn_tests::server::Site;
+use cairn_tests::{binary, s3};
+
+use crate::release;
+use crate::versions::send;
+
+fn entries(folder: &Path) -> Vec<PathBuf> {
+    let entries = folder.read_dir().into_iter().flatten().flatten();
+    let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+    paths.sort();
+    paths
+}
+
+fn count_files(path: &Path) -> usize {
+    let below = entries(path).into_iter().map(|entry| count_files(&entry));
+    usize::from(path.is_file()) + below.sum::<usize>()
+}
+
+/// The lines in the lists of an export, which name the objects that have another file or none.
+fn listed(folder: &Path) -> Vec<serde_json::Value> {
+    let lists = entries(&folder.join("_cairn-export")).into_iter();
+    let text: String = lists
+        .filter_map(|list| std::fs::read_to_string(list).ok())
+        .collect();
+    text.lines()
+        .filter_map(|line| serde_json::from_str(line).ok())
+        .collect()
+}
+
+/// Exports an archive, and compares the files with the objects that a server then has.
+fn exports(archive: &str) {
+    let mut site = Site::new(0);
+    release::unpack(&format!("../{archive}"), site.home());
+    site.directories = entries(site.home());
+    site.directories.retain(|dir| dir.join("shards").is_dir());
+    let folder = site.home().join("exported");
+    let mut export = Command::new(binary::cairn());
+    let output = export
+        .arg("export")
+        .args(&site.directories)
+        .arg("--to")
+        .arg(&folder)
+        .output();
+    let output = output.expect("the program starts");
+    let said = String::from_utf8_lossy(&output.stderr);
+    let listed = listed(&folder);
+
+    let server = site.start();
+    let buckets = send(&server.client, &Call::new("GET", "/"), 200).text();
+    let buckets = xml::parse(&buckets).expect("the listing is valid");
+    let mut compared = 0;
+    for bucket in buckets
+        .texts("Buckets/Bucket/Name")
+        .iter()
+        .map(String::as_str)
+    {
+        let mut files = 0;
+        for object in s3::list_all(&server.client, bucket, 1_000).expect("the listing is valid") {
+            let name = format!("{bucket}/{}", object.key);
+            let got = s3::send_when_available(&server.client, &Call::new("GET", &name));
+            let text =
+                |line: &serde_json::Value, field: &str| Some(line.get(field)?.as_str()?.to_owned());
+            let line = listed.iter().find(|line| {
+                text(line, "bucket").as_deref() == Some(bucket)
+                    && text(line, "key").as_ref() == Some(&object.key)
+            });
+            let other_name = line.and_then(|line| text(line, "file"));
+            let file = folder.join(other_name.as_ref().unwrap_or(&name));
+            // Only its client has the key of such an object.
+            if got.status == 400 {
+                assert!(line.is_some() && !file.exists(), "{archive}: {name}");
+            } else if !(file.is_dir() && got.body.is_empty()) {
+                assert!(
+                    std::fs::read(&file).is_ok_and(|bytes| bytes == got.body),
+                    "{archive}: {name}: {said}"
+                );
+                files += usize::from(file.starts_with(folder.join(bucket)));
+                compared += 1;
+            }
+        }
+        assert_eq!(
+            count_files(&folder.join(bucket)),
+            files,
+            "{archive}: {bucket}"
+        );
+    }
+    assert!(
+        compared > 0 && !said.contains("may be missing"),
+        "{archive}: {said}"
+    );
+    assert_eq!(
+        output.status.success(),
+        listed.is_empty(),
+        "{archive}: {said}"
+    );
+}
+
+#[test]
+fn the_first_release_is_exported() {
+    exports("2e85582/one-directory-killed.tar.gz");
+}
+
+#[test]
+#[ignore = "long: starts a server on each archive; the_first_release_is_exported checks the oldest"]
+fn every_feature_level_is_exported() {
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("released");
+    let archives = entries(&released)
+        .into_iter()
+        .flat_map(|folder| entries(&folder));
+    let names =
+        archives.filter_map(|path| Some(path.strip_prefix(&released).ok()?.to_str()?.to_owned()));
+    // The archive of a cluster needs its own network to start.
+    let names: Vec<String> = names
+        .filter(|name| name.ends_with(".tar.gz") && !name.contains("cluster"))
+        .collect();
+    assert!(names.len() > 20, "{names:?}");
+    names.iter().for_each(|name| exports(name));
+}
