@@ -360,11 +360,15 @@ fn judge<D: Ord>(
     domain: impl Fn(DiskId) -> Option<D>,
 ) -> Judged {
     let disks: BTreeSet<DiskId> = table.rows().iter().flat_map(PartitionRow::disks).collect();
-    let domains = |counts: fn(Option<&Room>) -> bool| {
+    let domains_among = |disks: &BTreeSet<DiskId>, counts: fn(Option<&Room>) -> bool| {
         let chosen = disks.iter().filter(|disk| counts(rooms.get(disk)));
         let domains: BTreeSet<D> = chosen.filter_map(|disk| domain(*disk)).collect();
         domains.len()
     };
+    // Uploads do not need the disk that a slot is leaving.
+    let slots = table.rows().iter().flat_map(|row| &row.slots);
+    let written: BTreeSet<DiskId> = slots.map(|slot| slot.write_disk()).collect();
+    let domains = |counts: fn(Option<&Room>) -> bool| domains_among(&written, counts);
     // The unavailable failure domains may all hold shards of the same chunk, so their number
     // counts, whatever the size of the cluster.
     let spare = coding.shards() - coding.ack_shards();
@@ -377,14 +381,16 @@ fn judge<D: Ord>(
         enough(writable + spare, needed)
     };
     let is_readable = |row: &PartitionRow| {
-        let slots = row.slots.iter();
-        slots
+        let slots = || row.slots.iter();
+        // If every disk that is gone has a replacement, there is nothing to wait for. The leader reports lost data.
+        slots()
             .filter(|slot| rooms.contains_key(&slot.current))
             .count()
             >= coding.data()
+            || slots().all(|slot| rooms.contains_key(&slot.write_disk()))
     };
     Judged {
-        reads: enough(domains(|room| room.is_some()), coding.data()),
+        reads: enough(domains_among(&disks, |room| room.is_some()), coding.data()),
         reads_everything: table.rows().iter().all(is_readable),
         writes,
     }

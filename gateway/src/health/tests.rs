@@ -229,3 +229,26 @@ async fn no_majority_is_called_lost_while_the_metadata_answers() {
     assert!(got.text().contains("too few disks"), "{}", got.text());
     assert!(!got.text().contains("m2:9100"));
 }
+
+#[test]
+fn writes_are_ready_once_every_slot_of_a_lost_disk_has_its_next_disk() {
+    let id = |name: u8| DiskId([name; 16]);
+    let judged = |next: [Option<u8>; 2]| {
+        let slot = |(current, next): (u8, Option<u8>)| {
+            let mut slot = cairn_placement::Slot::at(id(current));
+            slot.next = next.map(id);
+            slot
+        };
+        let row = PartitionRow {
+            epoch: 1,
+            slots: [1, 2].into_iter().zip(next).map(slot).collect(),
+        };
+        let table = PartitionTable::new(1, 1, vec![row; 2]).unwrap();
+        let rooms = [3, 4].map(|name| (id(name), Room::Free));
+        judge(&table, Coding::new(1, 1).unwrap(), &rooms.into(), Some)
+    };
+    let half = judged([Some(3), None]);
+    assert!(half.writes.is_err() && !half.reads_everything);
+    let both = judged([Some(3), Some(4)]);
+    assert!(both.writes.is_ok() && both.reads_everything);
+}
