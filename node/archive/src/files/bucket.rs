@@ -1,0 +1,326 @@
+//! A target in a bucket of any S3 store. Every request may be repeated, because a name always gets the same content.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::{Bytes, BytesMut};
+use cairn_digest::Md5;
+use cairn_remote::Secret;
+use cairn_remote::body::Incoming;
+use cairn_remote::s3::{Address, Answer, Ask, Call, Payload, Store, answer};
+use cairn_s3::client;
+use cairn_s3::sigv4::SecretKey;
+use cairn_world::{Clock, lock};
+use futures_util::StreamExt as _;
+use http::{HeaderValue, Method, StatusCode};
+
+use super::{Files, Listed, Page};
+use crate::error::Read;
+use crate::tasks::joined;
+use crate::{ArchiveError, BucketTarget, ErrorKind, Fault};
+
+/// For how long a request is repeated, once the store has answered. Before that, a wrong address must fail quickly.
+const PATIENCE: Duration = Duration::from_secs(180);
+const FIRST_PAUSE: Duration = Duration::from_millis(250);
+const PAUSE_MAX: Duration = Duration::from_secs(40);
+/// An attempt fails if neither a slice of its body is sent nor its response arrives for this long.
+const STALL: Duration = Duration::from_secs(60);
+const SLICE_LEN: usize = 128 << 10;
+
+#[derive(Debug)]
+pub(crate) struct Bucket {
+    target: BucketTarget,
+    store: Store,
+    clock: Arc<dyn Clock>,
+    has_answered: AtomicBool,
+    patience: Mutex<Duration>,
+}
+
+#[derive(Clone, Copy)]
+enum Request<'a> {
+    List(&'a [(&'static str, String)]),
+    Head,
+    Get { offset: u64, len: usize },
+    Put { bytes: &'a Bytes, md5: &'a str },
+    Delete,
+}
+
+/// Whether the same request can succeed later.
+fn is_temporary(answer: &Answer) -> bool {
+    match answer.status {
+        StatusCode::NOT_IMPLEMENTED | StatusCode::INSUFFICIENT_STORAGE => false,
+        StatusCode::REQUEST_TIMEOUT | StatusCode::CONFLICT | StatusCode::TOO_MANY_REQUESTS => true,
+        StatusCode::BAD_REQUEST => {
+            let error = client::describe_error(&answer.body);
+            let codes = ["RequestTimeout", "BadDigest", "IncompleteBody"];
+            codes.iter().any(|code| error.starts_with(code))
+        }
+        status => status.is_server_error(),
+    }
+}
+
+fn describe(answer: &Answer) -> String {
+    let (status, error) = (answer.status.as_u16(), client::describe_error(&answer.body));
+    let error = error.replace(char::is_control, " ");
+    let text = format!("the store answered with the status {status}. {error}");
+    text.trim_end_matches(['.', ' ']).to_owned()
+}
+
+impl Bucket {
+    /// Only the operator names targets, so private addresses are allowed.
+    pub(crate) fn new(
+        target: &BucketTarget,
+        secret: &Secret,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Self, ArchiveError> {
+        let address = Address {
+            url: &target.endpoint,
+            region: &target.region,
+            access_key: &target.access_key,
+            thumbprints: &target.certificates()?,
+        };
+        let secret = SecretKey::new(secret.as_str());
+        let store = Store::new(address, secret, true, Arc::clone(&clock));
+        Ok(Self {
+            store: store.map_err(|_| ArchiveError::invalid(target, "this is not a valid URL"))?,
+            target: target.clone(),
+            clock,
+            has_answered: AtomicBool::new(false),
+            patience: Mutex::new(PATIENCE),
+        })
+    }
+
+    fn error(&self, kind: ErrorKind, name: &str, why: &str) -> ArchiveError {
+        let url = format!("{}/{name}", self.target);
+        ArchiveError::new(kind, url.trim_end_matches('/'), why)
+    }
+
+    fn refusal(&self, name: &str, answer: &Answer) -> ArchiveError {
+        let error = self.error(ErrorKind::Refused, name, &describe(answer));
+        match answer.status.as_u16() {
+            301 | 307 | 400 => error.and("Check the URL and --region"),
+            401 | 403 => error.and(
+                "Check CAIRN_TARGET_ACCESS_KEY, CAIRN_TARGET_SECRET_KEY and the permissions of that key",
+            ),
+            404 => error.and("The bucket must exist"),
+            _ => error,
+        }
+    }
+
+    /// Repeats a request until its answer is final.
+    async fn send(&self, name: &str, request: Request<'_>) -> Result<Answer, ArchiveError> {
+        let (mut first_failure, mut pause) = (None, FIRST_PAUSE);
+        loop {
+            let (why, told) = match self.attempt(name, request).await {
+                Ok(answer) if !is_temporary(&answer) => {
+                    self.has_answered.store(true, Ordering::Relaxed);
+                    return Ok(answer);
+                }
+                Ok(answer) => (describe(&answer), answer.retry_after(self.clock.wall())),
+                Err(why) => (why, None),
+            };
+            let now = self.clock.monotonic();
+            let patience = if self.has_answered.load(Ordering::Relaxed) {
+                *lock(&self.patience)
+            } else {
+                FIRST_PAUSE
+            };
+            if now - *first_failure.get_or_insert(now) >= patience {
+                return Err(self.error(ErrorKind::Unavailable, name, &why));
+            }
+            let wait = pause.max(told.unwrap_or_default());
+            self.clock.sleep(wait.min(PAUSE_MAX)).await;
+            pause = PAUSE_MAX.min(2 * pause);
+        }
+    }
+
+    async fn attempt(&self, name: &str, request: Request<'_>) -> Result<Answer, String> {
+        let has_moved = Arc::new(AtomicBool::new(false));
+        let mut call = Call {
+            bucket: self.target.bucket.clone(),
+            key: Some(self.target.key(name)),
+            ..Call::default()
+        };
+        match request {
+            Request::Get { offset, len } => return self.get(name, offset, len).await,
+            Request::List(query) => (call.key, call.query) = (None, query.to_vec()),
+            Request::Head => call.method = Method::HEAD,
+            Request::Delete => call.method = Method::DELETE,
+            Request::Put { bytes, md5 } => {
+                let md5 = HeaderValue::try_from(md5).map_err(|error| error.to_string())?;
+                call.headers.insert("content-md5", md5);
+                (call.method, call.payload) = (Method::PUT, in_slices(bytes, &has_moved));
+            }
+        }
+        let mut answer = self.store.call(call);
+        loop {
+            tokio::select! {
+                answer = &mut answer => return answer,
+                () = self.clock.sleep(STALL) => {}
+            }
+            if !has_moved.swap(false, Ordering::Relaxed) {
+                return Err("it does not answer".to_owned());
+            }
+        }
+    }
+
+    async fn get(&self, name: &str, offset: u64, len: usize) -> Result<Answer, String> {
+        let key = self.target.key(name);
+        let range = format!("bytes={offset}-{}", offset + len.max(1) as u64 - 1);
+        let ask = Ask {
+            bucket: &self.target.bucket,
+            key: Some(&key),
+            headers: &[("range", &range)],
+            ..Ask::default()
+        };
+        let response = self.store.answer(ask).await;
+        let (head, body) = response.map_err(|e| e.message().to_owned())?.into_parts();
+        let limit = if head.status.is_success() {
+            len
+        } else {
+            SLICE_LEN
+        };
+        let announced = answer::length(&head.headers).and_then(|len| usize::try_from(len).ok());
+        let mut bytes = BytesMut::with_capacity(announced.unwrap_or(0).min(limit));
+        let mut body = Incoming::new(body, Arc::clone(&self.clock));
+        let broken = |_| "its response broke off or was too slow".to_owned();
+        while bytes.len() <= limit
+            && let Some(frame) = body.frame().await.map_err(broken)?
+        {
+            bytes.extend_from_slice(&frame);
+        }
+        bytes.truncate(limit);
+        Ok(Answer {
+            status: head.status,
+            headers: head.headers,
+            body: bytes.freeze(),
+        })
+    }
+
+    /// Returns a page of the keys that begin with `start`, and the token of the next page.
+    async fn page(
+        &self,
+        start: &str,
+        option: Option<(&'static str, String)>,
+    ) -> Result<(client::Page, Option<String>), ArchiveError> {
+        let mut query = vec![
+            ("encoding-type", "url".to_owned()),
+            ("list-type", "2".to_owned()),
+            ("prefix", self.target.key(start)),
+        ];
+        query.extend(option);
+        // Some stores refuse a parameter without a value.
+        query.retain(|(_, value)| !value.is_empty());
+        let answer = self.send("", Request::List(&query)).await?;
+        if !answer.status.is_success() {
+            return Err(self.refusal("", &answer));
+        }
+        let page = client::parse_page(&answer.body);
+        let page = page.map_err(|e| self.error(ErrorKind::Unavailable, "", e.message()))?;
+        Ok((page, client::continuation_token(&answer.body)))
+    }
+
+    fn name_of<'k>(&self, key: &'k str) -> Option<&'k str> {
+        key.strip_prefix(&self.target.key(""))
+    }
+}
+
+/// A body that sets a flag whenever the connection takes a slice of it.
+fn in_slices(bytes: &Bytes, has_moved: &Arc<AtomicBool>) -> Payload {
+    if bytes.len() <= SLICE_LEN {
+        return Payload::Whole(bytes.clone());
+    }
+    let (mut rest, has_moved) = (bytes.clone(), Arc::clone(has_moved));
+    let slices = std::iter::from_fn(move || {
+        has_moved.store(true, Ordering::Relaxed);
+        (!rest.is_empty()).then(|| Ok(rest.split_to(rest.len().min(SLICE_LEN))))
+    });
+    Payload::Stream(
+        bytes.len() as u64,
+        futures_util::stream::iter(slices).boxed(),
+    )
+}
+
+#[async_trait]
+impl Files for Bucket {
+    fn set_patience(&self, patience: Duration) {
+        *lock(&self.patience) = patience;
+    }
+
+    async fn top(&self) -> Result<Vec<String>, ArchiveError> {
+        let (page, _) = self.page("", Some(("delimiter", "/".to_owned()))).await?;
+        let keys = page.versions.iter().map(|object| &object.key);
+        let names = keys
+            .chain(&page.common_prefixes)
+            .filter_map(|key| self.name_of(key));
+        let names = names.map(|name| name.trim_end_matches('/').to_owned());
+        Ok(names.filter(|name| !name.is_empty()).collect())
+    }
+
+    async fn list(&self, folder: &str, from: Option<String>) -> Result<Page, ArchiveError> {
+        let token = from.clone().map(|token| ("continuation-token", token));
+        let (page, next) = self.page(&format!("{folder}/"), token).await?;
+        let next = next.filter(|token| page.is_truncated && !token.is_empty());
+        if page.is_truncated && (next.is_none() || next == from) {
+            let why = "the store does not continue its listings";
+            return Err(self.error(ErrorKind::Refused, folder, why));
+        }
+        let files = page.versions.iter().filter_map(|object| {
+            Some(Listed {
+                name: self.name_of(&object.key)?.to_owned(),
+                len: object.length,
+                modified_ms: object.modified.millis(),
+            })
+        });
+        let files = files.collect();
+        Ok(Page { files, next })
+    }
+
+    async fn length(&self, name: &str) -> Result<Option<u64>, ArchiveError> {
+        let answer = self.send(name, Request::Head).await?;
+        match answer.status {
+            StatusCode::OK => Ok(Some(answer::length(&answer.headers).unwrap_or(0))),
+            StatusCode::NOT_FOUND => Ok(None),
+            _ => Err(self.refusal(name, &answer)),
+        }
+    }
+
+    async fn read(&self, name: &str, offset: u64, len: usize) -> Read<BytesMut> {
+        let answer = self.send(name, Request::Get { offset, len }).await?;
+        match answer.status {
+            StatusCode::OK if offset > 0 => {
+                Err(self.error(ErrorKind::Refused, name, "the store ignores ranges"))
+            }
+            StatusCode::OK | StatusCode::PARTIAL_CONTENT => Ok(Ok(answer.body.into())),
+            StatusCode::RANGE_NOT_SATISFIABLE => Ok(Ok(BytesMut::new())),
+            StatusCode::NOT_FOUND => Ok(Err(Fault::Missing)),
+            _ => Err(self.refusal(name, &answer)),
+        }
+    }
+
+    /// A bucket with Object Lock requires the MD5.
+    async fn write(&self, name: &str, bytes: Bytes) -> Result<(), ArchiveError> {
+        let hashed = bytes.clone();
+        let md5 = joined(tokio::task::spawn_blocking(move || Md5::of(hashed)).await)?;
+        let (bytes, md5) = (&bytes, &STANDARD.encode(md5));
+        let answer = self.send(name, Request::Put { bytes, md5 }).await?;
+        if answer.status.is_success() {
+            Ok(())
+        } else {
+            Err(self.refusal(name, &answer))
+        }
+    }
+
+    async fn remove(&self, name: &str) -> Result<(), ArchiveError> {
+        let answer = self.send(name, Request::Delete).await?;
+        if answer.status.is_success() || answer.status == StatusCode::NOT_FOUND {
+            Ok(())
+        } else {
+            Err(self.refusal(name, &answer))
+        }
+    }
+}
