@@ -1,0 +1,157 @@
+//! What all steps of one command share: the target, its keys, and the damage that the steps have met.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use cairn_model::format_version;
+use cairn_world::{Clock, Entropy, lock};
+
+use crate::error::Read;
+use crate::files::{Files, Listing};
+use crate::sealed::{Keys, Unopened};
+use crate::tasks::Each;
+use crate::tuning::{self, Tuning};
+use crate::{ArchiveError, Connection, ErrorKind, Fault, Target, TargetId, names};
+
+/// The longest content of a sealed file, also after decompression.
+pub(crate) const CONTENT_LEN_MAX: usize = 32 << 20;
+
+/// Which copies of a manifest or a piece are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Copies {
+    /// The second copy only if the first one is unusable.
+    AsNeeded,
+    Both,
+}
+
+/// The damaged and missing files, by their paths or URLs.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    pub(crate) files: BTreeMap<String, Fault>,
+    pub(crate) has_more: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Context {
+    pub(crate) target: Target,
+    pub(crate) id: TargetId,
+    pub(crate) files: Arc<dyn Files>,
+    pub(crate) keys: Keys,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) entropy: Arc<dyn Entropy>,
+    pub(crate) tuning: Tuning,
+    findings: Arc<Mutex<Findings>>,
+}
+
+impl Context {
+    /// The ID of the target is not known yet. Sealed files can be read without it.
+    pub(crate) fn new(connection: &Connection, files: Arc<dyn Files>, tuning: Tuning) -> Arc<Self> {
+        Arc::new(Self {
+            target: connection.target.clone(),
+            id: TargetId([0; 16]),
+            files,
+            keys: Keys::new(&connection.master_key),
+            clock: Arc::clone(&connection.clock),
+            entropy: Arc::clone(&connection.entropy),
+            tuning,
+            findings: Arc::default(),
+        })
+    }
+
+    /// A context without findings, for the files of the target `id`.
+    pub(crate) fn fresh(&self, id: TargetId) -> Arc<Self> {
+        Arc::new(Self {
+            id,
+            findings: Arc::default(),
+            ..self.clone()
+        })
+    }
+
+    /// The path or URL of a file.
+    pub(crate) fn path(&self, name: &str) -> String {
+        format!("{}/{name}", self.target)
+    }
+
+    pub(crate) fn error(&self, kind: ErrorKind, why: impl Display) -> ArchiveError {
+        ArchiveError::new(kind, &self.target, why)
+    }
+
+    pub(crate) fn damage(&self, name: &str, why: impl Display) -> ArchiveError {
+        ArchiveError::new(ErrorKind::Damaged, self.path(name), why)
+    }
+
+    pub(crate) fn note(&self, name: &str, fault: Fault) {
+        let (path, mut findings) = (self.path(name), lock(&self.findings));
+        if findings.files.len() < tuning::NAMED_FILES {
+            findings.files.insert(path, fault);
+        } else if !findings.files.contains_key(&path) {
+            findings.has_more = true;
+        }
+    }
+
+    pub(crate) fn take_findings(&self) -> Findings {
+        std::mem::take(&mut *lock(&self.findings))
+    }
+
+    pub(crate) fn list(&self, folder: &'static str) -> Listing {
+        Listing::new(&self.files, folder)
+    }
+
+    pub(crate) fn seal(&self, name: &str, plain: &[u8]) -> Result<Bytes, ArchiveError> {
+        self.keys.seal(name, plain, self.entropy.as_ref())
+    }
+
+    /// Reads a sealed file, and notes its fault.
+    pub(crate) async fn read_sealed(&self, name: &str) -> Read<Bytes> {
+        let file = self.files.read(name, 0, CONTENT_LEN_MAX).await?;
+        let fault = match file.map(|file| self.keys.open(name, file)) {
+            Ok(Ok(plain)) => return Ok(Ok(plain)),
+            Err(fault) => fault,
+            Ok(Err(Unopened::Damaged)) => Fault::Damaged,
+            Ok(Err(Unopened::WrongKey)) => {
+                let why = "its backups were written with another master key. Only the master key of the store that wrote them can read them";
+                return Err(self.error(ErrorKind::WrongKey, why));
+            }
+            Ok(Err(Unopened::Version(version))) => {
+                let own = format_version::BACKUP;
+                let why = format!(
+                    "it has version {version} of the backup format, and this release reads version {own}. Use a newer release of Cairn"
+                );
+                return Err(ArchiveError::new(
+                    ErrorKind::NewerFormat,
+                    self.path(name),
+                    why,
+                ));
+            }
+        };
+        self.note(name, fault);
+        Ok(Err(fault))
+    }
+
+    /// Reads a manifest or a piece.
+    pub(crate) async fn read_copies(
+        &self,
+        stem: &str,
+        copies: Copies,
+    ) -> Result<Bytes, ArchiveError> {
+        let [first, second] = names::copies(stem);
+        let mut plain = self.read_sealed(&first).await?;
+        if plain.is_err() || copies == Copies::Both {
+            plain = plain.or(self.read_sealed(&second).await?);
+        }
+        plain.map_err(|_| self.damage(stem, "both copies (.1 and .2) are damaged or missing"))
+    }
+
+    /// Removes files, in any order.
+    pub(crate) async fn remove_all(&self, names: Vec<String>) -> Result<(), ArchiveError> {
+        let files = Arc::clone(&self.files);
+        let mut removals = Each::new(names, tuning::REQUESTS, move |name: String| {
+            let files = Arc::clone(&files);
+            async move { files.remove(&name).await }
+        });
+        while removals.next().await?.is_some() {}
+        Ok(())
+    }
+}

@@ -1,0 +1,82 @@
+//! The packs that exist. A run numbers its packs consecutively, so a set needs about half a byte for each pack.
+
+use std::collections::BTreeMap;
+
+use crate::context::Context;
+use crate::names::{FileId, FileKind};
+use crate::{ArchiveError, BackupId};
+
+/// The packs in a [`Block`].
+pub(crate) const BLOCK_LEN: usize = u64::BITS as usize;
+
+/// Consecutive packs of one run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Block {
+    run: BackupId,
+    number: u32,
+}
+
+impl Block {
+    /// The block of a pack, and the position of the pack in it.
+    pub(crate) fn of(pack: FileId) -> (Self, usize) {
+        let (run, number) = (pack.run, pack.sequence / u64::BITS);
+        (Self { run, number }, pack.sequence as usize % BLOCK_LEN)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct PackSet(BTreeMap<Block, u64>);
+
+impl PackSet {
+    pub(crate) fn insert(&mut self, pack: FileId) {
+        let (block, at) = Block::of(pack);
+        *self.0.entry(block).or_default() |= 1 << at;
+    }
+
+    pub(crate) fn contains(&self, pack: FileId) -> bool {
+        let (block, at) = Block::of(pack);
+        self.0.get(&block).is_some_and(|bits| bits >> at & 1 == 1)
+    }
+
+    /// Divides the set into at least one part, each with a limited number of blocks.
+    pub(crate) fn split(mut self, blocks: usize) -> Vec<Self> {
+        let mut parts = Vec::new();
+        while let Some(block) = self.0.keys().nth(blocks).copied() {
+            let rest = Self(self.0.split_off(&block));
+            parts.push(std::mem::replace(&mut self, rest));
+        }
+        parts.push(self);
+        parts
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Inventory {
+    pub(crate) present: PackSet,
+    /// The packs that do not have the length in their names. Some of their chunks may be readable.
+    wrong_length: PackSet,
+}
+
+impl Inventory {
+    pub(crate) async fn load(context: &Context) -> Result<Self, ArchiveError> {
+        let mut inventory = Self::default();
+        let mut listing = context.list(FileKind::Pack.folder());
+        while let Some(page) = listing.next().await? {
+            for file in page {
+                let Some(pack) = FileId::of_name(&file.name, FileKind::Pack) else {
+                    continue;
+                };
+                inventory.present.insert(pack);
+                if file.len != u64::from(pack.len) {
+                    inventory.wrong_length.insert(pack);
+                }
+            }
+        }
+        Ok(inventory)
+    }
+
+    /// Whether a pack exists and has the right length.
+    pub(crate) fn is_whole(&self, pack: FileId) -> bool {
+        self.present.contains(pack) && !self.wrong_length.contains(pack)
+    }
+}

@@ -1,0 +1,72 @@
+//! The sizes of files, buffers and windows. Readers do not depend on the sizes that a writer has used.
+
+use std::time::Duration;
+
+const KIB: usize = 1 << 10;
+const MIB: usize = 1 << 20;
+
+/// Requests that one step sends at the same time.
+pub(crate) const REQUESTS: usize = 16;
+/// Index files of which one step holds pages at the same time.
+pub(crate) const INDEX_READS: usize = 4;
+/// Pieces of rows that are read or written at the same time.
+pub(crate) const PIECES: usize = 8;
+/// The longest read from a pack, unless a single chunk is longer.
+pub(crate) const READ_LEN: u32 = 2 << 20;
+/// The longest unneeded range that a read from a pack includes, to save a request.
+pub(crate) const READ_SKIP: u32 = 64 << 10;
+/// The bytes of chunks that are read ahead.
+pub(crate) const READ_AHEAD: usize = 16 * MIB;
+/// The bytes of the chunks in one batch of the writer.
+pub(crate) const BATCH_BYTES: u64 = 1 << 30;
+/// The most bytes of packs that an interruption can leave without index entries.
+pub(crate) const UNINDEXED_MAX: u64 = 4 << 30;
+/// The time after which a slow run first writes its index.
+pub(crate) const FIRST_CHECKPOINT: Duration = Duration::from_secs(5);
+/// The gaps that a manifest lists.
+pub(crate) const LISTED_GAPS: usize = 1_000;
+/// The damaged files that a report names.
+pub(crate) const NAMED_FILES: usize = 1_000;
+
+/// The sizes that tests reduce.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Tuning {
+    /// The length of a pack, unless a single chunk is longer.
+    pub(crate) pack_len: usize,
+    /// The bytes of packs that are uploaded at the same time.
+    pub(crate) upload_len: usize,
+    pub(crate) index_page_len: usize,
+    pub(crate) index_file_len: usize,
+    /// A backup compacts the index if it has the files of more runs than this.
+    pub(crate) index_runs: usize,
+    /// The usual length of a piece of rows. The shortest has about a quarter of it, and the longest four times as much.
+    pub(crate) piece_len: usize,
+    pub(crate) pieces_per_list: usize,
+    /// The chunks in one batch of the writer. A window spans several batches, so that most of its reads are sequential.
+    pub(crate) batch: usize,
+    /// The chunks that are looked up together.
+    pub(crate) window: usize,
+    /// The chunks that one search of all packs looks for, and the entries that one step of a compaction sorts.
+    pub(crate) long_window: usize,
+    /// The blocks of 64 packs that one pass of a prune counts.
+    pub(crate) blocks_per_pass: usize,
+    /// The pieces that one pass of a prune marks.
+    pub(crate) pieces_per_pass: usize,
+}
+
+impl Tuning {
+    pub(crate) const DEFAULT: Self = Self {
+        pack_len: 8 * MIB,
+        upload_len: 32 * MIB,
+        index_page_len: 32 * KIB,
+        index_file_len: 2 * MIB,
+        index_runs: 12,
+        piece_len: 256 * KIB,
+        pieces_per_list: 2_048,
+        batch: 2_048,
+        window: 16_384,
+        long_window: 65_536,
+        blocks_per_pass: 1 << 17,
+        pieces_per_pass: 1 << 22,
+    };
+}
