@@ -1,0 +1,132 @@
+//! Cuts the rows into pieces, and uploads the pieces that the target lacks.
+//!
+//! The keys decide where a piece ends, so a change affects only the pieces around it. A piece is named by its content, and
+//! asking for its length is all that an unchanged piece costs.
+
+use std::sync::Arc;
+
+use bytes::{BufMut as _, Bytes};
+use cairn_digest::Crc64;
+
+use crate::context::CONTENT_LEN_MAX;
+use crate::names::{self, PieceId};
+use crate::run::Run;
+use crate::tasks::Tasks;
+use crate::{ArchiveError, sealed, tuning};
+
+/// Leaves room for the other rows of the piece.
+const ROW_LEN_MAX: usize = CONTENT_LEN_MAX / 2;
+/// The length of a piece's kind and ID in a list.
+pub(crate) const REFERENCE_LEN: usize = 17;
+
+pub(crate) struct RowWriter {
+    run: Arc<Run>,
+    last_key: Bytes,
+    piece: Vec<u8>,
+    list: Vec<u8>,
+    lists: Vec<PieceId>,
+    uploads: Tasks<()>,
+}
+
+/// Whether a piece ends after a row. A longer row is more likely to end it.
+fn is_boundary(key: &[u8], row_len: usize, piece_len: usize, usual: usize) -> bool {
+    let mut hash = Crc64::new();
+    hash.update(key);
+    // A CRC is linear, which would make the boundaries among counters regular.
+    let hash = hash.finish().wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+    piece_len >= 4 * usual || (piece_len >= usual / 4 && hash % (usual as u64) < row_len as u64)
+}
+
+async fn store(run: Arc<Run>, id: PieceId, plain: Vec<u8>) -> Result<(), ArchiveError> {
+    let frame = zstd::bulk::compress(&plain, 3);
+    let frame = frame.map_err(|error| ArchiveError::invalid("Zstandard", error))?;
+    let content = [&(plain.len() as u32).to_be_bytes()[..], &frame].concat();
+    drop((plain, frame));
+    let len = content.len() + sealed::OVERHEAD;
+    for name in names::copies(&id.stem()) {
+        if run.context.files.length(&name).await? != Some(len as u64) {
+            run.pace(len).await;
+            run.write(&name, run.context.seal(&name, &content)?).await?;
+        }
+    }
+    Ok(())
+}
+
+impl RowWriter {
+    pub(crate) fn new(run: &Arc<Run>) -> Self {
+        Self {
+            run: Arc::clone(run),
+            last_key: Bytes::new(),
+            piece: Vec::new(),
+            list: Vec::new(),
+            lists: Vec::new(),
+            uploads: Tasks::new(),
+        }
+    }
+
+    pub(crate) async fn push(&mut self, key: &Bytes, value: &[u8]) -> Result<(), ArchiveError> {
+        let row_len = 8 + key.len() + value.len();
+        if *key <= self.last_key || row_len > ROW_LEN_MAX {
+            let why = "a row is out of order or too long";
+            return Err(ArchiveError::invalid("backup", why));
+        }
+        if key.first() != self.last_key.first() {
+            self.end_piece().await?;
+        }
+        self.last_key = key.clone();
+        self.piece.put_u32(key.len() as u32);
+        self.piece.put_u32(value.len() as u32);
+        self.piece.extend_from_slice(key);
+        self.piece.extend_from_slice(value);
+        if is_boundary(
+            key,
+            row_len,
+            self.piece.len(),
+            self.run.context.tuning.piece_len,
+        ) {
+            self.end_piece().await?;
+        }
+        Ok(())
+    }
+
+    /// Makes all pieces durable, and returns the lists that name them.
+    pub(crate) async fn finish(mut self) -> Result<Vec<PieceId>, ArchiveError> {
+        self.end_piece().await?;
+        self.end_list().await?;
+        while self.uploads.next().await?.is_some() {}
+        Ok(self.lists)
+    }
+
+    async fn end_piece(&mut self) -> Result<(), ArchiveError> {
+        if self.piece.is_empty() {
+            return Ok(());
+        }
+        let piece = std::mem::take(&mut self.piece);
+        let id = self.upload(piece).await?;
+        self.list.extend(self.last_key.first());
+        self.list.extend_from_slice(&id.0);
+        if self.list.len() >= REFERENCE_LEN * self.run.context.tuning.pieces_per_list {
+            self.end_list().await?;
+        }
+        Ok(())
+    }
+
+    async fn end_list(&mut self) -> Result<(), ArchiveError> {
+        if !self.list.is_empty() {
+            let list = std::mem::take(&mut self.list);
+            let id = self.upload(list).await?;
+            self.lists.push(id);
+        }
+        Ok(())
+    }
+
+    async fn upload(&mut self, plain: Vec<u8>) -> Result<PieceId, ArchiveError> {
+        if self.uploads.count() >= tuning::PIECES {
+            self.uploads.next().await?;
+        }
+        let context = &self.run.context;
+        let id = context.keys.piece_id(context.id, &plain);
+        (self.uploads).push(0, Box::pin(store(Arc::clone(&self.run), id, plain)));
+        Ok(id)
+    }
+}
