@@ -1,0 +1,248 @@
+//! Opens or begins a target, and lists its backups.
+
+use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_boxed::boxed;
+
+use crate::context::{Context, Copies};
+use crate::manifest::{Identity, Manifest, backup_ids};
+use crate::names::DESCRIPTION;
+use crate::tasks::Each;
+use crate::tuning::{self, Tuning};
+use crate::{
+    ArchiveError, Backup, BackupId, BackupInfo, BackupPlan, Connection, ErrorKind, Fault, History,
+    PruneMode, Pruned, Target, TargetId, Writer, prune,
+};
+
+/// An open target.
+#[derive(Clone, Debug)]
+pub struct Archive {
+    context: Arc<Context>,
+    identity: Identity,
+}
+
+/// A backup in a listing.
+#[derive(Clone, Debug)]
+pub struct ListedBackup {
+    /// The ID in the name of the manifest.
+    pub id: BackupId,
+    /// The content of the manifest, or why it is unreadable.
+    pub info: Result<BackupInfo, ArchiveError>,
+}
+
+/// Whether a file system, an operating system or a NAS creates a name in every directory.
+fn is_clutter(name: &str) -> bool {
+    let known = [
+        "lost+found",
+        "System Volume Information",
+        "Thumbs.db",
+        "desktop.ini",
+    ];
+    name.starts_with(['.', '@', '#', '$']) || known.contains(&name)
+}
+
+/// The error for a place without a description and without manifests.
+fn absence(context: &Context, top: &[String]) -> ArchiveError {
+    match top.iter().find(|name| !is_clutter(name)) {
+        None => context.error(
+            ErrorKind::NoTarget,
+            "it has no backups, because it is empty or does not exist. Check the name, and that its disk is mounted",
+        ),
+        Some(name) => context.error(
+            ErrorKind::NotEmpty,
+            format_args!(
+                "it has no complete backups, but other files such as {name:?}. Name an empty directory or prefix, or one that `cairn backup create` has written"
+            ),
+        ),
+    }
+}
+
+/// Reads the description. If that is lost, any manifest replaces it.
+async fn identify(context: &Context) -> Result<Identity, ArchiveError> {
+    // The listing comes first, because it tells a missing bucket from a missing file.
+    let top = context.files.top().await?;
+    let fault = match Identity::read(context).await? {
+        Ok(identity) => return Ok(identity),
+        Err(fault) => fault,
+    };
+    let ids = backup_ids(context).await?;
+    if ids.is_empty() && fault == Fault::Missing {
+        return Err(absence(context, &top));
+    }
+    if let Some(identity) = Identity::of_manifests(context, ids).await? {
+        return Ok(identity);
+    }
+    let why = format!(
+        "it is {fault}, and the target has no readable backup. Use a new directory or prefix"
+    );
+    Err(context.damage(DESCRIPTION, why))
+}
+
+impl Archive {
+    /// Opens a target without changing it.
+    ///
+    /// # Errors
+    /// `NoTarget`, `NotEmpty`, `WrongKey`, `NewerFormat`, or the target cannot be read.
+    #[boxed]
+    pub async fn open(connection: &Connection) -> Result<Self, ArchiveError> {
+        let context = Context::new(connection, connection.files()?, Tuning::DEFAULT);
+        Self::open_in(&context).await
+    }
+
+    /// Opens a target, or begins one for this history if the place is empty.
+    ///
+    /// # Errors
+    /// As [`Archive::open`], or the target cannot be written.
+    #[boxed]
+    pub async fn create(connection: &Connection, history: History) -> Result<Self, ArchiveError> {
+        let context = Context::new(connection, connection.files()?, Tuning::DEFAULT);
+        Self::create_in(&context, history).await
+    }
+
+    pub(crate) async fn open_in(context: &Context) -> Result<Self, ArchiveError> {
+        let identity = identify(context).await?;
+        let context = context.fresh(identity.target);
+        Ok(Self { context, identity })
+    }
+
+    pub(crate) async fn create_in(
+        context: &Context,
+        history: History,
+    ) -> Result<Self, ArchiveError> {
+        match Self::open_in(context).await {
+            Err(error) if error.kind() == ErrorKind::NoTarget => {}
+            opened => return opened,
+        }
+        let mut target = TargetId([0; 16]);
+        context.entropy.fill(&mut target.0);
+        context.files.prepare().await?;
+        Identity { target, history }.write(context).await?;
+        Self::open_in(context).await
+    }
+
+    /// Sets for how long each request to a bucket is repeated during an outage, instead of three minutes.
+    pub fn set_patience(&self, patience: Duration) {
+        self.context.files.set_patience(patience);
+    }
+
+    /// The place of the target.
+    #[must_use]
+    pub fn target(&self) -> &Target {
+        &self.context.target
+    }
+
+    /// The ID of the target, which does not depend on its place.
+    #[must_use]
+    pub fn id(&self) -> TargetId {
+        self.identity.target
+    }
+
+    /// The store that the target belongs to.
+    #[must_use]
+    pub fn history(&self) -> History {
+        self.identity.history
+    }
+
+    /// The IDs of all backups, from the oldest to the newest. No manifest is read.
+    ///
+    /// # Errors
+    /// The target cannot be listed.
+    #[boxed]
+    pub async fn backup_ids(&self) -> Result<Vec<BackupId>, ArchiveError> {
+        backup_ids(&self.context).await
+    }
+
+    /// All backups, from the oldest to the newest.
+    ///
+    /// # Errors
+    /// The target cannot be read. An unreadable manifest is no error.
+    #[boxed]
+    pub async fn list(&self) -> Result<Vec<ListedBackup>, ArchiveError> {
+        let (ids, context) = (self.backup_ids().await?, Arc::clone(&self.context));
+        let mut reads = Each::new(ids, tuning::REQUESTS, move |id: BackupId| {
+            let context = Arc::clone(&context);
+            async move {
+                let manifest = Manifest::read(&context, id, Copies::AsNeeded).await;
+                let info = manifest.map(|manifest| manifest.info);
+                match info {
+                    Err(error)
+                        if matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Refused) =>
+                    {
+                        Err(error)
+                    }
+                    info => Ok(ListedBackup { id, info }),
+                }
+            }
+        });
+        let mut all = Vec::new();
+        while let Some(backup) = reads.next().await? {
+            all.push(backup);
+        }
+        Ok(all)
+    }
+
+    /// Opens the backup with this ID or number, or the newest backup.
+    ///
+    /// # Errors
+    /// `NoBackup`, or its manifest is unreadable.
+    #[boxed]
+    pub async fn backup(&self, id: Option<&str>) -> Result<Backup, ArchiveError> {
+        let (context, ids) = (&self.context, self.backup_ids().await?);
+        let is_meant = |known: &BackupId| {
+            id.is_none_or(|id| id == known.to_string() || id.parse() == Ok(known.number))
+        };
+        let Some(meant) = ids.iter().copied().rfind(is_meant) else {
+            let why = match (id, ids.last()) {
+                (Some(id), Some(newest)) => {
+                    format!("it has no backup {id:.40}. Its newest backup is {newest}")
+                }
+                _ => "it has no finished backup".to_owned(),
+            };
+            return Err(context.error(ErrorKind::NoBackup, why));
+        };
+        let previous = ids.iter().copied().rfind(|other| *other < meant);
+        match (
+            Manifest::read(context, meant, Copies::AsNeeded).await,
+            previous,
+        ) {
+            (Err(error), Some(previous)) if error.kind() == ErrorKind::Damaged => {
+                Err(error.and(format_args!(
+                    "This backup is lost. Select the previous backup with `--backup {previous}`"
+                )))
+            }
+            (manifest, _) => Ok(Backup::new(context, manifest?)),
+        }
+    }
+
+    /// Begins a backup, which uses whatever earlier runs have sent.
+    ///
+    /// # Errors
+    /// `OtherHistory`, or the target cannot be written.
+    #[boxed]
+    pub async fn begin(&self, plan: BackupPlan) -> Result<Writer, ArchiveError> {
+        if plan.history != self.identity.history {
+            let owner = if plan.history.cluster == self.identity.history.cluster {
+                "this store before or after a restore"
+            } else {
+                "another store"
+            };
+            let why = format!(
+                "it has the backups of {owner}, which stay restorable. Use a new directory or prefix"
+            );
+            return Err(self.context.error(ErrorKind::OtherHistory, why));
+        }
+        Writer::begin(self.context.fresh(self.id()), plan).await
+    }
+
+    /// Removes all backups before the newest `keep` backups without gaps, and the data that only they need.
+    ///
+    /// # Errors
+    /// `Damaged` if it is not certain what the remaining backups need, or the target fails. No error and no interruption
+    /// harms those backups.
+    #[boxed]
+    pub async fn prune(&self, keep: NonZeroU32, mode: PruneMode) -> Result<Pruned, ArchiveError> {
+        prune::prune(self.context.fresh(self.id()), keep, mode).await
+    }
+}
