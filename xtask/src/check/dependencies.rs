@@ -23,6 +23,7 @@ const ONLY: [(&str, &[&str]); 16] = [
         &[
             "cairn",
             "cairn-admin",
+            "cairn-archive",
             "cairn-gateway",
             "cairn-grpc",
             "cairn-jobs",

@@ -1,0 +1,56 @@
+//! Complete backups: immutable, encrypted files in a directory or in a bucket of any S3 store.
+//!
+//! ```text
+//!   manifest ──> lists ──> pieces of rows              each of these files exists twice
+//!                            │ live chunk rows
+//!                            v
+//!                          index ──> packs of chunks   the packs' own tables can replace the index
+//! ```
+//!
+//! The chunk rows and the index files are sorted by chunk. So [`Writer`], [`ChunkStream`] and [`Archive::prune`] join them
+//! one window of chunks at a time, in bounded memory and without temporary files.
+//!
+//! `docs/internals/formats/backup.md` specifies the files.
+
+mod archive;
+mod backup;
+mod container;
+mod context;
+mod entry;
+mod error;
+mod fetcher;
+mod files;
+mod index;
+mod inventory;
+mod locator;
+mod manifest;
+mod markers;
+mod names;
+mod packer;
+mod prune;
+mod row_reader;
+mod row_writer;
+mod run;
+mod sealed;
+mod target;
+mod tasks;
+#[cfg(test)]
+mod tests;
+mod tuning;
+mod verify;
+mod writer;
+
+pub use cairn_remote::Secret;
+pub use cairn_store::Row;
+
+pub use crate::archive::{Archive, ListedBackup};
+pub use crate::backup::{Backup, ChunkPlaces, ChunkStream, LocationStream, ReadChunk};
+pub use crate::entry::{Location, StoredChunk};
+pub use crate::error::{ArchiveError, ErrorKind, Fault, Loss};
+pub use crate::manifest::{BackupInfo, Counts, History};
+pub use crate::names::{BackupId, TargetId};
+pub use crate::prune::{PruneMode, Pruned};
+pub use crate::row_reader::RowStream;
+pub use crate::target::{BucketTarget, Connection, Target};
+pub use crate::verify::Verified;
+pub use crate::writer::{BackupPlan, WantedChunk, Writer};

@@ -1,0 +1,203 @@
+//! Pruning, also with crashes, damage and other runs.
+
+use super::*;
+
+/// Three backups. The last two leave packs that are unused, sparse and full.
+async fn three_backups() -> (Rig, Vec<(BackupId, Store)>) {
+    let (rig, mut backups) = (Rig::new().await, Vec::new());
+    let sparse = || (0..24).step_by(3);
+    for store in [
+        Store::of(0..30),
+        Store::of(sparse().chain(30..38)),
+        Store::of(sparse().chain(34..42)),
+    ] {
+        backups.push((store.back_up(&rig.archive).await.unwrap().id, store));
+    }
+    (rig, backups)
+}
+
+async fn assert_listed_are_whole(rig: &Rig, backups: &[(BackupId, Store)]) -> usize {
+    let ids = rig.archive.backup_ids().await.unwrap();
+    for (id, store) in backups.iter().filter(|(id, _)| ids.contains(id)) {
+        store.assert_is_in(&rig.archive, *id).await;
+    }
+    ids.len()
+}
+
+#[tokio::test]
+async fn a_prune_frees_what_its_dry_run_announces() {
+    let (rig, backups) = three_backups().await;
+    let (before, changes) = (rig.bytes(""), rig.memory.state().changes);
+    let planned = rig
+        .archive
+        .prune(NonZeroU32::MIN, PruneMode::DryRun)
+        .await
+        .unwrap();
+    assert_eq!(rig.memory.state().changes, changes);
+    let pruned = rig.prune(1).await.unwrap();
+    assert_eq!(
+        (&pruned.kept, &pruned.removed),
+        (&planned.kept, &planned.removed)
+    );
+    assert_eq!(pruned.removed, [backups[0].0, backups[1].0]);
+    assert_eq!(pruned.freed_bytes, before - rig.bytes(""));
+    assert!((pruned.freed_bytes / 2..=pruned.freed_bytes).contains(&planned.freed_bytes));
+    assert_eq!(assert_listed_are_whole(&rig, &backups).await, 1);
+    assert!(rig.verify().await.is_intact());
+
+    let fresh = Rig::new().await;
+    backups[2].1.back_up(&fresh.archive).await.unwrap();
+    assert!(2 * rig.bytes("packs/") <= 3 * fresh.bytes("packs/"));
+    assert_eq!(rig.names("rows/").len(), fresh.names("rows/").len());
+    let changes = rig.memory.state().changes;
+    rig.prune(1).await.unwrap();
+    assert_eq!(rig.memory.state().changes, changes);
+}
+
+#[tokio::test]
+async fn a_crash_at_any_change_of_a_prune_harms_no_backup() {
+    let (original, backups) = three_backups().await;
+    let finished = original.copy().await;
+    assert!(finished.prune(2).await.unwrap().repacked_bytes > 0);
+    for changes in 0.. {
+        let rig = original.copy().await;
+        rig.crash_after(changes);
+        let outcome = rig.prune(2).await;
+        if !rig.restart() {
+            assert!(outcome.is_ok() && changes > 20);
+            break;
+        }
+        assert!(assert_listed_are_whole(&rig, &backups).await >= 2);
+        // A backup in between must not count on what the next prune deletes.
+        let (other, (_, store)) = (rig.copy().await, &backups[0]);
+        let id = store.back_up(&other.archive).await.unwrap().id;
+        other.prune(1).await.unwrap();
+        store.assert_is_in(&other.archive, id).await;
+
+        rig.prune(2).await.unwrap();
+        assert_eq!(assert_listed_are_whole(&rig, &backups).await, 2);
+        assert!(rig.verify().await.is_intact(), "{changes}");
+        assert!(
+            4 * rig.bytes("packs/") <= 5 * finished.bytes("packs/"),
+            "{changes}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_prune_in_doubt_deletes_nothing() {
+    let (original, _) = three_backups().await;
+    let damage = |rig: &Rig, start: &str| {
+        for name in rig.names(start) {
+            rig.edit(&name, |bytes| bytes.truncate(bytes.len() - 1));
+        }
+    };
+    for case in ["backups/1-", "backups/3-", "index/1-", "rows/", "packs/"] {
+        let rig = original.copy().await;
+        damage(&rig, case);
+        let names = rig.names("");
+        assert_eq!(kind(rig.prune(1).await), Some(ErrorKind::Damaged), "{case}");
+        assert_eq!(rig.names(""), names, "{case}");
+    }
+    // Nothing but their tables would tell that these packs are needed.
+    let rig = original.copy().await;
+    rig.delete("index/");
+    damage(&rig, "packs/");
+    assert_eq!(kind(rig.prune(3).await), Some(ErrorKind::Damaged));
+    let rig = original.copy().await;
+    rig.delete("backups/");
+    rig.prune(1).await.unwrap();
+    assert_eq!(rig.names("packs/"), original.names("packs/"));
+}
+
+#[tokio::test]
+async fn a_sparse_pack_with_an_unreadable_chunk_stays() {
+    let (rig, _) = three_backups().await;
+    for name in rig.names("packs/") {
+        rig.edit(&name, |bytes| bytes[0] ^= 1);
+    }
+    let lost = rig.verify().await.lost_chunks;
+    assert!(!rig.prune(1).await.unwrap().damaged_files.is_empty());
+    let verified = rig.verify().await;
+    assert_eq!(verified.lost_chunks, lost);
+    assert!(
+        verified
+            .files
+            .iter()
+            .all(|(_, fault)| *fault == Fault::Damaged)
+    );
+}
+
+#[tokio::test]
+async fn of_two_copies_of_a_chunk_the_intact_one_stays() {
+    let (rig, store) = (Rig::new().await, Store::of(0..12));
+    store.back_up(&rig.archive).await.unwrap();
+    let first = rig.memory.state().files.clone();
+    let packs = rig.names("packs/");
+    rig.delete("index/");
+    let id = store.back_up(&rig.archive).await.unwrap().id;
+    rig.memory.state().files.extend(first);
+    for name in rig
+        .names("packs/")
+        .iter()
+        .filter(|name| !packs.contains(name))
+    {
+        rig.edit(name, |bytes| bytes[0] ^= 1);
+    }
+    store.assert_is_in(&rig.archive, id).await;
+    rig.prune(1).await.unwrap();
+    store.assert_is_in(&rig.archive, id).await;
+}
+
+#[tokio::test]
+async fn a_prune_stops_a_running_backup_and_spares_what_it_has_sent() {
+    let (rig, backups) = three_backups().await;
+    let store = Store::of((0..30).chain(100..130));
+    let running = store.send(&rig.archive, PLAN).await.unwrap();
+    store
+        .send(&rig.archive, PLAN)
+        .await
+        .unwrap()
+        .suspend()
+        .await
+        .unwrap();
+    let old: BTreeSet<String> = three_backups().await.0.names("rows/").into_iter().collect();
+    let mut sent = rig.names("rows/");
+    sent.retain(|name| !old.contains(name));
+    rig.prune(1).await.unwrap();
+    assert_eq!(kind(running.finish().await), Some(ErrorKind::Changed));
+    assert_eq!(assert_listed_are_whole(&rig, &backups).await, 1);
+    assert!(!sent.is_empty() && sent.iter().all(|name| !rig.names(name).is_empty()));
+    let resumed = store.back_up(&rig.archive).await.unwrap();
+    assert!(resumed.counts.sent_chunks <= 22);
+    store.assert_is_in(&rig.archive, resumed.id).await;
+    assert!(rig.names("unfinished/").is_empty());
+}
+
+#[tokio::test]
+async fn a_prune_frees_space_on_a_full_disk() {
+    let (rig, backups) = three_backups().await;
+    drop(rig.archive.begin(PLAN).await.unwrap());
+    let before = rig.bytes("");
+    rig.memory.state().is_full = true;
+    assert_eq!(kind(rig.prune(1).await), Some(ErrorKind::Refused));
+    assert!(rig.bytes("") < before - 3_000);
+    assert_eq!(assert_listed_are_whole(&rig, &backups).await, 1);
+}
+
+#[tokio::test]
+async fn a_reader_follows_a_prune() {
+    let (rig, backups) = three_backups().await;
+    let backup = rig.archive.backup(None).await.unwrap();
+    let (unread, mut begun) = (
+        backup.chunks().await.unwrap(),
+        backup.chunks().await.unwrap(),
+    );
+    let first = begun.next().await.unwrap().unwrap().chunk;
+    let removed = rig.archive.backup(Some("1")).await.unwrap();
+    rig.prune(1).await.unwrap();
+    let store = &backups[2].1;
+    assert_eq!(store.chunk_losses(unread, BTreeSet::new()).await, []);
+    assert_eq!(store.chunk_losses(begun, [first].into()).await, []);
+    assert!(removed.verify(&|_| {}).await.is_err());
+}
