@@ -2,6 +2,7 @@
 
 mod accounts;
 mod admin;
+mod backup;
 mod bench;
 mod bucket_snapshots;
 mod codings;
@@ -49,6 +50,9 @@ pub(crate) use admin::{
     DiskCommand, LimitCommand, NewLimitArgs, NewUserArgs, NodeCommand, RestoreBucketArgs,
     StorageClassCommand, UserCommand,
 };
+pub(crate) use backup::{
+    BackupCommand, BucketArgs, ListBackupsArgs, OpenTargetArgs, ReadBackupsArgs, VerifyBackupArgs,
+};
 pub(crate) use bench::{BenchArgs, Work};
 pub(crate) use bucket_snapshots::{BucketSnapshotArgs, BucketSnapshotCommand, ScheduleArgs};
 pub(crate) use codings::{CodingCommand, SetCodingArgs};
@@ -94,6 +98,9 @@ pub(crate) enum Command {
     Token(TokenArgs),
     /// Reset the root credentials of a cluster, for example after losing them
     RootKeys(RootKeysArgs),
+    /// Manage complete backups, with all objects and users, in a directory or in a bucket of any S3 store
+    #[command(subcommand)]
+    Backup(BackupCommand),
     /// Recover a cluster from a metadata backup, or from one surviving voter after losing quorum
     Restore(RestoreArgs),
     /// Write the objects of a stopped or damaged store to plain files, without a server. Exits with 1 if any object is

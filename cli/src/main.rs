@@ -4,6 +4,7 @@
 
 mod admin;
 mod args;
+mod backup;
 mod bench;
 mod client;
 mod command_line;
@@ -67,6 +68,7 @@ fn main() -> ExitCode {
         Command::Token(arguments) => block_on(token::run(arguments)),
         Command::RootKeys(arguments) => block_on(token::root_keys(arguments)),
         Command::Restore(arguments) => restore::run(&arguments),
+        Command::Backup(command) => backup::run(command),
         Command::Export(arguments) => block_on(export::run(arguments)),
         Command::Health(arguments) => health::run(&arguments),
         Command::Doctor(arguments) => doctor::run(&arguments),

@@ -18,7 +18,7 @@ pub(crate) struct ProxyArgs {
 }
 
 impl Command {
-    /// Gives the process its proxy. clap does not check the URL, because its errors would repeat a password.
+    /// Gives a server its proxy.
     pub(crate) fn install_proxy(&self) -> Result<(), Fatal> {
         let arguments = match self {
             Self::Server(server) => &server.serve.proxy,
@@ -26,7 +26,14 @@ impl Command {
             Self::StorageNode(node) => &node.proxy,
             _ => return Ok(()),
         };
-        let given = arguments.outbound_proxy.as_deref();
+        arguments.install()
+    }
+}
+
+impl ProxyArgs {
+    /// Gives the process its proxy. clap does not check the URL, because its errors would repeat a password.
+    pub(crate) fn install(&self) -> Result<(), Fatal> {
+        let given = self.outbound_proxy.as_deref();
         let Some(given) = given.filter(|text| !text.is_empty()) else {
             return Ok(());
         };

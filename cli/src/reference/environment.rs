@@ -72,7 +72,7 @@ const GROUPS: [Group; 5] = [
             ),
             (
                 "CAIRN_TARGET_ACCESS_KEY CAIRN_TARGET_SECRET_KEY",
-                "Credentials for the replication target of `cairn admin target add`.",
+                "Credentials for the replication target of `cairn admin target add`, and for the bucket of `cairn backup` and `cairn export`.",
             ),
         ],
     },

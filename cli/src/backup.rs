@@ -1,0 +1,37 @@
+//! `cairn backup`: complete backups. The crate `cairn-archive` has their format.
+
+mod list;
+mod verify;
+
+use cairn_archive::{Archive, ArchiveError};
+use cairn_node::master_key;
+
+use crate::admin::printable;
+use crate::args::{BackupCommand, ReadBackupsArgs};
+use crate::{Fatal, block_on};
+
+pub(crate) fn run(command: BackupCommand) -> Result<(), Fatal> {
+    match command {
+        BackupCommand::List(args) => block_on(list::run(&args)),
+        BackupCommand::Verify(args) => block_on(verify::run(&args)),
+    }
+}
+
+/// The text can contain the words of another store, and the names of foreign files.
+pub(crate) fn fatal(error: ArchiveError) -> Fatal {
+    Fatal::new("backup", printable(&error.to_string()))
+}
+
+async fn open(args: &ReadBackupsArgs) -> Result<Archive, Fatal> {
+    let key = match (
+        master_key::given(args.master_key_file.as_deref())?,
+        &args.dir,
+    ) {
+        (None, Some(dir)) => master_key::read(dir)?,
+        (given, _) => given,
+    };
+    let why = "backups are encrypted with the master key of their store. Name the key with --master-key-file, or a data directory that has the file master-key with --dir";
+    let key = key.ok_or_else(|| Fatal::new("backup", why))?;
+    let connection = args.target.connection(key)?;
+    Archive::open(&connection).await.map_err(fatal)
+}

@@ -1,0 +1,65 @@
+//! `cairn backup list`.
+
+use cairn_archive::{BackupInfo, ListedBackup};
+use cairn_objects::Timestamp;
+use cairn_placement::amounts::size;
+use serde_json::json;
+
+use super::fatal;
+use crate::admin::printable;
+use crate::args::ListBackupsArgs;
+use crate::{Fatal, console};
+
+pub(super) async fn run(args: &ListBackupsArgs) -> Result<(), Fatal> {
+    let archive = super::open(&args.source).await?;
+    let backups = archive.list().await.map_err(fatal)?;
+    if backups.is_empty() {
+        console::notice(format_args!("{} has no finished backup.", archive.target()));
+    } else if !args.json {
+        console::columns(&["backup", "time", "objects", "size", "sent", "state"]);
+    }
+    let mut unreadable = Vec::new();
+    for ListedBackup { id, info } in backups {
+        match info {
+            Ok(info) => show(&info, args),
+            Err(error) => {
+                if args.json {
+                    console::line(json!({"id": id, "error": error.to_string()}));
+                } else {
+                    console::line(format_args!("{id}\t-\t-\t-\t-\tunreadable"));
+                }
+                unreadable.push(printable(&error.to_string()));
+            }
+        }
+    }
+    if unreadable.is_empty() {
+        Ok(())
+    } else {
+        Err(Fatal::new("backup", unreadable.join("\n")))
+    }
+}
+
+fn show(info: &BackupInfo, args: &ListBackupsArgs) {
+    let (id, counts) = (info.id, info.counts);
+    let time = Timestamp::from_millis(info.time_ms).to_iso8601();
+    if args.json {
+        return console::line(json!({
+            "id": id,
+            "time": time,
+            "cluster": hex::encode(info.history.cluster),
+            "generation": info.history.generation,
+            "feature_level": info.feature_level,
+            "counts": counts,
+        }));
+    }
+    let state = match counts.gaps {
+        0 => "complete".to_owned(),
+        1 => "1 gap".to_owned(),
+        gaps => format!("{gaps} gaps"),
+    };
+    let (objects, sent) = (counts.objects, size(counts.sent_bytes));
+    let size = size(counts.row_bytes.saturating_add(counts.chunk_bytes));
+    console::line(format_args!(
+        "{id}\t{time}\t{objects}\t{size}\t{sent}\t{state}"
+    ));
+}

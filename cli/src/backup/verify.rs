@@ -1,0 +1,116 @@
+//! `cairn backup verify`.
+
+use std::sync::Mutex;
+use std::time::Duration;
+
+use cairn_archive::{Fault, Target, Verified};
+use cairn_objects::Timestamp;
+use cairn_placement::amounts::size;
+use cairn_transfer::TransferOutput as _;
+use cairn_world::real::RealClock;
+use cairn_world::{Clock as _, lock};
+
+use super::fatal;
+use crate::args::VerifyBackupArgs;
+use crate::cp::TerminalOutput;
+use crate::{Fatal, console};
+
+const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(super) async fn run(args: &VerifyBackupArgs) -> Result<(), Fatal> {
+    let archive = super::open(&args.source).await?;
+    let backup = archive
+        .backup(args.backup.as_deref())
+        .await
+        .map_err(fatal)?;
+    let (info, output) = (backup.info(), TerminalOutput::of_changes(&args.output));
+    let (clock, next_status) = (RealClock::new(), Mutex::new(Duration::ZERO));
+    let total = size(info.counts.chunk_bytes);
+    let progress = |bytes| {
+        let (now, mut next_status) = (clock.monotonic(), lock(&next_status));
+        if now >= *next_status {
+            *next_status = now + STATUS_INTERVAL;
+            output.status(&format!("verified {} of {total}", size(bytes)));
+        }
+    };
+    let verified = backup.verify(&progress).await;
+    output.clear_status();
+    let verified = verified.map_err(fatal)?;
+    let time = Timestamp::from_millis(info.time_ms).to_iso8601();
+    let name = format!("backup {} of {time}", info.id);
+    if verified.is_intact() {
+        if !args.output.quiet {
+            let objects = counted(info.counts.objects, "object");
+            let size = size(info.counts.row_bytes.saturating_add(verified.bytes));
+            console::line(format_args!("{name} is intact: {objects}, {size}"));
+        }
+        return Ok(());
+    }
+    for (file, fault) in &verified.files {
+        console::line(format_args!("{fault}\t{file}"));
+    }
+    let sentences = [
+        consequences(&verified),
+        remedies(&verified, archive.target()),
+    ];
+    Err(Fatal::new(name, sentences.concat().join(". ")))
+}
+
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+fn consequences(verified: &Verified) -> Vec<String> {
+    let mut sentences = Vec::new();
+    if verified.is_restorable() {
+        sentences
+            .push("it can be restored completely, but some of its files have faults".to_owned());
+    } else if verified.lost_pieces > 0 {
+        sentences.push("it cannot be restored, because a part of its metadata is lost".to_owned());
+    } else {
+        sentences.push("it is incomplete, so a restore would lack some objects".to_owned());
+    }
+    if verified.lost_chunks > 0 {
+        let chunks = counted(verified.lost_chunks, "chunk");
+        sentences.push(format!("The target has lost {chunks}"));
+    }
+    if verified.gaps > 0 {
+        sentences.push(format!(
+            "The store could not read {} for this backup, and `cairn admin lost` lists the objects that the store has lost",
+            counted(verified.gaps, "chunk")
+        ));
+    }
+    if !verified.is_restorable() {
+        sentences.push(
+            "`cairn export` writes the intact objects of the backup to files, and names the others"
+                .to_owned(),
+        );
+    }
+    if verified.has_more_files {
+        sentences.push("More files have faults than are listed".to_owned());
+    }
+    sentences
+}
+
+fn remedies(verified: &Verified, target: &Target) -> Vec<String> {
+    let (target, mut sentences) = (target.arguments(), Vec::new());
+    let create = format!("`cairn backup create {target}`, which sends again what the target lacks");
+    if verified
+        .files
+        .iter()
+        .any(|(_, fault)| *fault == Fault::Damaged)
+    {
+        sentences.push(format!(
+            "If the store is gone, keep the damaged files, because the rest of their content is still used. If the store still has its data, delete the damaged files and run {create}"
+        ));
+    } else {
+        sentences.push(format!("If the store has the data, run {create}"));
+    }
+    if verified.unindexed_chunks > 0 {
+        sentences.push(format!(
+            "The index lacks {}, which only slows a restore down. The next prune rebuilds the index",
+            counted(verified.unindexed_chunks, "chunk")
+        ));
+    }
+    sentences
+}
