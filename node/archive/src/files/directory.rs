@@ -119,19 +119,22 @@ fn list(path: &Path, folder: &str, from: Option<String>) -> io::Result<Page> {
     };
     for entry in entries(&path)? {
         let entry = entry?;
-        if let Ok(name) = entry.file_name().into_string()
-            && !name.starts_with('.')
-            && let Some(found) = existing(fs::metadata(entry.path()))?
-            && found.is_file()
-        {
-            page.files.push(Listed {
-                name: format!("{folder}/{name}"),
-                len: found.len(),
-                modified_ms: u64::try_from(found.mtime())
-                    .unwrap_or(0)
-                    .saturating_mul(1_000),
-            });
-        }
+        let name = entry.file_name().into_string().ok();
+        let Some(name) = name.filter(|name| !name.starts_with('.')) else {
+            continue;
+        };
+        let (len, seconds) = match existing(fs::metadata(entry.path())) {
+            Ok(Some(found)) if found.is_file() => (found.len(), found.mtime()),
+            Ok(_) => continue,
+            // One damaged inode must not hide the other files.
+            Err(error) if is_damage(&error) => (0, 0),
+            Err(error) => return Err(error),
+        };
+        page.files.push(Listed {
+            name: format!("{folder}/{name}"),
+            len,
+            modified_ms: u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000),
+        });
     }
     Ok(page)
 }

@@ -22,6 +22,9 @@ pub(crate) struct State {
     pub(crate) crash_at: Option<u64>,
     /// A byte that no read can return.
     pub(crate) bad_sector: Option<(String, u64)>,
+    /// Whether each listing of packs, except for the first and the fourth one, is empty.
+    pub(crate) hides_packs: bool,
+    pack_listings: u64,
     pub(crate) is_offline: bool,
     pub(crate) is_full: bool,
     pub(crate) denies_removal: bool,
@@ -63,7 +66,13 @@ impl Files for Memory {
     }
 
     async fn list(&self, folder: &str, from: Option<String>) -> Result<Page, ArchiveError> {
-        let (state, start) = (self.state(), format!("{folder}/"));
+        let (mut state, start) = (self.state(), format!("{folder}/"));
+        if state.hides_packs && folder == "packs" {
+            state.pack_listings += u64::from(from.is_none());
+            if !matches!(state.pack_listings, 1 | 4) {
+                return Ok(Page::default());
+            }
+        }
         let rest = state.files.range(from.unwrap_or_else(|| start.clone())..);
         let mut rest = rest.take_while(|(name, _)| name.starts_with(&start));
         let files = rest

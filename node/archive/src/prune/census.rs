@@ -11,7 +11,7 @@ use crate::inventory::{BLOCK_LEN, Block, PackSet};
 use crate::locator::{Located, Locator, Sought};
 use crate::names::{FileId, FileKind};
 use crate::row_reader::LiveChunks;
-use crate::{ArchiveError, tuning};
+use crate::{ArchiveError, ErrorKind, tuning};
 
 /// Which backups need a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -163,7 +163,17 @@ impl Census {
         let (mut used, mut is_newest_incomplete) = (BTreeMap::new(), false);
         let mut needed = Needed::load(prune).await?;
         while let Some(all) = needed.next().await? {
-            for Located { sought, places, .. } in all {
+            for Located {
+                sought,
+                places,
+                absent,
+            } in all
+            {
+                // The pack would count as unused, although it may only have been left out of a listing.
+                if places.is_empty() && absent.is_some_and(|pack| scope.contains(pack)) {
+                    let why = "its listings contradict each other, so the prune has stopped";
+                    return Err(prune.context.error(ErrorKind::Changed, why));
+                }
                 let inventory = &needed.locator.inventory;
                 let is_whole = places.iter().any(|place| inventory.is_whole(place.pack));
                 is_newest_incomplete |= sought.with == Need::NewestComplete && !is_whole;

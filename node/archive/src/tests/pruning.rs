@@ -201,3 +201,13 @@ async fn a_reader_follows_a_prune() {
     assert_eq!(store.chunk_losses(begun, [first].into()).await, []);
     assert!(removed.verify(&|_| {}).await.is_err());
 }
+
+#[tokio::test]
+async fn a_pack_that_a_listing_omits_is_not_taken_for_unused() {
+    let (rig, store) = (Rig::new().await, Store::of(0..8));
+    let id = store.back_up(&rig.archive).await.unwrap().id;
+    rig.memory.state().hides_packs = true;
+    assert_eq!(kind(rig.prune(1).await), Some(ErrorKind::Changed));
+    rig.memory.state().hides_packs = false;
+    store.assert_is_in(&rig.archive, id).await;
+}
