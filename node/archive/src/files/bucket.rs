@@ -324,3 +324,81 @@ impl Files for Bucket {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use cairn_world::real::RealClock;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+    use tokio::task::JoinHandle;
+
+    use super::*;
+    use crate::Target;
+    use crate::files::Listing;
+
+    fn response(status: u16, body: &str) -> String {
+        let len = body.len();
+        format!("HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {len}\r\n\r\n{body}")
+    }
+
+    /// A store that gives these responses in order. Its task returns the heads of the requests.
+    async fn scripted(responses: Vec<String>) -> (Arc<dyn Files>, JoinHandle<Vec<String>>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/b/p", listener.local_addr().unwrap());
+        let Ok(Target::Bucket(target)) = Target::parse(&url) else {
+            panic!("{url} is a bucket");
+        };
+        let server = tokio::spawn(async move {
+            let mut heads = Vec::new();
+            for response in responses {
+                let (mut socket, mut head) = (listener.accept().await.unwrap().0, String::new());
+                while !head.ends_with("\r\n\r\n") {
+                    head.push(socket.read_u8().await.unwrap().into());
+                }
+                socket.write_all(response.as_bytes()).await.unwrap();
+                heads.push(head);
+            }
+            heads
+        });
+        let bucket = Bucket::new(&target, &Secret::new("secret"), Arc::new(RealClock::new()));
+        (Arc::new(bucket.unwrap()), server)
+    }
+
+    #[tokio::test]
+    async fn a_listing_is_continued_and_an_outage_is_no_damage() {
+        let page = |key: &str, rest: &str| {
+            let time = "<LastModified>2026-01-01T00:00:00Z</LastModified>";
+            let object = format!("<Key>p/{key}</Key>{time}<ETag>e</ETag><Size>3</Size>");
+            response(200, &format!("<R><Contents>{object}</Contents>{rest}</R>"))
+        };
+        let more =
+            "<IsTruncated>true</IsTruncated><NextContinuationToken>t</NextContinuationToken>";
+        let (files, server) = scripted(vec![
+            page("index/a", more),
+            page("index/b", ""),
+            response(503, ""),
+            response(206, "abc").replace("abc", "a"),
+            response(206, "abc"),
+            response(404, ""),
+            response(403, ""),
+            response(500, ""),
+        ])
+        .await;
+        let listed = Listing::new(&files, "index").all().await.unwrap();
+        assert!(
+            listed
+                .iter()
+                .map(|file| &file.name)
+                .eq(["index/a", "index/b"])
+        );
+        assert_eq!(files.read("a", 5, 3).await.unwrap().unwrap(), "abc");
+        assert_eq!(files.read("a", 5, 3).await, Ok(Err(Fault::Missing)));
+        files.set_patience(Duration::ZERO);
+        for kind in [ErrorKind::Refused, ErrorKind::Unavailable] {
+            assert_eq!(files.read("a", 5, 3).await.unwrap_err().kind(), kind);
+        }
+        let heads = server.await.unwrap();
+        assert!(heads[1].contains("continuation-token=t"), "{heads:?}");
+        assert!(heads[4].starts_with("GET /b/p/a ") && heads[4].contains("bytes=5-7"));
+    }
+}

@@ -224,3 +224,31 @@ async fn the_files_reveal_neither_content_nor_hashes() {
         }
     }
 }
+
+/// The file has the name and the hexadecimal content of each file of a target. It must never change.
+#[tokio::test]
+async fn a_target_of_version_1_stays_readable() {
+    let memory = Memory::default();
+    for line in include_str!("version-1.tsv").lines() {
+        let (name, content) = line.split_once('\t').unwrap();
+        let file = (hex::decode(content).unwrap().into(), 0);
+        memory.state().files.insert(name.to_owned(), file);
+    }
+    let rig = Rig::on(Arc::new(memory), connection(Target::Directory("/b".into()))).await;
+    let backup = rig.archive.backup(None).await.unwrap();
+    assert_eq!(
+        (backup.info().history, backup.info().time_ms),
+        (HISTORY, 1_000)
+    );
+    for unindexed_chunks in [0, 2] {
+        let expected = Verified {
+            chunks: 2,
+            bytes: 1_460,
+            gaps: 1,
+            unindexed_chunks,
+            ..Verified::default()
+        };
+        assert_eq!(rig.verify().await, expected);
+        rig.delete("index/");
+    }
+}
