@@ -4,10 +4,11 @@ mod list;
 mod verify;
 
 use cairn_archive::{Archive, ArchiveError};
+use cairn_keys::MasterKey;
 use cairn_node::master_key;
 
 use crate::admin::printable;
-use crate::args::{BackupCommand, ReadBackupsArgs};
+use crate::args::{BackupCommand, OpenTargetArgs, ReadBackupsArgs};
 use crate::{Fatal, block_on};
 
 pub(crate) fn run(command: BackupCommand) -> Result<(), Fatal> {
@@ -31,7 +32,9 @@ async fn open(args: &ReadBackupsArgs) -> Result<Archive, Fatal> {
         (given, _) => given,
     };
     let why = "backups are encrypted with the master key of their store. Name the key with --master-key-file, or a data directory that has the file master-key with --dir";
-    let key = key.ok_or_else(|| Fatal::new("backup", why))?;
-    let connection = args.target.connection(key)?;
-    Archive::open(&connection).await.map_err(fatal)
+    open_with(&args.target, key.ok_or_else(|| Fatal::new("backup", why))?).await
+}
+
+async fn open_with(target: &OpenTargetArgs, key: MasterKey) -> Result<Archive, Fatal> {
+    Archive::open(&target.connection(key)?).await.map_err(fatal)
 }
