@@ -103,8 +103,8 @@ pub(crate) enum Command {
     Backup(BackupCommand),
     /// Recover a cluster from a metadata backup, or from one surviving voter after losing quorum
     Restore(RestoreArgs),
-    /// Write the objects of a stopped or damaged store to plain files, without a server. Exits with 1 if any object is
-    /// missing or renamed
+    /// Write the objects of a stopped or damaged store, or of a backup, to plain files without a server. Exits with 1
+    /// if any object is missing or renamed
     Export(ExportArgs),
     /// Check the health of a running process. Exits with 1 and prints the reason if the process is unhealthy
     Health(HealthArgs),

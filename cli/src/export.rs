@@ -1,10 +1,13 @@
 //! `cairn export`. The crate `cairn-export` does the work; this module handles signals and prints.
 
+use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cairn_export::{ExportOutput, ExportSettings};
+use cairn_archive::Target;
+use cairn_export::{CompleteBackup, ExportOutput, ExportSettings};
+use cairn_keys::MasterKey;
 use cairn_node::master_key;
 use cairn_node::signals::Signals;
 use cairn_transfer::TransferOutput;
@@ -24,15 +27,45 @@ impl ExportOutput for TerminalOutput {
     }
 }
 
+/// The complete backup that the command names, if it names a target.
+fn complete_backup(
+    args: &ExportArgs,
+    key: Option<&MasterKey>,
+) -> Result<Option<CompleteBackup>, Fatal> {
+    let is_target = |dir: &&PathBuf| dir.to_string_lossy().contains("://") || Target::is_in(dir);
+    let Some(target) = args.dirs.iter().find(is_target) else {
+        if args.backup.is_some() || args.target.are_given() {
+            let why = "--backup, --region and --thumbprint need the target of `cairn backup create`, and no such target is named";
+            return Err(Fatal::new("export", why));
+        }
+        return Ok(None);
+    };
+    if args.dirs.len() > 1 || !args.metadata_dir.is_empty() {
+        let why = "a complete backup has everything, so name its target without other directories";
+        return Err(Fatal::new("export", why));
+    }
+    let why = "a complete backup is encrypted with the master key of its store. Name the key with --master-key-file";
+    let key = key.ok_or_else(|| Fatal::new("export", why))?;
+    args.proxy.install()?;
+    Ok(Some(CompleteBackup {
+        connection: args
+            .target
+            .connection(&target.to_string_lossy(), key.clone())?,
+        id: args.backup.clone(),
+    }))
+}
+
 /// Runs the export. The first signal lets it remove its temporary files, and the second one ends the process.
 pub(crate) async fn run(args: ExportArgs) -> Result<(), Fatal> {
+    let master_key = master_key::given(args.master_key.file.as_deref())?;
     let settings = ExportSettings {
+        complete_backup: complete_backup(&args, master_key.as_ref())?,
         sources: [args.metadata_dir, args.dirs].concat(),
         folder: args.to,
         scratch_dir: args.scratch_dir,
         bucket: args.bucket,
         prefix: args.prefix.unwrap_or_default(),
-        master_key: master_key::given(args.master_key.file.as_deref())?,
+        master_key,
     };
     let mut signals = Signals::listen()?;
     let interrupted = Arc::new(AtomicBool::new(false));

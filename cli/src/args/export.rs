@@ -4,18 +4,23 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-use super::{MasterKeyArgs, OutputArgs};
+use super::proxy::ProxyArgs;
+use super::{BucketArgs, MasterKeyArgs, OutputArgs};
 
 #[derive(Debug, Parser)]
 pub(crate) struct ExportArgs {
     /// Data directories of a stopped store, in any order and from any number of its machines. They are only read. Add a
-    /// file or directory written by `cairn admin backup` to use the metadata in that backup instead of the store's own
+    /// file or directory written by `cairn admin backup` to use the metadata in that backup instead of the store's own.
+    /// Or name only the target of `cairn backup create`: its directory, or the URL of its bucket
     #[arg(required = true, value_name = "DIR")]
     pub(crate) dirs: Vec<PathBuf>,
     /// Folder that receives each object as FOLDER/BUCKET/KEY. Existing files are never overwritten, so repeating the
     /// command resumes the export
     #[arg(long, value_name = "FOLDER")]
     pub(crate) to: PathBuf,
+    /// ID or number of the complete backup to export. Defaults to the newest backup in the target
+    #[arg(long, value_name = "ID")]
+    pub(crate) backup: Option<String>,
     /// Export only this bucket
     #[arg(long, value_name = "NAME")]
     pub(crate) bucket: Option<String>,
@@ -31,6 +36,10 @@ pub(crate) struct ExportArgs {
     pub(crate) scratch_dir: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) master_key: MasterKeyArgs,
+    #[command(flatten)]
+    pub(crate) target: BucketArgs,
+    #[command(flatten)]
+    pub(crate) proxy: ProxyArgs,
     #[command(flatten)]
     pub(crate) output: OutputArgs,
 }

@@ -14,6 +14,7 @@ use cairn_storage_node::{OfflineDisk, OfflineShards, ScanEvent, ScanScope};
 use cairn_store::{LsmStore, OrderedStore};
 use cairn_wire::metadata as wire;
 
+use crate::folder::Failure;
 use crate::overlay::Overlay;
 use crate::report::Report;
 use crate::scratch::{SMALL_STORE, Scratch};
@@ -32,6 +33,11 @@ pub(crate) trait ChunkSource: Debug + Send + Sync {
 
     /// Whether that search is complete.
     fn has_searched(&self) -> bool;
+
+    /// Why this thread could not read the data of its last object.
+    fn explain_loss(&self) -> Failure {
+        Failure::Lost
+    }
 }
 
 /// The shards in data directories.

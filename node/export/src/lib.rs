@@ -1,4 +1,4 @@
-//! Writes the current versions of objects to plain files, from the directories of a stopped store.
+//! Writes the current versions of objects to plain files, from the directories of a stopped store or from a complete backup.
 //!
 //! ```text
 //!   sources ─┬─> rows ──> listing ──┐
@@ -15,6 +15,7 @@
 
 mod backup;
 mod chunks;
+mod complete_backup;
 mod folder;
 mod listing;
 mod names;
@@ -34,7 +35,9 @@ use cairn_keys::MasterKey;
 use cairn_node::Fatal;
 use cairn_world::lock;
 
-use crate::chunks::DiskChunks;
+use crate::chunks::{ChunkSource, DiskChunks};
+use crate::complete_backup::BackupChunks;
+pub use crate::complete_backup::CompleteBackup;
 use crate::folder::{Failure, Folder};
 use crate::listing::Listed;
 use crate::objects::ObjectReader;
@@ -49,8 +52,10 @@ const WORKERS: usize = 8;
 /// What to export, and where to.
 #[derive(Debug)]
 pub struct ExportSettings {
-    /// Data directories, metadata directories, and at most one backup of the metadata.
+    /// Data directories, metadata directories, and at most one backup of the metadata. Or the target of `complete_backup`.
     pub sources: Vec<PathBuf>,
+    /// The complete backup that has both the rows and the chunks.
+    pub complete_backup: Option<CompleteBackup>,
     /// The folder that gets the files. Its parent must exist.
     pub folder: PathBuf,
     /// The place of the temporary indexes, if that is not the folder.
@@ -72,7 +77,10 @@ pub fn export(
     output: &dyn ExportOutput,
     interrupted: &AtomicBool,
 ) -> Result<Summary, Fatal> {
-    let sources = Sources::open(&settings.sources, output)?;
+    let (sources, backup) = match &settings.complete_backup {
+        Some(backup) => (Sources::of_target(&settings.sources), Some(backup.open()?)),
+        None => (Sources::open(&settings.sources, output)?, None),
+    };
     for written in std::iter::once(&settings.folder).chain(&settings.scratch_dir) {
         sources.check_apart(written)?;
     }
@@ -83,11 +91,22 @@ pub fn export(
     let report = Report::new(output, &folder, interrupted);
 
     output.status("reading the metadata");
-    let rows = rows::open(&sources, &scratch, &report)?;
-    rollback::check(&sources, rows.as_ref(), &report);
+    let backup = backup.map(|backup| BackupChunks::open(backup, &scratch, &report));
+    let backup = backup.transpose()?;
+    let rows = match &backup {
+        Some(backup) => backup.rows(),
+        None => {
+            let rows = rows::open(&sources, &scratch, &report)?;
+            rollback::check(&sources, rows.as_ref(), &report);
+            rows
+        }
+    };
     let listing = listing::list(rows.as_ref(), settings.bucket.as_deref(), &settings.prefix)?;
     let master_key = sources.master_key(settings.master_key.as_ref(), rows.as_ref())?;
-    let chunks = Arc::new(DiskChunks::open(&sources, &scratch, &report)?);
+    let chunks: Arc<dyn ChunkSource> = match backup {
+        Some(backup) => Arc::new(backup),
+        None => Arc::new(DiskChunks::open(&sources, &scratch, &report)?),
+    };
     let reader = ObjectReader::new(Arc::clone(&rows), chunks, master_key);
 
     let listing = Mutex::new(listing);
@@ -118,6 +137,9 @@ fn export_object(listed: &Listed, reader: &ObjectReader, folder: &Folder, report
             Ok(()) => place(),
             Err(error) => Err(Failure::Fatal(error)),
         };
+    }
+    if matches!(placed, Err(Failure::Lost)) {
+        placed = Err(reader.chunks().explain_loss());
     }
     report.object(listed, placed);
 }

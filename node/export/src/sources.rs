@@ -95,6 +95,16 @@ impl Sources {
         })
     }
 
+    /// The target of a complete backup, which has neither data directories nor locks.
+    pub(crate) fn of_target(named: &[PathBuf]) -> Self {
+        Self {
+            dirs: Vec::new(),
+            backup: None,
+            named: named.to_vec(),
+            _locks: Vec::new(),
+        }
+    }
+
     /// Refuses a folder whose files could end up in a source. The folder need not exist yet.
     pub(crate) fn check_apart(&self, folder: &Path) -> Result<(), Fatal> {
         let absolute = std::path::absolute(folder);
