@@ -1,5 +1,7 @@
 //! `cairn export` gives the objects of a stopped store, whatever has happened to the store, and never changes it.
 
+mod complete_backup;
+
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;

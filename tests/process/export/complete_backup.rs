@@ -1,0 +1,147 @@
+//! Complete backups are listed, verified and exported without their store.
+
+use std::os::unix::fs::PermissionsExt as _;
+
+use cairn_tests::patience::{HANG_LIMIT, eventually};
+use cairn_tests::server::give_credentials;
+
+use super::*;
+use crate::minio::Minio;
+
+fn backup(words: &[&str], target: &OsStr, dir: &Path) -> Command {
+    let mut command = Command::new(binary::cairn());
+    command.arg("backup").args(words).arg(target);
+    give_credentials(command.arg("--dir").arg(dir));
+    command
+}
+
+fn stored_bytes(folder: &Path) -> u64 {
+    let files = tree(folder).into_iter().filter(|path| path.is_file());
+    files
+        .flat_map(|path| path.metadata())
+        .map(|found| found.len())
+        .sum()
+}
+
+/// Compresses the bucket `plain`, and waits until its chunks have shrunk.
+fn compress(server: &Server<'_>) {
+    must_run(&mut server.admin(&["bucket", "compression", "plain", "on"]));
+    eventually("the bucket is compressed", HANG_LIMIT, || {
+        let said = must_run(&mut server.admin(&["bucket", "compression", "plain"]));
+        if !said.contains("\t0 B compressed") && !said.contains("still looking") {
+            Ok(())
+        } else {
+            Err(said)
+        }
+    });
+}
+
+#[test]
+fn a_complete_backup_is_verified_and_exported_also_with_damage() {
+    let mut site = Site::new(4);
+    site.add_arguments(&["--sse-c-over-http"]);
+    let (server, target) = (site.start(), site.home().join("backups"));
+    let run = |words: &[&str]| backup(words, target.as_os_str(), &site.directories[0]);
+    let mut objects = fill(&server);
+    let mut put_text = |path: &str, line: &str| {
+        let text = line.repeat(40_000).into_bytes();
+        objects.insert(path.to_owned(), sha256_hex(&text));
+        send(&server.client, s3::put(path, text), &[]);
+    };
+    put_text("plain/large text", "compressed after its backup\n");
+    must_run(&mut run(&["create"]));
+    put_text("plain/large news", "compressed before its backup\n");
+    compress(&server);
+    let before = stored_bytes(&target);
+    must_run(&mut run(&["create"]));
+    assert!(stored_bytes(&target) - before < 200_000);
+    server.stop();
+
+    let mode =
+        |path: &PathBuf| fs::Permissions::from_mode(if path.is_dir() { 0o500 } else { 0o400 });
+    let read_only = |path: &PathBuf| fs::set_permissions(path, mode(path)).unwrap();
+    tree(&target).iter().for_each(read_only);
+    assert_eq!(
+        must_run(&mut run(&["list"])).matches("\tcomplete").count(),
+        2
+    );
+    assert!(must_run(&mut run(&["verify"])).contains("is intact"));
+    let (sources, key) = ([target.clone()], site.directories[0].join("master-key"));
+    let key = ["--master-key-file", key.to_str().unwrap()];
+    Exported::of(&sources, &key).must_have(&objects, always_fails);
+    let first = Exported::of(
+        &sources,
+        &[key[0], key[1], "--backup", "1", "--bucket", "plain"],
+    );
+    assert!(
+        first.sums.contains_key("plain/large text") && !first.sums.contains_key("plain/large news")
+    );
+    let refused = must_fail(&mut command(&sources, &site.home().join("files")));
+    assert!(refused.contains("--master-key-file"), "{refused}");
+
+    let writable =
+        |path: &PathBuf| fs::set_permissions(path, fs::Permissions::from_mode(0o700)).unwrap();
+    tree(&target).iter().for_each(writable);
+    let packs = tree(&target.join("packs"))
+        .into_iter()
+        .filter(|path| path.is_file());
+    let pack = packs.min_by_key(|path| stored_bytes(path)).unwrap();
+    fs::write(&pack, vec![0; stored_bytes(&pack) as usize]).unwrap();
+    fs::remove_file(target.join("cairn-target")).unwrap();
+    let output = run(&["verify"]).output().unwrap();
+    let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(
+        said.contains(&format!("damaged\t{}", pack.display())),
+        "{said}"
+    );
+    assert!(
+        !output.status.success() && said.contains("lost 1 chunk"),
+        "{said}"
+    );
+    let is_lost = |name: &str| (name == "plain/large news").then_some("is damaged");
+    Exported::of(&sources, &key).must_have(&objects, |name| is_lost(name).or(always_fails(name)));
+}
+
+#[test]
+fn a_backup_in_a_locked_bucket_of_minio_is_verified_and_exported() {
+    let (site, home) = (Site::new(1), tempfile::tempdir().unwrap());
+    let Some(minio) = Minio::start(home.path()) else {
+        return;
+    };
+    minio.mc(&["mb", "--with-lock", "old/vault"]);
+    minio.mc(&[
+        "retention",
+        "set",
+        "--default",
+        "compliance",
+        "1d",
+        "old/vault",
+    ]);
+    let (server, mut objects) = (site.start(), Sums::new());
+    make_bucket(&server.client, "plain");
+    put(&server.client, &mut objects, "plain/large", SHARDED, &[]);
+    let url = format!("{}/vault/my store", minio.endpoint);
+    let keys = [
+        ("CAIRN_TARGET_ACCESS_KEY", "minioroot"),
+        ("CAIRN_TARGET_SECRET_KEY", "minioroot-secret"),
+    ];
+    let run = |words: &[&str]| backup(words, url.as_ref(), &site.directories[0]);
+    must_run(run(&["create"]).envs(keys));
+    server.stop();
+    assert!(must_run(run(&["verify"]).envs(keys)).contains("is intact"));
+    let denied = must_fail(run(&["list"]).envs(keys).env(keys[1].0, "another secret"));
+    assert!(
+        denied.contains("403") && denied.contains(keys[1].0),
+        "{denied}"
+    );
+    let folder = site.home().join("files");
+    let mut export = command(&[url.into()], &folder);
+    must_run(
+        export
+            .envs(keys)
+            .arg("--master-key-file")
+            .arg(site.directories[0].join("master-key")),
+    );
+    let exported = fs::read(folder.join("plain/large")).unwrap();
+    assert_eq!(sha256_hex(&exported), objects["plain/large"]);
+}
