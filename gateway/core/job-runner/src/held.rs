@@ -13,6 +13,7 @@ use cairn_service::Service;
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{JobState, Refusal};
+use tokio::sync::mpsc;
 
 use super::kind::{Kind, Next, Step, Work};
 use super::manage::clean_up;
@@ -126,17 +127,23 @@ impl Held<'_> {
 
     /// Does the next step. Nothing that it has sent takes effect later.
     async fn step(&mut self) -> Result<Step, Stopped> {
-        let done = self.try_step().await;
-        self.lease.settled().await;
-        done
-    }
-
-    /// Does the next step, and moves the job to newer sessions if it takes long.
-    async fn try_step(&mut self) -> Result<Step, Stopped> {
         if self.progress.has_rested {
             self.progress.begin_pass();
             self.report.clear();
         }
+        let mut saved = None;
+        let done = self.try_step(&mut saved).await;
+        if let Some(saved) = saved {
+            self.progress = saved;
+        }
+        self.lease.settled().await;
+        done
+    }
+
+    /// Does the next step. If it takes long, its interim results are stored, and the job moves to newer sessions. `saved`
+    /// is the progress that was stored in this way.
+    async fn try_step(&mut self, saved: &mut Option<Progress>) -> Result<Step, Stopped> {
+        let (interims, mut received) = mpsc::channel(1);
         let service = self.service;
         let origin = self.origin().await?;
         let share = self.order.share.unwrap_or_else(|| self.kind.share());
@@ -151,6 +158,7 @@ impl Held<'_> {
             specification: &self.order.specification,
             cursor: &self.progress.cursor,
             pace: Pace::new(share, tuning::JOB_STEP, service.clock.as_ref()),
+            interims,
         };
         let cause = match &self.order.submitter {
             Some(_) => Cause::of_job(&self.name, Arc::clone(&origin.user)),
@@ -158,25 +166,36 @@ impl Held<'_> {
         };
         let step = origin::follow(&cause, self.kind.step(&work));
         let mut step = pin!(self.lease.follow(step));
+        let mut last_interim = service.clock.monotonic();
         loop {
-            tokio::select! {
+            let interim = tokio::select! {
                 biased;
                 done = &mut step => return Ok(done?),
-                () = service.clock.sleep(tuning::JOB_MOVES) => {}
+                Some(interim) = received.recv() => Some(interim),
+                () = service.clock.sleep(tuning::JOB_MOVES) => None,
+            };
+            let partial = saved.get_or_insert_with(|| Progress {
+                is_partial: true,
+                ..self.progress.clone()
+            });
+            let (interim, stored) = interim.unzip();
+            if let Some(interim) = interim {
+                let now = service.clock.monotonic();
+                let took = now.saturating_sub(std::mem::replace(&mut last_interim, now));
+                self.metrics.add(&partial.add_interim(interim, took));
             }
             if self.is_steered().await {
                 return Err(Stopped::Steered);
             }
-            let partial = Progress {
-                is_partial: true,
-                ..self.progress.clone()
-            };
             let moved = wire::StepJob {
-                progress: progress::write(&partial)?,
+                progress: progress::write(&*partial)?,
                 ..wire::StepJob::default()
             };
             if !self.store(moved).await {
                 return Err(Stopped::Left);
+            }
+            if let Some(stored) = stored {
+                stored.send(()).ok();
             }
         }
     }

@@ -104,6 +104,8 @@ pub struct JobInfo {
     pub problem: Option<String>,
     /// The objects to which it has written its report.
     pub reports: Vec<String>,
+    /// What else its kind reports about its progress or its result.
+    pub details: Value,
 }
 
 impl JobInfo {
@@ -131,6 +133,7 @@ impl JobInfo {
             bytes_per_second: 0.0,
             problem: None,
             reports: Vec::new(),
+            details: Value::Null,
         }
     }
 
@@ -169,6 +172,7 @@ impl JobInfo {
             objects_per_second: rate(progress.objects_per_second),
             bytes_per_second: rate(progress.bytes_per_second),
             problem: progress.problem,
+            details: progress.details,
             reports: (1..=progress.report_objects).filter_map(report).collect(),
             submitter: order.submitter.map(|submitter| submitter.arn),
             specification: order.specification,

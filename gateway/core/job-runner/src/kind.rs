@@ -12,6 +12,7 @@ use cairn_service::Service;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use tokio::sync::{mpsc, oneshot};
 
 use super::pace::Pace;
 use super::pages;
@@ -42,6 +43,12 @@ pub trait Kind: Debug + Send + Sync {
     /// Returns whether the job of a permanent kind exists only once [`Jobs::require`](super::Jobs::require) has asked for it.
     fn is_on_demand(&self) -> bool {
         false
+    }
+
+    /// Returns whether a job of this kind waits while the gateway works on several submitted jobs. A kind that does not
+    /// wait needs a limit of its own.
+    fn waits_for_other_jobs(&self) -> bool {
+        !self.is_permanent()
     }
 
     /// Returns the part of the time in which a job of this kind works, in percent, unless the submitter has chosen
@@ -187,6 +194,23 @@ pub struct Work<'a> {
     pub(super) specification: &'a Value,
     pub(super) cursor: &'a Value,
     pub(super) pace: Pace,
+    /// Passes an interim result to the runner, which responds when it is stored.
+    pub(super) interims: mpsc::Sender<(Interim, oneshot::Sender<()>)>,
+}
+
+/// How far a long step has come. It is for work that cannot be cut into short steps.
+#[derive(Clone, Debug, Default)]
+pub struct Interim {
+    /// The objects that the job has processed so far.
+    pub objects: u64,
+    /// The objects that it will have processed in the end, if this is known.
+    pub expected: Option<u64>,
+    /// The bytes that it has processed since the last interim result.
+    pub new_bytes: u64,
+    /// What else the description of the job shows. Its form depends on the kind.
+    pub details: Value,
+    /// Why the job makes no progress.
+    pub problem: Option<String>,
 }
 
 impl Work<'_> {
@@ -213,6 +237,16 @@ impl Work<'_> {
     #[boxed]
     pub async fn data(&self, offset: u64) -> Result<Bytes, S3Error> {
         pages::read(self.service, self.name, pages::DATA, offset).await
+    }
+
+    /// Stores how far the step has come, without ending it. When this returns, the gateway held the job at some time after
+    /// the call began. If the job was paused, cancelled or taken over, the step is dropped instead.
+    #[boxed]
+    pub async fn save(&self, interim: Interim) {
+        let (stored, is_stored) = oneshot::channel();
+        if self.interims.send((interim, stored)).await.is_err() || is_stored.await.is_err() {
+            std::future::pending::<()>().await;
+        }
     }
 
     /// Pauses as the share of the job demands, and returns whether the step has time for more. A step asks this after

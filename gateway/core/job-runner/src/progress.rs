@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::kind::{Next, Step, Tally};
+use super::kind::{Interim, Next, Step, Tally};
 use super::submitter::Submitter;
 
 const LOG_TARGET: &str = "cairn_jobs::progress";
@@ -63,6 +63,9 @@ pub(super) struct Progress {
     pub(super) report_objects: u32,
     /// Why the job has failed, or why its last step has to be repeated.
     pub(super) problem: Option<String>,
+    /// The details of the last interim result.
+    #[serde(skip_serializing_if = "Value::is_null")]
+    pub(super) details: Value,
     /// Whether a part of the next step may have been done already.
     pub(super) is_partial: bool,
     /// Whether the data of the job is still being stored. No gateway can work on it before.
@@ -92,6 +95,22 @@ impl Progress {
             }
             Next::Done => self.is_complete = true,
         }
+    }
+
+    /// Adds an interim result, and returns what was done in the time `took` since the last one.
+    pub(super) fn add_interim(&mut self, interim: Interim, took: Duration) -> Tally {
+        let tally = Tally {
+            objects: interim.objects.saturating_sub(self.objects),
+            bytes: interim.new_bytes,
+            ..Tally::default()
+        };
+        self.objects = interim.objects;
+        self.expected = interim.expected;
+        self.bytes += interim.new_bytes;
+        self.details = interim.details;
+        self.problem = interim.problem;
+        self.add_rates(&tally, took);
+        tally
     }
 
     #[allow(

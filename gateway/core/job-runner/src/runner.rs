@@ -41,7 +41,7 @@ pub(super) struct Known {
 pub struct Jobs {
     pub(super) service: Arc<Service>,
     kinds: BTreeMap<&'static str, Known>,
-    /// The names of the jobs, and whether each is permanent.
+    /// The names of the jobs, and whether each counts towards the limit of submitted jobs.
     active: Mutex<BTreeMap<String, bool>>,
     /// When this gateway asks again whether a job whose rest has ended has work.
     waiting: Mutex<BTreeMap<String, Duration>>,
@@ -100,13 +100,13 @@ impl Jobs {
         let Some(known) = self.kind(&job.kind) else {
             return false;
         };
-        let is_permanent = known.kind.is_permanent();
+        let is_counted = known.kind.waits_for_other_jobs();
         let mut active = self.active();
-        let submitted = active.values().filter(|is_permanent| !**is_permanent);
-        let has_place = is_permanent || submitted.count() < tuning::JOBS_AT_ONCE;
+        let counted = active.values().filter(|is_counted| **is_counted);
+        let has_place = !is_counted || counted.count() < tuning::JOBS_AT_ONCE;
         let is_free = !active.contains_key(&job.name);
         if has_place && is_free {
-            active.insert(job.name.clone(), is_permanent);
+            active.insert(job.name.clone(), is_counted);
         }
         has_place && is_free
     }

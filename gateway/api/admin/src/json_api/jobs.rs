@@ -93,6 +93,7 @@ pub(super) fn render(job: &JobInfo) -> Value {
         "bytes_per_second": job.bytes_per_second.round(),
         "problem": job.problem,
         "reports": job.reports,
+        "details": job.details,
     })
 }
 
