@@ -11,6 +11,7 @@
 //! tables, of which the receiver skips those that it has.
 
 mod checkpoints;
+mod decoder;
 mod format;
 mod head;
 mod incoming;
@@ -21,6 +22,7 @@ mod tables;
 mod unfinished;
 mod writer;
 
+pub use decoder::RowDecoder;
 pub use head::read_head;
 pub use incoming::Incoming;
 pub use manifest::{CheckpointManifest, CheckpointOrigin};

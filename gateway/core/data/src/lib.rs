@@ -42,6 +42,7 @@ pub mod recoding;
 #[cfg(test)]
 mod rig;
 pub mod session;
+pub mod stored_chunk;
 pub mod stored_form;
 pub mod takeover;
 mod traced_shards;

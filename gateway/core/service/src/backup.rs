@@ -24,8 +24,8 @@ pub struct Backup {
     query: wire::GetBackup,
     /// The offset at which the client wants no more.
     end: u64,
-    /// The answer to the first query, until it is passed on.
-    first: Option<wire::BackupPiece>,
+    /// The answer to the next query, if it is known already.
+    ahead: Option<wire::BackupPiece>,
 }
 
 /// A part of the bytes of a checkpoint: its manifest, and then its tables.
@@ -77,11 +77,11 @@ impl Service {
             clock: Arc::clone(&self.clock),
             query,
             end,
-            first: None,
+            ahead: None,
         };
         let first = backup.ask().await?;
         backup.query.voter = first.voter;
-        backup.first = Some(first);
+        backup.ahead = Some(first);
         Ok(backup)
     }
 }
@@ -97,8 +97,8 @@ impl Backup {
         if wanted == 0 {
             return Ok(None);
         }
-        let mut piece = match self.first.take() {
-            Some(first) => first,
+        let mut piece = match self.ahead.take() {
+            Some(ahead) => ahead,
             None => self.ask().await?,
         };
         if piece.len == 0 {
@@ -122,6 +122,17 @@ impl Backup {
             self.clock.sleep(pause).await;
         }
         Ok(Some(piece.data))
+    }
+
+    /// Tells the voter that the backup is still being read. The voter closes a backup after two minutes without a query.
+    ///
+    /// # Errors
+    /// As [`Backup::next`].
+    #[boxed]
+    pub async fn keep_open(&mut self) -> Result<(), S3Error> {
+        // The voter repeats its last piece for the same offset.
+        self.ahead = Some(self.ask().await?);
+        Ok(())
     }
 
     async fn ask(&self) -> Result<wire::BackupPiece, S3Error> {

@@ -71,6 +71,23 @@ async fn a_read_goes_on_when_its_chunk_is_compressed_in_the_middle() {
 }
 
 #[tokio::test]
+async fn the_stored_form_is_that_of_the_incarnation_that_exists() {
+    let rig = with_object(text(LENGTH)).await;
+    let (row, session) = (only_row(&rig), rig.sessions.enter().await.unwrap());
+    let read = async || crate::stored_chunk::read(&rig.path, &session, row.clone()).await;
+    let plain = read().await.unwrap();
+    assert!(plain.bytes == text(LENGTH) && plain.frame_ends.is_empty());
+    replace(&rig).await;
+    rig.disks.fault(1, DiskFault::Away);
+    let frames = read().await.unwrap();
+    assert_eq!(frames.frame_ends, only_row(&rig).frame_ends);
+    assert_eq!(
+        frames.bytes.len() as u64,
+        only_row(&rig).frames().stored_len()
+    );
+}
+
+#[tokio::test]
 async fn a_chunk_that_becomes_small_keeps_its_coding() {
     let rig = with_object(vec![0; 100_000]).await;
     replace(&rig).await;
