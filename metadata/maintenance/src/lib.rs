@@ -54,6 +54,7 @@ use unfreeze_deletion::UnfreezeDeletion;
 use weigh_disks::WeighDisks;
 
 mod absence;
+pub mod backup_holds;
 mod batches;
 pub mod check_ledger;
 pub mod coding_plan;

@@ -4,7 +4,7 @@
 //! ```text
 //!  GetSessions ──> silent for 90 s ──────────> EndSession (expired)
 //!  GetGarbage  ──> ends aborts releases ─────> EndSession AbortUpload ReleasePage ForgetBucket
-//!              ──> deletable ────────────────> BeginDelete
+//!              ──> deletable, and not held ──> BeginDelete
 //!              ──> deleting ──> every disk ──> FinishDelete
 //!              ──> leases due, or long idle ─> ExpireLeases
 //!  GetCluster  ──> no table, enough disks ───> PlaceTable
@@ -31,7 +31,7 @@ use futures_util::stream;
 use super::leader_task::{LeaderTask, StepError};
 use super::level::Level;
 use super::pace::{AvoidedDisks, within};
-use super::{DISK_TIMEOUT, garbage, leases, placement};
+use super::{DISK_TIMEOUT, backup_holds, garbage, leases, placement};
 use crate::replica::{LeaderClock, Replica, UNEXPECTED_ANSWER};
 
 const LOG_TARGET: &str = "cairn_metadata::planner::maintenance";
@@ -146,6 +146,7 @@ impl Maintenance {
         if at_front {
             self.condemned_from = std::mem::take(&mut work.first);
         }
+        backup_holds::spare(self.metadata.as_ref(), &mut work).await?;
         let next = garbage::next_page(&work, limit);
         let mut commands = garbage::plan(&work);
         if let Some(watch) = self.metadata.watch_clock() {

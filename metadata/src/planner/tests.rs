@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_maintenance::DISK_TIMEOUT;
+use cairn_maintenance::backup_holds::HOLDS;
 use cairn_maintenance::find_orphans::EVERY;
 use cairn_maintenance::maintenance::{AVOID_HANGING, PAGE};
 use cairn_maintenance::repair::RepairReplica as _;
@@ -20,7 +21,9 @@ use cairn_state::testing::{begin, end};
 use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
-use cairn_wire::metadata::{DiskStatus, GetGarbage, JudgeOrphans, Orphan, Refusal};
+use cairn_wire::metadata::{
+    DiskStatus, GetGarbage, JudgeOrphans, Orphan, PutReader, Refusal, StepJob, SubmitJob,
+};
 use cairn_world::Clock as _;
 
 use super::*;
@@ -240,6 +243,52 @@ async fn a_search_for_orphans_does_not_delay_a_stop() {
     let ended = tokio::time::timeout(Duration::from_secs(1), running).await;
     ended.unwrap().unwrap();
     assert!(node.reads_of(20).is_empty());
+}
+
+/// Begins a session that holds the job of a backup, and places its hold. Returns the session.
+async fn hold_for_backup(world: &World) -> u64 {
+    let metadata = &world.metadata;
+    let session = metadata.propose(0, 0, begin()).await.unwrap().number;
+    let submit = Command::SubmitJob(SubmitJob {
+        name: "backup-1".to_owned(),
+        kind: "backup".to_owned(),
+        held: true,
+        ..SubmitJob::default()
+    });
+    metadata.propose(session, 1, submit).await.unwrap();
+    let hold = Command::PutReader(PutReader {
+        name: format!("{HOLDS}backup-1"),
+        document: session.to_string().into(),
+        ..PutReader::default()
+    });
+    metadata.propose(session, 2, hold).await.unwrap();
+    session
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_holds_newer_garbage_until_its_gateway_is_gone() {
+    let world = world(true).await;
+    let mut planner = Node::new(&world, Answers::Deleted).planner(&world, &[]);
+    planner.raise_level().await.unwrap();
+    condemn(&world, 2, &[]).await;
+    let first = hold_for_backup(&world).await;
+    condemn(&world, 3, &[]).await;
+    // The job moves on, so that no open session protects the garbage.
+    let metadata = &world.metadata;
+    let second = metadata.propose(0, 0, begin()).await.unwrap().number;
+    let step = Command::StepJob(StepJob {
+        name: "backup-1".to_owned(),
+        from: first,
+        ..StepJob::default()
+    });
+    metadata.propose(second, 1, step).await.unwrap();
+    metadata.propose(0, 0, end(first)).await.unwrap();
+    rounds(&mut planner).await;
+    assert_eq!(condemned(&world).await, 3);
+    let silence = Duration::from_secs(limits::SESSION_EXPIRY_SECS + 1);
+    world.clock.sleep(silence).await;
+    rounds(&mut planner).await;
+    assert_eq!(condemned(&world).await, 0);
 }
 
 /// A whole page of deletes waits for a full disk.
