@@ -13,10 +13,22 @@
 mod archiver;
 mod error;
 mod hold;
+mod job;
+mod metrics;
+mod requests;
 mod run;
 mod schedule;
+mod scheduler;
+mod status;
+mod supervisor;
 mod target;
 mod tuning;
+
+use std::sync::{Arc, OnceLock};
+
+use cairn_job_runner::Kind;
+use cairn_service::Service;
+use tokio::sync::Semaphore;
 
 pub use archiver::{
     Archiver, BackupName, History, MadeBackup, OpenTarget, Opening, PruneOrder, Pruned,
@@ -24,5 +36,48 @@ pub use archiver::{
 };
 pub use error::BackupError;
 pub use hold::HOLDS;
+pub use requests::{NewSchedule, TargetChoice};
 pub use run::{ChunkProgress, Details, Phase, Run};
 pub use schedule::parse_interval;
+pub use status::{BackupStatus, TargetStatus};
+
+/// The complete backups of a store, as one gateway manages them. Callers check that the operator of the cluster asks.
+#[derive(Debug)]
+pub struct Backups {
+    service: Arc<Service>,
+    archiver: OnceLock<Arc<dyn Archiver>>,
+    /// Limits the runs of this gateway, and with them their memory.
+    places: Semaphore,
+}
+
+impl Backups {
+    /// Prepares the backups of a gateway. It can report their status at once, but needs an archiver to take them.
+    #[must_use]
+    pub fn new(service: Arc<Service>) -> Self {
+        Self {
+            service,
+            archiver: OnceLock::new(),
+            places: Semaphore::new(tuning::RUNS_AT_ONCE),
+        }
+    }
+
+    /// Supplies the archiver. A second call has no effect.
+    pub fn connect(&self, archiver: Arc<dyn Archiver>) {
+        self.archiver.get_or_init(|| archiver);
+    }
+
+    /// Returns the kinds of jobs that take and prune backups.
+    #[must_use]
+    pub fn kinds(self: &Arc<Self>) -> Vec<Arc<dyn Kind>> {
+        let kind = |task| {
+            let backups = Arc::clone(self);
+            Arc::new(job::BackupJob { backups, task }) as _
+        };
+        vec![kind(job::Task::BackUp), kind(job::Task::Prune)]
+    }
+
+    fn archiver(&self) -> Result<&Arc<dyn Archiver>, BackupError> {
+        let missing = || BackupError::Refused("this gateway cannot take backups".to_owned());
+        self.archiver.get().ok_or_else(missing)
+    }
+}

@@ -1,0 +1,303 @@
+//! Carries out one job: claims the target, makes attempts, and watches each of them.
+//!
+//! ```text
+//!   claim ──> attempt: open, hold, rows, chunks, manifest, record, prune        in a task of its own
+//!     ▲          │ every second: progress, rate limit, free space, stall        in the step of the job
+//!     └─ pause ──┘ after a failure that may pass
+//! ```
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cairn_job_runner::{Work, describe_unchecked};
+use tokio::sync::SemaphorePermit;
+use tokio::task::JoinSet;
+
+use crate::hold::{self, SpaceWatch};
+use crate::job::Specification;
+use crate::target::{self, Target, quoted};
+use crate::{
+    BackupError, Backups, History, MadeBackup, OpenTarget, Phase, PruneOrder, Run, tuning,
+};
+
+/// The step of a job.
+pub(crate) struct Supervisor<'a> {
+    backups: &'a Arc<Backups>,
+    work: &'a Work<'a>,
+    specification: Specification,
+    run: Arc<Run>,
+}
+
+impl<'a> Supervisor<'a> {
+    pub(crate) fn new(
+        backups: &'a Arc<Backups>,
+        work: &'a Work<'a>,
+        specification: Specification,
+    ) -> Self {
+        let (job, target) = (work.name.to_owned(), specification.target.clone());
+        Self {
+            run: Arc::new(Run::new(Arc::clone(&backups.service), job, target)),
+            backups,
+            work,
+            specification,
+        }
+    }
+
+    fn now(&self) -> Duration {
+        self.work.service.clock.monotonic()
+    }
+
+    /// Makes attempts until one succeeds, or further ones are pointless.
+    pub(crate) async fn carry_out(self) -> Result<(), BackupError> {
+        let mut failures = 0;
+        loop {
+            let begun = self.now();
+            let outcome = self.claim_and_attempt().await;
+            // If this fails, the hold ends with the job.
+            self.end_hold().await.ok();
+            if self.now().saturating_sub(begun) >= tuning::LONG_ATTEMPT {
+                failures = 0;
+            }
+            failures += 1;
+            let error = match outcome {
+                Err(error) if error.may_pass() && failures < tuning::ATTEMPTS_MAX => error,
+                outcome => {
+                    self.report().await;
+                    return outcome;
+                }
+            };
+            tracing::warn!(job = self.run.job, %error, "a backup job will try again");
+            self.run.state().details.phase = Phase::Waiting;
+            self.run.state().problem = Some(format!("{error}; trying again"));
+            let pause = tuning::TICK * 2_u32.pow(failures - 1);
+            let until = self.now() + pause.min(tuning::ATTEMPT_PAUSE_MAX);
+            while self.now() < until {
+                self.wait().await;
+            }
+        }
+    }
+
+    /// Stores the progress. This also confirms that the gateway still holds the job.
+    async fn report(&self) {
+        let asked = self.now();
+        self.work.save(self.run.interim()).await;
+        self.run.state().confirmed_until = asked + tuning::UNCONFIRMED_MAX;
+    }
+
+    async fn wait(&self) {
+        self.report().await;
+        self.work.service.clock.sleep(tuning::TICK).await;
+    }
+
+    async fn end_hold(&self) -> Result<(), BackupError> {
+        if self.run.state().details.hold_since_ms.is_some() {
+            hold::remove(self.work.service, &self.run.job).await?;
+            self.run.state().details.hold_since_ms = None;
+        }
+        Ok(())
+    }
+
+    /// Waits until no other job works on the target, and until the gateway has memory for another run.
+    async fn claim(&self) -> Result<SemaphorePermit<'a>, BackupError> {
+        let service = self.work.service;
+        let history = History::of(service).await?;
+        loop {
+            let known = target::read(service, &self.run.target).await?;
+            known.check_history(&history)?;
+            let mut waits_for = None;
+            if let Some(other) = known.worker.as_ref().filter(|job| **job != self.run.job) {
+                let job = describe_unchecked(service, other).await?;
+                waits_for = job.and_then(|job| job.gateway.map(|_| job.name));
+            }
+            if waits_for.is_none()
+                && let Ok(place) = self.backups.places.try_acquire()
+            {
+                if let Some(earlier) = &known.worker {
+                    hold::remove(service, earlier).await?;
+                }
+                // A job also renews its own claim, because another job may just have found that claim lapsed.
+                let claim = |target: &mut Target| {
+                    if target.claims == known.claims {
+                        let is_first = self.run.check_claim(target).is_err();
+                        if let Some(schedule) = target.schedule
+                            && self.specification.scheduled
+                            && is_first
+                        {
+                            target.rate = schedule.rate;
+                        }
+                        target.worker = Some(self.run.job.clone());
+                        target.claims += 1;
+                    }
+                    Ok(())
+                };
+                let claimed = target::update(service, &known.name, &claim).await?;
+                if self.run.check_claim(&claimed).is_ok() {
+                    let mut state = self.run.state();
+                    (state.rate, state.details.waits_for) = (claimed.rate, None);
+                    return Ok(place);
+                }
+            }
+            self.run.state().details.waits_for = waits_for;
+            self.wait().await;
+        }
+    }
+
+    async fn claim_and_attempt(&self) -> Result<(), BackupError> {
+        let _place = self.claim().await?;
+        self.run.state().problem = None;
+        self.report().await;
+        let attempt = Attempt {
+            backups: Arc::clone(self.backups),
+            specification: self.specification.clone(),
+            run: Arc::clone(&self.run),
+        };
+        // Copying takes processor time, which the other jobs of the gateway must not wait for. Dropping the set aborts it.
+        let mut tasks = JoinSet::new();
+        tasks.spawn(async move { attempt.run.while_confirmed(attempt.carry_out()).await });
+        let outcome = self.watch(&mut tasks).await;
+        tasks.shutdown().await;
+        outcome
+    }
+
+    /// Returns the outcome of an attempt, or the reason for which it must be aborted.
+    async fn watch(
+        &self,
+        attempt: &mut JoinSet<Result<(), BackupError>>,
+    ) -> Result<(), BackupError> {
+        let service = self.work.service;
+        let mut space = SpaceWatch::default();
+        let mut short_disk = None;
+        let (mut advances, mut advanced) = (0, self.now());
+        let ended = loop {
+            tokio::select! {
+                ended = attempt.join_next() => break ended,
+                () = service.clock.sleep(tuning::TICK) => self.report().await,
+            }
+            let now_advances = self.run.state().advances;
+            if std::mem::replace(&mut advances, now_advances) != now_advances {
+                advanced = self.now();
+            }
+            self.check_stall(self.now().saturating_sub(advanced))?;
+            // A failed query is no reason to give up the rows, which may have taken hours.
+            if let Ok(known) = target::read(service, &self.run.target).await {
+                self.run.check_claim(&known)?;
+                self.run.state().rate = known.rate;
+            }
+            let holds = self.run.state().details.hold_since_ms.is_some();
+            if holds
+                && let Ok(status) = service.cluster().read_status().await
+                && let Some(directory) = space.short_disk(&status)
+            {
+                tracing::warn!(
+                    job = self.run.job,
+                    directory,
+                    "a disk is short of space, so the backup no longer delays deletions"
+                );
+                self.end_hold().await?;
+                short_disk = Some(directory.to_owned());
+            }
+        };
+        match (ended, short_disk) {
+            (Some(Ok(Err(BackupError::Outdated))), Some(disk)) => Err(self.out_of_space(&disk)),
+            (Some(Ok(outcome)), _) => outcome,
+            (Some(Err(_)) | None, _) => Err(BackupError::Passing("its task has ended".to_owned())),
+        }
+    }
+
+    /// Ends a job whose target hangs. Pruning reports no progress, and delays no deletion either.
+    fn check_stall(&self, silence: Duration) -> Result<(), BackupError> {
+        let state = self.run.state();
+        let comparing = Duration::from_secs(state.details.rows / tuning::ROWS_PER_SECOND_MIN);
+        if state.details.phase == Phase::Pruning || silence < tuning::STALL + comparing {
+            return Ok(());
+        }
+        Err(BackupError::Refused(format!(
+            "the job has made no progress for {} minutes: check that {} responds",
+            silence.as_secs() / 60,
+            self.run.target
+        )))
+    }
+
+    fn out_of_space(&self, disk: &str) -> BackupError {
+        BackupError::Refused(format!(
+            "the disk {disk} was filling up, so deleted data was removed before the backup had copied it. Free some \
+             space or raise the rate limit. `cairn backup create {}` then continues with the data that the target lacks",
+            quoted(&self.run.target)
+        ))
+    }
+}
+
+/// One attempt of a job that has the claim.
+struct Attempt {
+    backups: Arc<Backups>,
+    specification: Specification,
+    run: Arc<Run>,
+}
+
+impl Attempt {
+    async fn carry_out(&self) -> Result<(), BackupError> {
+        let run = &self.run;
+        let known = target::read(&run.service, &run.target).await?;
+        let open = self.backups.open_known(&known).await?;
+        let newest = open.newest().await?;
+        run.update(&|target| target.adopt(newest.as_ref())).await?;
+        if let Some(order) = self.specification.prune {
+            return self.prune(open.as_ref(), order).await;
+        }
+        // An earlier attempt may have failed only after its backup.
+        let earlier = run.state().details.backup.clone();
+        let made = match earlier {
+            Some(made) => made,
+            None => self.back_up(open.as_ref()).await?,
+        };
+        let record = |target: &mut Target| {
+            target.note_backup(&made);
+            Ok(())
+        };
+        let schedule = run.update(&record).await?.schedule;
+        hold::remove(&run.service, &run.job).await?;
+        run.state().details.hold_since_ms = None;
+        if made.gaps > 0 {
+            return Err(BackupError::Refused(format!(
+                "the backup {} lacks {} of {} chunks, which could not be read. It has all other data, but counts neither \
+                 for --keep nor for the age. `cairn admin repair` shows the cause, and `cairn admin lost` lists lost objects",
+                made.name.id, made.gaps, made.chunks
+            )));
+        }
+        if let Some(schedule) = schedule.filter(|_| self.specification.scheduled) {
+            let order = PruneOrder {
+                keep: schedule.keep,
+                dry_run: false,
+            };
+            self.prune(open.as_ref(), order).await?;
+        }
+        let succeed = |target: &mut Target| {
+            target.failure = None;
+            Ok(())
+        };
+        run.update(&succeed).await.map(drop)
+    }
+
+    async fn back_up(&self, open: &dyn OpenTarget) -> Result<MadeBackup, BackupError> {
+        let run = &self.run;
+        run.state().details.hold_since_ms = Some(run.service.clock.wall());
+        hold::place(&run.service, &run.job).await?;
+        run.note_rows(0);
+        let made = open.back_up(run).await?;
+        tracing::info!(
+            target_name = run.target,
+            backup = made.name.id,
+            gaps = made.gaps,
+            "a backup is written"
+        );
+        run.state().details.backup = Some(made.clone());
+        Ok(made)
+    }
+
+    async fn prune(&self, open: &dyn OpenTarget, order: PruneOrder) -> Result<(), BackupError> {
+        self.run.state().details.phase = Phase::Pruning;
+        let pruned = open.prune(order).await?;
+        self.run.state().details.pruned = Some(pruned);
+        Ok(())
+    }
+}
