@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use axum::body::Body;
 use bytes::Bytes;
 use cairn_admin::{AdminState, Console, ConsoleSettings};
+use cairn_backup_jobs::{Archiver, Backups};
 use cairn_boxed::boxed;
 use cairn_bucket_snapshots::BucketSnapshotsJob;
 use cairn_catalog::Catalog;
@@ -75,8 +76,13 @@ fn other_servers(
 }
 
 /// Returns the kinds of jobs of all features.
-fn kinds(import: &Arc<Import>, receipts: &Arc<Receipts>) -> Vec<Arc<dyn Kind>> {
+fn kinds(
+    import: &Arc<Import>,
+    receipts: &Arc<Receipts>,
+    backups: &Arc<Backups>,
+) -> Vec<Arc<dyn Kind>> {
     let mut kinds = cairn_jobs::kinds();
+    kinds.extend(backups.kinds());
     kinds.push(import.clone());
     kinds.push(Arc::new(Compare::new(Arc::clone(import))));
     kinds.push(Arc::new(ReceiptsJob(Arc::clone(receipts))));
@@ -118,7 +124,9 @@ fn admin_state(
         settings.witness_private_addresses,
         registry,
     ));
-    let jobs = Jobs::new(Arc::clone(service), kinds(&import, &receipts), registry);
+    let backups = Arc::new(Backups::new(Arc::clone(service)));
+    let kinds = kinds(&import, &receipts, &backups);
+    let jobs = Jobs::new(Arc::clone(service), kinds, registry);
     let replicator = Replicator::new(Arc::clone(service), settings.replication_private_addresses);
     let issuers = Issuers::new(Box::new(Network(Arc::clone(clock))), Arc::clone(clock));
     AdminState {
@@ -131,6 +139,7 @@ fn admin_state(
         service: Arc::clone(service),
         catalog: Catalog::new(Arc::clone(service)),
         jobs: Arc::new(jobs),
+        backups,
         import,
         notifications,
         replicator: Arc::new(replicator),
@@ -230,6 +239,11 @@ impl Gateway {
         self.inner.exchange.connect(network);
     }
 
+    /// Lets the gateway take complete backups. It must come before [`Gateway::keep`].
+    pub fn connect_archiver(&self, archiver: Arc<dyn Archiver>) {
+        self.inner.admin.backups.connect(archiver);
+    }
+
     /// Lets the gateway reach witnesses in another way than over HTTP. It must come before [`Gateway::keep`].
     pub fn connect_witnesses(&self, network: Arc<dyn WitnessNetwork>) {
         self.inner.receipts.connect(network);
@@ -275,8 +289,8 @@ impl Gateway {
     }
 
     /// Replaces and ends sessions, refreshes the view of the cluster, records the use of access keys, delivers
-    /// notifications, stays logged in to Vault, works on jobs, replicates, exchanges with other sites, updates metrics, and
-    /// writes the audit log and the access logs of buckets, for as long as the future is polled.
+    /// notifications, stays logged in to Vault, works on jobs, starts scheduled backups, replicates, exchanges with other sites,
+    /// updates metrics, and writes the audit log and the access logs of buckets, for as long as the future is polled.
     #[boxed]
     pub async fn keep(&self) {
         let tasks = &self.inner.service.tasks;
@@ -286,6 +300,10 @@ impl Gateway {
             self.inner.service.identities.keep_uses(tasks),
             self.inner.service.identities.keep_limits(tasks),
             self.keep_jobs(),
+            self.inner
+                .admin
+                .backups
+                .keep(&self.inner.jobs, self.registry()),
             self.keep_replication(),
             self.inner.exchange.keep(self.registry()),
             self.keep_audit_log(),

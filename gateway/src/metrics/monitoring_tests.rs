@@ -13,8 +13,14 @@ use crate::{NotificationTarget, Settings, tuning};
 const ALERTS: &str = include_str!("../../../monitoring/prometheus-alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../monitoring/grafana-dashboard.json");
 
-/// How the metrics begin that only servers, sites and ports with TLS have. Tests with processes check that they exist.
-const OF_OTHERS: [&str; 3] = ["cairn_metadata_copies", "cairn_site_", "cairn_tls_"];
+/// How the metrics begin that only servers, targets of backups, sites and ports with TLS have. Tests with processes check
+/// that they exist.
+const OF_OTHERS: [&str; 4] = [
+    "cairn_metadata_copies",
+    "cairn_backup_",
+    "cairn_site_",
+    "cairn_tls_",
+];
 
 const TOKEN: &str = "the-token-of-prometheus";
 

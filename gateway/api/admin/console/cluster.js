@@ -1,6 +1,7 @@
 // The state of the cluster: what needs attention, the load, nodes and disks.
 
 import { json } from './api.js'
+import { backups } from './backups.js'
 import { chart } from './charts.js'
 import { command, h, refresh, show, table, tile } from './dom.js'
 import { bytes, duration, number, plural } from './format.js'
@@ -125,6 +126,7 @@ export const open = async ({ main, signal }) => {
   const [attention, summary, nodes, disks] = [
     h('ul', { class: 'stack tight', 'aria-label': 'Warnings' }), h('div', { class: 'stack' }), h('section', { class: 'stack tight' }), h('div'),
   ]
+  const targets = h('section', { class: 'stack tight' })
   const draw = async () => {
     const paths = ['/v1/cluster', '/v1/load', '/v1/clock']
     const [cluster, load, clock] = await Promise.all(paths.map((path) => json('GET', path, undefined, signal)))
@@ -132,12 +134,13 @@ export const open = async ({ main, signal }) => {
     show(summary, survival(cluster), tiles(cluster, load), work(cluster), unusable(cluster))
     show(nodes, !isServer(cluster) && [h('h2', {}, 'Nodes'), table('Nodes', NODES, cluster.nodes)])
     show(disks, table('Disks', disksOf(cluster), cluster.disks))
+    show(targets, backups(cluster))
     drawLoad(charts, load)
   }
   show(main, h('h1', {}, 'Cluster'), attention, summary,
     h('section', { class: 'stack tight' }, h('h2', {}, 'Load on this gateway in the last hour'),
       h('div', { class: 'charts' }, Object.values(charts).map((one) => one.element))),
-    h('section', { class: 'stack tight' }, h('h2', {}, 'Disks'), disks), nodes)
+    h('section', { class: 'stack tight' }, h('h2', {}, 'Disks'), disks), nodes, targets)
   await draw()
   // The commands in the warnings can be selected, so they stay while the user reads them.
   const timer = setInterval(() => String(getSelection()) || draw().catch(() => undefined), EVERY)

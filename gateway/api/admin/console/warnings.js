@@ -1,5 +1,6 @@
 // Finds out what an operator has to do, and which command helps.
 
+import { backupWarnings } from './backups.js'
 import { bytes, duration } from './format.js'
 
 const MINUTE = 60_000
@@ -82,6 +83,7 @@ export const warnings = (cluster, clock) => {
       command: 'cairn admin coding set 2+1 --dry-run',
     })
   }
+  found.push(...backupWarnings(cluster))
   if (clock.suspended) {
     found.push({
       title: 'The clock has jumped',

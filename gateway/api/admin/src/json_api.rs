@@ -14,6 +14,7 @@ mod clock;
 mod cluster;
 mod codings;
 mod commit;
+mod complete_backups;
 mod compression;
 mod description;
 mod disks;

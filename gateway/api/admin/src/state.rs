@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use cairn_backup_jobs::Backups;
 use cairn_catalog::Catalog;
 use cairn_exchange::Exchange;
 use cairn_jobs::{Import, Jobs, Notifications};
@@ -37,6 +38,8 @@ pub struct AdminState {
     pub catalog: Catalog,
     /// The long-running work.
     pub jobs: Arc<Jobs>,
+    /// The complete backups.
+    pub backups: Arc<Backups>,
     /// The stores from which buckets are being imported.
     pub import: Arc<Import>,
     /// The targets of notifications.

@@ -81,3 +81,6 @@ impl Backups {
         self.archiver.get().ok_or_else(missing)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -97,6 +97,9 @@ fn expected(operation: &Value) -> u16 {
         "stream" | "siteTunnel" => 426,
         // Without an example, no other store is asked.
         "otherBuckets" | "putReplicationTarget" => 400,
+        // The examples name a target that was never used.
+        "createBackup" | "pruneBackups" | "putBackupSchedule" => 404,
+        "deleteBackupSchedule" | "forgetBackupTarget" => 404,
         // Therefore there is no target, and the bucket has no rules.
         "removeReplicationTarget" | "retryReplication" | "replicateExisting" => 404,
         "replicationDifferences" | "repairReplication" => 404,

@@ -43,6 +43,7 @@ macro_rules! files {
 files! {
     "/api.js"
     "/archives.js"
+    "/backups.js"
     "/buckets.js"
     "/catalog.js"
     "/changes.js"

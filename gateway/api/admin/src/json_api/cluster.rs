@@ -23,10 +23,16 @@ pub(crate) async fn show(
     request: Request<Body>,
 ) -> Result<Response<Body>, ApiError> {
     admit(&gateway, request).await?;
-    Ok(answer(&gateway.service.cluster().cluster_info().await?))
+    let mut shown = render(&gateway.service.cluster().cluster_info().await?);
+    if let Some(fields) = shown.as_object_mut() {
+        // The state of the disks must be shown even if that of the backups cannot be read.
+        let backups = gateway.backups.status().await.ok();
+        fields.insert("backups".to_owned(), json!(backups));
+    }
+    Ok(json::answer(StatusCode::OK, &shown))
 }
 
-/// Creates the response to a request that shows or changes the cluster.
+/// Creates the response to a request that changes the cluster.
 pub(super) fn answer(cluster: &ClusterInfo) -> Response<Body> {
     json::answer(StatusCode::OK, &render(cluster))
 }

@@ -7,9 +7,9 @@ use axum::routing::{any, delete, get, post, put};
 
 use super::{
     accounts, backup, bucket_snapshots, caller, catalog, change_log, clock, cluster, codings,
-    commit, compression, description, disks, imports, jobs, keys, limits, load, lost, nodes,
-    receipts, repair, replication, replication_targets, restore, sites, storage_classes, targets,
-    usage, users, witness,
+    commit, complete_backups, compression, description, disks, imports, jobs, keys, limits, load,
+    lost, nodes, receipts, repair, replication, replication_targets, restore, sites,
+    storage_classes, targets, usage, users, witness,
 };
 use crate::state::AdminState;
 
@@ -133,6 +133,12 @@ routes! {
     get "/v1/load" load::show;
     get "/v1/backup" backup::read;
     get "/v1/backup/checkpoint" backup::read_checkpoint;
+    get "/v1/backups" complete_backups::show;
+    post "/v1/backups" complete_backups::create;
+    post "/v1/backups/prune" complete_backups::prune;
+    put "/v1/backups/schedule" complete_backups::put_schedule;
+    delete "/v1/backups/schedule" complete_backups::remove_schedule;
+    delete "/v1/backups/target" complete_backups::forget;
     get "/v1/storage-classes" storage_classes::list;
     put "/v1/storage-classes/{name}" storage_classes::set;
     delete "/v1/storage-classes/{name}" storage_classes::reset;

@@ -1,0 +1,232 @@
+//! Jobs and schedules in simulated time, with a target that only counts its backups.
+
+mod fixture;
+
+use std::time::Duration;
+
+use cairn_job_runner::{JobError, JobStatus, Steer};
+use cairn_objects::Code;
+use cairn_service::testing::origin_of;
+use cairn_telemetry::prometheus;
+use cairn_wire::metadata::entry::Command;
+use tokio::time::sleep;
+
+use self::fixture::{Fault, SECRET, Store, TAKES, TARGET, described};
+use super::*;
+use crate::job::{Specification, Task};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+#[tokio::test(start_paused = true)]
+async fn a_backup_holds_deletions_only_while_it_runs() {
+    let store = Store::new();
+    let job = store.create().await.unwrap();
+    sleep(TAKES - Duration::from_secs(2)).await;
+    assert_eq!(store.holds().await, 1);
+    let running = store.status().await.running.unwrap();
+    assert!(running.hold_seconds.is_some_and(|seconds| seconds >= 5));
+    let job = store.ended(&job).await;
+    assert_eq!((job.status, job.bytes), (JobStatus::Done, 100));
+    assert_eq!(job.details["backup"]["id"], "1-own");
+    assert_eq!(store.holds().await, 0);
+    let status = store.status().await;
+    assert!(status.running.is_none() && status.failure.is_none());
+    assert_eq!(status.last_backup.unwrap().id, "1-own");
+    let log = format!("{:?}", store.gateway.metadata.log());
+    assert!(log.contains(TARGET) && !log.contains(SECRET));
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_on_one_target_take_turns() {
+    let store = Store::new();
+    let mut jobs = vec![store.create().await.unwrap(), store.create().await.unwrap()];
+    let (root, dry_run) = (store.gateway.root().await, false);
+    let order = PruneOrder { keep: 1, dry_run };
+    let prune = store.backups.prune(&store.jobs, &root, TARGET, order);
+    jobs.push(prune.await.unwrap().name);
+    jobs.push(store.create().await.unwrap());
+    assert!(matches!(store.create().await, Err(BackupError::Store(_))));
+    for job in jobs {
+        assert_eq!(store.ended(&job).await.status, JobStatus::Done);
+    }
+    assert_eq!(store.target().most_at_once, 1);
+    assert_eq!(store.target().backups.len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_response_after_the_manifest_is_no_clone_but_a_foreign_manifest_is() {
+    let store = Store::new();
+    store.target().faults = [Fault::Outdated, Fault::AfterManifest].into();
+    assert_eq!(store.back_up().await.status, JobStatus::Done);
+    assert_eq!(store.status().await.last_backup.unwrap().id, "2-own");
+    let id = "3-clone".to_owned();
+    store.target().backups.push(BackupName { sequence: 3, id });
+    let refused = store.create().await.unwrap_err().to_string();
+    assert!(refused.contains("3-clone, which this store has not written"));
+    let job = Specification::of(TARGET).into_job(Task::BackUp);
+    let job = store.jobs.submit(&store.gateway.root().await, job).await;
+    assert_eq!(
+        store.ended(&job.unwrap().name).await.status,
+        JobStatus::Failed
+    );
+    store.backups.forget(TARGET).await.unwrap();
+    assert!(store.create().await.is_err(), "forgetting does not help");
+    assert_eq!(store.target().backups.len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_target_that_hangs_or_stays_offline_ends_the_job_and_its_hold() {
+    for (faults, message) in [
+        (vec![Fault::Hangs], "no progress"),
+        (vec![Fault::Offline; 99], "offline"),
+    ] {
+        let store = Store::new();
+        store.target().faults = faults.into();
+        assert_eq!(store.back_up().await.status, JobStatus::Failed);
+        assert_eq!((store.holds().await, store.target().at_work), (0, 0));
+        let failure = store.status().await.failure.unwrap();
+        assert!(failure.message.contains(message), "{failure:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_stops_when_it_is_cancelled_or_cut_off_from_the_metadata() {
+    let store = Store::new();
+    store.target().faults = [Fault::Hangs].into();
+    let job = store.create().await.unwrap();
+    sleep(TAKES).await;
+    let root = store.gateway.root().await;
+    store.jobs.steer(&root, &job, Steer::Cancel).await.unwrap();
+    sleep(3 * tuning::TICK).await;
+    assert_eq!(store.target().at_work, 0);
+    assert!(store.status().await.running.is_none());
+
+    store.target().faults = [Fault::Hangs].into();
+    store.create().await.unwrap();
+    sleep(TAKES).await;
+    assert_eq!((store.holds().await, store.target().at_work), (1, 1));
+    store.gateway.metadata.set_down(true);
+    sleep(tuning::UNCONFIRMED_MAX + 2 * TAKES).await;
+    assert_eq!(store.target().at_work, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_schedule_prunes_only_after_a_good_backup_and_writes_nothing_in_between() {
+    let store = Store::new();
+    store.schedule(3).await;
+    sleep(MINUTE).await;
+    assert_eq!(store.target().kept, [3]);
+    store.schedule(1).await;
+    let writes = || {
+        let log = store.gateway.metadata.log().into_iter();
+        log.filter(|command| !matches!(command, Command::EndSession(_)))
+            .count()
+    };
+    let before = writes();
+    sleep(18 * MINUTE).await;
+    assert_eq!((writes(), store.target().backups.len()), (before, 1));
+
+    store.target().faults = [Fault::Gaps].into();
+    sleep(3 * MINUTE).await;
+    assert_eq!(store.target().backups.len(), 2);
+    assert_eq!(store.target().kept, [3]);
+    assert_eq!(store.status().await.last_backup.unwrap().id, "1-own");
+    let metrics = prometheus::render(&store.registry);
+    for line in [
+        "cairn_backup_failed{target=\"/backup\"} 1",
+        "cairn_backup_interval_seconds{target=\"/backup\"} 1200",
+        "cairn_backup_age_seconds{target=\"/backup\"} 13",
+        "cairn_backup_hold_seconds 0",
+    ] {
+        assert!(metrics.contains(line), "{line}: {metrics}");
+    }
+
+    sleep(5 * MINUTE).await;
+    assert_eq!(store.target().kept, [3, 1], "it was retried");
+    assert!(store.status().await.failure.is_none());
+    store.backups.forget(TARGET).await.unwrap();
+    sleep(20 * MINUTE).await;
+    assert_eq!(store.target().backups.len(), 3);
+    assert!(!prometheus::render(&store.registry).contains("target="));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unmounted_disk_is_begun_again_only_after_it_was_forgotten() {
+    let store = Store::new();
+    store.back_up().await;
+    store.backups.forget(TARGET).await.unwrap();
+    assert_eq!(store.back_up().await.details["backup"]["id"], "2-own");
+    store.target().id = None;
+    store.target().backups.clear();
+    assert!(matches!(store.create().await, Err(BackupError::Absent(_))));
+    assert_eq!(store.target().id, None);
+    assert!(store.status().await.failure.is_some());
+    store.backups.forget(TARGET).await.unwrap();
+    assert_eq!(store.back_up().await.details["backup"]["id"], "1-own");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_target_has_one_name_and_a_store_few_targets() {
+    let store = Store::new();
+    store.back_up().await;
+    let root = store.gateway.root().await;
+    let create = async |name: &str| {
+        let created = store
+            .backups
+            .create(&store.jobs, &root, described(name), None);
+        created.await.map_err(|error| error.to_string())
+    };
+    assert!(create("/link").await.unwrap_err().contains("as /backup"));
+    store.backups.forget(TARGET).await.unwrap();
+    let moved = create("/moved").await.unwrap();
+    assert_eq!(store.ended(&moved.name).await.status, JobStatus::Done);
+    store.target().backups.clear();
+    for number in 1..=tuning::TARGETS_MAX {
+        store.target().id = None;
+        let created = create(&format!("/disk{number}")).await;
+        assert_eq!(created.is_ok(), number < tuning::TARGETS_MAX, "{created:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restored_store_never_contacts_the_targets_of_the_original() {
+    let store = Store::new();
+    store.schedule(3).await;
+    sleep(MINUTE).await;
+    let disown = |target: &mut target::Target| {
+        target.history.generation -= 1;
+        Ok(())
+    };
+    target::update(&store.gateway.service, TARGET, &disown)
+        .await
+        .unwrap();
+    let opened = store.target().opened;
+    sleep(25 * MINUTE).await;
+    assert!(store.create().await.is_err());
+    assert_eq!(store.target().opened, opened);
+    let status = store.status().await;
+    assert!(status.last_backup.is_none());
+    assert!(
+        status
+            .failure
+            .unwrap()
+            .message
+            .contains("before its restore")
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_operator_submits_or_sees_a_backup() {
+    let store = Store::new();
+    let job = store.back_up().await;
+    store
+        .gateway
+        .metadata
+        .add_user("alice", "alicekey", "alicesecret", false);
+    let alice = origin_of(&store.gateway.service, "alicekey").await;
+    let new = Specification::of(TARGET).into_job(Task::BackUp);
+    let refused = store.jobs.submit(&alice, new).await.unwrap_err();
+    assert!(matches!(refused, JobError::Other(error) if error.code() == Code::AccessDenied));
+    let hidden = store.jobs.describe(&alice, &job.name).await;
+    assert_eq!(hidden, Err(JobError::NoSuchJob));
+}

@@ -1,0 +1,245 @@
+//! A gateway that runs its jobs and schedules, and a target in memory.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cairn_job_runner::{JobInfo, Jobs, describe_unchecked};
+use cairn_objects::SecretKey;
+use cairn_service::Service;
+use cairn_service::testing::TestGateway;
+use cairn_telemetry::Registry;
+use cairn_world::lock;
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+use crate::{
+    Archiver, BackupError, BackupName, Backups, HOLDS, History, MadeBackup, NewSchedule,
+    OpenTarget, Opening, PruneOrder, Pruned, Run, TargetAccess, TargetChoice, TargetStatus,
+};
+
+pub(super) const TARGET: &str = "/backup";
+pub(super) const SECRET: &str = "the-secret-of-the-target";
+/// How long a backup or pruning takes.
+pub(super) const TAKES: Duration = Duration::from_secs(10);
+
+/// What happens to one attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    Offline,
+    Hangs,
+    Outdated,
+    Gaps,
+    /// The manifest is written, but the attempt fails.
+    AfterManifest,
+}
+
+/// The one target that all names lead to.
+#[derive(Debug, Default)]
+pub(super) struct Contents {
+    pub(super) id: Option<String>,
+    pub(super) backups: Vec<BackupName>,
+    pub(super) faults: VecDeque<Fault>,
+    /// The `keep` of each pruning.
+    pub(super) kept: Vec<u64>,
+    pub(super) opened: u32,
+    pub(super) at_work: u32,
+    pub(super) most_at_once: u32,
+}
+
+#[derive(Clone, Debug, Default)]
+struct FakeTarget(Arc<Mutex<Contents>>);
+
+/// Counts a future that works on the target, until it is dropped.
+struct AtWork<'a>(&'a FakeTarget);
+
+impl Drop for AtWork<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.0).at_work -= 1;
+    }
+}
+
+impl FakeTarget {
+    fn work(&self) -> AtWork<'_> {
+        let mut contents = lock(&self.0);
+        contents.at_work += 1;
+        contents.most_at_once = contents.most_at_once.max(contents.at_work);
+        AtWork(self)
+    }
+}
+
+#[async_trait]
+impl Archiver for FakeTarget {
+    fn parse(&self, description: Value) -> Result<TargetAccess, BackupError> {
+        Ok(TargetAccess {
+            name: description["directory"].as_str().unwrap().to_owned(),
+            location: description,
+            secret_key: Some(SecretKey::new(SECRET)),
+        })
+    }
+
+    async fn open(
+        &self,
+        _: &Arc<Service>,
+        access: &TargetAccess,
+        _: &History,
+        opening: Opening,
+    ) -> Result<Box<dyn OpenTarget>, BackupError> {
+        assert_eq!(
+            access.secret_key.as_ref().unwrap().as_bytes(),
+            SECRET.as_bytes()
+        );
+        let mut contents = lock(&self.0);
+        contents.opened += 1;
+        if contents.id.is_none() && opening == Opening::Existing {
+            return Err(BackupError::Absent("it is empty".to_owned()));
+        }
+        let new = contents.opened.to_string();
+        contents.id.get_or_insert(new);
+        Ok(Box::new(self.clone()))
+    }
+}
+
+#[async_trait]
+impl OpenTarget for FakeTarget {
+    fn id(&self) -> String {
+        lock(&self.0).id.clone().unwrap_or_default()
+    }
+
+    async fn newest(&self) -> Result<Option<BackupName>, BackupError> {
+        Ok(lock(&self.0).backups.last().cloned())
+    }
+
+    async fn back_up(&self, run: &Run) -> Result<MadeBackup, BackupError> {
+        let _at_work = self.work();
+        let time_ms = run.service.clock.wall();
+        let fault = lock(&self.0).faults.pop_front();
+        sleep(TAKES).await;
+        while fault == Some(Fault::Hangs) {
+            sleep(TAKES).await;
+        }
+        let offline = BackupError::Passing("the target is offline".to_owned());
+        match fault {
+            Some(Fault::Offline) => return Err(offline),
+            Some(Fault::Outdated) => return Err(BackupError::Outdated),
+            Some(Fault::Hangs | Fault::Gaps | Fault::AfterManifest) | None => run.note_sent(100),
+        }
+        let sequence = lock(&self.0).backups.len() as u64 + 1;
+        let id = format!("{sequence}-own");
+        let name = BackupName { sequence, id };
+        run.announce(&name).await?;
+        lock(&self.0).backups.push(name.clone());
+        if fault == Some(Fault::AfterManifest) {
+            return Err(offline);
+        }
+        Ok(MadeBackup {
+            name,
+            time_ms,
+            objects: 7,
+            chunks: 7,
+            gaps: u64::from(fault == Some(Fault::Gaps)),
+        })
+    }
+
+    async fn prune(&self, order: PruneOrder) -> Result<Pruned, BackupError> {
+        let _at_work = self.work();
+        sleep(TAKES).await;
+        lock(&self.0).kept.push(order.keep);
+        Ok(Pruned::default())
+    }
+}
+
+pub(super) fn described(name: &str) -> TargetChoice {
+    TargetChoice::Described(json!({ "directory": name }))
+}
+
+pub(super) struct Store {
+    pub(super) gateway: TestGateway,
+    pub(super) backups: Arc<Backups>,
+    pub(super) jobs: Arc<Jobs>,
+    pub(super) registry: Arc<Registry>,
+    target: FakeTarget,
+    _tasks: JoinSet<()>,
+}
+
+impl Store {
+    pub(super) fn new() -> Self {
+        let gateway = TestGateway::new();
+        let (target, registry) = (FakeTarget::default(), Arc::new(Registry::new()));
+        let backups = Arc::new(Backups::new(Arc::clone(&gateway.service)));
+        backups.connect(Arc::new(target.clone()));
+        let jobs = Jobs::new(Arc::clone(&gateway.service), backups.kinds(), &registry);
+        let jobs = Arc::new(jobs);
+        let mut tasks = gateway.let_time_run();
+        let parts = (
+            Arc::clone(&backups),
+            Arc::clone(&jobs),
+            Arc::clone(&registry),
+        );
+        tasks.spawn(async move {
+            let (backups, jobs, registry) = parts;
+            tokio::join!(jobs.keep(), backups.keep(&jobs, &registry));
+        });
+        Self {
+            gateway,
+            backups,
+            jobs,
+            registry,
+            target,
+            _tasks: tasks,
+        }
+    }
+
+    pub(super) fn target(&self) -> MutexGuard<'_, Contents> {
+        lock(&self.target.0)
+    }
+
+    /// Submits a backup, and returns the name of its job.
+    pub(super) async fn create(&self) -> Result<String, BackupError> {
+        let root = self.gateway.root().await;
+        let job = self
+            .backups
+            .create(&self.jobs, &root, described(TARGET), None);
+        Ok(job.await?.name)
+    }
+
+    pub(super) async fn ended(&self, name: &str) -> JobInfo {
+        for _ in 0..3_600 {
+            let job = describe_unchecked(&self.gateway.service, name).await;
+            let job = job.unwrap().unwrap();
+            if job.ended.is_some() {
+                return job;
+            }
+            sleep(Duration::from_secs(1)).await;
+        }
+        panic!("{name} does not end");
+    }
+
+    pub(super) async fn back_up(&self) -> JobInfo {
+        self.ended(&self.create().await.unwrap()).await
+    }
+
+    /// Sets a schedule with a backup every 20 minutes.
+    pub(super) async fn schedule(&self, keep: u64) {
+        let new = NewSchedule {
+            every_seconds: 1_200,
+            keep,
+            rate: None,
+        };
+        let set = self
+            .backups
+            .put_schedule(&self.jobs, described(TARGET), new);
+        set.await.unwrap();
+    }
+
+    pub(super) async fn status(&self) -> TargetStatus {
+        self.backups.status().await.unwrap().targets.remove(0)
+    }
+
+    pub(super) async fn holds(&self) -> usize {
+        let holds = self.gateway.service.documents.list::<u64>(HOLDS).await;
+        holds.unwrap().len()
+    }
+}
