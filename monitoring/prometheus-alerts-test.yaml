@@ -571,6 +571,44 @@ tests:
               runbook: docs/runbooks/troubleshoot.md
       - {eval_time: 45m, alertname: CairnCertificateExpires, exp_alerts: []}
 
+  - name: backups fail and grow old until one target recovers and the other is forgotten
+    interval: 1m
+    input_series:
+      - {series: 'cairn_backup_age_seconds{job="cairn",instance="gateway1",target="/daily"}', values: 176400x19 180000x40 60x20}
+      - {series: 'cairn_backup_interval_seconds{job="cairn",instance="gateway1",target="/daily"}', values: 86400x80}
+      - {series: 'cairn_backup_failed{job="cairn",instance="gateway1",target="/daily"}', values: 1x60 0x20}
+      - {series: 'cairn_backup_failed{job="cairn",instance="gateway2",target="/daily"}', values: 1x60 0x20}
+      - {series: 'cairn_backup_age_seconds{job="cairn",instance="gateway1",target="/manual"}', values: 604800x19 777600x40 stale}
+      # Nine days are no problem for a monthly backup.
+      - {series: 'cairn_backup_age_seconds{job="cairn",instance="gateway1",target="/monthly"}', values: 777600x80}
+      - {series: 'cairn_backup_interval_seconds{job="cairn",instance="gateway1",target="/monthly"}', values: 2592000x80}
+    alert_rule_test:
+      - {eval_time: 25m, alertname: CairnBackupTooOld, exp_alerts: []}
+      - {eval_time: 25m, alertname: CairnBackupFailed, exp_alerts: []}
+      - eval_time: 50m
+        alertname: CairnBackupTooOld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, target: /daily}
+            exp_annotations:
+              summary: There has been no good backup to /daily for 2d 2h 0m 0s.
+              description: "`cairn backup schedule` shows the last failure and the running job."
+              runbook: docs/runbooks/failed-backup.md
+          - exp_labels: {severity: warning, job: cairn, target: /manual}
+            exp_annotations:
+              summary: There has been no good backup to /manual for 9d 0h 0m 0s.
+              description: "`cairn backup schedule` shows the last failure and the running job."
+              runbook: docs/runbooks/failed-backup.md
+      - eval_time: 50m
+        alertname: CairnBackupFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn, target: /daily}
+            exp_annotations:
+              summary: The last backup to /daily has failed or has gaps.
+              description: "`cairn backup schedule` shows the reason."
+              runbook: docs/runbooks/failed-backup.md
+      - {eval_time: 70m, alertname: CairnBackupTooOld, exp_alerts: []}
+      - {eval_time: 70m, alertname: CairnBackupFailed, exp_alerts: []}
+
   - name: a site catches up slowly, and has conflicts and shadowed buckets for a while
     interval: 1m
     input_series:

@@ -380,6 +380,28 @@ groups:
           description: "`cairn site list` shows the names that collide. Delete one bucket of each name."
           runbook: docs/runbooks/troubleshoot.md
 
+      # A store without a backup target has no series. A target without a schedule may get a weekly backup from cron.
+      - alert: CairnBackupTooOld
+        expr: |
+          max by (job, target) (cairn_backup_age_seconds) > 2 * max by (job, target) (cairn_backup_interval_seconds) + 3600
+            or (max by (job, target) (cairn_backup_age_seconds) > 8 * 86400 unless on (job, target) cairn_backup_interval_seconds)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: There has been no good backup to {{ $labels.target }} for {{ $value | humanizeDuration }}.
+          description: "`cairn backup schedule` shows the last failure and the running job."
+          runbook: docs/runbooks/failed-backup.md
+
+      # The first retry of a scheduled backup begins after five minutes.
+      - alert: CairnBackupFailed
+        expr: max by (job, target) (cairn_backup_failed) == 1
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The last backup to {{ $labels.target }} has failed or has gaps.
+          description: "`cairn backup schedule` shows the reason."
+          runbook: docs/runbooks/failed-backup.md
+
       - alert: CairnJobFailures
         expr: sum by (job, kind) (increase(cairn_job_failures_total[1h])) > 0
         labels: {severity: warning}
