@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use cairn_backup::StoreArchiver;
 use cairn_boxed::boxed;
 use cairn_gateway::{Gateway, Settings};
 use cairn_rpc::MetadataService;
@@ -17,7 +18,8 @@ use crate::settings::GatewaySettings;
 use crate::signals::Signals;
 use crate::traces::Traces;
 use crate::{
-    Fatal, Notice, certificate, endpoint, file_permissions, metrics_token, notifications, vault,
+    Fatal, Notice, certificate, endpoint, fast_dirs, file_permissions, identity, metrics_token,
+    notifications, vault,
 };
 
 /// Runs a gateway until it receives SIGTERM or SIGINT.
@@ -94,5 +96,12 @@ pub(crate) fn open(
         Arc::new(disks),
     );
     gateway.watch_members(Arc::new(member.peers.clone()));
+    enable_backups(&gateway);
     gateway
+}
+
+/// Lets a gateway take complete backups, though not into a directory of a store.
+pub(crate) fn enable_backups(gateway: &Gateway) {
+    let archiver = StoreArchiver::new(&[identity::FILE, fast_dirs::OWNER]);
+    gateway.connect_archiver(Arc::new(archiver));
 }

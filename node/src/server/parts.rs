@@ -286,7 +286,9 @@ impl Parts {
     pub(super) fn gateway(&self, settings: Settings, world: &World) -> Gateway {
         let (clock, entropy) = (Arc::clone(&world.clock), Arc::clone(&world.entropy));
         let metadata: Arc<dyn MetadataService> = Arc::clone(&self.metadata) as _;
-        Gateway::new(settings, clock, entropy, metadata, self.routes())
+        let gateway = Gateway::new(settings, clock, entropy, metadata, self.routes());
+        crate::gateway::enable_backups(&gateway);
+        gateway
     }
 
     /// Closes the services.

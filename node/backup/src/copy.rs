@@ -1,0 +1,163 @@
+//! Takes one backup: first the rows, then the chunks that the target lacks, and last the manifest.
+
+use std::sync::Arc;
+
+use cairn_archive::{Archive, ArchiveError, BackupPlan, Row, WantedChunk, Writer};
+use cairn_backup_jobs::{BackupError, ChunkProgress, MadeBackup, Run};
+use cairn_model::limits::MIB;
+use cairn_service::Service;
+use tokio::task::JoinSet;
+
+use crate::chunks::{self, ChunkSource};
+use crate::rows::Rows;
+use crate::targets::{error_of, name_of};
+
+/// The chunks that are read at the same time.
+const READS_MAX: usize = 32;
+/// No further read begins while the unfinished ones have this many bytes.
+const READ_BYTES_MAX: u64 = 32 * MIB;
+
+/// A backup that is being written.
+struct Copying<'a> {
+    archive: &'a Archive,
+    run: &'a Run,
+    writer: Writer,
+    reported_bytes: u64,
+}
+
+pub(crate) async fn back_up(
+    service: &Arc<Service>,
+    archive: &Archive,
+    run: &Run,
+) -> Result<MadeBackup, BackupError> {
+    let time_ms = service.clock.wall();
+    let mut rows = Rows::begin(service).await?;
+    let first = rows.next().await?;
+    // It is read after the rows were fixed, so that its feature level is at least theirs.
+    let cluster = service.cluster().read_cluster().await?;
+    let plan = BackupPlan {
+        history: archive.history(),
+        time_ms,
+        feature_level: cluster.feature_level,
+        rate: run.rate(),
+    };
+    let failed = |error| error_of(archive.target(), &error);
+    let mut copying = Copying {
+        writer: archive.begin(plan).await.map_err(failed)?,
+        archive,
+        run,
+        reported_bytes: 0,
+    };
+    copying.copy_rows(first, rows).await?;
+    let source = ChunkSource::new(Arc::clone(service), cluster.partition_bits);
+    let mut copied = copying.copy_chunks(&Arc::new(source)).await;
+    if copied.is_ok() {
+        copied = run.announce(&name_of(copying.writer.id())).await;
+    }
+    if let Err(error) = copied {
+        // The next attempt then need not send these chunks again. This does nothing if the target has failed.
+        copying.writer.suspend().await.ok();
+        return Err(error);
+    }
+    let info = copying.writer.finish().await.map_err(failed)?;
+    run.note_sent(
+        info.counts
+            .sent_bytes
+            .saturating_sub(copying.reported_bytes),
+    );
+    Ok(MadeBackup {
+        name: name_of(info.id),
+        time_ms,
+        objects: info.counts.objects,
+        chunks: info.counts.chunks,
+        gaps: info.counts.gaps,
+    })
+}
+
+impl Copying<'_> {
+    fn failed(&self, error: &ArchiveError) -> BackupError {
+        error_of(self.archive.target(), error)
+    }
+
+    async fn copy_rows(
+        &mut self,
+        first: Option<Vec<Row>>,
+        mut rows: Rows,
+    ) -> Result<(), BackupError> {
+        let mut next = first;
+        while let Some(page) = next {
+            let pushed = self.writer.push_rows(&page).await;
+            pushed.map_err(|error| self.failed(&error))?;
+            self.run.note_rows(self.writer.counts().rows);
+            self.follow_rate();
+            next = rows.next().await?;
+        }
+        let ended = self.writer.end_rows().await;
+        ended.map_err(|error| self.failed(&error))
+    }
+
+    async fn copy_chunks(&mut self, source: &Arc<ChunkSource>) -> Result<(), BackupError> {
+        loop {
+            self.note_chunks();
+            let batch = self.writer.next_batch().await;
+            let Some(batch) = batch.map_err(|error| self.failed(&error))? else {
+                self.note_chunks();
+                return Ok(());
+            };
+            self.copy_batch(source, batch).await?;
+        }
+    }
+
+    async fn copy_batch(
+        &mut self,
+        source: &Arc<ChunkSource>,
+        mut batch: Vec<WantedChunk>,
+    ) -> Result<(), BackupError> {
+        // This is roughly the order of the shards on the disks.
+        batch.sort_unstable_by(|one, other| one.row.incarnation.cmp(&other.row.incarnation));
+        let mut waiting = batch.into_iter();
+        let mut reads = JoinSet::new();
+        let mut bytes = 0;
+        loop {
+            while reads.len() < READS_MAX
+                && bytes < READ_BYTES_MAX
+                && let Some(wanted) = waiting.next()
+            {
+                let (chunk, length) = (wanted.chunk, u64::from(wanted.row.length));
+                let (source, row) = (Arc::clone(source), chunks::row_of(wanted));
+                bytes += length;
+                reads.spawn(async move { (chunk, length, source.fetch(chunk, row).await) });
+            }
+            let Some(read) = reads.join_next().await else {
+                return Ok(());
+            };
+            let aborted = |_| BackupError::Passing("a read was aborted".to_owned());
+            let (chunk, length, stored) = read.map_err(aborted)?;
+            let put = match stored? {
+                Some(stored) => self.writer.put_chunk(chunk, stored).await,
+                None => self.writer.put_gap(chunk),
+            };
+            put.map_err(|error| self.failed(&error))?;
+            bytes -= length;
+            self.note_chunks();
+        }
+    }
+
+    fn note_chunks(&mut self) {
+        let counts = self.writer.counts();
+        let progress = ChunkProgress {
+            done_bytes: self.writer.done_bytes(),
+            total_bytes: counts.chunk_bytes,
+        };
+        self.run.note_chunks(progress, counts.objects);
+        self.follow_rate();
+    }
+
+    /// Reports the bytes that were sent, and takes over a changed rate limit.
+    fn follow_rate(&mut self) {
+        let sent = self.writer.counts().sent_bytes;
+        let reported = std::mem::replace(&mut self.reported_bytes, sent);
+        self.run.note_sent(sent.saturating_sub(reported));
+        self.writer.set_rate(self.run.rate());
+    }
+}

@@ -1,0 +1,233 @@
+//! Opens the targets that requests and jobs name.
+
+use std::num::NonZeroU32;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use cairn_archive::{
+    Archive, ArchiveError, BackupId, Connection, ErrorKind, PruneMode, Secret, Target,
+};
+use cairn_backup_jobs::{
+    Archiver, BackupError, BackupName, History, MadeBackup, OpenTarget, Opening, PruneOrder,
+    Pruned, Run, TargetAccess,
+};
+use cairn_objects::SecretKey;
+use cairn_service::Service;
+use serde::Deserialize as _;
+use serde_json::Value;
+
+use crate::{copy, own_storage};
+
+/// What to check if the server cannot use a directory.
+const DIRECTORY_ADVICE: &str = "The directory is a path on the server, and the server's user must be able to write there. \
+    Under systemd it must be in ReadWritePaths, and in a container it must be a volume: see docs/deployment/backup.md";
+
+/// Writes the backups of the store in which it runs.
+#[derive(Debug)]
+pub struct StoreArchiver {
+    store_marks: &'static [&'static str],
+}
+
+/// A target that belongs to this store.
+struct OpenArchive {
+    service: Arc<Service>,
+    archive: Archive,
+}
+
+pub(crate) fn name_of(id: BackupId) -> BackupName {
+    BackupName {
+        sequence: id.number.into(),
+        id: id.to_string(),
+    }
+}
+
+pub(crate) fn error_of(target: &Target, error: &ArchiveError) -> BackupError {
+    let text = error.to_string();
+    let is_directory = matches!(target, Target::Directory(_));
+    match error.kind() {
+        ErrorKind::NoTarget | ErrorKind::NotEmpty => BackupError::Absent(text),
+        ErrorKind::Refused if is_directory => {
+            BackupError::Refused(format!("{text}. {DIRECTORY_ADVICE}"))
+        }
+        ErrorKind::Unavailable | ErrorKind::Changed => BackupError::Passing(text),
+        ErrorKind::Invalid => BackupError::Invalid(text),
+        ErrorKind::WrongKey
+        | ErrorKind::NewerFormat
+        | ErrorKind::OtherHistory
+        | ErrorKind::NoBackup
+        | ErrorKind::Damaged
+        | ErrorKind::Refused => BackupError::Refused(text),
+    }
+}
+
+fn read_target(location: &Value) -> Result<Target, BackupError> {
+    let target = Target::deserialize(location);
+    let target = target.map_err(|error| BackupError::Invalid(format!("target: {error}")))?;
+    let checked = target.check();
+    checked.map_err(|error| BackupError::Invalid(error.to_string()))?;
+    Ok(target)
+}
+
+impl StoreArchiver {
+    /// Creates the archiver. `store_marks` are the names of the files by which the directories of a store are known.
+    #[must_use]
+    pub fn new(store_marks: &'static [&'static str]) -> Self {
+        Self { store_marks }
+    }
+
+    async fn check_separate(
+        &self,
+        service: &Service,
+        connection: &Connection,
+    ) -> Result<(), BackupError> {
+        let target = &connection.target;
+        let why = match target {
+            Target::Directory(path) => {
+                let (path, marks) = (path.clone(), self.store_marks);
+                let look = move || own_storage::enclosing_store(&path, marks);
+                let store = tokio::task::spawn_blocking(look).await;
+                let store = store.map_err(|error| BackupError::Passing(error.to_string()))?;
+                store.map(|store| format!("is inside {}, a directory of a store", store.display()))
+            }
+            Target::Bucket(bucket) => {
+                let is_own = own_storage::is_own_bucket(service, connection, &bucket.bucket);
+                is_own
+                    .await?
+                    .then(|| "is a bucket of this store".to_owned())
+            }
+        };
+        why.map_or(Ok(()), |why| {
+            Err(BackupError::Refused(format!(
+                "{target} {why}, so the backup would be lost together with the data. Choose a directory on another \
+                 disk, or a bucket of another store"
+            )))
+        })
+    }
+}
+
+#[async_trait]
+impl Archiver for StoreArchiver {
+    fn parse(&self, mut description: Value) -> Result<TargetAccess, BackupError> {
+        let bucket = description.get_mut("bucket").and_then(Value::as_object_mut);
+        let secret_key = bucket.and_then(|bucket| bucket.remove("secret_key"));
+        let secret_key = secret_key.as_ref().and_then(Value::as_str);
+        let target = read_target(&description)?;
+        if matches!(target, Target::Bucket(_)) && secret_key.is_none_or(str::is_empty) {
+            let why = "target: a bucket needs a secret_key";
+            return Err(BackupError::Invalid(why.to_owned()));
+        }
+        let location = serde_json::to_value(&target);
+        Ok(TargetAccess {
+            name: target.to_string(),
+            location: location.map_err(|error| BackupError::Invalid(error.to_string()))?,
+            secret_key: secret_key.map(SecretKey::new),
+        })
+    }
+
+    async fn open(
+        &self,
+        service: &Arc<Service>,
+        access: &TargetAccess,
+        history: &History,
+        opening: Opening,
+    ) -> Result<Box<dyn OpenTarget>, BackupError> {
+        let mut own = cairn_archive::History {
+            cluster: [0; 16],
+            generation: history.generation,
+        };
+        let decoded = hex::decode_to_slice(&history.cluster, &mut own.cluster);
+        decoded.map_err(|_| BackupError::Refused("the store is not founded yet".to_owned()))?;
+        let secret_key = access.secret_key.as_ref();
+        let connection = Connection {
+            target: read_target(&access.location)?,
+            secret_key: secret_key.map(|key| Secret::new(&String::from_utf8_lossy(key.as_bytes()))),
+            master_key: service.identities.read_master_key().await?,
+            clock: Arc::clone(&service.clock),
+            entropy: Arc::clone(&service.entropy),
+        };
+        let target = &connection.target;
+        let opened = match opening {
+            Opening::Existing => Archive::open(&connection).await,
+            Opening::OrCreate => {
+                self.check_separate(service, &connection).await?;
+                Archive::create(&connection, own).await
+            }
+        };
+        let archive = opened.map_err(|error| error_of(target, &error))?;
+        if archive.history() != own {
+            return Err(BackupError::Refused(format!(
+                "{target} belongs to another store, or to this store before a restore. Its backups can still be \
+                 restored, but new ones need another directory or prefix"
+            )));
+        }
+        let service = Arc::clone(service);
+        Ok(Box::new(OpenArchive { service, archive }))
+    }
+}
+
+#[async_trait]
+impl OpenTarget for OpenArchive {
+    fn id(&self) -> String {
+        self.archive.id().to_string()
+    }
+
+    async fn newest(&self) -> Result<Option<BackupName>, BackupError> {
+        let ids = self.archive.backup_ids().await;
+        let mut ids = ids.map_err(|error| error_of(self.archive.target(), &error))?;
+        Ok(ids.pop().map(name_of))
+    }
+
+    async fn back_up(&self, run: &Run) -> Result<MadeBackup, BackupError> {
+        copy::back_up(&self.service, &self.archive, run).await
+    }
+
+    async fn prune(&self, order: PruneOrder) -> Result<Pruned, BackupError> {
+        let keep = u32::try_from(order.keep).ok().and_then(NonZeroU32::new);
+        let keep = keep.ok_or_else(|| BackupError::Invalid("keep is out of range".to_owned()))?;
+        let mode = if order.dry_run {
+            PruneMode::DryRun
+        } else {
+            PruneMode::Delete
+        };
+        let pruned = self.archive.prune(keep, mode).await;
+        let pruned = pruned.map_err(|error| error_of(self.archive.target(), &error))?;
+        let named = pruned.removed.iter().take(Pruned::NAMED_MAX);
+        Ok(Pruned {
+            kept: pruned.kept.len() as u64,
+            deleted: pruned.removed.len() as u64,
+            deleted_ids: named.map(ToString::to_string).collect(),
+            freed_bytes: pruned.freed_bytes,
+            damaged_files: pruned.damaged_files,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_secret_key_is_neither_in_the_name_nor_in_the_location() {
+        let mut description = json!(Target::parse("https://s3.example/far/a").unwrap());
+        description["bucket"]["access_key"] = json!("AK");
+        let archiver = StoreArchiver::new(&[]);
+        assert!(archiver.parse(description.clone()).is_err());
+        description["bucket"]["secret_key"] = json!("very-secret");
+        let access = archiver.parse(description).unwrap();
+        assert_eq!(access.name, "https://s3.example/far/a");
+        assert!(!format!("{access:?}").contains("very-secret"));
+        assert_eq!(access.secret_key.unwrap().as_bytes(), b"very-secret");
+        assert!(archiver.parse(json!({ "directory": "relative" })).is_err());
+    }
+
+    /// The gateway and the metadata share no crate that knows about backups.
+    #[test]
+    fn the_leader_looks_for_holds_where_jobs_write_them() {
+        assert_eq!(
+            cairn_backup_jobs::HOLDS,
+            cairn_maintenance::backup_holds::HOLDS
+        );
+    }
+}
