@@ -3,6 +3,7 @@
 mod accounts;
 mod admin;
 mod backup;
+mod backup_jobs;
 mod bench;
 mod bucket_snapshots;
 mod codings;
@@ -52,6 +53,9 @@ pub(crate) use admin::{
 };
 pub(crate) use backup::{
     BackupCommand, BucketArgs, ListBackupsArgs, OpenTargetArgs, ReadBackupsArgs, VerifyBackupArgs,
+};
+pub(crate) use backup_jobs::{
+    BackupClientArgs, CreateBackupArgs, ForgetTargetArgs, PruneBackupsArgs, ScheduleBackupsArgs,
 };
 pub(crate) use bench::{BenchArgs, Work};
 pub(crate) use bucket_snapshots::{BucketSnapshotArgs, BucketSnapshotCommand, ScheduleArgs};

@@ -1,6 +1,9 @@
 //! `cairn backup`: complete backups. The crate `cairn-archive` has their format.
 
+mod create;
 mod list;
+mod schedule;
+mod status;
 mod verify;
 
 use cairn_archive::{Archive, ArchiveError};
@@ -11,8 +14,14 @@ use crate::admin::printable;
 use crate::args::{BackupCommand, OpenTargetArgs, ReadBackupsArgs};
 use crate::{Fatal, block_on};
 
+pub(crate) use self::status::BackupStatus;
+
 pub(crate) fn run(command: BackupCommand) -> Result<(), Fatal> {
     match command {
+        BackupCommand::Create(args) => create::create(&args),
+        BackupCommand::Schedule(args) => schedule::schedule(&args),
+        BackupCommand::Prune(args) => create::prune(&args),
+        BackupCommand::Forget(args) => schedule::forget(&args),
         BackupCommand::List(args) => block_on(list::run(&args)),
         BackupCommand::Verify(args) => block_on(verify::run(&args)),
     }

@@ -5,6 +5,7 @@ mod accounts;
 mod admin;
 mod audit_log;
 mod backup;
+mod backup_jobs;
 mod bucket_snapshots;
 mod checkpoints;
 mod clear_text;

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use super::repair::RepairState;
 use super::{Client, printable};
 use crate::args::DiskCommand;
+use crate::backup::BackupStatus;
 use crate::{Fatal, console};
 
 #[derive(Debug, Deserialize)]
@@ -35,6 +36,8 @@ struct Cluster {
     repair: Option<RepairState>,
     /// The room for objects. Older gateways do not report it.
     capacity: Option<Capacity>,
+    /// The complete backups. Older gateways do not report them.
+    backups: Option<BackupStatus>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -238,6 +241,7 @@ fn lines(cluster: &Cluster) -> Vec<String> {
     lines.extend(cluster.nodes.iter().filter_map(not_heard_yet));
     lines.extend(cluster.repair.iter().flat_map(RepairState::summary));
     lines.extend(cluster.capacity.iter().flat_map(capacity_lines));
+    lines.extend(cluster.backups.iter().flat_map(BackupStatus::lines));
     if cluster.nodes.is_empty() && !cluster.disks.is_empty() {
         let build = cluster.server_build.as_ref();
         let shown = build.map_or_else(|| UNREPORTED.to_owned(), |build| version(Some(build)));

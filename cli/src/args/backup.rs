@@ -9,6 +9,9 @@ use cairn_node::text;
 use cairn_world::real::{OsEntropy, RealClock};
 use clap::{Args, Subcommand};
 
+use super::backup_jobs::{
+    CreateBackupArgs, ForgetTargetArgs, PruneBackupsArgs, ScheduleBackupsArgs,
+};
 use super::proxy::ProxyArgs;
 use super::{OutputArgs, setting};
 use crate::Fatal;
@@ -16,6 +19,14 @@ use crate::backup::fatal;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
+    /// Take a backup of the running store. Only new data is transferred. Exits with 1 if the backup fails or has gaps
+    Create(CreateBackupArgs),
+    /// Set or remove the schedule of a target, or list all targets with their last results
+    Schedule(ScheduleBackupsArgs),
+    /// Have the running store delete old backups, and the data that only they need
+    Prune(PruneBackupsArgs),
+    /// Remove a target from the store's status and alerts, with its schedule and credentials. Its backups are kept
+    Forget(ForgetTargetArgs),
     /// List the backups in a target, without a server. Exits with 1 if a manifest is unreadable
     List(ListBackupsArgs),
     /// Read a whole backup and check every byte, without a server. Exits with 1 if it has gaps or damage

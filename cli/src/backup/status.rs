@@ -1,0 +1,170 @@
+//! The lines about backups in `cairn admin cluster` and `cairn backup schedule`.
+
+use cairn_backup_jobs::{Details, Phase};
+use cairn_placement::amounts::{duration, rate, size};
+use serde::Deserialize;
+
+use crate::Fatal;
+use crate::admin::printable;
+use crate::client::Client;
+
+/// The status, as the server describes it.
+#[derive(Debug, Deserialize)]
+pub(crate) struct BackupStatus {
+    pub(super) targets: Vec<TargetStatus>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(super) struct TargetStatus {
+    pub(super) target: String,
+    last_backup: Option<LastBackup>,
+    age_seconds: u64,
+    overdue: bool,
+    failure: Option<Failure>,
+    schedule: Option<Schedule>,
+    running: Option<Running>,
+}
+
+#[derive(Debug, Deserialize)]
+struct LastBackup {
+    id: String,
+}
+
+#[derive(Debug, Deserialize)]
+struct Failure {
+    time: Option<String>,
+    message: String,
+}
+
+#[derive(Debug, Deserialize)]
+struct Schedule {
+    every_seconds: u64,
+    keep: u64,
+    rate: Option<u64>,
+    next: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Running {
+    job: String,
+    status: String,
+    details: Details,
+    hold_seconds: Option<u64>,
+    problem: Option<String>,
+}
+
+pub(super) fn is_known(client: &Client, name: &str) -> Result<bool, Fatal> {
+    let status: BackupStatus = client.fetch("/v1/backups")?;
+    Ok(status.targets.iter().any(|one| one.target == name))
+}
+
+/// Says what a running job is doing.
+pub(super) fn doing(details: &Details) -> String {
+    match (details.phase, &details.waits_for) {
+        (Phase::Waiting, Some(job)) => format!("waiting for the job {job}"),
+        (Phase::Waiting, None) => "waiting".to_owned(),
+        (Phase::Rows, _) => format!("metadata: {} rows", details.rows),
+        (Phase::Chunks, _) => {
+            let chunks = details.chunks;
+            format!(
+                "data: {} of {}",
+                size(chunks.done_bytes),
+                size(chunks.total_bytes)
+            )
+        }
+        (Phase::Pruning, _) => "pruning".to_owned(),
+    }
+}
+
+impl BackupStatus {
+    pub(crate) fn lines(&self) -> Vec<String> {
+        if self.targets.is_empty() {
+            let advice = "take one with `cairn backup create TARGET`";
+            return vec![format!(
+                "backup\tnone: this store has no complete backup; {advice}"
+            )];
+        }
+        self.targets.iter().flat_map(TargetStatus::lines).collect()
+    }
+}
+
+impl TargetStatus {
+    fn lines(&self) -> Vec<String> {
+        let name = printable(&self.target);
+        let age = duration(self.age_seconds);
+        let last = match &self.last_backup {
+            Some(last) => format!("last good backup {}, {age} ago", last.id),
+            None => "no good backup yet".to_owned(),
+        };
+        let overdue = if self.overdue { " (OVERDUE)" } else { "" };
+        let schedule = self.schedule.as_ref();
+        let schedule = schedule.map_or_else(|| "no schedule".to_owned(), Schedule::text);
+        let mut lines = vec![format!("backup {name}\t{last}{overdue}\t{schedule}")];
+        let running = self.running.iter().map(Running::text);
+        lines.extend(running.map(|running| format!("backup {name}\t{running}")));
+        lines.extend(self.failure.iter().map(|Failure { time, message }| {
+            let message = printable(message);
+            match time {
+                Some(time) => format!("WARNING: the backup to {name} failed at {time}: {message}"),
+                None => format!("WARNING: {message}"),
+            }
+        }));
+        lines
+    }
+}
+
+impl Schedule {
+    fn text(&self) -> String {
+        let every = duration(self.every_seconds);
+        let mut parts = vec![format!("every {every}, keep {}", self.keep)];
+        parts.extend(self.rate.map(|limit| format!("at most {}", rate(limit))));
+        parts.extend(self.next.iter().map(|next| format!("next at {next}")));
+        parts.join(", ")
+    }
+}
+
+impl Running {
+    fn text(&self) -> String {
+        let mut parts = vec![format!("job {} {}", self.job, self.status)];
+        if self.status == "running" {
+            parts.push(doing(&self.details));
+        }
+        let held = self.hold_seconds.map(duration);
+        parts.extend(held.map(|held| format!("has delayed deletions for {held}")));
+        parts.extend(self.problem.as_deref().map(printable));
+        parts.join("\t")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn lines(targets: &serde_json::Value) -> Vec<String> {
+        BackupStatus::deserialize(json!({ "targets": targets }))
+            .unwrap()
+            .lines()
+    }
+
+    #[test]
+    fn the_status_has_the_age_the_hold_and_the_failure() {
+        assert!(lines(&json!([]))[0].starts_with("backup\tnone: "));
+        let target = json!({
+            "target": "/backup", "last_backup": { "id": "3-ab" }, "age_seconds": 259_200, "overdue": true,
+            "failure": { "time": "2030-01-31T12:00:00.000Z", "message": "it is full" },
+            "schedule": { "every_seconds": 86_400, "keep": 7, "rate": 5_000_000, "next": null },
+            "running": {
+                "job": "backup-1", "status": "running", "hold_seconds": 90, "problem": null,
+                "details": { "phase": "chunks", "chunks": { "done_bytes": 1_024, "total_bytes": 4_096 } },
+            },
+        });
+        let expected = [
+            "backup /backup\tlast good backup 3-ab, 3d ago (OVERDUE)\tevery 1d, keep 7, at most 5 MB/s",
+            "backup /backup\tjob backup-1 running\tdata: 1 KiB of 4 KiB\thas delayed deletions for 1m30s",
+            "WARNING: the backup to /backup failed at 2030-01-31T12:00:00.000Z: it is full",
+        ];
+        assert_eq!(lines(&json!([target])), expected);
+    }
+}
