@@ -52,7 +52,7 @@ async fn call(site: &Site, route: &ApiRoute, operation: &Value, document: &Value
         };
         match parameter["in"].as_str().unwrap() {
             "path" => target = target.replace(&format!("{{{name}}}"), &example),
-            _ => query.push(format!("{name}={example}")),
+            _ => query.push(format!("{name}={}", example.replace('/', "%2F"))),
         }
     }
     if !query.is_empty() {
