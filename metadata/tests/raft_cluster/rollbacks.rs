@@ -4,7 +4,12 @@ use super::cluster::{Cluster, member, pause, run};
 use super::network::Weather;
 use super::world::{Counter, Machine, check, count, payload};
 use bytes::Bytes;
+use cairn_metadata::Metadata;
 use cairn_metadata::raft::{OpenError, RaftHost, become_only_voter, look_at_all_logs, take_back};
+use cairn_rpc::MetadataService as _;
+use cairn_wire::metadata::answer::Answer;
+use cairn_wire::metadata::query::Query as Asked;
+use cairn_wire::metadata::{GetStatus, Query};
 use cairn_world::Disk;
 use cairn_world::sim::SimEntropy;
 use std::sync::Arc;
@@ -218,6 +223,46 @@ fn a_stale_and_a_lagging_voter_lose_no_write() {
             scene.until_rejoined(stale, &what).await;
         });
     }
+}
+
+#[test]
+fn no_status_counts_the_vote_of_a_member_that_waits_for_a_snapshot() {
+    run(async {
+        let mut scene = Scene::new(20, 3).await;
+        for _ in 0..4 {
+            scene.write().await;
+        }
+        scene.cluster.forget_the_past().await;
+        scene.cluster.exchange.limit_pieces(0);
+        let id = scene.cluster.followers()[0];
+        let service = |(id, host): (&u64, &RaftHost)| {
+            let clock = Arc::new(scene.cluster.clock.clone());
+            (*id, Metadata::new(host.clone(), clock))
+        };
+        let services: Vec<_> = scene.cluster.hosts.iter().map(service).collect();
+        scene.host(id).rejoin("a test".to_owned());
+        let query = Query {
+            query: Some(Asked::GetStatus(GetStatus::default())),
+        };
+        for _ in 0..7 {
+            scene.wait(1_000).await;
+            for (asked, service) in &services {
+                let answer = service.query(query.clone()).await;
+                let Ok(Some(Answer::Status(status))) = answer.map(|found| found.answer) else {
+                    assert_eq!(*asked, id);
+                    continue;
+                };
+                assert_ne!(*asked, id, "it has no rows to answer with");
+                assert_eq!((status.rejoining, status.learners), (vec![id], vec![id]));
+                assert_eq!(status.voters.len(), 2);
+            }
+        }
+        scene.cluster.exchange.limit_pieces(u64::MAX);
+        scene.until_rejoined(id, "with the snapshot").await;
+        for (_, service) in &services {
+            assert!(service.query(query.clone()).await.is_ok());
+        }
+    });
 }
 
 /// Puts a member back again and again, and cuts its power at every `step`th operation of the rejoin.
