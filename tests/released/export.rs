@@ -4,8 +4,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use cairn_compat_suite::{Call, xml};
+use cairn_s3::Timestamp;
 use cairn_tests::server::Site;
 use cairn_tests::{binary, s3};
+use cairn_world::Clock as _;
+use cairn_world::real::RealClock;
 
 use crate::release;
 use crate::versions::send;
@@ -51,6 +54,7 @@ fn exports(archive: &str) {
     let said = String::from_utf8_lossy(&output.stderr);
     let listed = listed(&folder);
 
+    let started_ms = RealClock::new().wall() - 1_000;
     let server = site.start();
     let buckets = send(&server.client, &Call::new("GET", "/"), 200).text();
     let buckets = xml::parse(&buckets).expect("the listing is valid");
@@ -64,6 +68,13 @@ fn exports(archive: &str) {
         for object in s3::list_all(&server.client, bucket, 1_000).expect("the listing is valid") {
             let name = format!("{bucket}/{}", object.key);
             let got = s3::send_when_available(&server.client, &Call::new("GET", &name));
+            let modified = got
+                .header("last-modified")
+                .and_then(Timestamp::from_http_date);
+            // The server writes inventories and access logs by itself.
+            if modified.is_some_and(|time| time.millis() >= started_ms) {
+                continue;
+            }
             let text =
                 |line: &serde_json::Value, field: &str| Some(line.get(field)?.as_str()?.to_owned());
             let line = listed.iter().find(|line| {
@@ -120,5 +131,5 @@ fn every_feature_level_is_exported() {
         .filter(|name| name.ends_with(".tar.gz") && !name.contains("cluster"))
         .collect();
     assert!(names.len() > 20, "{names:?}");
-    names.iter().for_each(|name| exports(name));
+    names.iter().rev().for_each(|name| exports(name));
 }
