@@ -15,6 +15,7 @@ use bytes::{Bytes, BytesMut};
 use cairn_store::access::is_damage;
 use cairn_world::real::RealDisk;
 use cairn_world::{Access, Disk, Entropy, OpenMode, lock};
+use tokio::sync::Semaphore;
 
 use super::{Files, Listed, Page};
 use crate::error::Read;
@@ -22,10 +23,14 @@ use crate::names::{PARTIAL, TEMPORARY};
 use crate::tasks::joined;
 use crate::{ArchiveError, ErrorKind, Fault};
 
+/// The reads that run at the same time. More would make a hard disk seek, and the allocator keeps buffers for each thread.
+const READS: usize = 3;
+
 #[derive(Debug)]
 pub(crate) struct Directory {
     root: PathBuf,
     entropy: Arc<dyn Entropy>,
+    reads: Semaphore,
     /// Opened for the first change.
     changes: Arc<Mutex<Option<Arc<Changes>>>>,
 }
@@ -159,6 +164,7 @@ impl Directory {
         Self {
             root: root.to_owned(),
             entropy,
+            reads: Semaphore::new(READS),
             changes: Arc::default(),
         }
     }
@@ -211,6 +217,7 @@ impl Files for Directory {
     }
 
     async fn read(&self, name: &str, offset: u64, len: usize) -> Read<BytesMut> {
+        let _turn = self.reads.acquire().await;
         Self::call(self.root.join(name), move |path| read(path, offset, len)).await
     }
 
