@@ -334,6 +334,21 @@ tests:
               description: "Remaining copies: 2. Replace the failed disk, or restart the server if the disk only stalled."
               runbook: docs/runbooks/failed-disk.md
 
+  - name: a restored store is not released
+    interval: 1m
+    input_series:
+      - {series: 'cairn_restore_unreleased{job="cairn",instance="server"}', values: 1x400}
+    alert_rule_test:
+      - {eval_time: 5h, alertname: CairnRestoreUnreleased, exp_alerts: []}
+      - eval_time: 6h10m
+        alertname: CairnRestoreUnreleased
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cairn}
+            exp_annotations:
+              summary: The store was restored from a backup and has not been released.
+              description: Jobs, lifecycle rules, replication and backups are waiting. If the original store is gone for good, run `cairn backup release`.
+              runbook: docs/runbooks/restore.md
+
   - name: background work has problems
     interval: 1m
     input_series:

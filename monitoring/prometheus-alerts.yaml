@@ -237,6 +237,15 @@ groups:
           description: The audit changed nothing. Report this as a bug, with the error lines from the log of the metadata leader.
           runbook: docs/runbooks/damaged-metadata.md
 
+      - alert: CairnRestoreUnreleased
+        expr: max by (job) (cairn_restore_unreleased) > 0
+        for: 6h
+        labels: {severity: warning}
+        annotations:
+          summary: The store was restored from a backup and has not been released.
+          description: Jobs, lifecycle rules, replication and backups are waiting. If the original store is gone for good, run `cairn backup release`.
+          runbook: docs/runbooks/restore.md
+
       - alert: CairnClockSuspended
         expr: max by (job) (cairn_clock_suspended) > 0
         for: 15m

@@ -300,18 +300,27 @@ impl Gateway {
             self.inner.service.identities.keep_uses(tasks),
             self.inner.service.identities.keep_limits(tasks),
             self.keep_jobs(),
-            self.inner
-                .admin
-                .backups
-                .keep(&self.inner.jobs, self.registry()),
-            self.keep_replication(),
-            self.inner.exchange.keep(self.registry()),
+            self.keep_contacts(),
             self.keep_audit_log(),
-            self.inner.notifications.keep(&self.inner.service),
             self.inner.access_logs.keep(&self.inner.service),
             self.keep_vault(),
             self.watch_status(),
             self.watch_usage()
+        );
+    }
+
+    /// Runs every loop that contacts other servers in the name of the store, apart from jobs. A store that was restored
+    /// from a complete backup begins them only after its release, because the original may still run.
+    async fn keep_contacts(&self) {
+        self.inner.service.path.views.until_released().await;
+        tokio::join!(
+            self.keep_replication(),
+            self.inner.exchange.keep(self.registry()),
+            self.inner.notifications.keep(&self.inner.service),
+            self.inner
+                .admin
+                .backups
+                .keep(&self.inner.jobs, self.registry()),
         );
     }
 

@@ -143,6 +143,7 @@ impl Metrics {
         repair::show(&self.registry, repair.map(|repair| &repair.state));
         let capacity = cluster.and_then(|cluster| cluster.capacity.as_ref());
         repair::show_capacity(&self.registry, capacity);
+        repair::show_release(&self.registry, cluster.map(|cluster| cluster.is_unreleased));
     }
 
     /// Records that the metadata does not respond.

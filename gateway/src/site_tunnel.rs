@@ -33,6 +33,8 @@ pub(crate) async fn open(
             why,
         ));
     }
+    let views = &gateway.service.path.views;
+    views.require_released("talks to no other site").await?;
     let Ok(place) = Arc::clone(&gateway.site_tunnels).try_acquire_owned() else {
         let why = "This gateway has too many connections of other sites.";
         return Err(S3Error::because(Code::ServiceUnavailable, why).into());

@@ -38,6 +38,7 @@
 //! | [`gateways`] | the gateways of older builds, which keep the feature level low |
 //! | [`offline`] | reads the rows of a stopped voter |
 //! | [`disk_counters`] | finds the counters of the disks in the files of a stopped voter |
+//! | [`new_voter`] | creates a single voter from restored rows |
 
 mod agreement;
 mod appending;
@@ -63,6 +64,7 @@ mod master_key;
 mod members;
 mod messages;
 pub mod network;
+mod new_voter;
 mod offline;
 mod opening;
 mod origin;
@@ -102,6 +104,7 @@ pub use last_time::last_time;
 pub use log_storage::LogStorage;
 pub(crate) use master_key::LeaderVote;
 pub use members::Members;
+pub use new_voter::NewVoter;
 pub use offline::OfflineRows;
 pub use origin::SnapshotOrigin;
 pub(crate) use room::Room;

@@ -22,6 +22,9 @@ struct Cluster {
     moving: u64,
     /// The generation that was restored, if deletion has been suspended since then.
     frozen_since: Option<u32>,
+    /// Whether the store was restored from a complete backup, and waits for its release.
+    #[serde(default)]
+    restore_unreleased: bool,
     /// What waits because of the clock.
     clock_notice: Option<String>,
     /// The last metadata audit. There is none until the leader has finished one.
@@ -202,6 +205,18 @@ fn print(answer: &str) -> Result<(), Fatal> {
     Ok(())
 }
 
+/// What waits after a restore.
+fn restore_lines(cluster: &Cluster) -> Vec<String> {
+    let mut lines = Vec::new();
+    if cluster.restore_unreleased {
+        lines.push(
+            "restore\tnot released: no site, witness or target is contacted, and no job, lifecycle rule, scheduled deletion or backup runs. If the original store is gone for good, run `cairn backup release`".to_owned(),
+        );
+    }
+    lines.extend(deletion_line(cluster));
+    lines
+}
+
 /// The lines of the table.
 fn lines(cluster: &Cluster) -> Vec<String> {
     let mut lines = vec![format!(
@@ -213,7 +228,7 @@ fn lines(cluster: &Cluster) -> Vec<String> {
         cluster.moving,
         cluster.feature_level.unwrap_or_default(),
     )];
-    lines.extend(deletion_line(cluster));
+    lines.extend(restore_lines(cluster));
     if let Some(notice) = &cluster.clock_notice {
         lines.push(format!("clock\t{notice}"));
     }

@@ -38,6 +38,15 @@ fn set_each<const N: usize>(
     replace(registry, metric, series.into_iter().filter_map(known));
 }
 
+/// Updates whether a restored store waits for its release.
+pub(super) fn show_release(registry: &Registry, is_unreleased: Option<bool>) {
+    set(
+        registry,
+        &catalog::RESTORE_UNRELEASED,
+        is_unreleased.map(u64::from),
+    );
+}
+
 /// Updates the metrics of the repair. `answer` is `None` if the leader has not given one.
 pub(super) fn show(registry: &Registry, answer: Option<&RepairAnswer>) {
     let counted = answer.filter(|answer| !answer.counting);

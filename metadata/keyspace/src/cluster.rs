@@ -107,6 +107,9 @@ pub struct ClusterRow {
     /// The disks that have gone back in time in this generation, or that are newer than the metadata.
     #[prost(message, repeated, tag = "29")]
     pub rollbacks: Vec<DiskRollback>,
+    /// Whether the store was restored from a complete backup, and no operator has released it yet.
+    #[prost(bool, tag = "39")]
+    pub is_unreleased: bool,
 }
 
 /// The layout of rows that this build reads and writes.
@@ -127,6 +130,12 @@ impl ClusterRow {
     #[must_use]
     pub fn allows_deletion(&self) -> bool {
         !self.is_frozen() || planted(Bug::FreezeIgnored)
+    }
+
+    /// Whether nothing may be deleted because of its age: after a jump of the clock, and before a restored store is released.
+    #[must_use]
+    pub fn suspends_expiry(&self, counters: &CountersRow) -> bool {
+        counters.clock_suspended || self.is_unreleased
     }
 
     /// Whether the cluster is or was a site, so that its rows can be the result of merges.

@@ -157,7 +157,7 @@ pub(super) fn entries_behind(
     ])
 }
 
-fn durably(
+pub(super) fn durably(
     change: impl FnOnce(crate::journal::Done) -> Result<(), JournalError>,
 ) -> Result<(), ForceError> {
     let (sender, outcome) = mpsc::channel();

@@ -365,6 +365,7 @@ fn carry_out(
         Command::BumpGeneration(command) => generation::bump(txn, context, &command),
         Command::RecordMissing(command) => missing::record(txn, context, &command),
         Command::LiftFreeze(command) => generation::lift(txn, context, &command),
+        Command::ReleaseRestore(command) => generation::release(txn, context, &command),
         Command::PutStorageClass(command) => recodings::put_class(txn, context, command),
         Command::RecodeChunk(command) => recodings::recode(txn, context, &command),
         Command::PutTarget(command) => targets::put(txn, context, command),

@@ -262,7 +262,7 @@ pub fn expired_tokens(view: &dyn View, after: Option<&[u8]>) -> Result<Vec<Bytes
 pub fn encryption_key_to_delete(view: &dyn View) -> Result<Option<String>, ApplyError> {
     let rows = Rows(view);
     let counters = rows.get(&CountersKey)?.unwrap_or_default();
-    if counters.clock_suspended {
+    if rows.is_expiry_suspended(&counters)? {
         Ok(None)
     } else {
         encryption_keys::due(&rows, counters.time_ms)

@@ -258,6 +258,7 @@ commands! {
     BumpGeneration       0     Deletes              Voter   Cluster Wanted     []
     RecordMissing        0     Deletes              Voter   Bucket  Background []
     LiftFreeze           0     Deletes              Voter   Cluster Background []
+    ReleaseRestore       20    Deletes              Gateway Cluster Wanted     [origin]
     PutStorageClass      7     Rows                 Gateway Cluster Wanted     [origin]
     PutTarget            9     Deletes              Gateway Cluster Wanted     [origin]
     MarkReplicating      9     Deletes              Gateway Cluster Wanted     [origin]

@@ -91,6 +91,13 @@ export const warnings = (cluster, clock) => {
       command: 'cairn admin clock accept',
     })
   }
+  if (cluster.restore_unreleased) {
+    found.push({
+      title: 'This store was restored from a backup and is not released',
+      text: 'It serves clients, but contacts no site, witness or target, and runs no job, lifecycle rule, scheduled deletion or backup. Release it only if the original store is gone for good. This command shows what would start.',
+      command: 'cairn backup release --dry-run',
+    })
+  }
   if (cluster.disks.some((disk) => disk.rollback === 'ahead')) {
     found.unshift({
       title: 'The metadata has gone back in time',

@@ -26,6 +26,7 @@ mod load;
 mod lost;
 mod nodes;
 mod receipts;
+mod release;
 mod repair;
 mod replication;
 mod replication_targets;

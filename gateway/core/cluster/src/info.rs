@@ -28,6 +28,8 @@ pub struct ClusterInfo {
     pub moving: usize,
     /// The generation since which deletion is frozen, if it is.
     pub frozen_since: Option<u32>,
+    /// Whether the store was restored from a complete backup, and waits for `cairn backup release`.
+    pub is_unreleased: bool,
     /// What waits because of the clock, and what the operator can do.
     pub clock_notice: Option<String>,
     /// The result of the last metadata audit.
@@ -179,6 +181,7 @@ impl ClusterInfo {
             partitions: cluster.partitions.len(),
             moving: cluster.moves.len(),
             frozen_since: (cluster.frozen_since > 0).then_some(cluster.frozen_since),
+            is_unreleased: cluster.is_unreleased,
             clock_notice: ClockInfo::new(cluster, status).notice,
             audit: status.mark.as_ref().map(AuditInfo::new),
             survival,

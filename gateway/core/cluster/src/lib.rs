@@ -13,6 +13,7 @@
 //!   codings    changes of codings, and the kinds of disks
 //!   clock      the state-machine time, and its suspension after a jump
 //!   change_log how much the change log keeps
+//!   release    ends the wait of a store that was restored from a complete backup
 //! ```
 
 mod build;
@@ -24,6 +25,7 @@ mod codings;
 mod info;
 mod leaving;
 mod refusal;
+mod release;
 mod repair;
 mod repair_settings;
 mod survival;

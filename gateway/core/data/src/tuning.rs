@@ -25,6 +25,8 @@ pub(crate) const RESOLVE_ATTEMPTS: u32 = 64;
 
 /// How often the cluster view is refreshed.
 pub(crate) const VIEW_REFRESH: Duration = Duration::from_secs(10);
+/// How often background work that waits for the release of a restored store looks at the cached view.
+pub(crate) const RELEASE_LOOK: Duration = Duration::from_millis(500);
 /// How long new writes avoid a disk after a failed call. The time doubles while the disk keeps failing.
 pub(crate) const DISK_DOWN: Duration = Duration::from_secs(2);
 /// Longest time for which writes avoid a failing disk.

@@ -10,9 +10,9 @@ use std::sync::{Arc, RwLock};
 use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_model::{Coding, DiskId, NodeId};
-use cairn_objects::S3Error;
 use cairn_objects::lifecycle::Day;
 use cairn_objects::storage_class::rank;
+use cairn_objects::{Code, S3Error};
 use cairn_placement::{
     DomainLevel, LossRule, PartitionRow, PartitionTable, PoolTables, ShardSpread, Slot,
 };
@@ -98,6 +98,8 @@ pub struct View {
     pub frozen_since: u32,
     /// Chunks of the sessions up to this one may lack shards on a stale disk. 0 if no disk is stale.
     pub unchecked_session: u64,
+    /// Whether the store was restored from a complete backup, and waits for `cairn backup release`.
+    pub is_unreleased: bool,
     /// The feature level of the cluster.
     pub feature_level: u32,
     /// How often a coding was set.
@@ -160,6 +162,7 @@ impl View {
                 == Some("true"),
             frozen_since: answer.frozen_since,
             unchecked_session: cairn_wire::rollbacks::unchecked_session(&answer.rollbacks),
+            is_unreleased: answer.is_unreleased,
             feature_level: answer.feature_level,
             coding_changes: answer.coding_changes,
             pools,
@@ -411,6 +414,56 @@ impl Views {
                 "{what} need feature level {level}. The cluster reaches it when all of its metadata nodes and \
                  gateways run this release. Until then {refused}"
             )))
+        }
+    }
+
+    /// Returns whether the store was restored from a complete backup and is not released yet. It may then be a rehearsal
+    /// beside the original, so it must contact no other server in the original's name.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn is_unreleased(&self) -> Result<bool, S3Error> {
+        let mut view = self.get().await.map_err(error::of_query)?;
+        if view.is_unreleased {
+            // Another gateway may have released the store since the view was read.
+            let newer = self.newer_than(Some(&view)).await;
+            view = newer.map_err(error::of_query)?;
+        }
+        Ok(view.is_unreleased)
+    }
+
+    /// Refuses a request while the store [is unreleased](Self::is_unreleased). `refused` says what does not happen.
+    ///
+    /// # Errors
+    /// `ServiceUnavailable`.
+    #[boxed]
+    pub async fn require_released(&self, refused: &str) -> Result<(), S3Error> {
+        if self.is_unreleased().await? {
+            let message = format!(
+                "This store was restored from a backup, and {refused} until its operator runs `cairn backup release`."
+            );
+            return Err(S3Error::because(Code::ServiceUnavailable, message));
+        }
+        Ok(())
+    }
+
+    /// Waits until the store is known not to be [unreleased](Self::is_unreleased).
+    #[boxed]
+    pub async fn until_released(&self) {
+        let mut has_warned = false;
+        loop {
+            match self.get().await {
+                Ok(view) if !view.is_unreleased => break,
+                Ok(_) if !std::mem::replace(&mut has_warned, true) => tracing::warn!(
+                    "this store was restored from a backup and is not released: it serves clients, but contacts no site, witness or target, and runs no job, lifecycle rule, scheduled deletion or backup. If the original store is gone for good, run `cairn backup release`"
+                ),
+                Ok(_) | Err(_) => {}
+            }
+            self.clock.sleep(tuning::RELEASE_LOOK).await;
+        }
+        if has_warned {
+            tracing::info!("the restored store is released, and its background work begins");
         }
     }
 

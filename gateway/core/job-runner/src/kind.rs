@@ -76,6 +76,11 @@ pub trait Kind: Debug + Send + Sync {
         true
     }
 
+    /// Returns whether the job only protects stored data. No other job runs in a restored store before its release.
+    fn is_maintenance(&self) -> bool {
+        false
+    }
+
     /// Decides whether a job whose rest has ended has work. Taking a job and ending its step both write to the metadata, so
     /// a permanent job that only looks for work would keep the disks of an idle store awake. This method must only read.
     ///

@@ -22,7 +22,7 @@ use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::{JobState, Refusal};
 use serde_json::Value;
 
-use super::info::JobInfo;
+use super::info::{JobInfo, JobStatus};
 use super::kind::{Kind, Prepared, Submission};
 use super::progress::{self, Destination, Order, Progress};
 use super::submitter::Submitter;
@@ -34,6 +34,8 @@ const LOG_TARGET: &str = "cairn_jobs::manage";
 const LETTERS: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 /// The length of the random part of a name.
 const RANDOM_LEN: usize = 8;
+/// Why a job does not run in a restored store.
+const UNRELEASED: &str = "this store was restored from a backup, and runs no job until its operator runs `cairn backup release`";
 
 /// A job that is being submitted.
 #[derive(Clone, Debug)]
@@ -148,6 +150,9 @@ impl Jobs {
             return Err(JobError::Invalid(message));
         }
         self.check_job(origin, "s3:CreateJob", &name)?;
+        if self.needs_release(&new.kind) && self.service.path.views.is_unreleased().await? {
+            return Err(JobError::NotNow(UNRELEASED));
+        }
         if let Some(report) = &new.report {
             report::authorize(&self.service, origin, report, "report").await?;
         }
@@ -166,7 +171,26 @@ impl Jobs {
         self.news.notify_one();
         // The job runs now, so the answer must not need another permission.
         let (job, order) = self.visible_job(origin, "s3:CreateJob", &name).await?;
-        Ok(JobInfo::new(job, order, self.service.clock.wall())?)
+        Ok(self.info(job, order).await?)
+    }
+
+    /// Describes a job. In a restored store, its row may still name the session that held it during the backup.
+    async fn info(&self, job: wire::Job, order: Order) -> Result<JobInfo, S3Error> {
+        let is_held_back = self.needs_release(&job.kind) && self.is_unreleased().await?;
+        let mut info = JobInfo::new(job, order, self.service.clock.wall())?;
+        match info.status {
+            JobStatus::Waiting | JobStatus::Running | JobStatus::Resting if is_held_back => {
+                info.status = JobStatus::Waiting;
+                info.problem = Some(UNRELEASED.to_owned());
+                info.gateway = None;
+                info.rests_until = None;
+                info.objects_per_second = 0.0;
+                info.bytes_per_second = 0.0;
+            }
+            JobStatus::Pausing if is_held_back => info.status = JobStatus::Paused,
+            _ => {}
+        }
+        Ok(info)
     }
 
     fn name_for(&self, kind: &str) -> String {
@@ -263,7 +287,7 @@ impl Jobs {
         for job in jobs {
             let order: Order = progress::read(&job.specification)?;
             if !system::is_system(&job.name) && is_visible(origin, order.submitter.as_ref()) {
-                listed.push(JobInfo::new(job, order, self.service.clock.wall())?);
+                listed.push(self.info(job, order).await?);
             }
         }
         Ok(listed)
@@ -281,7 +305,7 @@ impl Jobs {
             return found.ok_or(JobError::NoSuchJob);
         }
         let (job, order) = self.visible_job(origin, "s3:DescribeJob", name).await?;
-        Ok(JobInfo::new(job, order, self.service.clock.wall())?)
+        Ok(self.info(job, order).await?)
     }
 
     /// Returns the list of the objects for which a job has failed as CSV, without what was written to objects.
@@ -324,7 +348,7 @@ impl Jobs {
             clean_up(&self.service, known.kind.as_ref(), name, &order).await;
         }
         let (job, order) = self.visible_job(origin, "s3:UpdateJobStatus", name).await?;
-        Ok(JobInfo::new(job, order, self.service.clock.wall())?)
+        Ok(self.info(job, order).await?)
     }
 
     pub(super) async fn put_job_state(&self, name: &str, steer: Steer) -> Result<(), JobError> {

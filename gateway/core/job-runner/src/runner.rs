@@ -166,12 +166,28 @@ impl Jobs {
             self.create_permanent_jobs().await?;
             *has_permanent = true;
         }
+        let is_unreleased = self.is_unreleased().await?;
         for job in rows::all(&self.service, true).await? {
+            if is_unreleased && self.needs_release(&job.kind) {
+                continue;
+            }
             if self.is_due(&job).await && self.begin(&job) && found.send(job).is_err() {
                 break;
             }
         }
         Ok(true)
+    }
+
+    /// Returns whether the cached view shows a restored store that is not released.
+    pub(super) async fn is_unreleased(&self) -> Result<bool, S3Error> {
+        let view = self.service.path.views.get().await;
+        Ok(view.map_err(error::of_query)?.is_unreleased)
+    }
+
+    /// Returns whether the jobs of a kind wait for the release of a restored store.
+    pub(super) fn needs_release(&self, kind: &str) -> bool {
+        self.kind(kind)
+            .is_none_or(|known| !known.kind.is_maintenance())
     }
 
     /// Returns whether a job that no gateway holds should be taken now.

@@ -61,7 +61,8 @@ pub(crate) async fn require_level(service: &Service) -> Result<(), S3Error> {
     let views = &service.path.views;
     views
         .require_level(LEVEL_OF_COMPLETE_BACKUPS, what, refused)
-        .await
+        .await?;
+    views.require_released("touches no backup target").await
 }
 
 pub(crate) fn check_keep(keep: u64) -> Result<(), BackupError> {

@@ -56,6 +56,10 @@ impl Kind for CodingChange {
         CODING_CHANGE
     }
 
+    fn is_maintenance(&self) -> bool {
+        true
+    }
+
     fn is_permanent(&self) -> bool {
         true
     }

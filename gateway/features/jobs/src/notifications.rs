@@ -183,6 +183,10 @@ impl Notifications {
         if is_skipped {
             return Ok(());
         }
+        if !targets.is_empty() {
+            let views = &service.path.views;
+            views.require_released("sends no test message").await?;
+        }
         let test = |channel| test(channel, bucket, request);
         let tested = join_all(targets.into_iter().map(test)).await;
         tested.into_iter().collect()

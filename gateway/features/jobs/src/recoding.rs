@@ -45,6 +45,10 @@ impl Kind for Recoding {
         "recoding"
     }
 
+    fn is_maintenance(&self) -> bool {
+        true
+    }
+
     fn is_permanent(&self) -> bool {
         true
     }

@@ -70,6 +70,7 @@ impl Receipts {
     /// The log was not restored, or has not signed the checkpoint.
     #[boxed]
     pub async fn resume(&self, subject: &Subject, resume: &Resume) -> Result<Report, ReceiptError> {
+        self.require_released().await?;
         let service = self.service.as_ref();
         let given = resume
             .checkpoint

@@ -233,6 +233,8 @@ impl Witness<'_> {
             Ok(submission) => submission,
             Err(why) => return Ok(Err(why.into())),
         };
+        let views = &self.service.path.views;
+        views.require_released("acts as no witness").await?;
         // The row is stored in this session, which proves that the cluster still has its generation.
         let lease = Lease::new(self.service.enter().await?);
         let generation = lease.session().generation();

@@ -134,6 +134,12 @@ impl Receipts {
         })
     }
 
+    /// Refuses to call a witness if this store may be a rehearsal of a restore.
+    pub(crate) async fn require_released(&self) -> Result<(), cairn_objects::S3Error> {
+        let views = &self.service.path.views;
+        views.require_released("calls no witness").await
+    }
+
     /// Sends a request to a path below the URL of a witness.
     pub(crate) async fn call(
         &self,
@@ -141,6 +147,8 @@ impl Receipts {
         path: &str,
         body: Option<String>,
     ) -> Result<(u16, String), String> {
+        let released = self.require_released().await;
+        released.map_err(|error| error.message().to_owned())?;
         let clock = &self.service.clock;
         let url = witness.url.as_deref().unwrap_or_default();
         if self.writer.silent.contains(url, clock.monotonic()) {

@@ -170,6 +170,14 @@ impl Replicator {
         answer.await.map_err(error::of_query)
     }
 
+    /// Refuses a request that needs a target, if this store may be a rehearsal of a restore.
+    pub(crate) async fn require_released(&self) -> Result<(), S3Error> {
+        let views = &self.service.path.views;
+        views
+            .require_released("contacts no replication target")
+            .await
+    }
+
     fn connect(&self, target: &TargetInfo, secret: SecretKey) -> Result<StoreLine, S3Error> {
         let address = Address {
             url: &target.url,
@@ -193,6 +201,7 @@ impl Replicator {
         &self,
         name: &str,
     ) -> Result<(Arc<StoreLine>, TargetInfo), S3Error> {
+        self.require_released().await?;
         let rows = self.target_rows(false).await?.targets;
         let Some(row) = rows.into_iter().find(|row| row.name == name) else {
             let message = format!(
@@ -254,6 +263,7 @@ impl Replicator {
                 .await?;
         }
         new.check()?;
+        self.require_released().await?;
         let line = self.connect(&new.info, SecretKey::new(new.secret_key.as_str()));
         let line = line.map_err(|_| {
             TargetError::Invalid(

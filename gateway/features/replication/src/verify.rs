@@ -185,6 +185,7 @@ impl Replicator {
         let (source, rules) = rows::rules(&self.service, &destination)
             .await?
             .ok_or_else(no_rules)?;
+        self.require_released().await?;
         let runner = lock(&self.runner).upgrade();
         let runner = runner.ok_or_else(|| {
             not_compared(&destination.arn, "The gateway is starting or stopping.")

@@ -142,9 +142,12 @@ impl Exchange {
         drop(self.running.lock().await);
     }
 
-    /// Returns the key by which other sites know this cluster.
+    /// Returns the key by which other sites know this cluster. No connection can be made or accepted without it, so a
+    /// restored store that is not released does not get it.
     pub(crate) async fn key(&self) -> Result<&NodeKey, S3Error> {
         let derive = async || {
+            let views = &self.service.path.views;
+            views.require_released("talks to no other site").await?;
             let seed = self.seed().await?;
             NodeKey::from_seed(&seed).map_err(|_| S3Error::new(Code::InternalError))
         };

@@ -12,9 +12,9 @@
 
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{TimedVersion, limits};
-use cairn_wire::metadata::{AcceptClock, ChangeEvent, ChangeRecord, Reply};
+use cairn_wire::metadata::{AcceptClock, ChangeEvent, ChangeRecord, Refusal, Reply};
 
-use super::{Context, Stop, Transaction, changes};
+use super::{Context, Stop, Transaction, changes, refuse};
 
 /// The number of entries in one millisecond that can assign row versions.
 const ENTRIES_MAX: u32 = u8::MAX as u32 + 1;
@@ -44,6 +44,19 @@ pub(super) fn advance(txn: &mut Transaction<'_>, stamp_ms: u64, has_stamps: bool
     }
     let jumped = jump > limits::CLOCK_JUMP_MAX_MS;
     txn.set_time(time_ms, counters.clock_suspended || jumped);
+}
+
+/// Refuses a command that deletes something because of its age, while expiry is suspended.
+pub(super) fn require_expiry(txn: &Transaction<'_>, context: &Context) -> Result<(), Stop> {
+    let counters = txn.counters();
+    let is_suspended = match &context.cluster {
+        Some(cluster) => cluster.suspends_expiry(&counters),
+        None => counters.clock_suspended,
+    };
+    if is_suspended {
+        return refuse(Refusal::ClockSuspended);
+    }
+    Ok(())
 }
 
 /// An operator has accepted a forward jump of the clock. State-machine time follows it, however far it is.

@@ -18,7 +18,7 @@ use cairn_wire::metadata::{
     Reply,
 };
 
-use super::{Context, Stop, Transaction, changes, malformed, refuse, sites};
+use super::{Context, Stop, Transaction, changes, clock, malformed, refuse, sites};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::encryption_key::EncryptionKeyKey;
 
@@ -147,9 +147,7 @@ fn delete(
     context: &Context,
     key: EncryptionKey,
 ) -> Result<EncryptionKey, Stop> {
-    if txn.counters().clock_suspended {
-        return refuse(Refusal::ClockSuspended);
-    }
+    clock::require_expiry(txn, context)?;
     if key.state() != KeyState::Deleting
         || context.now_ms < key.delete_at_ms
         || !sites::kms_keys::is_confirmed(txn, &key)?

@@ -5,6 +5,7 @@
 //!   BumpGeneration   all sessions end, deletion is frozen
 //!   RecordMissing    shards that are not where the rows expect them are recorded (as often as needed)
 //!   LiftFreeze       deletion continues
+//!   ReleaseRestore   after a complete backup was restored: jobs, outgoing connections and expiry begin
 //! ```
 //!
 //! The cluster's history after the backup is unknown. In that time it may have deleted chunks that
@@ -18,7 +19,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use cairn_model::{TimedVersion, limits};
 use cairn_wire::metadata::{
-    BumpGeneration, ChangeEvent, ChangeRecord, LiftFreeze, Refusal, Reply, Role,
+    BumpGeneration, ChangeEvent, ChangeRecord, LiftFreeze, Refusal, ReleaseRestore, Reply, Role,
 };
 
 use super::{
@@ -183,6 +184,28 @@ pub(super) fn lift(
     checks::end_restore(txn)?;
     txn.put(&ClusterKey, &cluster);
     Ok(Reply::default())
+}
+
+/// Releases a store that was restored from a complete backup. `number` in the reply is 0 if it was not waiting for that.
+pub(super) fn release(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: &ReleaseRestore,
+) -> Result<Reply, Stop> {
+    let mut cluster = context.cluster()?.clone();
+    if !std::mem::take(&mut cluster.is_unreleased) {
+        return Ok(Reply::default());
+    }
+    txn.put(&ClusterKey, &cluster);
+    let record = ChangeRecord {
+        event: ChangeEvent::SettingsChanged.into(),
+        ..ChangeRecord::default()
+    };
+    changes::log_administration(txn, context, None, record, command.origin.as_ref())?;
+    Ok(Reply {
+        number: 1,
+        ..Reply::default()
+    })
 }
 
 /// The ids of all disks that are not lost.

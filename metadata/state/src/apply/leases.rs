@@ -17,7 +17,7 @@ use cairn_model::{ChunkId, limits};
 use cairn_wire::metadata::{Claim, EndLeases, ExtentWrite, PutLeases, Refusal, Reply};
 
 use super::chunks::{self, chunk_id};
-use super::{ApplyError, Context, Stop, Transaction, malformed, refuse, repairs, sessions, usage};
+use super::{ApplyError, Context, Stop, Transaction, clock, malformed, repairs, sessions, usage};
 use crate::keyspace::chunk::ChunkKey;
 use crate::keyspace::lease::{LeaseEndKey, LeaseKey, LeaseRow, TargetLeaseEndKey, TargetLeaseKey};
 use crate::keyspace::{KeyKind as _, Present};
@@ -198,9 +198,7 @@ pub(super) fn end(txn: &mut Transaction<'_>, command: &EndLeases) -> Result<Repl
 /// Removes leases that have ended. `number` in the reply counts them. If it is `LEASES_PER_ENTRY`,
 /// more may be left.
 pub(super) fn expire(txn: &mut Transaction<'_>, context: &Context) -> Result<Reply, Stop> {
-    if txn.counters().clock_suspended {
-        return refuse(Refusal::ClockSuspended);
-    }
+    clock::require_expiry(txn, context)?;
     let most = limits::LEASES_PER_ENTRY;
     let of_domains = txn
         .scan::<LeaseEndKey>(&[LeaseEndKey::PREFIX], most)?

@@ -16,7 +16,7 @@ use cairn_wire::metadata::{
 use super::deletions::{self, Cause};
 use super::stamps::Part;
 use super::versions::{self, Change, Deletion, Found};
-use super::{Context, Stop, Transaction, buckets, malformed, recodings, refuse};
+use super::{Context, Stop, Transaction, buckets, clock, malformed, recodings, refuse};
 use crate::keyspace::version::VersionKey;
 
 /// Deletes versions, or gives them another storage class.
@@ -29,9 +29,7 @@ pub(super) fn apply(
     if bucket.settings != command.settings {
         return refuse(Refusal::RowChanged);
     }
-    if txn.counters().clock_suspended {
-        return refuse(Refusal::ClockSuspended);
-    }
+    clock::require_expiry(txn, context)?;
     if command.items.len() > limits::DELETE_KEYS_PER_ENTRY {
         return malformed("too many keys for one entry");
     }

@@ -228,15 +228,15 @@ fn overdue(rows: &Rows<'_>, kept: Kept) -> Result<Option<Bytes>, ApplyError> {
     // The store keeps deleted rows for a while, so the search begins after them.
     let from = ChangeKey(before_oldest(&trimmed)).encode();
     let found = rows.scan_from::<ChangeKey>(Bound::Excluded(&from), &[ChangeKey::PREFIX]);
+    let is_suspended = rows.is_expiry_suspended(&counters)?;
     let mut before = None;
     for (place, row) in (0..).zip(found.take(limits::TRIM_CHANGES_PER_ENTRY)) {
         let (ChangeKey(position), row) = row?;
         if place > 0 {
             before = Some(to_bytes(position));
         }
-        // After a jump of the clock, nothing is deleted because of its age until an operator accepts it.
         let is_old = row.time_ms.saturating_add(kept.age_ms) < counters.time_ms;
-        if place >= surplus && (!is_old || counters.clock_suspended) {
+        if place >= surplus && (!is_old || is_suspended) {
             break;
         }
     }

@@ -71,6 +71,7 @@ pub(crate) fn get(rows: &Rows<'_>) -> Result<ClusterAnswer, ApplyError> {
         kinds: cluster.kinds,
         coding_changes: cluster.coding_changes,
         rollbacks: cluster.rollbacks,
+        is_unreleased: cluster.is_unreleased,
     })
 }
 

@@ -10,7 +10,7 @@ use cairn_wire::metadata::{
 
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::bucket::DeadBucketKey;
-use crate::keyspace::cluster::{ClusterKey, CountersKey};
+use crate::keyspace::cluster::{ClusterKey, ClusterRow, CountersKey};
 use crate::keyspace::condemned::CondemnedKey;
 use crate::keyspace::lease::{LeaseEndKey, TargetLeaseEndKey};
 use crate::keyspace::manifest::ReleaseKey;
@@ -39,7 +39,7 @@ pub(crate) fn work(rows: &Rows<'_>, query: &GetGarbage) -> Result<GarbageAnswer,
     let cluster = rows.get(&ClusterKey)?.unwrap_or_default();
     answer.frozen = !cluster.allows_deletion();
     condemned(rows, oldest, limit, &query.from, &mut answer)?;
-    answer.leases = Some(leases(rows)?);
+    answer.leases = Some(leases(rows, &cluster)?);
     for row in rows.scan::<ReleaseKey>(&[ReleaseKey::PREFIX]) {
         let (key, row) = row?;
         let in_use = oldest.is_some_and(|session| session <= key.epoch);
@@ -97,7 +97,7 @@ fn is_chunk_pinned(rows: &Rows<'_>, chunk: ChunkId) -> Result<bool, QueryError> 
 }
 
 /// When the next lease ends, and state-machine time.
-fn leases(rows: &Rows<'_>) -> Result<LeaseWork, QueryError> {
+fn leases(rows: &Rows<'_>, cluster: &ClusterRow) -> Result<LeaseWork, QueryError> {
     let first = rows.scan::<LeaseEndKey>(&[LeaseEndKey::PREFIX]).next();
     let of_target = rows
         .scan::<TargetLeaseEndKey>(&[TargetLeaseEndKey::PREFIX])
@@ -110,7 +110,7 @@ fn leases(rows: &Rows<'_>) -> Result<LeaseWork, QueryError> {
     Ok(LeaseWork {
         next_end_ms: ends.into_iter().flatten().min().unwrap_or(0),
         time_ms: counters.time_ms,
-        clock_suspended: counters.clock_suspended,
+        clock_suspended: cluster.suspends_expiry(&counters),
     })
 }
 

@@ -4,6 +4,7 @@ use std::ops::Bound;
 
 use crate::keyspace::KeyKind;
 use crate::keyspace::bucket::{BucketKey, BucketNameKey};
+use crate::keyspace::cluster::{ClusterKey, CountersRow};
 use cairn_store::{See, View, prefix_end};
 use cairn_wire::metadata::Bucket;
 
@@ -19,6 +20,12 @@ impl Rows<'_> {
             Some(value) => Ok(Some(K::decode_row(&value)?)),
             None => Ok(None),
         }
+    }
+
+    /// Whether nothing may be deleted because of its age.
+    pub(crate) fn is_expiry_suspended(&self, counters: &CountersRow) -> Result<bool, ApplyError> {
+        let cluster = self.get(&ClusterKey)?.unwrap_or_default();
+        Ok(cluster.suspends_expiry(counters))
     }
 
     /// The rows under all encoded keys that start with `prefix`, each read when it is asked for.

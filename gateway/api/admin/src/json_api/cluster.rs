@@ -58,6 +58,7 @@ fn render(cluster: &ClusterInfo) -> Value {
         "partitions": cluster.partitions,
         "moving": cluster.moving,
         "frozen_since": cluster.frozen_since,
+        "restore_unreleased": cluster.is_unreleased,
         "clock_notice": cluster.clock_notice,
         "mark": cluster.audit.as_ref().map(render_audit),
         "server_build": cluster.server_build.as_ref().map(render_build),

@@ -20,6 +20,8 @@ pub(crate) async fn buckets(
 ) -> Result<Response<Body>, ApiError> {
     let document = admit(&gateway, request).await?;
     let other: OtherStore = json::read(&document, "another store").map_err(ApiError::invalid)?;
+    let views = &gateway.service.path.views;
+    views.require_released("imports nothing").await?;
     let buckets = gateway.import.buckets(&other).await?;
     Ok(json::answer(StatusCode::OK, &json!({ "buckets": buckets })))
 }

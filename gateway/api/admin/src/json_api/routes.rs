@@ -8,7 +8,7 @@ use axum::routing::{any, delete, get, post, put};
 use super::{
     accounts, backup, bucket_snapshots, caller, catalog, change_log, clock, cluster, codings,
     commit, complete_backups, compression, description, disks, imports, jobs, keys, limits, load,
-    lost, nodes, receipts, repair, replication, replication_targets, restore, sites,
+    lost, nodes, receipts, release, repair, replication, replication_targets, restore, sites,
     storage_classes, targets, usage, users, witness,
 };
 use crate::state::AdminState;
@@ -158,6 +158,8 @@ routes! {
     put "/v1/change-log" change_log::limit;
     get "/v1/clock" clock::show;
     post "/v1/clock/accept" clock::accept;
+    get "/v1/restore/release" release::show;
+    post "/v1/restore/release" release::release;
 }
 
 /// Creates the router of the JSON API, without the change feed.

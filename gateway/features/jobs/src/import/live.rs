@@ -107,6 +107,12 @@ impl Import {
     }
 }
 
+/// Refuses a request that needs the other store, if this one may be a rehearsal of a restore.
+pub(super) async fn require_released(service: &Service) -> Result<(), S3Error> {
+    let refused = "does not read the store from which this bucket is imported";
+    service.path.views.require_released(refused).await
+}
+
 #[async_trait]
 impl OldStore for Import {
     async fn fetch(
@@ -123,6 +129,7 @@ impl OldStore for Import {
         if imported.is_some_and(|time| time > live.begun) {
             return Ok(Fetched::Here);
         }
+        require_released(service).await?;
         let transfer = Transfer {
             import: self,
             service,
@@ -148,6 +155,7 @@ impl OldStore for Import {
         let Some(live) = self.find_live(service, &source.job).await? else {
             return Ok(OldPage::default());
         };
+        require_released(service).await?;
         let list = Listing {
             prefix: list.prefix,
             delimiter: list.delimiter,

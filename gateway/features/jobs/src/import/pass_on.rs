@@ -42,6 +42,7 @@ impl Import {
         key: &ObjectKey,
         head: &Head,
     ) -> Result<(ObjectInfo, Option<PassedOn>), S3Error> {
+        super::live::require_released(service).await?;
         let live = self.find_live(service, &source.job).await?;
         let live = live.ok_or_else(|| S3Error::new(Code::NoSuchKey))?;
         let mut headers = Vec::new();
