@@ -25,9 +25,9 @@ pub(crate) use survey::Survey;
 
 /// This file records that the metadata of the store was created. If the file exists and the metadata does not, the
 /// metadata is lost, and a start must not create new, empty metadata.
-const FOUNDED: &str = "cairn-founded";
+pub(crate) const FOUNDED: &str = "cairn-founded";
 /// This file lists the paths of all directories that held a disk at an earlier start.
-const SEEN: &str = "cairn-directories";
+pub(crate) const SEEN: &str = "cairn-directories";
 /// The operator creates this file in a directory after replacing its disk. Without it, an empty directory that held a
 /// disk counts as not mounted.
 pub(crate) const NEW_DISK: &str = "cairn-new-disk";
@@ -117,6 +117,15 @@ impl Directories {
                 &self.paths,
             );
         }
+        self.note_founded()
+    }
+
+    /// Gives all directories of a restored complete backup the files that a first start leaves.
+    pub(crate) fn mark_all_restored(&self) -> Result<(), Fatal> {
+        for dir in &self.paths {
+            file::write(dir, self.identity()).map_err(|error| Fatal::new(dir.display(), error))?;
+        }
+        note_seen(&self.paths, BTreeSet::new(), &self.paths);
         self.note_founded()
     }
 

@@ -6,9 +6,11 @@
 //!   keep_disks_only   the directories of the other voters ──> storage nodes, their metadata put aside
 //!   join_again        a member that the backup does not know ──> asks to be admitted under its old identity
 //!   look              the end of a voter's log, to choose the voter that has the most
+//!   complete          a complete backup and empty directories ──> a new single server
 //! ```
 
 mod backup_target;
+pub mod complete;
 mod salvage;
 
 use std::io::{self, BufReader};
@@ -36,6 +38,7 @@ use crate::{Fatal, backup_dir, file_permissions, files, master_key};
 use backup_target::BackupRows;
 
 pub use cairn_metadata::raft::LogPosition;
+pub(crate) use complete::refuse_unfinished;
 pub use salvage::{Restored, Salvaged};
 
 /// The name that the metadata directory of a former voter gets.

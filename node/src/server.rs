@@ -258,6 +258,8 @@ async fn serve_alone(
 /// Checks the directories. If a new store is forbidden, nothing is written to the mount points of missing disks.
 fn check_directories(settings: &ServerSettings) -> Result<(), Fatal> {
     let dirs = &settings.dirs;
+    dirs.iter()
+        .try_for_each(|dir| crate::restore::refuse_unfinished(dir))?;
     if settings.forbids_new_store && dirs.iter().all(|dir| new_store::lacks_identity(dir)) {
         return Err(new_store::forbidden(dirs));
     }

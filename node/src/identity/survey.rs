@@ -84,6 +84,7 @@ impl Survey {
 
     /// Returns why a directory is left out, or notes what it needs before it is used.
     fn obstacle(&mut self, dir: &Path, ours: Identity) -> Result<Option<Fatal>, Fatal> {
+        crate::restore::refuse_unfinished(dir)?;
         let mut own_names = names(dir).into_iter().chain([place(dir)]);
         let was_seen = own_names.any(|name| self.seen.contains(&name));
         match file::read(dir) {

@@ -138,7 +138,8 @@ pub(crate) fn default_coding(disks: usize) -> Result<Coding, Fatal> {
         .ok_or_else(|| Fatal::new("coding", "there is none for these disks"))
 }
 
-fn init(
+/// The command that creates a store on these disks.
+pub(crate) fn init(
     directories: &Directories,
     disks: &[DiskId],
     weights: &DiskWeights,
