@@ -4,6 +4,7 @@ mod accounts;
 mod admin;
 mod backup;
 mod backup_jobs;
+mod backup_restore;
 mod bench;
 mod bucket_snapshots;
 mod codings;
@@ -57,6 +58,7 @@ pub(crate) use backup::{
 pub(crate) use backup_jobs::{
     BackupClientArgs, CreateBackupArgs, ForgetTargetArgs, PruneBackupsArgs, ScheduleBackupsArgs,
 };
+pub(crate) use backup_restore::{ReleaseArgs, RestoreBackupArgs};
 pub(crate) use bench::{BenchArgs, Work};
 pub(crate) use bucket_snapshots::{BucketSnapshotArgs, BucketSnapshotCommand, ScheduleArgs};
 pub(crate) use codings::{CodingCommand, SetCodingArgs};

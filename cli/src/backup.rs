@@ -2,6 +2,8 @@
 
 mod create;
 mod list;
+mod release;
+mod restore;
 mod schedule;
 mod status;
 mod verify;
@@ -24,6 +26,8 @@ pub(crate) fn run(command: BackupCommand) -> Result<(), Fatal> {
         BackupCommand::Forget(args) => schedule::forget(&args),
         BackupCommand::List(args) => block_on(list::run(&args)),
         BackupCommand::Verify(args) => block_on(verify::run(&args)),
+        BackupCommand::Restore(args) => block_on(restore::run(args)),
+        BackupCommand::Release(args) => release::run(&args),
     }
 }
 

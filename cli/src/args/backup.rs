@@ -12,6 +12,7 @@ use clap::{Args, Subcommand};
 use super::backup_jobs::{
     CreateBackupArgs, ForgetTargetArgs, PruneBackupsArgs, ScheduleBackupsArgs,
 };
+use super::backup_restore::{ReleaseArgs, RestoreBackupArgs};
 use super::proxy::ProxyArgs;
 use super::{OutputArgs, setting};
 use crate::Fatal;
@@ -31,6 +32,10 @@ pub(crate) enum BackupCommand {
     List(ListBackupsArgs),
     /// Read a whole backup and check every byte, without a server. Exits with 1 if it has gaps or damage
     Verify(VerifyBackupArgs),
+    /// Restore a backup on empty directories, as a new single server. Exits with 1 if the backup lacks some data
+    Restore(RestoreBackupArgs),
+    /// Let a restored store contact sites and targets, run jobs and delete by age. The original store must be gone
+    Release(ReleaseArgs),
 }
 
 // The options for a target that is a bucket.
