@@ -6,6 +6,7 @@ mod admin;
 mod audit_log;
 mod backup;
 mod backup_jobs;
+mod backup_restore;
 mod bucket_snapshots;
 mod checkpoints;
 mod clear_text;

@@ -15,6 +15,7 @@ mod cluster_leaders;
 mod cluster_snapshot;
 mod cluster_upgrade;
 mod cluster_versions;
+mod complete_backup;
 mod compression;
 mod contents;
 mod counters;

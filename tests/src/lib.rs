@@ -10,6 +10,7 @@
 //!    │
 //!    ├── server      starts, kills and restarts a server with its own directories
 //!    ├── machines    makes such servers the machines of a cluster
+//!    ├── backups     takes and restores complete backups
 //!    ├── workload    random operations of several workers, each with its own keys
 //!    │      └── oracle   the expected and the possible state of each key          (pure)
 //!    ├── content     object contents that can be recreated from a seed
@@ -44,6 +45,7 @@
 //! - `CAIRN_PICTURES`: the folder to which the test of the web console writes the pictures of the manual.
 //! - `CI`: if `true`, missing clients and tools are failures.
 
+pub mod backups;
 pub mod bank;
 pub mod binary;
 pub mod cluster;

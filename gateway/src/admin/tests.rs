@@ -10,6 +10,7 @@ mod jobs;
 mod keys;
 mod limits;
 mod minio_admin;
+mod release;
 mod repair;
 mod replication;
 mod restore;

@@ -106,7 +106,7 @@ pub(super) fn noise(seed: u64, length: usize) -> Vec<u8> {
 pub(crate) struct Pair<'p> {
     pub(super) places: &'p [Place; 2],
     pub(crate) east: Server<'p>,
-    pub(super) west: Server<'p>,
+    pub(crate) west: Server<'p>,
 }
 
 impl<'p> Pair<'p> {

@@ -1,0 +1,85 @@
+//! A target with two complete backups of feature level 20.
+//!
+//! `level-20/complete-backup.tar.gz` has the target and the master key that [`a_new_store_is_backed_up`] leaves. With an
+//! absolute path in `CAIRN_ARCHIVE`, the test packs them into this file.
+
+use std::process::Command;
+
+use cairn_compat_suite::Call;
+use cairn_tests::backups::SavedStore;
+use cairn_tests::s3::{must_put, put};
+use cairn_tests::server::Site;
+use cairn_tests::tools::must_run;
+use cairn_tests::{log_files, s3};
+
+use crate::release;
+use crate::versions::send;
+
+const LENGTHS: [usize; 3] = [0, 100, 5_000];
+
+fn content(length: usize) -> Vec<u8> {
+    (0..length).map(|at| (at % 251) as u8).collect()
+}
+
+/// Restores both backups. Only the second one has the bucket `logs`.
+fn must_restore(saved: &SavedStore) {
+    for (backup, directories) in [("1", 1), ("2", 3)] {
+        let site = saved.new_site(directories);
+        // The clock of this machine may be behind that of the machine which made the backup.
+        must_run(
+            saved
+                .restore(&site)
+                .args(["--backup", backup, "--clock-is-behind"]),
+        );
+        let server = site.start();
+        let get = |path: &str, status| send(&server.client, &Call::new("GET", path), status);
+        for length in LENGTHS {
+            assert!(get(&format!("kept/{length}"), 200).body == content(length));
+        }
+        assert!(get("kept/secret", 200).body == content(6_000));
+        if backup == "1" {
+            get("logs", 404);
+        } else {
+            assert_eq!(get("logs/again", 200).body.len(), 3_000_001);
+            let savings = get("v1/savings", 200).text();
+            assert!(savings.contains(r#""saved_by_compression":2"#), "{savings}");
+        }
+        server.stop();
+    }
+}
+
+#[test]
+#[ignore = "long: it only makes the archive, which the other test restores"]
+fn a_new_store_is_backed_up() {
+    let site = Site::new(1);
+    let server = site.start();
+    s3::make_bucket(&server.client, "kept");
+    for length in LENGTHS {
+        must_put(&server.client, &format!("kept/{length}"), &content(length));
+    }
+    let secret = put("kept/secret", content(6_000));
+    send(
+        &server.client,
+        &secret.header("x-amz-server-side-encryption", "AES256"),
+        200,
+    );
+    drop(SavedStore::take(&site, &server));
+    log_files::write(&server.client);
+    must_run(&mut server.admin(&["bucket", "compression", "logs", "on"]));
+    log_files::compress(&server.client);
+    let saved = SavedStore::take(&site, &server);
+    server.stop();
+    must_restore(&saved);
+    if let Some(archive) = std::env::var_os("CAIRN_ARCHIVE") {
+        let mut tar = Command::new("tar");
+        tar.arg("-czf").arg(archive).arg("-C").arg(site.home());
+        must_run(tar.args(["backup", "key"]));
+    }
+}
+
+#[test]
+fn the_stored_backups_are_restored() {
+    let home = Site::new(0);
+    release::unpack("../level-20/complete-backup.tar.gz", home.home());
+    must_restore(&SavedStore::at(home.home()));
+}
