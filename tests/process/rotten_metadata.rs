@@ -10,7 +10,7 @@ use cairn_tests::binary;
 use cairn_tests::oracle::Observation;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{make_bucket, must_put, observe, put};
-use cairn_tests::server::Site;
+use cairn_tests::server::{Server, Site};
 use cairn_tests::tools::{must_fail, must_run};
 
 use crate::export::Exported;
@@ -46,7 +46,11 @@ fn rot(disk: &Path, etag: &str) {
 /// A stopped server with a damaged row.
 fn rotten() -> Site {
     let site = Site::new(1);
-    let server = site.start();
+    fill_and_rot(&site, site.start());
+    site
+}
+
+fn fill_and_rot(site: &Site, server: Server<'_>) {
     make_bucket(&server.client, "rotting");
     for number in 0..OBJECTS {
         must_put(&server.client, &path(number), &content(number));
@@ -59,7 +63,44 @@ fn rotten() -> Site {
         site.directories.first().expect("the directory exists"),
         &etag,
     );
-    site
+}
+
+/// Zeroes a sector of the log, so that the store cannot be rebuilt from it.
+fn break_log(site: &Site) {
+    let dir = site.directories.first().expect("the directory exists");
+    let segment = dir.join("metadata/journal/segment-000001");
+    let segment = std::fs::File::options().write(true).open(segment);
+    let zeroed = segment.and_then(|file| file.write_all_at(&[0; 4_096], 50 * 4_096));
+    zeroed.expect("the segment is writable");
+}
+
+#[test]
+#[ignore = "long: three servers; cairn-metadata/raft_cluster::rollbacks has the rules of a rejoin"]
+fn a_voter_that_cannot_repair_its_store_is_rebuilt_without_a_restart() {
+    let mut first = Site::new(1);
+    first.advertise();
+    let _one = first.launch();
+    let [second, third] = [(); 2].map(|()| {
+        let mut site = Site::new(1);
+        site.join(&first);
+        site
+    });
+    let (_two, three) = (second.launch(), third.start());
+    three.wait_for_members(3, 3);
+    three.wait_for_writes();
+    fill_and_rot(&third, three);
+
+    let three = third.start();
+    break_log(&third);
+    // Another voter may answer in place of the damaged one.
+    let _ = observe(&three.client, &path(ROTTEN));
+    third.wait_for_output("its repair has failed");
+    third.wait_for_output("has rebuilt its metadata");
+    three.wait_for_members(3, 3);
+    let Ok(Observation::Present { bytes, .. }) = observe(&three.client, &path(ROTTEN)) else {
+        panic!("the object is lost");
+    };
+    assert_eq!(bytes, content(ROTTEN));
 }
 
 #[test]
@@ -81,10 +122,7 @@ fn a_write_that_meets_a_damaged_row_waits_for_its_repair() {
 fn health_and_status_show_a_damaged_row_that_cannot_be_repaired() {
     let site = rotten();
     let server = site.start();
-    let segment = site.directories[0].join("metadata/journal/segment-000001");
-    let segment = std::fs::File::options().write(true).open(segment);
-    let zeroed = segment.and_then(|file| file.write_all_at(&[0; 4_096], 50 * 4_096));
-    zeroed.expect("the segment is writable");
+    break_log(&site);
     observe(&server.client, &path(ROTTEN)).expect_err("the damaged row must be unreadable");
     site.wait_for_output("its repair has failed");
     let status = server

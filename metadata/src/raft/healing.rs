@@ -4,13 +4,14 @@
 //!   verify all tables ──> copy the damaged ones from a checkpoint ──> otherwise rebuild the store from a snapshot and the log
 //! ```
 //!
-//! During a rebuild no entry is applied, and the rows in intact tables can still be read.
+//! During a rebuild no entry is applied, and the rows in intact tables can still be read. If the rebuild fails,
+//! the other voters of a cluster rebuild the member.
 
 use cairn_store::access::is_damage;
-use cairn_world::{Clock, lock};
+use cairn_world::{Clock, is_shortage, lock};
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Mutex as AsyncMutex, Notify, watch};
 
@@ -37,6 +38,8 @@ pub(super) struct Healer {
     healing: AsyncMutex<()>,
     repairs: AtomicU64,
     damage: Mutex<Option<String>>,
+    /// The host, once it runs.
+    pub(super) host: OnceLock<WeakHost>,
 }
 
 /// Checks the store whenever it is doubted, until the host stops.
@@ -80,6 +83,7 @@ impl Healer {
             healing: AsyncMutex::default(),
             repairs: AtomicU64::new(0),
             damage: Mutex::default(),
+            host: OnceLock::new(),
         }
     }
 
@@ -129,6 +133,14 @@ impl Healer {
         };
         if let Some(damage) = &damage {
             tracing::error!("{damage}");
+            // This must precede the error of an apply, which would otherwise end the process.
+            if let Some(host) = self.host.get().and_then(WeakHost::get)
+                && !is_shortage(damage)
+                && !host.is_stopped()
+                && host.others_can_rebuild()
+            {
+                host.rejoin(damage.clone());
+            }
         }
         *lock(&self.damage) = damage;
     }

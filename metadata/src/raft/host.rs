@@ -241,6 +241,7 @@ impl RaftHost {
         tokio::spawn(scrubbing::run(self.weak(), self.inner.clock.clone()));
         let (doubted, clock) = (self.inner.stores.doubted.clone(), self.inner.clock.clone());
         let stopping = self.inner.stopping.subscribe();
+        inner.healer.host.get_or_init(|| self.weak());
         tokio::spawn(healing::run(self.weak(), clock, doubted, stopping));
     }
 

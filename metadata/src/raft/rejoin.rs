@@ -168,6 +168,17 @@ impl RaftHost {
         self.latest().standing().condemn(cause);
     }
 
+    /// Whether the other voters that can vote are a majority. Otherwise this member is more useful with damaged files.
+    pub(super) fn others_can_rebuild(&self) -> bool {
+        let (stored, rejoining) = (self.membership(), self.rejoining_members());
+        let me = self.inner.settings.node_id;
+        let others = stored
+            .voter_ids()
+            .filter(|id| *id != me && !rejoining.contains(id));
+        // A member has runs only if the feature level has incarnations.
+        2 * others.count() > stored.voter_ids().count() && !self.standing().record.runs.is_empty()
+    }
+
     /// Whether this member rebuilds its metadata. Its rows and its list of members are empty or old meanwhile.
     #[must_use]
     pub fn is_rejoining(&self) -> bool {
