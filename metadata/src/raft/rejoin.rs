@@ -191,7 +191,8 @@ impl RaftHost {
         let stored = self.membership();
         let standing = self.standing();
         let now = self.inner.clock.monotonic();
-        let mut members: BTreeSet<u64> = standing.reported_rejoining(now).collect();
+        let is_voter = |member| stored.voter_ids().any(|voter| voter == member);
+        let mut members: BTreeSet<u64> = standing.reported_rejoining(now, is_voter).collect();
         let me = self.inner.settings.node_id;
         if standing.is_rejoining() {
             members.insert(me);

@@ -179,7 +179,18 @@ impl Standing {
                 std::cmp::max_by_key(known, theirs, |mark| mark.run.progress)
             }
             (Some(known), Some(theirs)) if told.continues.map(Mark::from) == Some(known) => theirs,
-            (Some(_), _) => return Err(Distrust::Unconfirmed),
+            (Some(_), _) => {
+                // A stale member learns of its rollback from the answer, and is then silent while it replaces its files.
+                let is_rejoining = true;
+                self.reports.insert(
+                    from,
+                    Report {
+                        is_rejoining,
+                        ..report
+                    },
+                );
+                return Err(Distrust::Unconfirmed);
+            }
         };
         self.record.others.insert(from, newest);
         Ok(())
@@ -244,11 +255,16 @@ impl Standing {
         }
     }
 
-    /// The other members that have said lately that they cannot vote.
-    pub(super) fn reported_rejoining(&self, now: Duration) -> impl Iterator<Item = u64> {
+    /// The other members whose last message showed that they cannot vote. Voters call each other, so the message of a voter
+    /// holds until its next one.
+    pub(super) fn reported_rejoining(
+        &self,
+        now: Duration,
+        is_voter: impl Fn(u64) -> bool,
+    ) -> impl Iterator<Item = u64> {
         self.reports.iter().filter_map(move |(member, report)| {
-            let is_recent = now.saturating_sub(report.at) < REPORT_VALID;
-            (report.is_rejoining && is_recent).then_some(*member)
+            let holds = is_voter(*member) || now.saturating_sub(report.at) < REPORT_VALID;
+            (report.is_rejoining && holds).then_some(*member)
         })
     }
 

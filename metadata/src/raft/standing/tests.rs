@@ -62,6 +62,18 @@ fn a_restart_counts_once_the_member_has_confirmed_the_record() {
 }
 
 #[test]
+fn a_voter_that_is_silent_after_an_unconfirmed_call_does_not_count() {
+    let (mut one, mut two) = (member(1), member(2));
+    call(&mut one, &mut two);
+    let mut one = started(&one, 3);
+    let unable = |two: &Standing| two.reported_rejoining(9 * REPORT_VALID, |_| true).count();
+    call(&mut one, &mut two);
+    assert_eq!(unable(&two), 1);
+    call(&mut one, &mut two);
+    assert_eq!(unable(&two), 0);
+}
+
+#[test]
 fn neither_starts_nor_writes_hide_a_rollback() {
     let (mut one, mut two) = (member(1), member(2));
     call(&mut one, &mut two);
