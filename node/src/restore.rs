@@ -39,6 +39,7 @@ use backup_target::BackupRows;
 
 pub use cairn_metadata::raft::LogPosition;
 pub(crate) use complete::refuse_unfinished;
+pub(crate) use salvage::highest_fence;
 pub use salvage::{Restored, Salvaged};
 
 /// The name that the metadata directory of a former voter gets.
@@ -118,7 +119,7 @@ pub fn from_backup(
         Stopped::with_identity(dir, directories.clone(), || Ok(old.clone()))?.check_unused()?;
     }
     // Disks reject the writes of a generation below their fence, which an earlier restore has raised.
-    let fence = salvage::highest_fence(&identity::with_siblings(dir));
+    let fence = highest_fence(&identity::with_siblings(dir));
     let generation = generation.max(fence.saturating_add(1));
     let (unpacked, is_new) = (dir.join(UNPACKED), !dir.exists());
     let mut node = Stopped::create(dir, directories.clone(), &unpacked)?;

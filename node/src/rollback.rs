@@ -18,6 +18,7 @@ use cairn_world::Disk;
 use crate::Fatal;
 use crate::damaged_metadata::{FoundCopies, LinkedStores, StoredFacts, shell_word};
 use crate::data_dirs::{METADATA, SHARDS};
+use crate::restore::highest_fence;
 
 /// The counter of the disk in a data directory.
 #[derive(Clone, Debug)]
@@ -74,7 +75,9 @@ impl ReadCopy<'_> {
     fn is_behind(&self, disk: &CountedDisk) -> Option<bool> {
         let (row, counter) = (self.stored.rows.get(&disk.disk)?, disk.recorded.counter?);
         let is_undecided = self.is_mixed && row.generation == counter.generation;
-        Some(is_undecided || row.standing(Some(counter)) == Standing::Ahead)
+        // An unpacked copy without a fence leaves a later fence in place, which would reject every write.
+        let is_fenced = u32::from(highest_fence(std::slice::from_ref(&disk.dir))) > row.generation;
+        Some(is_undecided || is_fenced || row.standing(Some(counter)) == Standing::Ahead)
     }
 }
 

@@ -107,6 +107,19 @@ fn older_metadata_is_refused_until_the_newer_is_back() {
 }
 
 #[test]
+fn the_fence_of_a_later_generation_stops_the_start_instead_of_every_write() {
+    let site = store(1);
+    let data = &site.directories[0];
+    fs::write(data.join("shards/fence-00007"), "").unwrap();
+
+    site.refuses("the metadata is older than the shards");
+    must_run(&mut cairn("restore", data));
+    let server = site.start();
+    put(&server, 2);
+    must_be_there(&server, 1);
+}
+
+#[test]
 fn a_copy_that_is_unpacked_over_its_deletion_is_restored() {
     let site = store(1);
     let (data, saved) = (&site.directories[0], site.home().join("saved"));

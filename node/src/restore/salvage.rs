@@ -239,7 +239,7 @@ fn unused_generation(data: &[PathBuf]) -> u16 {
 }
 
 /// The highest generation that the disks in these data directories have heard of.
-pub(super) fn highest_fence(data: &[PathBuf]) -> u16 {
+pub(crate) fn highest_fence(data: &[PathBuf]) -> u16 {
     let fence = |dir: &PathBuf| {
         let disk = RealDisk::open(dir.join(SHARDS)).ok()?;
         let counter = CountedDisk::read(dir).and_then(|disk| disk.recorded.counter);
