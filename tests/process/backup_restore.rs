@@ -126,7 +126,11 @@ fn everything_is_restored_on_other_disks_and_stays_quiet_until_the_release() {
     site.start().kill_nine();
     let server = site.start();
     must_be_healthy(&server, 3, 1);
-    assert_eq!(full_store::describe(&server.client, &upload), expected);
+    let restored = full_store::describe(&server.client, &upload);
+    assert_eq!(restored.len(), expected.len());
+    for (question, answer) in &expected {
+        assert_eq!(restored.get(question), Some(answer), "{question}");
+    }
     full_store::go_on(&server.client, &upload);
 
     site.wait_for_output("is not released");

@@ -156,7 +156,8 @@ pub(super) fn describe(client: &Client, upload: &str) -> BTreeMap<String, String
         let question = format!("{} {:?}", call.path, call.query);
         let mut answer = SitePair::must(client, call);
         answer.headers.retain(|(name, _)| {
-            !["date", "x-amz-request-id", "x-amz-id-2", "x-amzn-requestid"].contains(&name.as_str())
+            let varying = ["date", "x-amz-request-id", "x-amz-id-2", "x-amzn-requestid"];
+            !varying.contains(&name.to_ascii_lowercase().as_str())
         });
         let body = match std::str::from_utf8(&answer.body) {
             Ok(text) => text.split("<ResponseMetadata>").take(1).collect(),
