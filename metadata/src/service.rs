@@ -369,7 +369,7 @@ impl MetadataService for Metadata {
         }
         let _admitted = self.admit_secrets(&command).await?;
         // A command that was carried out is accepted again, because the client may have lost the answer.
-        let needs = Room::from(commands::space(&command));
+        let needs = Room::needed_by(&command);
         if needs > Room::Deletes
             && self.host.room() < needs
             && !self.is_carried_out(session, operation)

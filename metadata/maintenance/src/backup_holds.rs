@@ -15,6 +15,8 @@ use crate::replica::{Replica, UNEXPECTED_ANSWER};
 
 /// What the names of the documents begin with. The name of the job follows.
 pub const HOLDS: &str = "backups/holds/";
+/// The kind of the jobs that take backups.
+pub const BACKUP_JOB: &str = "backup";
 
 /// Removes the incarnations that a backup holds from the deletable ones. `work` must have been read before the call, so
 /// that no hold is overlooked.

@@ -6,7 +6,9 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use cairn_wire::commands::Space;
+use cairn_maintenance::backup_holds::BACKUP_JOB;
+use cairn_wire::commands::{self, Space};
+use cairn_wire::metadata::entry::Command;
 use cairn_world::{Disk, lock};
 
 use super::levels::Reported;
@@ -22,17 +24,19 @@ pub(crate) enum Room {
     Contents,
 }
 
-impl From<Space> for Room {
-    fn from(space: Space) -> Self {
-        match space {
+impl Room {
+    /// The room that a command needs. A backup must start on a full disk too, and the number of jobs is limited.
+    pub(crate) fn needed_by(command: &Command) -> Self {
+        if matches!(command, Command::SubmitJob(job) if job.kind == BACKUP_JOB) {
+            return Self::Deletes;
+        }
+        match commands::space(command) {
             Space::Deletes => Self::Deletes,
             Space::Rows => Self::Rows,
             Space::Contents => Self::Contents,
         }
     }
-}
 
-impl Room {
     /// The room on `disk`, besides another snapshot of `snapshot` bytes. Small objects must leave `keep_free` bytes
     /// free, and rows half as many. If a disk does not report its free space, it is assumed to have enough.
     pub(super) fn on(disk: &dyn Disk, keep_free: u64, snapshot: u64) -> Self {
@@ -103,10 +107,22 @@ impl Others {
 
 #[cfg(test)]
 mod tests {
+    use cairn_wire::metadata::SubmitJob;
     use cairn_world::sim::SimDisk;
 
     use super::*;
     use crate::raft::settings::REPORT_VALID;
+
+    #[test]
+    fn only_the_job_of_a_backup_starts_on_a_full_disk() {
+        for (kind, needed) in [(BACKUP_JOB, Room::Deletes), ("copy", Room::Rows)] {
+            let job = SubmitJob {
+                kind: kind.to_owned(),
+                ..SubmitJob::default()
+            };
+            assert_eq!(Room::needed_by(&Command::SubmitJob(job)), needed);
+        }
+    }
 
     #[test]
     fn small_objects_are_refused_first_and_then_rows() {
