@@ -1,5 +1,6 @@
 //! Reads one backup: its rows, all its chunks, or single chunks.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use cairn_boxed::boxed;
@@ -216,6 +217,8 @@ pub struct ChunkStream {
     moved: Vec<Sought<ChunkRow>>,
     /// The packs from which chunks were read.
     pub(crate) packs: PackSet,
+    /// If this is set, only the chunks in the packs of the runs with these numbers are returned.
+    pub(crate) only_runs: Option<RangeInclusive<u32>>,
 }
 
 impl std::fmt::Debug for ChunkStream {
@@ -232,6 +235,7 @@ impl ChunkStream {
             nowhere: Vec::new(),
             moved: Vec::new(),
             packs: PackSet::default(),
+            only_runs: None,
         })
     }
 
@@ -279,10 +283,16 @@ impl ChunkStream {
                 locator.reload().await?;
                 Some(locator.locate(std::mem::take(&mut self.moved)).await?)
             };
-            match located {
-                Some(located) => self.nowhere = self.fetcher.add(located),
-                None => return Ok(None),
+            let Some(mut located) = located else {
+                return Ok(None);
+            };
+            if let Some(runs) = &self.only_runs {
+                located.retain(|one| {
+                    let mut packs = one.places.iter().map(|place| place.pack).chain(one.absent);
+                    packs.any(|pack| runs.contains(&pack.run.number))
+                });
             }
+            self.nowhere = self.fetcher.add(located);
         };
         let Sought {
             chunk, with: row, ..

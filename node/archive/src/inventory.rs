@@ -38,6 +38,13 @@ impl PackSet {
         self.0.get(&block).is_some_and(|bits| bits >> at & 1 == 1)
     }
 
+    /// Whether every pack of this set is also in `other`.
+    fn is_within(&self, other: &Self) -> bool {
+        let has =
+            |(block, bits): (&Block, &u64)| other.0.get(block).is_some_and(|has| bits & !has == 0);
+        self.0.iter().all(has)
+    }
+
     /// Divides the set into at least one part, each with a limited number of blocks.
     pub(crate) fn split(mut self, blocks: usize) -> Vec<Self> {
         let mut parts = Vec::new();
@@ -73,6 +80,11 @@ impl Inventory {
             }
         }
         Ok(inventory)
+    }
+
+    /// Whether none of these packs has disappeared.
+    pub(crate) fn has_all(&self, packs: &PackSet) -> bool {
+        packs.is_within(&self.present)
     }
 
     /// Whether a pack exists and has the right length.

@@ -11,6 +11,7 @@ use cairn_model::ChunkId;
 use crate::container::{ContainerWriter, END_LEN};
 use crate::entry::{Blob, Entry};
 use crate::index::writer::IndexWriter;
+use crate::inventory::PackSet;
 use crate::names::FileKind;
 use crate::run::Run;
 use crate::sealed::TAG_LEN;
@@ -30,6 +31,8 @@ pub(crate) struct Packer {
     open: Option<OpenPack>,
     uploads: Tasks<(u64, Vec<Entry>)>,
     index: IndexWriter,
+    /// The packs that were sent.
+    pub(crate) packs: PackSet,
     /// The bytes of the durable packs with and without an index file.
     indexed: u64,
     unindexed: u64,
@@ -46,6 +49,7 @@ impl Packer {
             open: None,
             uploads: Tasks::new(),
             index: IndexWriter::new(run),
+            packs: PackSet::default(),
             indexed: 0,
             unindexed: 0,
             began,
@@ -115,6 +119,7 @@ impl Packer {
             return Ok(());
         };
         let (pack, bytes) = file.finish(&table)?;
+        self.packs.insert(pack);
         let tuning = self.run.context.tuning;
         let held = len.max(tuning.pack_len);
         while !self.uploads.has_room(held, tuning.upload_len) {

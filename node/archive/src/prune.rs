@@ -26,7 +26,7 @@ use crate::files::Listed;
 use crate::inventory::Inventory;
 use crate::manifest::{Manifest, backup_ids};
 use crate::names::{self, BACKUPS};
-use crate::{ArchiveError, BackupId, ErrorKind, Fault, RowStream, markers};
+use crate::{ArchiveError, Backup, BackupId, ErrorKind, Fault, RowStream, markers};
 
 /// The damaged files that the result names.
 const NAMED_FILES: usize = 100;
@@ -213,11 +213,39 @@ impl Prune {
             .map_err(|error| in_doubt(error, &advice))?
             .is_some()
         {}
+        self.read_successor().await?;
         let mut files = self.context.list(BACKUPS).all().await?;
         let removed = &self.result.removed;
         let is_removed = |id| removed.binary_search(&id).is_ok();
         files.retain(|file| BackupId::of_manifest(&file.name).is_some_and(is_removed));
         self.remove(files).await
+    }
+
+    /// Reads the packs that the oldest kept backup does not share with the removed backups, so that no intact backup gives
+    /// way to a damaged one. Regular prunes thus read each pack once.
+    async fn read_successor(&self) -> Result<(), ArchiveError> {
+        let (Some(removed), Some(kept)) = (self.result.removed.last(), self.kept.first()) else {
+            return Ok(());
+        };
+        let id = kept.info.id;
+        let backup = Backup::new(&self.context, self.manifest(id).await?);
+        let mut chunks = backup.chunks().await?;
+        chunks.only_runs = Some(removed.number.saturating_add(1)..=id.number);
+        let advice = self.how_to_abandon(id);
+        while let Some(read) = chunks
+            .next()
+            .await
+            .map_err(|error| in_doubt(error, &advice))?
+        {
+            if let Err(loss) = read.stored {
+                let target = self.context.target.arguments();
+                let why = format!(
+                    "the backup {id} is damaged: {loss}. Nothing was pruned. `cairn backup verify {target} --backup {id}` says how to repair it. {advice}"
+                );
+                return Err(self.context.error(ErrorKind::Damaged, why));
+            }
+        }
+        Ok(())
     }
 
     /// Deletes files, unless a backup has begun since the start and may count on them.

@@ -1,7 +1,7 @@
 //! Cuts the rows into pieces, and uploads the pieces that the target lacks.
 //!
-//! The keys decide where a piece ends, so a change affects only the pieces around it. A piece is named by its content, and
-//! asking for its length is all that an unchanged piece costs.
+//! The keys decide where a piece ends, so a change affects only the pieces around it. A piece is named by its content, so an
+//! unchanged piece is not sent again. Its first copy is read back, because a restore needs every piece.
 
 use std::sync::Arc;
 
@@ -43,8 +43,11 @@ async fn store(run: Arc<Run>, id: PieceId, plain: Vec<u8>) -> Result<(), Archive
     let content = [&(plain.len() as u32).to_be_bytes()[..], &frame].concat();
     drop((plain, frame));
     let len = content.len() + sealed::OVERHEAD;
-    for name in names::copies(&id.stem()) {
-        if run.context.files.length(&name).await? != Some(len as u64) {
+    let copies = names::copies(&id.stem());
+    let [first, _] = &copies;
+    let is_intact = run.context.read_sealed(first).await?.is_ok();
+    for name in copies {
+        if !is_intact || run.context.files.length(&name).await? != Some(len as u64) {
             run.pace(len).await;
             run.write(&name, run.context.seal(&name, &content)?).await?;
         }

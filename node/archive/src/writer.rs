@@ -349,6 +349,11 @@ impl Writer {
         let context = &run.context;
         markers::check_running(context, run.id).await?;
         confirm(context, manifest.identity()).await?;
+        let now = Inventory::load(context).await?;
+        if !now.has_all(&phase.inventory.present) || !now.has_all(&phase.packer.packs) {
+            let why = "packs have disappeared during the backup";
+            return Err(context.error(ErrorKind::Changed, why));
+        }
         let content = manifest.encode();
         for name in names::copies(&run.id.manifest()) {
             run.write(&name, context.seal(&name, &content)?).await?;

@@ -81,6 +81,34 @@ async fn a_backup_replaces_truncated_files_by_itself() {
 }
 
 #[tokio::test]
+async fn a_backup_replaces_rows_that_are_damaged_in_place() {
+    let (rig, store) = (Rig::new().await, Store::of(0..14));
+    store.back_up(&rig.archive).await.unwrap();
+    for name in rig.names("rows/") {
+        Harm::LastByte.apply(&rig, &name);
+    }
+    store.back_up(&rig.archive).await.unwrap();
+    assert!(rig.verify().await.is_intact());
+}
+
+#[tokio::test]
+async fn a_backup_does_not_finish_without_the_packs_that_it_counts_on() {
+    let (original, store) = (Rig::new().await, Store::of(0..60));
+    Store::of(0..14).back_up(&original.archive).await.unwrap();
+    for run in ["/1-", "/2-"] {
+        let rig = original.copy().await;
+        let writer = store.send(&rig.archive, PLAN).await.unwrap();
+        let packs = rig.names("packs/");
+        rig.delete(packs.iter().find(|name| name.contains(run)).unwrap());
+        assert_eq!(
+            kind(writer.finish().await),
+            Some(ErrorKind::Changed),
+            "{run}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn files_cannot_take_each_others_places() {
     let (rig, store) = (Rig::new().await, Store::of(0..14));
     store.back_up(&rig.archive).await.unwrap();

@@ -111,10 +111,35 @@ async fn a_prune_in_doubt_deletes_nothing() {
 }
 
 #[tokio::test]
+async fn no_intact_backup_gives_way_to_a_damaged_one() {
+    let (original, backups) = three_backups().await;
+    for (run, keep) in [("/2-", 2), ("/3-", 1)] {
+        for name in original
+            .names("packs/")
+            .iter()
+            .filter(|name| name.contains(run))
+        {
+            let rig = original.copy().await;
+            rig.edit(name, |bytes| bytes[0] ^= 1);
+            assert_eq!(
+                kind(rig.prune(keep).await),
+                Some(ErrorKind::Damaged),
+                "{name}"
+            );
+            backups[0].1.assert_is_in(&rig.archive, backups[0].0).await;
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_sparse_pack_with_an_unreadable_chunk_stays() {
     let (rig, _) = three_backups().await;
-    for name in rig.names("packs/") {
-        rig.edit(&name, |bytes| bytes[0] ^= 1);
+    for name in rig
+        .names("packs/")
+        .iter()
+        .filter(|name| !name.contains("/3-"))
+    {
+        rig.edit(name, |bytes| bytes[0] ^= 1);
     }
     let lost = rig.verify().await.lost_chunks;
     assert!(!rig.prune(1).await.unwrap().damaged_files.is_empty());
