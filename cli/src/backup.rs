@@ -51,3 +51,7 @@ async fn open(args: &ReadBackupsArgs) -> Result<Archive, Fatal> {
 async fn open_with(target: &OpenTargetArgs, key: MasterKey) -> Result<Archive, Fatal> {
     Archive::open(&target.connection(key)?).await.map_err(fatal)
 }
+
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}

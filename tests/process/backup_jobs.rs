@@ -95,8 +95,8 @@ fn a_backup_in_a_directory_is_of_one_moment_and_the_next_one_sends_what_is_new()
 
     let prune = ["prune", target, "--keep", "1"];
     let planned = must_run(backup(&server, &prune).arg("--dry-run"));
-    assert!(planned.contains("would delete 1 backups"), "{planned}");
-    assert!(must_run(&mut backup(&server, &prune)).contains("deleted 1 backups"));
+    assert!(planned.contains("would delete 1 backup "), "{planned}");
+    assert!(must_run(&mut backup(&server, &prune)).contains("deleted 1 backup "));
     verify(&site, target, "2");
 
     std::fs::rename(&directory, site.home().join("unmounted")).unwrap();

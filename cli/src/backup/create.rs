@@ -52,10 +52,10 @@ pub(super) fn create(args: &CreateBackupArgs) -> Result<(), Fatal> {
     let made = job.details.as_ref().and_then(|all| all.backup.as_ref());
     if let Some(made) = made.filter(|_| !args.client.json) {
         console::line(format_args!(
-            "backup {}: {} objects, {} gaps, {} transferred ({} bytes)",
+            "backup {}: {}, {}, {} transferred ({} bytes)",
             made.name.id,
-            made.objects,
-            made.gaps,
+            super::counted(made.objects, "object"),
+            super::counted(made.gaps, "gap"),
             size(job.bytes),
             job.bytes
         ));
@@ -87,10 +87,10 @@ fn print_pruned(pruned: &Pruned, verb: &str) {
         console::line(format_args!("{verb} {id}"));
     }
     console::line(format_args!(
-        "{verb} {} backups and {}; {} backups are kept",
-        pruned.deleted,
+        "{verb} {} and {}; {} kept",
+        super::counted(pruned.deleted, "backup"),
         size(pruned.freed_bytes),
-        pruned.kept
+        super::counted(pruned.kept, "backup")
     ));
     for file in &pruned.damaged_files {
         let file = printable(file);

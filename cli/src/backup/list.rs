@@ -55,7 +55,7 @@ fn show(info: &BackupInfo, args: &ListBackupsArgs) {
     let state = match counts.gaps {
         0 => "complete".to_owned(),
         1 => "1 gap".to_owned(),
-        gaps => format!("{gaps} gaps"),
+        gaps => super::counted(gaps, "gap"),
     };
     let (objects, sent) = (counts.objects, size(counts.sent_bytes));
     let size = size(counts.row_bytes.saturating_add(counts.chunk_bytes));

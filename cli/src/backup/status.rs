@@ -94,7 +94,7 @@ impl TargetStatus {
         let age = duration(self.age_seconds);
         let last = match &self.last_backup {
             Some(last) => format!("last good backup {}, {age} ago", last.id),
-            None => "no good backup yet".to_owned(),
+            None => "no good backup of this store is known".to_owned(),
         };
         let overdue = if self.overdue { " (OVERDUE)" } else { "" };
         let schedule = self.schedule.as_ref();

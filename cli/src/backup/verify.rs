@@ -10,6 +10,7 @@ use cairn_transfer::TransferOutput as _;
 use cairn_world::real::RealClock;
 use cairn_world::{Clock as _, lock};
 
+use super::counted;
 use super::fatal;
 use crate::args::VerifyBackupArgs;
 use crate::cp::TerminalOutput;
@@ -54,10 +55,6 @@ pub(super) async fn run(args: &VerifyBackupArgs) -> Result<(), Fatal> {
         remedies(&verified, archive.target()),
     ];
     Err(Fatal::new(name, sentences.concat().join(". ")))
-}
-
-fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 fn consequences(verified: &Verified) -> Vec<String> {

@@ -219,10 +219,9 @@ impl Kind for BackupJob {
         {
             return Ok(rest);
         }
-        if self.task == Task::BackUp {
-            let recorded = target::record_failure(work.service, &name, &error).await;
-            recorded.map_err(job_error)?;
-        }
+        // A failed prune counts too, because it may have found that the last good backup is damaged.
+        let recorded = target::record_failure(work.service, &name, &error).await;
+        recorded.map_err(job_error)?;
         Err(final_error(error))
     }
 }

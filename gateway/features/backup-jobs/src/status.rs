@@ -154,7 +154,8 @@ impl Backups {
         let service = &self.service;
         let mut all = target::all(service).await?;
         all.retain(|stored| !stored.document.is_forgotten);
-        if all.is_empty() {
+        // The targets of a rehearsal are those of the original, which the advice to forget them could reach.
+        if all.is_empty() || service.path.views.is_unreleased().await? {
             return Ok(BackupStatus::default());
         }
         let history = History::of(service).await?;

@@ -204,18 +204,24 @@ impl<'a> Supervisor<'a> {
         }
     }
 
-    /// Ends a job whose target hangs. Pruning reports no progress, and delays no deletion either.
+    /// Shows that a target hangs, and later ends the job. Pruning reports no progress, and delays no deletion either.
     fn check_stall(&self, silence: Duration) -> Result<(), BackupError> {
-        let state = self.run.state();
+        let mut state = self.run.state();
+        state.problem = None;
         let comparing = Duration::from_secs(state.details.rows / tuning::ROWS_PER_SECOND_MIN);
-        if state.details.phase == Phase::Pruning || silence < tuning::STALL + comparing {
+        if state.details.phase == Phase::Pruning || silence < tuning::SILENCE_SHOWN + comparing {
             return Ok(());
         }
-        Err(BackupError::Refused(format!(
+        let why = format!(
             "the job has made no progress for {} minutes: check that {} responds",
             silence.as_secs() / 60,
             self.run.target
-        )))
+        );
+        if silence >= tuning::STALL + comparing {
+            return Err(BackupError::Refused(why));
+        }
+        state.problem = Some(why);
+        Ok(())
     }
 
     fn out_of_space(&self, disk: &str) -> BackupError {

@@ -29,6 +29,8 @@ pub(crate) const WRITE_ATTEMPTS: usize = 8;
 pub(crate) const TICK: Duration = Duration::from_secs(1);
 /// How long a run goes on without a confirmation that its gateway holds the job.
 pub(crate) const UNCONFIRMED_MAX: Duration = Duration::from_secs(limits::SESSION_EXPIRY_SECS / 2);
+/// The status shows that a backup has made no progress for this long.
+pub(crate) const SILENCE_SHOWN: Duration = MINUTE.saturating_mul(2);
 /// A backup fails if it makes no progress for this long.
 pub(crate) const STALL: Duration = MINUTE.saturating_mul(15);
 /// The comparison of the rows with the target reports no progress, so it gets the time that it needs at this speed.
