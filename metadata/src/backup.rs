@@ -178,7 +178,11 @@ async fn prepare(host: RaftHost, is_checkpoint: bool) -> Result<State, String> {
     }
     let viewed = host.clone();
     let begin = move || {
-        let view = viewed.saved_view().map_err(std::io::Error::other)?;
+        let view = match viewed.saved_view() {
+            // An ordinary view keeps write buffers in memory, but a full disk accepts few writes.
+            Err(error) if is_shortage(&error) => viewed.stale_view(),
+            saved => saved.map_err(std::io::Error::other)?,
+        };
         let rows = RowBackup {
             stream: viewed
                 .row_stream(view.as_ref())

@@ -10,10 +10,10 @@ use cairn_compat_suite::Call;
 use cairn_store::{Batch, LsmSettings, LsmStore, OrderedStore as _};
 use cairn_tests::objects::Objects;
 use cairn_tests::patience::{HANG_LIMIT, eventually};
-use cairn_tests::server::{Server, Site};
+use cairn_tests::server::{Server, Site, give_credentials};
 use cairn_tests::small_disk::SmallDisk;
 use cairn_tests::tools::must_run;
-use cairn_tests::{s3, skip};
+use cairn_tests::{binary, s3, skip};
 use cairn_world::is_shortage;
 
 /// The stores write a checkpoint every five seconds.
@@ -74,6 +74,15 @@ fn a_server_outlasts_a_file_system_that_another_program_has_filled() {
     let state = must_run(&mut server.admin(&["cluster"]));
     assert!(state.contains("all new objects are refused"), "{state}");
     assert!(!state.contains("missing"), "{state}");
+    let target = home.path().join("backup");
+    let backup = |action| {
+        let mut command = Command::new(binary::cairn());
+        give_credentials(&mut command);
+        command.args(["backup", action]).arg(&target);
+        command
+    };
+    must_run(backup("create").args(["--endpoint", &server.endpoint]));
+    must_run(backup("verify").arg("--dir").args(site.directories.first()));
 
     std::fs::remove_file(other).unwrap();
     must_recover(&site, server, objects);
