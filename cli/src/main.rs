@@ -115,6 +115,9 @@ fn prepare(command: &Command) -> Result<(), Fatal> {
     if !matches!(command, Command::Export(_)) || std::env::var_os(log_filter::VARIABLE).is_some() {
         console::init_logs(matches!(command, Command::Server(server) if server.json))?;
     }
+    if let Command::Backup(_) | Command::Export(_) = command {
+        cairn_node::budget::avoid_huge_pages();
+    }
     dev::follow_parent()?;
     command.install_proxy()
 }

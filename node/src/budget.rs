@@ -64,6 +64,13 @@ fn default_memory(group: Option<u64>, machine: Option<u64>) -> u64 {
     found.unwrap_or(2 * GIB).max(MEMORY_MIN)
 }
 
+/// Switches off transparent huge pages, for a process that should need little memory.
+pub fn avoid_huge_pages() {
+    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
+        tracing::warn!(%error, "huge pages could not be switched off, so the process may need more memory");
+    }
+}
+
 fn count(number: u64, least: usize, most: usize) -> usize {
     usize::try_from(number).unwrap_or(most).clamp(least, most)
 }
@@ -82,10 +89,8 @@ impl ProcessBudget {
                 group / MIB
             );
         }
-        if memory < HUGE_PAGES_FROM
-            && let Err(error) = rustix::thread::disable_transparent_huge_pages(true)
-        {
-            tracing::warn!(%error, "huge pages could not be switched off, so the process may need more memory");
+        if memory < HUGE_PAGES_FROM {
+            avoid_huge_pages();
         }
         Self {
             memory,
