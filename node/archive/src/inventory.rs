@@ -39,7 +39,7 @@ impl PackSet {
     }
 
     /// Whether every pack of this set is also in `other`.
-    fn is_within(&self, other: &Self) -> bool {
+    pub(crate) fn is_within(&self, other: &Self) -> bool {
         let has =
             |(block, bits): (&Block, &u64)| other.0.get(block).is_some_and(|has| bits & !has == 0);
         self.0.iter().all(has)
@@ -82,9 +82,14 @@ impl Inventory {
         Ok(inventory)
     }
 
-    /// Whether none of these packs has disappeared.
-    pub(crate) fn has_all(&self, packs: &PackSet) -> bool {
-        packs.is_within(&self.present)
+    /// The packs that exist and have the right length.
+    pub(crate) fn whole(&self) -> PackSet {
+        let mut whole = self.present.0.clone();
+        for (block, wrong) in &self.wrong_length.0 {
+            whole.entry(*block).and_modify(|bits| *bits &= !wrong);
+        }
+        whole.retain(|_, bits| *bits != 0);
+        PackSet(whole)
     }
 
     /// Whether a pack exists and has the right length.

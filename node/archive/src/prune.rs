@@ -221,10 +221,10 @@ impl Prune {
         self.remove(files).await
     }
 
-    /// Reads the packs that the oldest kept backup does not share with the removed backups, so that no intact backup gives
+    /// Reads the packs that the oldest kept backup does not share with the oldest removed one, so that no intact backup gives
     /// way to a damaged one. Regular prunes thus read each pack once.
     async fn read_successor(&self) -> Result<(), ArchiveError> {
-        let (Some(removed), Some(kept)) = (self.result.removed.last(), self.kept.first()) else {
+        let (Some(removed), Some(kept)) = (self.result.removed.first(), self.kept.first()) else {
             return Ok(());
         };
         let id = kept.info.id;

@@ -349,9 +349,9 @@ impl Writer {
         let context = &run.context;
         markers::check_running(context, run.id).await?;
         confirm(context, manifest.identity()).await?;
-        let now = Inventory::load(context).await?;
-        if !now.has_all(&phase.inventory.present) || !now.has_all(&phase.packer.packs) {
-            let why = "packs have disappeared during the backup";
+        let now = Inventory::load(context).await?.whole();
+        if !phase.inventory.whole().is_within(&now) || !phase.packer.packs.is_within(&now) {
+            let why = "packs were removed or truncated during the backup";
             return Err(context.error(ErrorKind::Changed, why));
         }
         let content = manifest.encode();

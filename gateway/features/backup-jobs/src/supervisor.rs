@@ -278,7 +278,7 @@ impl Attempt {
             self.prune(open.as_ref(), order).await?;
         }
         let succeed = |target: &mut Target| {
-            target.failure = None;
+            target.note_success();
             Ok(())
         };
         run.update(&succeed).await.map(drop)
@@ -302,8 +302,16 @@ impl Attempt {
 
     async fn prune(&self, open: &dyn OpenTarget, order: PruneOrder) -> Result<(), BackupError> {
         self.run.state().details.phase = Phase::Pruning;
-        let pruned = open.prune(order).await?;
-        self.run.state().details.pruned = Some(pruned);
+        let pruned = open.prune(order).await;
+        let note = |target: &mut Target| {
+            match &pruned {
+                Ok(_) => target.note_prune(),
+                Err(error) => target.is_doubted |= !error.may_pass(),
+            }
+            Ok(())
+        };
+        self.run.update(&note).await?;
+        self.run.state().details.pruned = Some(pruned?);
         Ok(())
     }
 }

@@ -41,6 +41,8 @@ pub(crate) struct Target {
     pub(crate) last_good: Option<MadeBackup>,
     /// The last attempt, if it has failed.
     pub(crate) failure: Option<Failure>,
+    /// Whether the last prune was refused. A later backup may reuse the damaged files, so only a prune ends that failure.
+    pub(crate) is_doubted: bool,
     pub(crate) schedule: Option<Schedule>,
 }
 
@@ -211,6 +213,18 @@ impl Target {
         }
     }
 
+    pub(crate) fn note_success(&mut self) {
+        if !self.is_doubted {
+            self.failure = None;
+        }
+    }
+
+    pub(crate) fn note_prune(&mut self) {
+        if std::mem::take(&mut self.is_doubted) {
+            self.failure = None;
+        }
+    }
+
     fn note_failure(&mut self, message: &str, time_ms: u64) {
         let mut length = 0;
         let fits = |letter: &char| {
@@ -299,6 +313,19 @@ mod tests {
         assert_eq!(target.last_good.as_ref().unwrap().name.id, "good");
         target.adopt(Some(&name(1, "first"))).unwrap();
         assert_eq!(target.last_good, None);
+    }
+
+    #[test]
+    fn only_a_prune_ends_the_failure_of_a_prune() {
+        let mut target = Target {
+            is_doubted: true,
+            ..Target::default()
+        };
+        target.note_failure("a pack is damaged", 1);
+        target.note_success();
+        assert!(target.failure.is_some());
+        target.note_prune();
+        assert_eq!(target, Target::default());
     }
 
     #[test]

@@ -95,11 +95,15 @@ async fn a_backup_replaces_rows_that_are_damaged_in_place() {
 async fn a_backup_does_not_finish_without_the_packs_that_it_counts_on() {
     let (original, store) = (Rig::new().await, Store::of(0..60));
     Store::of(0..14).back_up(&original.archive).await.unwrap();
-    for run in ["/1-", "/2-"] {
+    for (run, harm) in [
+        ("/1-", Harm::Removal),
+        ("/2-", Harm::Removal),
+        ("/2-", Harm::Truncation),
+    ] {
         let rig = original.copy().await;
         let writer = store.send(&rig.archive, PLAN).await.unwrap();
         let packs = rig.names("packs/");
-        rig.delete(packs.iter().find(|name| name.contains(run)).unwrap());
+        harm.apply(&rig, packs.iter().find(|name| name.contains(run)).unwrap());
         assert_eq!(
             kind(writer.finish().await),
             Some(ErrorKind::Changed),

@@ -132,12 +132,24 @@ async fn no_intact_backup_gives_way_to_a_damaged_one() {
 }
 
 #[tokio::test]
+async fn a_later_backup_that_reuses_a_damaged_pack_does_not_hide_it() {
+    let (rig, store) = (Rig::new().await, Store::of(8..9));
+    Store::of(0..8).back_up(&rig.archive).await.unwrap();
+    store.back_up(&rig.archive).await.unwrap();
+    let packs = rig.names("packs/");
+    let pack = packs.iter().find(|name| name.contains("/2-")).unwrap();
+    rig.edit(pack, |bytes| bytes[0] ^= 1);
+    store.back_up(&rig.archive).await.unwrap();
+    assert_eq!(kind(rig.prune(1).await), Some(ErrorKind::Damaged));
+}
+
+#[tokio::test]
 async fn a_sparse_pack_with_an_unreadable_chunk_stays() {
     let (rig, _) = three_backups().await;
     for name in rig
         .names("packs/")
         .iter()
-        .filter(|name| !name.contains("/3-"))
+        .filter(|name| name.contains("/1-"))
     {
         rig.edit(name, |bytes| bytes[0] ^= 1);
     }
