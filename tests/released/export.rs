@@ -126,9 +126,10 @@ fn every_feature_level_is_exported() {
         .flat_map(|folder| entries(&folder));
     let names =
         archives.filter_map(|path| Some(path.strip_prefix(&released).ok()?.to_str()?.to_owned()));
-    // The archive of a cluster needs its own network to start.
+    // The archive of a cluster needs its own network to start, and a backup is no data directory.
     let names: Vec<String> = names
         .filter(|name| name.ends_with(".tar.gz") && !name.contains("cluster"))
+        .filter(|name| !name.contains("complete-backup"))
         .collect();
     assert!(names.len() > 20, "{names:?}");
     names.iter().rev().for_each(|name| exports(name));
