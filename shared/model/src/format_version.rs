@@ -28,11 +28,11 @@ const _: () = assert!(WIRE_OLDEST <= WIRE && WIRE - WIRE_OLDEST <= 1);
 /// store, checks store their positions, and there is a catalog. Level 16: renames, atomic changes, and snapshots of buckets.
 /// Level 17: compressed chunks. Level 18: sites have local buckets and buckets without versioning, need one open port, and take
 /// over from each other. Level 19: a store with data can join sites, and a site can leave and return. Level 20:
-/// rollbacks are detected, and there are complete backups.
+/// rollbacks are detected, and there are complete backups. Level 21: parts that half work are isolated.
 ///
 /// `tests/released/releases.tsv` says which levels are released. Whatever changes the outcome of their entries needs a new
 /// level.
-pub const FEATURE_LEVEL: u32 = 20;
+pub const FEATURE_LEVEL: u32 = 21;
 /// From this level on, every open session belongs to a gateway that knows the cluster's level.
 pub const LEVEL_OF_GATEWAYS: u32 = 4;
 /// From this level on, buckets have settings.
@@ -103,6 +103,8 @@ pub const LEVEL_OF_UNITED_STORES: u32 = 19;
 pub const LEVEL_OF_ROLLBACK_COUNTERS: u32 = 20;
 /// From this level on, a backup can delay the deletion of chunks, and a restored store waits for its release.
 pub const LEVEL_OF_COMPLETE_BACKUPS: u32 = 20;
+/// From this level on, the cluster isolates parts that half work, and a machine can be declared lost.
+pub const LEVEL_OF_ISOLATION: u32 = 21;
 
 /// The level that a gateway knows. Gateways that do not report one know the last level before
 /// [`LEVEL_OF_GATEWAYS`].
