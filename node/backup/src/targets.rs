@@ -50,12 +50,12 @@ pub(crate) fn error_of(target: &Target, error: &ArchiveError) -> BackupError {
             BackupError::Refused(format!("{text}. {DIRECTORY_ADVICE}"))
         }
         ErrorKind::Unavailable | ErrorKind::Changed => BackupError::Passing(text),
+        ErrorKind::Damaged => BackupError::Damaged(text),
         ErrorKind::Invalid => BackupError::Invalid(text),
         ErrorKind::WrongKey
         | ErrorKind::NewerFormat
         | ErrorKind::OtherHistory
         | ErrorKind::NoBackup
-        | ErrorKind::Damaged
         | ErrorKind::Refused => BackupError::Refused(text),
     }
 }

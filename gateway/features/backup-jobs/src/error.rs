@@ -18,6 +18,9 @@ pub enum BackupError {
     /// Another attempt would fail in the same way.
     #[error("{0}")]
     Refused(String),
+    /// Files of the target are damaged or missing.
+    #[error("{0}")]
+    Damaged(String),
     /// Another attempt may succeed.
     #[error("{0}")]
     Passing(String),
@@ -33,7 +36,11 @@ impl BackupError {
     /// Returns whether another attempt may succeed.
     pub(crate) fn may_pass(&self) -> bool {
         match self {
-            Self::Invalid(_) | Self::NoSuchTarget(_) | Self::Absent(_) | Self::Refused(_) => false,
+            Self::Invalid(_)
+            | Self::NoSuchTarget(_)
+            | Self::Absent(_)
+            | Self::Refused(_)
+            | Self::Damaged(_) => false,
             Self::Passing(_) | Self::Outdated => true,
             Self::Store(error) => error.status() >= 500 && error.status() != 501,
         }

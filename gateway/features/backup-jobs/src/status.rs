@@ -24,7 +24,7 @@ pub struct BackupStatus {
 #[derive(Clone, Debug, Serialize)]
 pub struct TargetStatus {
     pub(crate) target: String,
-    /// The newest backup without gaps.
+    /// The newest backup without gaps. There is none while the target is known to be damaged.
     pub(crate) last_backup: Option<LastBackup>,
     /// Its age. Without such a backup, the time since the target was added.
     pub(crate) age_seconds: u64,
@@ -103,7 +103,7 @@ impl RunningJob {
 
 impl TargetStatus {
     fn new(known: &Target, now_ms: u64) -> Self {
-        let good = known.last_good.as_ref();
+        let good = known.good_backup();
         let since_ms = good.map_or(known.added_ms, |good| good.time_ms);
         let age_seconds = now_ms.saturating_sub(since_ms) / 1_000;
         let age_max = known.schedule.map_or(UNSCHEDULED_AGE_MAX, |schedule| {

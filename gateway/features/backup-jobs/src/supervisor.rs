@@ -304,10 +304,7 @@ impl Attempt {
         self.run.state().details.phase = Phase::Pruning;
         let pruned = open.prune(order).await;
         let note = |target: &mut Target| {
-            match &pruned {
-                Ok(_) => target.note_prune(),
-                Err(error) => target.is_doubted |= !error.may_pass(),
-            }
+            target.note_prune(order, &pruned);
             Ok(())
         };
         self.run.update(&note).await?;

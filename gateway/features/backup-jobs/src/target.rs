@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::schedule::Schedule;
-use crate::{BackupError, BackupName, History, MadeBackup, TargetAccess, tuning};
+use crate::{
+    BackupError, BackupName, History, MadeBackup, PruneOrder, Pruned, TargetAccess, tuning,
+};
 
 /// What the names of the documents begin with. A digest of the target's name follows.
 const TARGETS: &str = "backups/targets/";
@@ -43,6 +45,8 @@ pub(crate) struct Target {
     pub(crate) failure: Option<Failure>,
     /// Whether the last prune was refused. A later backup may reuse the damaged files, so only a prune ends that failure.
     pub(crate) is_doubted: bool,
+    /// The `keep` of a prune that has found damage. Later backups may share the damaged files, so none counts as good.
+    pub(crate) damaged_at_keep: Option<u64>,
     pub(crate) schedule: Option<Schedule>,
 }
 
@@ -219,10 +223,32 @@ impl Target {
         }
     }
 
-    pub(crate) fn note_prune(&mut self) {
-        if std::mem::take(&mut self.is_doubted) {
-            self.failure = None;
+    pub(crate) fn note_prune(&mut self, order: PruneOrder, outcome: &Result<Pruned, BackupError>) {
+        match outcome {
+            // A prune that keeps more backups and deletes none has not read the damaged files.
+            Ok(pruned)
+                if pruned.deleted == 0
+                    && self.damaged_at_keep.is_some_and(|keep| pruned.kept > keep) => {}
+            Ok(_) => {
+                self.damaged_at_keep = None;
+                if std::mem::take(&mut self.is_doubted) {
+                    self.failure = None;
+                }
+            }
+            Err(error) => {
+                self.is_doubted |= !error.may_pass();
+                if matches!(error, BackupError::Damaged(_)) {
+                    self.damaged_at_keep = Some(order.keep);
+                }
+            }
         }
+    }
+
+    /// The newest backup without gaps, unless the target is known to be damaged.
+    pub(crate) fn good_backup(&self) -> Option<&MadeBackup> {
+        self.last_good
+            .as_ref()
+            .filter(|_| self.damaged_at_keep.is_none())
     }
 
     fn note_failure(&mut self, message: &str, time_ms: u64) {
@@ -254,7 +280,7 @@ impl Target {
             is_forgotten: true,
             written: self.written.clone(),
             announced: self.announced.clone(),
-            last_good: self.last_good.clone(),
+            last_good: self.good_backup().cloned(),
             ..Self::default()
         }
     }
@@ -315,17 +341,45 @@ mod tests {
         assert_eq!(target.last_good, None);
     }
 
+    const KEEP_TWO: PruneOrder = PruneOrder {
+        keep: 2,
+        dry_run: false,
+    };
+
+    fn pruned(kept: u64, deleted: u64) -> Pruned {
+        Pruned {
+            kept,
+            deleted,
+            ..Pruned::default()
+        }
+    }
+
     #[test]
     fn only_a_prune_ends_the_failure_of_a_prune() {
-        let mut target = Target {
-            is_doubted: true,
-            ..Target::default()
-        };
-        target.note_failure("a pack is damaged", 1);
+        let mut target = Target::default();
+        target.note_backup(&made(name(3, "good"), 0));
+        target.note_prune(KEEP_TWO, &Err(BackupError::Refused(String::new())));
+        target.note_failure("the target denies deletions", 1);
         target.note_success();
-        assert!(target.failure.is_some());
-        target.note_prune();
-        assert_eq!(target, Target::default());
+        assert!(target.failure.is_some() && target.good_backup().is_some());
+        target.note_prune(KEEP_TWO, &Ok(pruned(3, 0)));
+        assert_eq!(target.failure, None);
+    }
+
+    #[test]
+    fn no_backup_is_good_until_a_prune_has_got_past_the_damage() {
+        for repaired in [pruned(3, 1), pruned(2, 0)] {
+            let mut target = Target::default();
+            target.note_prune(KEEP_TWO, &Err(BackupError::Damaged(String::new())));
+            target.note_failure("a pack is damaged", 1);
+            target.note_backup(&made(name(4, "later"), 0));
+            target.note_success();
+            target.note_prune(KEEP_TWO, &Ok(pruned(4, 0)));
+            assert!(target.failure.is_some() && target.good_backup().is_none());
+            assert_eq!(target.forgotten(2).good_backup(), None);
+            target.note_prune(KEEP_TWO, &Ok(repaired));
+            assert!(target.failure.is_none() && target.good_backup().is_some());
+        }
     }
 
     #[test]
@@ -342,6 +396,7 @@ mod tests {
             rate: Some(u64::MAX),
             worker: Some("a".repeat(limits::JOB_NAME_LEN_MAX)),
             claims: u64::MAX,
+            damaged_at_keep: Some(u64::MAX),
             written: Some(longest.clone()),
             announced: Some(longest.clone()),
             last_good: Some(made(longest, 0)),

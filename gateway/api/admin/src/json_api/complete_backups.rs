@@ -52,7 +52,7 @@ impl From<BackupError> for ApiError {
             BackupError::Store(error) => return error.into(),
             BackupError::Invalid(why) => return Self::invalid(why),
             BackupError::NoSuchTarget(_) => (StatusCode::NOT_FOUND, "NoSuchTarget"),
-            BackupError::Absent(_) | BackupError::Refused(_) => {
+            BackupError::Absent(_) | BackupError::Refused(_) | BackupError::Damaged(_) => {
                 (StatusCode::CONFLICT, "BackupRefused")
             }
             BackupError::Passing(_) | BackupError::Outdated => {
