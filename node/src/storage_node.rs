@@ -37,8 +37,8 @@ use crate::identity::Directories;
 use crate::master_key;
 use crate::member::node_dir::{NodeAddresses, NodeDir, State};
 use crate::member::{
-    ConsensusHandler, GROUP, LateDiskClients, Member, Members, Peers, RaftClient, VoterAdmission,
-    World, join, register,
+    ConsensusHandler, GROUP, LateDiskClients, Member, Members, Peers, RaftClient, ReplicaHistory,
+    VoterAdmission, World, join, register,
 };
 use crate::settings::{BuildName, StorageNodeSettings};
 use crate::signals::Signals;
@@ -227,6 +227,7 @@ impl ClusterNode {
         let (group, peers) = (Arc::default(), Arc::default());
         let mut dispatcher = shards(&storage, &disks, world);
         if let Some(metadata) = &metadata {
+            members.follow(ReplicaHistory::of(metadata.host()));
             dispatcher = voter(dispatcher, metadata, &node_dir, &group, &peers)?;
         }
         dispatcher = heartbeats(dispatcher, profile.node, metadata.as_ref());

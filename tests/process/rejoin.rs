@@ -98,3 +98,37 @@ fn a_machine_that_is_put_back_or_damaged_votes_again() {
     let two = second.launch();
     early.must_be_there(&two.client, HANG_LIMIT, "after the restore");
 }
+
+#[test]
+#[ignore = "long: three servers"]
+fn a_first_machine_that_is_put_back_to_before_the_joins_votes_again() {
+    let mut first = Site::new(1);
+    first.advertise();
+    first.add_arguments(&["--failure-domain", "node"]);
+    let one = first.launch();
+    let [second, third] = [1, 1].map(|directories| {
+        let mut site = Site::new(directories);
+        site.join(&first);
+        site
+    });
+    one.stop();
+    let saved = first.home().join("saved");
+    copy(&first.directories[0], &saved);
+    let one = first.launch();
+    let (two, three) = (second.launch(), third.start());
+    three.wait_for_members(3, 3);
+    three.wait_for_writes();
+    let mut objects = Objects::new(&three.client, "later");
+    objects.write(&three.client, &LENGTHS);
+
+    one.stop();
+    copy(&saved, &first.directories[0]);
+    let one = first.launch();
+    first.wait_for_output("the metadata went back in time");
+    first.wait_for_output("has rebuilt its metadata");
+    one.wait_for_members(3, 3);
+    two.kill_nine();
+    one.wait_for_writes();
+    objects.write(&one.client, &LENGTHS);
+    objects.must_be_there(&one.client, HANG_LIMIT, "after the rollback");
+}

@@ -74,10 +74,16 @@ impl RaftHost {
         let from = message.from;
         // After a restore, the former members know this one only from the abandoned history.
         let is_stranger = || self.membership().membership().get_node(&from).is_none();
-        if self.is_alone() && is_stranger() && !self.is_rejoining() {
-            return Ok(());
-        }
         let told = message.standing.unwrap_or_default();
+        if self.is_alone() && is_stranger() && !self.is_rejoining() {
+            // A group without former members is known only to members that these files have not seen yet.
+            if told.seen.is_none() || !self.has_always_been_alone() {
+                return Ok(());
+            }
+            self.standing().condemn(format!(
+                "the metadata went back in time: it is from before node {from:016x} joined"
+            ));
+        }
         let to = told.to.map(Into::into);
         let mut standing = self.standing();
         let heard = standing.hear(from, &told, self.inner.clock.monotonic());

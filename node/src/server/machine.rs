@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_gateway::Settings as S3Settings;
+use cairn_metadata::Metadata;
 use cairn_rpc::MetadataService;
 use tokio::sync::{Notify, watch};
 
@@ -25,6 +26,8 @@ use crate::{Fatal, buckets, gateway, outdated_options, users};
 const CLUSTER_WITHIN: Duration = Duration::from_secs(3);
 /// The time in which every running node has reported its disks.
 const REPORTS_WITHIN: Duration = Duration::from_secs(5);
+/// The time in which running voters call a machine that has returned.
+const VOTERS_CALL_WITHIN: Duration = Duration::from_secs(6);
 
 /// Serves clients and the other members until the process has to stop.
 pub(super) async fn serve(
@@ -52,12 +55,21 @@ pub(super) async fn serve(
         build: settings.build.clone(),
         recorder: traces.as_ref().map(|traces| Arc::clone(&traces.recorder)),
     };
+    let is_restart = membership.node_dir.is_some();
     let node_dir = membership.settle(server, parts).await;
     let node = node_dir.and_then(|node_dir| ClusterNode::connect(services, node_dir, port, world));
     let node = match (node, &clients.root) {
         (Err(error), Some(root)) => return Err(root.origin.explain(error, directories.first()?)),
         (node, _) => node?,
     };
+    // A snapshot from before the other voters joined needs no majority, and would acknowledge writes that they never see.
+    let is_alone = |own: &Arc<Metadata>| own.host().has_always_been_alone();
+    if is_restart && services.metadata.as_ref().is_some_and(is_alone) {
+        tracing::info!(
+            "this server is the only voter, and waits briefly for voters that joined later"
+        );
+        world.clock.sleep(VOTERS_CALL_WITHIN).await;
+    }
     let (stop, stopped) = watch::channel(false);
     let tasks = node.work(&stopped);
     let replica = services.metadata.clone().map(|own| own as _);
