@@ -4,13 +4,15 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use rustls::client::Resumption;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ClientCertVerifierBuilder, NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::time_provider::TimeProvider;
 use rustls::version::TLS13;
 use rustls::{CipherSuite, ClientConfig, RootCertStore, ServerConfig};
 
@@ -147,6 +149,18 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(provider)
 }
 
+/// The time at which the certificates of members are checked. They are valid from 2000 to 9999, and the list of members
+/// revokes them. A machine that has started in 1970 must be able to connect, or nobody could tell it the time.
+#[derive(Debug)]
+struct FixedTime;
+
+impl TimeProvider for FixedTime {
+    fn current_time(&self) -> Option<UnixTime> {
+        const IN_2030: Duration = Duration::from_secs(1_900_000_000);
+        Some(UnixTime::since_unix_epoch(IN_2030))
+    }
+}
+
 fn server(
     verifier: Arc<dyn ClientCertVerifier>,
     chain: Vec<CertificateDer<'static>>,
@@ -161,6 +175,7 @@ fn server(
         .map_err(mismatch)?;
     config.alpn_protocols = alpn.iter().map(|alpn| alpn.to_vec()).collect();
     config.max_early_data_size = 0;
+    config.time_provider = Arc::new(FixedTime);
     config.send_tls13_tickets = 0;
     config.session_storage = Arc::new(NoServerSessionStorage {});
     Ok(config)
@@ -180,6 +195,7 @@ fn client(
         .map_err(mismatch)?;
     config.alpn_protocols = vec![alpn.to_vec()];
     config.enable_early_data = false;
+    config.time_provider = Arc::new(FixedTime);
     config.resumption = Resumption::disabled();
     Ok(config)
 }
@@ -199,6 +215,7 @@ pub(crate) fn joining(
         .with_no_client_auth();
     config.alpn_protocols = vec![ALPN_JOIN.to_vec()];
     config.enable_early_data = false;
+    config.time_provider = Arc::new(FixedTime);
     config.resumption = Resumption::disabled();
     QuicClientConfig::try_from(config)
         .map(Arc::new)
