@@ -371,8 +371,9 @@ impl Survival {
         let names = names(&voters.missing)?;
         let left = majority_losses(voters.all).checked_sub(voters.missing.len());
         let further = match left {
+            // Only a majority can give the answers from which this warning is made, so it is not lost yet.
             None => {
-                "The majority is lost, so nothing can be read or written. Start them again, or see docs/runbooks/lost-quorum.md"
+                "The others are no majority, so the cluster can stop at any moment. Start them again"
             }
             Some(0) => "The cluster stops if another one is lost",
             Some(_) => "The cluster continues without them",
@@ -565,7 +566,10 @@ mod tests {
         assert_eq!(warned(3, &[]), "");
         assert!(warned(3, &["n2"]).contains("if another one is lost"));
         let lost = warned(3, &["n2", "n3"]);
-        assert!(lost.contains("n2, n3. The majority is lost"), "{lost}");
+        assert!(
+            lost.contains("n2, n3. The others are no majority"),
+            "{lost}"
+        );
         assert!(warned(5, &["n2"]).contains("continues without them"));
     }
 }
