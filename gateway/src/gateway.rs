@@ -34,7 +34,7 @@ use cairn_service::usage::Holders;
 use cairn_service::{Parts, Service};
 use cairn_telemetry::{Registry, RequestIds};
 use cairn_wire::metadata as wire;
-use cairn_world::{Clock, Entropy, StepOutcome};
+use cairn_world::{Clock, Entropy, HealthBoard, StepOutcome};
 use http::{Request, Response};
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
@@ -208,6 +208,7 @@ impl Gateway {
             audit: OnceLock::new(),
             recorder: OnceLock::new(),
             members: OnceLock::new(),
+            health: OnceLock::new(),
             console: OnceLock::new(),
             readiness: crate::health::RecentChecks::default(),
             settings,
@@ -232,6 +233,11 @@ impl Gateway {
     /// Records the traces of requests from now on. A gateway has one recorder, so a second call has no effect.
     pub fn trace_to(&self, recorder: Arc<Recorder>) {
         self.inner.recorder.get_or_init(|| recorder);
+    }
+
+    /// Connects the health checks with the health of the process. A gateway has one board, so a second call has no effect.
+    pub fn watch_health(&self, board: Arc<HealthBoard>) {
+        self.inner.health.get_or_init(|| board);
     }
 
     /// Gives the gateway its port for other sites. It must come before [`Gateway::keep`].

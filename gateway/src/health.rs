@@ -40,6 +40,8 @@ const DATA_LOST: &str = "some data is lost: `cairn admin lost` lists the affecte
 const LACKS_SHARDS: &str =
     "some data lacks shards: `cairn admin repair` says what it still survives";
 
+const PART_FAULTY: &str = "a part is faulty: `cairn admin cluster` names it and the remedy";
+
 const VOTER_REJOINS: &str = "a voter rebuilds its metadata, and cannot vote until then: `cairn admin cluster` says what the metadata still survives";
 
 /// Whether requests can be served, or the reason why not.
@@ -75,6 +77,14 @@ struct LeaderReport {
     /// Why the metadata may not take new objects.
     refusal: Option<&'static str>,
     has_damaged_rows: bool,
+    has_faults: bool,
+}
+
+impl AppState {
+    fn has_own_faults(&self) -> bool {
+        let board = self.health.get();
+        board.is_some_and(|board| !board.faults().is_empty())
+    }
 }
 
 /// The last results. Anyone can call these endpoints at any rate, and a check contacts every disk.
@@ -169,6 +179,9 @@ pub(crate) async fn summary(State(inner): State<Arc<AppState>>) -> Response<Body
         Judged {
             writes: Err(why), ..
         } => (StatusCode::OK, "read-only", Some(why)),
+        _ if leader.has_faults || inner.has_own_faults() => {
+            (StatusCode::OK, "degraded", Some(PART_FAULTY.into()))
+        }
         Judged { .. } => (StatusCode::OK, "ok", None),
     };
     let mut summary = json!({
@@ -231,7 +244,8 @@ async fn ask_leader(inner: &AppState) -> LeaderReport {
     let cluster = inner.service.cluster();
     tokio::select! {
         biased;
-        Ok(state) = cluster.read_repair() => {
+        Ok((state, status)) = async { tokio::try_join!(cluster.read_repair(), cluster.read_status()) } => {
+            let mut processes = status.health.iter().flat_map(|process| &process.health);
             // A leader that runs 0.1.0 has no such state.
             let state = state.unwrap_or_default();
             LeaderReport {
@@ -239,6 +253,7 @@ async fn ask_leader(inner: &AppState) -> LeaderReport {
                 has_lost_data: RepairInfo::lost(&state).chunks > 0,
                 refusal: RepairInfo::metadata_full(&state),
                 has_damaged_rows: state.tasks.iter().any(|task| task.name == METADATA_REPAIR),
+                has_faults: processes.any(|health| !health.faults.is_empty()),
             }
         }
         () = inner.clock.sleep(tuning::READY_PATIENCE) => LeaderReport {
@@ -246,6 +261,7 @@ async fn ask_leader(inner: &AppState) -> LeaderReport {
             has_lost_data: false,
             refusal: Some("the leader of the metadata does not answer"),
             has_damaged_rows: false,
+            has_faults: false,
         },
     }
 }

@@ -9,6 +9,7 @@
 //! ```
 
 mod cluster;
+mod faults;
 pub(crate) mod names;
 mod repair;
 mod usage;
@@ -135,6 +136,7 @@ impl Metrics {
     /// Updates the metrics of the cluster from the status of a metadata replica and the addresses of the nodes.
     pub(crate) fn show_cluster(&self, status: &StatusAnswer, addresses: &BTreeMap<NodeId, String>) {
         cluster::show(&self.registry, status, addresses);
+        faults::show(&self.registry, &status.health, addresses);
     }
 
     /// Replaces the metrics of the repair and of the capacity. `None` removes them, because they are not known.

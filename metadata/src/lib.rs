@@ -13,6 +13,7 @@
 mod backup;
 mod builds;
 mod dating;
+mod health;
 pub mod keys;
 mod older_gateways;
 pub mod planner;

@@ -27,14 +27,15 @@ use cairn_wire::metadata::answer::Answer as Kind;
 use cairn_wire::metadata::entry::Command;
 use cairn_wire::metadata::query::Query as Asked;
 use cairn_wire::metadata::{
-    Answer, BuildName, DiskStatus, Entry, GetMembers, MarkStatus, MembersAnswer, Query, RaftStatus,
-    Refusal, Reply, StatusAnswer,
+    Answer, BuildName, DiskStatus, Entry, GetMembers, Health, MarkStatus, MembersAnswer, Query,
+    RaftStatus, Refusal, Reply, StatusAnswer,
 };
-use cairn_world::{Clock, TaskBoard, buggify, is_shortage, lock};
+use cairn_world::{Clock, HealthBoard, TaskBoard, buggify, is_shortage, lock};
 
 use crate::backup::Backups;
 use crate::builds::RunningBuilds;
 use crate::dating::{ClockWatch, StampDecision};
+use crate::health::HealthReports;
 use crate::journal::LogPosition;
 use crate::keys::Keys;
 use crate::raft::{
@@ -132,6 +133,7 @@ pub struct Metadata {
     reports: Reports,
     repair_notes: Arc<Mutex<RepairNotes>>,
     builds: RunningBuilds,
+    health_reports: HealthReports,
     backups: Backups,
     tasks: TaskBoard,
     audited: Mutex<Option<MarkStatus>>,
@@ -160,6 +162,7 @@ impl Metadata {
             reports: Reports::new(clock.monotonic()),
             repair_notes: Arc::default(),
             builds: RunningBuilds::default(),
+            health_reports: HealthReports::default(),
             tasks: TaskBoard::new(Arc::clone(&clock)),
             clock,
             clock_watch: Mutex::default(),
@@ -177,6 +180,13 @@ impl Metadata {
     #[must_use]
     pub fn with_build(mut self, build: BuildName) -> Self {
         self.builds = RunningBuilds::new(NodeId(self.host.metrics().node_id), build);
+        self
+    }
+
+    /// Adds the health of this process to the answers about the status.
+    #[must_use]
+    pub fn with_health(mut self, board: Arc<HealthBoard>) -> Self {
+        self.health_reports = HealthReports::new(NodeId(self.host.metrics().node_id), board);
         self
     }
 
@@ -229,6 +239,7 @@ impl Metadata {
             work,
             change_log,
             builds: self.builds.list(now),
+            health: self.health_reports.list(self.clock.as_ref()),
             clock: Some(self.clock_status()),
             rollbacks: cluster.rollbacks,
             ..reported
@@ -478,5 +489,10 @@ impl HeartbeatSink for Metadata {
 
     fn note_build(&self, node: NodeId, build: Option<BuildName>) {
         self.builds.note(node, build, self.clock.monotonic());
+    }
+
+    fn note_health(&self, node: NodeId, health: Health) {
+        self.health_reports
+            .note(node, health, self.clock.monotonic());
     }
 }

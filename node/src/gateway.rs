@@ -96,6 +96,7 @@ pub(crate) fn open(
         Arc::new(disks),
     );
     gateway.watch_members(Arc::new(member.peers.clone()));
+    gateway.watch_health(Arc::clone(&world.health));
     enable_backups(&gateway);
     gateway
 }

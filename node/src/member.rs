@@ -29,7 +29,7 @@ use cairn_rpc::MetadataService;
 use cairn_rpc::quic::{Dispatcher, Endpoint, LocalNode, Pool, Versions};
 use cairn_wire::metadata::{BuildName, MembersAnswer};
 use cairn_world::real::{OsEntropy, RealClock};
-use cairn_world::{Clock, Entropy, lock};
+use cairn_world::{Clock, Entropy, HealthBoard, lock};
 
 use crate::Fatal;
 use node_dir::NodeDir;
@@ -56,11 +56,12 @@ pub(crate) struct Member {
     endpoint: Arc<Endpoint>,
 }
 
-/// The clock and the randomness of a process.
+/// The clock, the randomness and the health of a process.
 #[derive(Clone, Debug)]
 pub(crate) struct World {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,
+    pub(crate) health: Arc<HealthBoard>,
 }
 
 impl World {
@@ -69,6 +70,7 @@ impl World {
         Self {
             clock: Arc::new(RealClock::new()),
             entropy: Arc::new(OsEntropy),
+            health: Arc::default(),
         }
     }
 }
@@ -94,6 +96,7 @@ impl Member {
             build,
             clock: Arc::clone(&world.clock),
             entropy: Arc::clone(&world.entropy),
+            health: Arc::clone(&world.health),
         };
         let endpoint = Endpoint::bind(listen, party, dispatcher)
             .map_err(|error| Fatal::new(format!("cannot listen on {listen} (UDP)"), error))?;

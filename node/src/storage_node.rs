@@ -373,6 +373,7 @@ async fn replica(
     let keys = master_key::keys(given, place.key_dirs(), recorded.as_deref(), &world.entropy);
     let metadata = Metadata::new(host, Arc::clone(&world.clock))
         .with_keys(Arc::new(keys))
+        .with_health(Arc::clone(&world.health))
         .with_build(options.build.clone());
     check_key(&metadata)?;
     Ok(Arc::new(metadata))

@@ -302,6 +302,7 @@ fn join(
         build: None,
         clock: Arc::new(RealClock::new()),
         entropy: Arc::new(OsEntropy),
+        health: Arc::default(),
     };
     let any: SocketAddr = (Ipv4Addr::LOCALHOST, 0).into();
     Ok(Endpoint::bind(any, local_node, dispatcher)?)

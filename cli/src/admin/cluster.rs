@@ -27,6 +27,9 @@ struct Cluster {
     restore_unreleased: bool,
     /// What waits because of the clock.
     clock_notice: Option<String>,
+    /// The faulty parts. Older gateways do not report them.
+    #[serde(default)]
+    faults: Vec<Fault>,
     /// The last metadata audit. There is none until the leader has finished one.
     mark: Option<Mark>,
     /// The program of a server, which has no nodes. Older servers do not report it.
@@ -41,6 +44,11 @@ struct Cluster {
     capacity: Option<Capacity>,
     /// The complete backups. Older gateways do not report them.
     backups: Option<BackupStatus>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Fault {
+    warning: String,
 }
 
 #[derive(Debug, Deserialize)]
@@ -253,6 +261,7 @@ fn lines(cluster: &Cluster) -> Vec<String> {
                 .map(|advice| format!("hint: {advice}")),
         );
     }
+    lines.extend(cluster.faults.iter().map(fault_line));
     lines.extend(cluster.nodes.iter().filter_map(not_heard_yet));
     lines.extend(cluster.repair.iter().flat_map(RepairState::summary));
     lines.extend(cluster.capacity.iter().flat_map(capacity_lines));
@@ -283,6 +292,10 @@ fn lines(cluster: &Cluster) -> Vec<String> {
     }
     lines.extend(cluster.disks.iter().map(|disk| disk_line(cluster, disk)));
     lines
+}
+
+fn fault_line(fault: &Fault) -> String {
+    format!("WARNING: {}", printable(&fault.warning))
 }
 
 /// Why deletion is frozen, if it is.
@@ -427,6 +440,16 @@ mod tests {
         assert_eq!(
             lines,
             ["WARNING: not heard of yet: n2:1. It is starting or missing."]
+        );
+    }
+
+    #[test]
+    fn a_fault_is_a_warning_whose_text_cannot_steer_the_terminal() {
+        let answer = r#"{"cluster":"c1","partitions":1,"moving":0,"disks":[],"nodes":[],
+            "faults":[{"warning":"m2:9100: shard disk /d\u001b[2J: it hangs"}]}"#;
+        assert_eq!(
+            lines(&serde_json::from_str(answer).unwrap())[1..],
+            [r"WARNING: m2:9100: shard disk /d\u{1b}[2J: it hangs"]
         );
     }
 

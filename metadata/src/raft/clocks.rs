@@ -61,11 +61,15 @@ fn median(readings: &mut [WallMillis], expected: Option<WallMillis>) -> Option<W
 }
 
 impl Anchor {
+    fn continued(self, now: Duration) -> WallMillis {
+        let passed = now.saturating_sub(self.at).as_millis();
+        self.median
+            .saturating_add(u64::try_from(passed).unwrap_or(u64::MAX))
+    }
+
     /// The median continued to `now`; `None` once it is too old.
     fn at(self, now: Duration) -> Option<WallMillis> {
-        let passed = now.saturating_sub(self.at);
-        let millis = u64::try_from(passed.as_millis()).unwrap_or(u64::MAX);
-        (passed <= CLOCKS_VALID).then(|| self.median.saturating_add(millis))
+        (now.saturating_sub(self.at) <= CLOCKS_VALID).then(|| self.continued(now))
     }
 }
 
@@ -109,6 +113,12 @@ impl RaftHost {
             return Ok(wall);
         }
         judge(self.inner.clocks.anchor(), wall, now)
+    }
+
+    /// The last median of the voters' clocks, continued with the monotonic clock however old it is.
+    pub(super) fn steady_time(&self) -> Option<WallMillis> {
+        let now = self.inner.clock.monotonic();
+        Some(self.inner.clocks.anchor()?.continued(now))
     }
 }
 

@@ -100,6 +100,7 @@ impl RaftHost {
                 Call::Abort(_)
                 | Call::ReadIndex(_)
                 | Call::Clock(_)
+                | Call::SteadyClock(_)
                 | Call::MasterKey(_)
                 | Call::Hashes(_),
             )
@@ -160,6 +161,10 @@ impl RaftHost {
             }
             Call::ReadIndex(Empty {}) => self.read_index().await,
             Call::Clock(Empty {}) => Ok(Answer::Clock(self.inner.clock.wall())),
+            Call::SteadyClock(Empty {}) => {
+                let time = self.steady_time().map(Answer::Clock);
+                time.ok_or_else(|| failed("this member has not compared the clocks yet"))
+            }
             Call::MasterKey(message) => self.take_key(message, from).await,
             Call::Hashes(Empty {}) => {
                 let hashes = self.state_hashes().map_err(failed)?;

@@ -91,6 +91,7 @@ pub(super) async fn open(
     );
     let metadata = Metadata::new(host, Arc::clone(&world.clock))
         .with_keys(Arc::new(keys))
+        .with_health(Arc::clone(&world.health))
         .with_build(server.build.clone());
     let parts = Parts {
         metadata: Arc::new(metadata),
@@ -287,6 +288,7 @@ impl Parts {
         let (clock, entropy) = (Arc::clone(&world.clock), Arc::clone(&world.entropy));
         let metadata: Arc<dyn MetadataService> = Arc::clone(&self.metadata) as _;
         let gateway = Gateway::new(settings, clock, entropy, metadata, self.routes());
+        gateway.watch_health(Arc::clone(&world.health));
         crate::gateway::enable_backups(&gateway);
         gateway
     }

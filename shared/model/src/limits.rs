@@ -126,6 +126,14 @@ pub const REPAIR_BEGIN_AFTER_MS_DEFAULT: u64 = 3_600_000;
 pub const REPAIR_RATE_MIN: u64 = 100_000;
 /// The longest error of a background task that operators are shown, in bytes.
 pub const TASK_ERROR_LEN_MAX: usize = 500;
+/// The faults that one process reports.
+pub const FAULTS_PER_PROCESS_MAX: usize = 16;
+/// The faults in the status of a cluster. Beyond this number, each process is listed with its first fault only.
+pub const FAULTS_PER_STATUS_MAX: usize = 256;
+/// The longest name of a faulty part, in bytes.
+pub const FAULT_PART_LEN_MAX: usize = 256;
+/// The longest description of a fault, and the longest remedy, in bytes.
+pub const FAULT_TEXT_LEN_MAX: usize = 512;
 /// The disks of a node are away if it has not reported for this many milliseconds.
 pub const NODE_SILENT_MS: u64 = 10_000;
 /// Chunks per page of the list of chunks with missing shards, and of the list of chunks in moving

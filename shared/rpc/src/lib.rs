@@ -6,6 +6,7 @@
 //! The documentation of the traits defines what each call means.
 
 pub mod group;
+pub mod health;
 pub mod liveness;
 pub mod metadata;
 pub mod quic;

@@ -84,6 +84,12 @@ catalog! {
     metrics keep their last values." {
         NODE_SILENT_SECONDS: Gauge "cairn_node_silent_seconds" ["node"]
             "Time since the metadata service last heard from the node.";
+        FAULT: Gauge "cairn_fault" ["node", "address", "kind", "part"]
+            "1 while a process reports a faulty part, and absent otherwise. `kind` is `shard-disk`, `metadata-disk`, `link`, \
+            `clock` or `resource`, and `part` is the directory, the peer or the resource. While the metadata is \
+            unavailable, a gateway shows only the faults of its own process.";
+        NODE_CLOCK_OFFSET_MILLISECONDS: Gauge "cairn_node_clock_offset_milliseconds" ["node", "address"]
+            "How far the node's system clock is ahead of the voters' time. Negative if it is behind.";
         DISK_INFO: Gauge "cairn_disk_info" ["node", "disk", "directory", "address"]
             "Always 1. The labels give the disk's directory and the address of its node.";
         DISK_READY: Gauge "cairn_disk_ready" ["node", "disk"]

@@ -9,7 +9,7 @@
 //! `cairn_rpc`, because the simulation replaces whole calls and not packets.
 //!
 //! The crate also has the functions with which all others take their locks, such as [`lock`], the rate limiter
-//! ([`token_bucket`]), and the status of background tasks ([`task_board`]).
+//! ([`token_bucket`]), the status of background tasks ([`task_board`]), and the faults of a process ([`health`]).
 
 pub mod aligned;
 mod alignment;
@@ -17,6 +17,7 @@ pub mod buggify;
 pub mod clock;
 pub mod disk;
 pub mod entropy;
+pub mod health;
 mod locks;
 mod name;
 pub mod real;
@@ -24,12 +25,14 @@ mod shortage;
 pub mod sim;
 pub mod task_board;
 pub mod token_bucket;
+pub mod voter_clocks;
 
 pub use aligned::AlignedBuf;
 pub use buggify::buggify;
 pub use clock::{Clock, WallMillis};
 pub use disk::{Access, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space};
 pub use entropy::Entropy;
+pub use health::{Fault, FaultKind, FaultSource, Fitness, HealthBoard};
 pub use locks::{ignore_poison, lock, read_lock, write_lock};
 pub use shortage::{SHORTAGE_PAUSE, is_shortage};
 pub use task_board::{StepOutcome, TaskBoard, TaskStatus};

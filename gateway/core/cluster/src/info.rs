@@ -8,7 +8,9 @@ use cairn_objects::S3Error;
 use cairn_placement::Survival;
 use cairn_wire::metadata as wire;
 
-use super::{BuildInfo, CapacityInfo, ClockInfo, RepairInfo, capacity, codings, survival};
+use super::{
+    BuildInfo, CapacityInfo, ClockInfo, FaultInfo, RepairInfo, capacity, codings, survival,
+};
 use crate::{ClusterControl, tuning};
 
 /// The cluster.
@@ -32,6 +34,8 @@ pub struct ClusterInfo {
     pub is_unreleased: bool,
     /// What waits because of the clock, and what the operator can do.
     pub clock_notice: Option<String>,
+    /// The faulty parts that the running processes report.
+    pub faults: Vec<FaultInfo>,
     /// The result of the last metadata audit.
     pub audit: Option<AuditInfo>,
     /// The program of a server, which is a whole store in one process and has no nodes.
@@ -183,6 +187,7 @@ impl ClusterInfo {
             frozen_since: (cluster.frozen_since > 0).then_some(cluster.frozen_since),
             is_unreleased: cluster.is_unreleased,
             clock_notice: ClockInfo::new(cluster, status).notice,
+            faults: FaultInfo::all(&cluster.nodes, status),
             audit: status.mark.as_ref().map(AuditInfo::new),
             survival,
             repair: repair.map(|repair| RepairInfo::new(repair, &nodes, &disks)),

@@ -3,6 +3,7 @@
 //! ```text
 //!   info       nodes, disks and coding, with what the nodes reported last
 //!   build      which program a process runs
+//!   faults     the faulty parts that the processes report
 //!   leaving    removes disks and nodes
 //!   refusal    says why a disk or a node cannot be removed yet, and what to do
 //!   survival   what the cluster survives, and which parts are missing
@@ -22,6 +23,7 @@ mod change_log;
 mod classes;
 mod clock;
 mod codings;
+mod faults;
 mod info;
 mod leaving;
 mod refusal;
@@ -47,6 +49,7 @@ pub use change_log::{ChangeLogInfo, KeepChanges};
 pub use classes::ClassCoding;
 pub use clock::ClockInfo;
 pub use codings::{CodingChange, PlannedCoding};
+pub use faults::FaultInfo;
 pub use info::{AuditInfo, ClusterInfo, DiskInfo, Leaving, NodeInfo, ReportInfo, is_ready};
 pub use leaving::LeaveDisk;
 pub use refusal::{ClusterError, Obstacle};

@@ -259,6 +259,10 @@ fn understand(call: Call, from: u64) {
         Call::Piece(message) => drop(read_piece(message, from)),
         Call::Transfer(message) => drop(read_transfer(&message, from)),
         Call::MasterKey(message) => drop(read_leader(message.vote, from)),
-        Call::Abort(_) | Call::ReadIndex(_) | Call::Clock(_) | Call::Hashes(_) => {}
+        Call::Abort(_)
+        | Call::ReadIndex(_)
+        | Call::Clock(_)
+        | Call::SteadyClock(_)
+        | Call::Hashes(_) => {}
     }
 }

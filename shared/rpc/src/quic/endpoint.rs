@@ -7,7 +7,7 @@ use std::sync::Arc;
 use cairn_boxed::boxed;
 use cairn_model::{NodeId, limits};
 use cairn_wire::metadata::BuildName;
-use cairn_world::{Clock, Entropy};
+use cairn_world::{Clock, Entropy, HealthBoard};
 use quinn::rustls::pki_types::CertificateDer;
 use quinn::{Connection, Incoming};
 use tokio::sync::{Semaphore, watch};
@@ -39,6 +39,8 @@ pub struct LocalNode {
     pub clock: Arc<dyn Clock>,
     /// The source of jitter for backoff.
     pub entropy: Arc<dyn Entropy>,
+    /// The health of this process, which its heartbeats report.
+    pub health: Arc<HealthBoard>,
 }
 
 /// A connection after HELLO.

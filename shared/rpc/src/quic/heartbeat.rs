@@ -6,20 +6,28 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cairn_model::{NodeId, limits};
 use cairn_wire::control::{Control, Heartbeat, control::Body};
-use cairn_wire::metadata::{BuildName, DiskStatus};
+use cairn_wire::metadata::{BuildName, DiskStatus, Health, VoterTime};
 use prost::Message as _;
 
 use super::dispatch::{Abort, Handler, ServerCall};
 use super::error::Refusal;
 use super::identity::Peer;
 
-/// Receives what heartbeats say: the state of the disks of storage nodes, and the program of each process.
+/// Receives what heartbeats say: the state of the disks of storage nodes, and the program and health of each process.
 pub trait HeartbeatSink: Send + Sync + fmt::Debug {
     /// Called when `node` has reported the state of its disks.
     fn note_disks(&self, node: NodeId, disks: Vec<DiskStatus>);
 
     /// Called for each heartbeat of another process. `build` is `None` if the process runs 0.1.0 or older.
     fn note_build(&self, node: NodeId, build: Option<BuildName>);
+
+    /// Called for each heartbeat in which another process reports its health.
+    fn note_health(&self, _node: NodeId, _health: Health) {}
+
+    /// The time for the answer to a heartbeat.
+    fn time(&self) -> Option<VoterTime> {
+        None
+    }
 }
 
 /// Serves the control frames that follow HELLO.
@@ -61,6 +69,9 @@ impl Handler for HeartbeatHandler {
         let names_its_build = peer.node != self.node && beat.build.as_ref().is_none_or(is_short);
         if let Some(sink) = self.sink.as_ref().filter(|_| names_its_build) {
             sink.note_build(peer.node, beat.build);
+            if let Some(health) = beat.health {
+                sink.note_health(peer.node, crate::health::bounded(health));
+            }
         }
         let speaks_of_disks = !beat.disks.is_empty() && beat.disks.len() <= limits::DISKS_MAX;
         if let Some(sink) = self.sink.as_ref().filter(|_| speaks_of_disks) {
@@ -71,6 +82,8 @@ impl Handler for HeartbeatHandler {
             number: beat.number,
             disks: Vec::new(),
             build: None,
+            health: None,
+            clock: self.sink.as_ref().and_then(|sink| sink.time()),
         }));
         call.send(Control { body }.encode_to_vec().into()).await
     }

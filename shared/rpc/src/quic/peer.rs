@@ -16,7 +16,8 @@ use cairn_boxed::boxed;
 use cairn_model::{NodeId, limits};
 use cairn_wire::control::{Control, Heartbeat, control::Body};
 use cairn_wire::frame::FrameType;
-use cairn_wire::metadata::DiskStatus;
+use cairn_wire::metadata::{DiskStatus, Health, VoterTime};
+use cairn_world::voter_clocks::{ClockSample, TimeBasis};
 use cairn_world::{read_lock, write_lock};
 use prost::Message as _;
 use tokio::sync::{Mutex, OwnedSemaphorePermit};
@@ -27,6 +28,7 @@ use super::error::{CallError, StreamError};
 use super::frames::{Frame, FrameReader, FrameWriter};
 use super::tcp::{self, TcpConnection};
 use super::{socket, tuning};
+use crate::liveness::PING_TIMEOUT;
 
 /// A client of one node.
 #[derive(Debug)]
@@ -152,6 +154,8 @@ impl RemotePeer {
             number,
             disks,
             build: self.dialer.local.build.clone(),
+            health: self.own_health(),
+            clock: None,
         }));
         let begun = self.dialer.local.clock.monotonic();
         let question = Control { body }.encode_to_vec();
@@ -161,12 +165,38 @@ impl RemotePeer {
         let body = Control::decode(answer).ok().and_then(|answer| answer.body);
         match body {
             Some(Body::Heartbeat(beat)) if beat.number == number && beat.node == self.node.0 => {
-                Ok(self.dialer.local.clock.monotonic().saturating_sub(begun))
+                let took = self.dialer.local.clock.monotonic().saturating_sub(begun);
+                self.note_time(beat.clock, begun, took);
+                Ok(took)
             }
             _ => Err(CallError::Unknown(
                 "the answer was not a heartbeat".to_owned(),
             )),
         }
+    }
+
+    /// A command that borrows the identity of a node has no build, and must not speak for that node.
+    fn own_health(&self) -> Option<Health> {
+        let local = &self.dialer.local;
+        let describe = || crate::health::describe(&local.health, local.clock.as_ref());
+        local.build.is_some().then(describe)
+    }
+
+    /// Notes the time in the answer to a heartbeat. A slow answer does not tell when the voter read its clock.
+    fn note_time(&self, time: Option<VoterTime>, begun: Duration, took: Duration) {
+        let Some(time) = time.filter(|_| took <= PING_TIMEOUT) else {
+            return;
+        };
+        let sample = ClockSample {
+            wall: time.wall_ms,
+            at: begun + took / 2,
+            basis: if time.is_agreed {
+                TimeBasis::Agreed
+            } else {
+                TimeBasis::OwnClock
+            },
+        };
+        self.dialer.local.health.clocks.note(self.node, sample);
     }
 
     /// Begins a call over an idle TCP connection, if there is one.

@@ -77,6 +77,7 @@ impl Cluster {
             build: None,
             clock: Arc::new(RealClock::new()),
             entropy: Arc::new(OsEntropy),
+            health: Arc::default(),
         };
         let any: SocketAddr = (Ipv4Addr::LOCALHOST, 0).into();
         Endpoint::bind(any, local_node, dispatcher).unwrap()

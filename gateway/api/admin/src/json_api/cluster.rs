@@ -6,8 +6,8 @@ use axum::body::Body;
 use axum::extract::State;
 use cairn_requests::json;
 use cairn_service::cluster::{
-    AuditInfo, BuildInfo, CapacityInfo, ClusterError, ClusterInfo, DiskInfo, Leaving, NodeInfo,
-    ReportInfo, Survival,
+    AuditInfo, BuildInfo, CapacityInfo, ClusterError, ClusterInfo, DiskInfo, FaultInfo, Leaving,
+    NodeInfo, ReportInfo, Survival,
 };
 use cairn_wire::metadata::Rollback;
 use http::{Request, Response, StatusCode};
@@ -60,6 +60,7 @@ fn render(cluster: &ClusterInfo) -> Value {
         "frozen_since": cluster.frozen_since,
         "restore_unreleased": cluster.is_unreleased,
         "clock_notice": cluster.clock_notice,
+        "faults": cluster.faults.iter().map(render_fault).collect::<Vec<_>>(),
         "mark": cluster.audit.as_ref().map(render_audit),
         "server_build": cluster.server_build.as_ref().map(render_build),
         "nodes": cluster.nodes.iter().map(render_node).collect::<Vec<_>>(),
@@ -67,6 +68,18 @@ fn render(cluster: &ClusterInfo) -> Value {
         "survival": cluster.survival.as_ref().map(render_survival),
         "repair": cluster.repair.as_ref().map(repair::render),
         "capacity": cluster.capacity.as_ref().map(render_capacity),
+    })
+}
+
+fn render_fault(fault: &FaultInfo) -> Value {
+    json!({
+        "node": format!("{:016x}", fault.node),
+        "address": fault.address,
+        "kind": fault.kind,
+        "part": fault.part,
+        "problem": fault.problem,
+        "remedy": fault.remedy,
+        "warning": fault.warning,
     })
 }
 

@@ -94,8 +94,7 @@ async fn refuses_a_heartbeat_in_anothers_name() {
     let body = Some(Body::Heartbeat(Heartbeat {
         node: 1,
         number: 1,
-        disks: Vec::new(),
-        build: None,
+        ..Heartbeat::default()
     }));
     let false_words = Control { body }.encode_to_vec();
     for request in [

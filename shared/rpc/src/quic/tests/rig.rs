@@ -54,6 +54,7 @@ impl Cluster {
             build: None,
             clock: Arc::new(RealClock::new()),
             entropy: Arc::new(OsEntropy),
+            health: Arc::default(),
         }
     }
 

@@ -1,0 +1,106 @@
+//! The faulty parts that the processes have reported, each with its machine.
+
+use cairn_wire::metadata as wire;
+
+/// A part of a process that does not work as it should. The texts come from that process.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FaultInfo {
+    /// The process.
+    pub node: u64,
+    /// Its address. It is empty for a gateway and for a single server.
+    pub address: String,
+    /// `clock`, `resource`, `metadata-disk`, `shard-disk` or `link`. Later releases may report other kinds.
+    pub kind: String,
+    /// The directory, the peer or the resource.
+    pub part: String,
+    /// What was observed, and what it means for the data.
+    pub problem: String,
+    /// What the operator can do.
+    pub remedy: String,
+    /// All of this in a line that names the machine.
+    pub warning: String,
+}
+
+impl FaultInfo {
+    /// Lists the faults in a status. `members` is empty for a single server.
+    pub(super) fn all(members: &[wire::Node], status: &wire::StatusAnswer) -> Vec<Self> {
+        let mut all = Vec::new();
+        for process in &status.health {
+            let member = members.iter().find(|member| member.node == process.node);
+            let faults = process.health.iter().flat_map(|health| &health.faults);
+            all.extend(faults.map(|fault| Self::new(process.node, member, fault)));
+        }
+        all.sort_by(|one, other| (&one.address, one.node).cmp(&(&other.address, other.node)));
+        all
+    }
+
+    fn new(node: u64, member: Option<&wire::Node>, fault: &wire::Fault) -> Self {
+        let machine = match member {
+            None => String::new(),
+            Some(member) if member.address.is_empty() => format!("node {node:016x}: "),
+            Some(member) => format!("{}: ", member.address),
+        };
+        let subject = match fault.kind.as_str() {
+            "clock" | "resource" => fault.part.clone(),
+            "link" => format!("link to {}", fault.part),
+            kind => format!("{} {}", kind.replace('-', " "), fault.part),
+        };
+        let address = member.map(|member| member.address.clone());
+        Self {
+            node,
+            address: address.unwrap_or_default(),
+            kind: fault.kind.clone(),
+            part: fault.part.clone(),
+            problem: fault.problem.clone(),
+            remedy: fault.remedy.clone(),
+            warning: format!("{machine}{subject}: {}. {}", fault.problem, fault.remedy),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn warning(address: Option<&str>, kind: &str, part: &str) -> String {
+        let member = address.map(|address| wire::Node {
+            node: 7,
+            address: address.to_owned(),
+            ..Default::default()
+        });
+        let fault = wire::Fault {
+            kind: kind.to_owned(),
+            part: part.to_owned(),
+            problem: "it hangs".to_owned(),
+            remedy: "Check it".to_owned(),
+        };
+        let status = wire::StatusAnswer {
+            health: vec![wire::NodeHealth {
+                node: 7,
+                silent_ms: 0,
+                health: Some(wire::Health {
+                    faults: vec![fault],
+                    ..Default::default()
+                }),
+            }],
+            ..Default::default()
+        };
+        FaultInfo::all(member.as_slice(), &status).remove(0).warning
+    }
+
+    #[test]
+    fn a_warning_names_the_machine_the_part_and_the_remedy() {
+        assert_eq!(
+            warning(Some("m2:9100"), "shard-disk", "/mnt/d3"),
+            "m2:9100: shard disk /mnt/d3: it hangs. Check it"
+        );
+        assert_eq!(
+            warning(Some(""), "link", "m1:9100"),
+            "node 0000000000000007: link to m1:9100: it hangs. Check it"
+        );
+        assert_eq!(
+            warning(None, "resource", "file descriptors"),
+            "file descriptors: it hangs. Check it"
+        );
+    }
+}

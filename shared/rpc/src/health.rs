@@ -1,0 +1,81 @@
+//! The health of a process as a message.
+
+use cairn_model::limits;
+use cairn_wire::metadata as wire;
+use cairn_world::{Clock, Fault, Fitness, HealthBoard};
+
+/// Describes the health of this process. `system` is its system clock.
+#[must_use]
+pub fn describe(board: &HealthBoard, system: &dyn Clock) -> wire::Health {
+    let fitness = match board.fitness() {
+        Fitness::Unknown => wire::Fitness::Unknown,
+        Fitness::Unable => wire::Fitness::Unable,
+        Fitness::ReadsSome => wire::Fitness::ReadsSome,
+        Fitness::ReadsAll => wire::Fitness::ReadsAll,
+        Fitness::Full => wire::Fitness::Full,
+        Fitness::Stopped => wire::Fitness::Stopped,
+    };
+    let faults = board.recent_faults(system.monotonic());
+    wire::Health {
+        faults: faults.into_iter().map(message).collect(),
+        fitness: fitness.into(),
+        clock_ahead_ms: board.clocks.offset(system).map(|offset| offset.ahead_ms),
+    }
+}
+
+/// Converts a fault of this process.
+#[must_use]
+pub fn message(fault: Fault) -> wire::Fault {
+    let mut message = wire::Fault {
+        kind: fault.kind.name().to_owned(),
+        part: fault.part,
+        problem: fault.problem,
+        remedy: fault.remedy,
+    };
+    shorten(&mut message);
+    message
+}
+
+/// Cuts what a peer has said about its health down to the limits.
+pub(crate) fn bounded(mut health: wire::Health) -> wire::Health {
+    health.faults.truncate(limits::FAULTS_PER_PROCESS_MAX);
+    health.faults.shrink_to_fit();
+    health.faults.iter_mut().for_each(shorten);
+    health
+}
+
+fn shorten(fault: &mut wire::Fault) {
+    for (text, len_max) in [
+        (&mut fault.kind, limits::FAULT_PART_LEN_MAX),
+        (&mut fault.part, limits::FAULT_PART_LEN_MAX),
+        (&mut fault.problem, limits::FAULT_TEXT_LEN_MAX),
+        (&mut fault.remedy, limits::FAULT_TEXT_LEN_MAX),
+    ] {
+        text.truncate(text.floor_char_boundary(len_max));
+        text.shrink_to_fit();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_peer_says_is_limited_and_cut_between_characters() {
+        let long = "€".repeat(limits::FAULT_TEXT_LEN_MAX);
+        let fault = wire::Fault {
+            kind: long.clone(),
+            part: long.clone(),
+            problem: long.clone(),
+            remedy: long,
+        };
+        let health = bounded(wire::Health {
+            faults: vec![fault; 100],
+            ..wire::Health::default()
+        });
+        assert_eq!(health.faults.len(), limits::FAULTS_PER_PROCESS_MAX);
+        let fault = &health.faults[0];
+        assert_eq!(fault.part, "€".repeat(limits::FAULT_PART_LEN_MAX / 3));
+        assert_eq!(fault.remedy, "€".repeat(limits::FAULT_TEXT_LEN_MAX / 3));
+    }
+}
