@@ -208,7 +208,6 @@ impl Gateway {
             audit: OnceLock::new(),
             recorder: OnceLock::new(),
             members: OnceLock::new(),
-            health: OnceLock::new(),
             console: OnceLock::new(),
             readiness: crate::health::RecentChecks::default(),
             settings,
@@ -237,7 +236,7 @@ impl Gateway {
 
     /// Connects the health checks with the health of the process. A gateway has one board, so a second call has no effect.
     pub fn watch_health(&self, board: Arc<HealthBoard>) {
-        self.inner.health.get_or_init(|| board);
+        self.inner.service.health.get_or_init(|| board);
     }
 
     /// Gives the gateway its port for other sites. It must come before [`Gateway::keep`].

@@ -82,7 +82,7 @@ struct LeaderReport {
 
 impl AppState {
     fn has_own_faults(&self) -> bool {
-        let board = self.health.get();
+        let board = self.service.health.get();
         board.is_some_and(|board| !board.faults().is_empty())
     }
 }

@@ -17,7 +17,7 @@ use cairn_s3::Hosts;
 use cairn_s3::website::Sites;
 use cairn_service::Service;
 use cairn_telemetry::RequestIds;
-use cairn_world::{Clock, HealthBoard};
+use cairn_world::Clock;
 
 use crate::access_log::AccessLogs;
 use crate::audit::Audit;
@@ -69,8 +69,6 @@ pub(crate) struct AppState {
     pub(crate) recorder: OnceLock<Arc<Recorder>>,
     /// The members of the cluster, if the process watches them.
     pub(crate) members: OnceLock<Arc<dyn MemberWatch>>,
-    /// The health of the process, if it reports any.
-    pub(crate) health: OnceLock<Arc<HealthBoard>>,
     /// When the gateway was created, on the monotonic clock.
     pub(crate) begun: Duration,
     /// The web console, if there is one.

@@ -75,7 +75,7 @@ pub mod uploads;
 pub mod usage;
 pub mod version_scan;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use cairn_cluster::ClusterControl;
 use cairn_data::documents::DocumentStore;
@@ -92,7 +92,7 @@ use cairn_objects::digest::EtagKind;
 use cairn_rpc::{MetadataService, ShardRoutes};
 use cairn_telemetry::{Counter, Registry, catalog};
 use cairn_wire::metadata as wire;
-use cairn_world::{Clock, Entropy, TaskBoard};
+use cairn_world::{Clock, Entropy, HealthBoard, TaskBoard};
 
 pub use access::BucketAccess;
 pub use cairn_cluster as cluster;
@@ -126,6 +126,8 @@ pub struct Service {
     pub clock: Arc<dyn Clock>,
     /// The status of the background tasks of this gateway.
     pub tasks: TaskBoard,
+    /// The health of the process, if it reports any.
+    pub health: OnceLock<Arc<HealthBoard>>,
     /// The counters of object bytes.
     traffic: Traffic,
     /// The keys that encrypt objects.
@@ -233,6 +235,7 @@ impl Service {
             identities,
             shares: Shares::new(parts.memory.documents),
             tasks: TaskBoard::new(Arc::clone(&clock)),
+            health: OnceLock::new(),
             traffic: Traffic::new(registry),
             keys: KnownKeys::default(),
             vault: parts.vault,

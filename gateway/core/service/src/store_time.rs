@@ -26,7 +26,16 @@ impl Service {
 
     async fn is_store_behind(&self) -> Result<bool, S3Error> {
         let time_ms = self.metadata_time().await?;
-        Ok(self.clock.wall().saturating_sub(time_ms) > CLOCK_JUMP_MAX_MS)
+        Ok(self.latest_wall().saturating_sub(time_ms) > CLOCK_JUMP_MAX_MS)
+    }
+
+    /// The later of this gateway's time and the voters' time. The leader dates objects by its own clock, however right
+    /// the clock of the gateway is.
+    fn latest_wall(&self) -> u64 {
+        let board = self.health.get();
+        let offset = board.and_then(|board| board.clocks.offset(self.clock.as_ref()));
+        let behind_ms = offset.map_or(0, |offset| offset.ahead_ms.min(0).unsigned_abs());
+        self.clock.wall().saturating_add(behind_ms)
     }
 
     /// Fails while the clock has made a jump that the store has not followed. Call it only when there is something to
@@ -48,5 +57,30 @@ impl Service {
             return Err(S3Error::because(Code::ServiceUnavailable, message));
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cairn_model::NodeId;
+    use cairn_world::voter_clocks::{ClockSample, TimeBasis};
+
+    use super::*;
+    use crate::testing::TestGateway;
+
+    #[tokio::test]
+    async fn a_gateway_with_a_right_clock_notices_that_the_voters_are_ahead_of_the_store() {
+        let TestGateway { service, .. } = TestGateway::new();
+        let wall = service.clock.wall();
+        let board = service.health.get_or_init(Default::default);
+        assert_eq!(service.latest_wall(), wall);
+        let sample = ClockSample {
+            wall: wall.max(service.metadata_time().await.unwrap()) + 2 * CLOCK_JUMP_MAX_MS,
+            at: service.clock.monotonic(),
+            basis: TimeBasis::OwnClock,
+        };
+        board.clocks.note(NodeId(1), sample);
+        assert_eq!(service.latest_wall(), sample.wall);
+        assert!(service.is_store_behind().await.unwrap());
     }
 }
