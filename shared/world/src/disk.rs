@@ -179,6 +179,15 @@ pub trait DiskFile: Send + Sync + std::fmt::Debug {
         Ok(())
     }
 
+    /// Drops the cached copies of the file's pages, so that later reads show what the device has. After a failed sync,
+    /// the page cache can keep bytes that were never written, and that no later sync will write.
+    ///
+    /// # Errors
+    /// An error of the file system.
+    fn forget_cached(&self) -> io::Result<()> {
+        Ok(())
+    }
+
     /// The length in bytes.
     ///
     /// # Errors

@@ -7,7 +7,7 @@ use crate::clock::Clock as _;
 use crate::disk::{Access, Capabilities, DiskFile};
 use crate::real::clock::RealClock;
 use crate::{alignment, read_lock, write_lock};
-use rustix::fs::FallocateFlags;
+use rustix::fs::{Advice, FallocateFlags};
 use rustix::io::{Errno, ReadWriteFlags};
 use std::fs::File;
 use std::io;
@@ -173,6 +173,13 @@ impl DiskFile for RealFile {
             rustix::fs::fdatasync(cached)?;
             Ok(clock.monotonic())
         })
+    }
+
+    fn forget_cached(&self) -> io::Result<()> {
+        match rustix::fs::fadvise(self.cached(), 0, None, Advice::DontNeed) {
+            Ok(()) | Err(Errno::NOSYS | Errno::OPNOTSUPP) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
     }
 
     fn len(&self) -> io::Result<u64> {

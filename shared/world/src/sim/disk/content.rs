@@ -150,6 +150,16 @@ impl Content {
         self.doubtful.lens.extend(doubt.lens);
     }
 
+    /// Loses the writes that failed syncs should have covered, so that these sectors show their durable state.
+    pub(super) fn forget_doubtful(&mut self) {
+        let beyond = self.doubtful.sectors.split_off(&(self.now.len / SECTOR));
+        for sector in std::mem::replace(&mut self.doubtful.sectors, beyond).into_keys() {
+            self.now.put_sector(sector, &self.platter.sector(sector));
+            self.blocks
+                .insert(pages_of(&(sector * SECTOR..(sector + 1) * SECTOR)));
+        }
+    }
+
     /// Changes stored bytes, like corruption on the device.
     pub(super) fn rot(&mut self, offset: u64, change: impl Fn(usize, u8) -> u8, len: u64) {
         for (page, within, place) in pieces(offset..offset + len, PAGE) {

@@ -102,6 +102,12 @@ impl DiskFile for SimFile {
         state.sync(self.file, &self.name, power)
     }
 
+    fn forget_cached(&self) -> io::Result<()> {
+        let mut state = self.state();
+        state.look()?;
+        state.change(self.file, |content| content.forget_doubtful())
+    }
+
     fn len(&self) -> io::Result<u64> {
         let state = self.state();
         state.look()?;

@@ -235,3 +235,16 @@ fn clones_are_the_same_disk_on_every_thread() {
     });
     assert_eq!(disk.list("").unwrap().len(), 4);
 }
+
+#[test]
+fn without_its_cache_a_file_shows_that_a_failed_sync_has_lost_a_write() {
+    let disk = SimDisk::new(1);
+    let file = durable(&disk, "file", &[1; 1_024]);
+    file.write_at(&[2; 512], 0).unwrap();
+    disk.inject(Fault::new(FaultOn::Sync));
+    assert!(is_eio(file.sync()));
+    file.write_at(&[3; 512], 512).unwrap();
+    assert_eq!(disk.peek("file", 511, 2).unwrap(), [2, 3]);
+    file.forget_cached().unwrap();
+    assert_eq!(disk.peek("file", 511, 2).unwrap(), [1, 3]);
+}
