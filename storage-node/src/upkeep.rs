@@ -171,6 +171,7 @@ pub fn status(storage: &StorageNode) -> Vec<DiskStatus> {
                 .get(&report.disk)
                 .map_or(DiskKind::Unknown, |kind| *kind)
                 .into(),
+            ..DiskStatus::default()
         }
     });
     let unopened = storage.disks().into_iter().filter_map(|status| {

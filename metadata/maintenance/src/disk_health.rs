@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cairn_model::{DiskId, limits};
-use cairn_wire::metadata::{Disk, DiskStatus};
+use cairn_wire::metadata::{Disk, DiskCondition, DiskStatus};
 
 use crate::placement::disk_id;
 
@@ -21,7 +21,8 @@ pub enum DiskHealth {
     },
     /// Its node has not had the time to report to this replica, which has waited this long.
     Unheard(Duration),
-    /// Its node does not report, or has started without it. It last worked this long ago.
+    /// Its node does not report, has started without it, or reports that it hangs or is slow. It last worked this long
+    /// ago.
     Silent(Duration),
     /// Its node reports that it does not work. It last did this long ago.
     Failed(Duration),
@@ -46,6 +47,7 @@ struct Seen {
     ready_at: Duration,
     reported_at: Option<Duration>,
     is_ready: bool,
+    condition: DiskCondition,
     free: Option<u64>,
 }
 
@@ -55,6 +57,7 @@ impl Seen {
             ready_at: since,
             reported_at: None,
             is_ready: false,
+            condition: DiskCondition::Normal,
             free: None,
         }
     }
@@ -88,6 +91,7 @@ impl HeardDisks {
             let seen = self.seen.entry(disk).or_insert(Seen::waited_for(now));
             seen.reported_at = Some(now);
             seen.is_ready = status.ready;
+            seen.condition = status.condition();
             seen.free = (status.usable != 0).then(|| status.usable.saturating_sub(status.used));
             if status.ready {
                 seen.ready_at = now;
@@ -118,6 +122,9 @@ impl HeardDisks {
                 DiskHealth::Unheard(away)
             } else if seen.is_ready {
                 DiskHealth::Ready { free: seen.free }
+            } else if seen.condition == DiskCondition::Unresponsive {
+                // A stall often passes, so the disk is not drained at once.
+                DiskHealth::Silent(away)
             } else {
                 DiskHealth::Failed(away)
             };
@@ -172,6 +179,19 @@ mod tests {
         report(&mut heard, false, 150);
         let failed = DiskHealth::Failed(secs(20));
         assert_eq!(health(&mut heard, Some(150), 151), failed);
+    }
+
+    #[test]
+    fn a_disk_that_hangs_is_away_like_a_silent_one() {
+        let mut heard = HeardDisks::new(secs(0));
+        report(&mut heard, true, 5);
+        let hung = DiskStatus {
+            disk: DISK.0.to_vec().into(),
+            condition: DiskCondition::Unresponsive.into(),
+            ..DiskStatus::default()
+        };
+        heard.note(&[hung], secs(7));
+        assert_eq!(health(&mut heard, Some(7), 8), DiskHealth::Silent(secs(3)));
     }
 
     #[test]

@@ -59,7 +59,7 @@ pub enum UnusableReason {
     Reserved,
     /// Its disks leave the cluster.
     Leaving,
-    /// Its disks have failed or are silent.
+    /// Its disks have failed, are silent, or are full of other files.
     Away,
     /// There are too few failure domains for the shards of a chunk.
     TooFewDomains,
@@ -179,7 +179,9 @@ fn explain(reason: UnusableReason, table: TableShape, large: &[String]) -> Strin
             "the reserve (--keep-free), metadata and other files".to_owned()
         }
         UnusableReason::Leaving => "disks that leave or are lost".to_owned(),
-        UnusableReason::Away => "disks that have failed or are silent".to_owned(),
+        UnusableReason::Away => {
+            "disks that have failed, are silent, or are full of other files".to_owned()
+        }
         UnusableReason::TooFewDomains => format!(
             "{coding} needs {} failure domains",
             (shards as u64).div_ceil(per_domain.max(1))

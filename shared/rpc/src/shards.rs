@@ -123,7 +123,11 @@ pub enum ShardError {
     /// The disk has no space for client writes. Use other disks.
     #[error("the disk is full")]
     Full,
-    /// The disk has failed and accepts no writes until the node is restarted.
+    /// Like `Full`, but other files have taken even the reserve. This is a fault of one disk, and no sign that the store
+    /// is full.
+    #[error("other files have filled the disk")]
+    Filled,
+    /// The disk has failed and accepts no writes until the node has opened it again.
     #[error("the disk has failed: {0}")]
     Failed(String),
     /// The node cannot be reached or did not answer in time.
@@ -140,7 +144,7 @@ pub trait ShardService: Send + Sync + std::fmt::Debug {
     /// Reserves space for a shard. Nothing is stored before [`ShardUpload::finish`].
     ///
     /// # Errors
-    /// `Full`, `Failed`, `NotMine`, `StaleEpoch`, `Unavailable`, `Refused`.
+    /// `Full`, `Filled`, `Failed`, `NotMine`, `StaleEpoch`, `Unavailable`, `Refused`.
     async fn prepare(&self, header: ShardHeader) -> Result<Box<dyn ShardUpload>, ShardError>;
 
     /// Reads cells. Each of them is verified before it is returned.

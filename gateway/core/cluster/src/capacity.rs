@@ -63,7 +63,7 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
         .disks
         .iter()
         .filter(|disk| cluster.admits(rule, &disk.id));
-    let disks: Vec<DiskSpace> = disks.map(space).collect();
+    let disks: Vec<(DiskSpace, bool)> = disks.map(|disk| (space(disk), is_filled(disk))).collect();
     let planned = info
         .repair
         .as_ref()
@@ -78,7 +78,7 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
         None => true,
         Some(report) => disk.is_ready == Some(true) && report.usable.is_none(),
     };
-    let mut room = StoreCapacity::new(&disks, table);
+    let mut room = StoreCapacity::new(&around_filled(disks, table), table);
     if info
         .repair
         .as_ref()
@@ -90,6 +90,35 @@ pub(super) fn of(info: &ClusterInfo, cluster: &wire::ClusterAnswer) -> Option<Ca
         room,
         is_estimate: info.disks.iter().any(is_unmeasured),
     })
+}
+
+fn is_filled(disk: &DiskInfo) -> bool {
+    let condition = disk.report.as_ref().map(|report| report.condition);
+    condition == Some(wire::DiskCondition::Filled)
+}
+
+/// Counts the disks that other files have filled as away, if uploads go on without them. Otherwise such a disk would make
+/// the whole store look full.
+fn around_filled(disks: Vec<(DiskSpace, bool)>, table: TableShape) -> Vec<DiskSpace> {
+    let mut domains: BTreeMap<&str, u64> = BTreeMap::new();
+    for (disk, is_filled) in &disks {
+        if disk.state == DiskUse::Serving && !is_filled {
+            *domains.entry(&disk.domain).or_default() += 1;
+        }
+    }
+    let shards = domains.values().map(|disks| table.per_domain.min(*disks));
+    let needed = match table.per_domain {
+        1 => table.coding.ack_shards(),
+        _ => table.coding.data() + 1,
+    };
+    let goes_on = shards.sum::<u64>() >= needed as u64;
+    let counted = |(mut disk, is_filled): (DiskSpace, bool)| {
+        if is_filled && goes_on && disk.state == DiskUse::Serving {
+            disk.state = DiskUse::Away;
+        }
+        disk
+    };
+    disks.into_iter().map(counted).collect()
 }
 
 /// Fills in the room of a disk whose file system has `sharers` directories of its node.
@@ -139,6 +168,32 @@ mod tests {
         assert_eq!((found.room.objects, found.room.free), (1_600, 1_000));
         assert_eq!(found.room.unusable[0].bytes, 800);
         assert!(!found.is_estimate);
+    }
+
+    #[test]
+    fn disks_that_other_files_have_filled_leave_the_room_of_the_others_while_uploads_go_on() {
+        let table = TableShape {
+            coding: cairn_model::Coding::new(2, 2).unwrap(),
+            per_domain: 1,
+            partitions: 1,
+            is_moving: false,
+        };
+        for (filled, free) in [(0, 1_000), (1, 1_000), (2, 0)] {
+            let disk = |number: u64| {
+                let room = if number < filled { 0 } else { 500 };
+                let space = DiskSpace {
+                    domain: number.to_string(),
+                    state: DiskUse::Serving,
+                    total: 1_000,
+                    usable: 300 + room,
+                    free: room,
+                    slots: 1,
+                };
+                (space, number < filled)
+            };
+            let disks = around_filled((0..4).map(disk).collect(), table);
+            assert_eq!(StoreCapacity::new(&disks, table).free, free, "{filled}");
+        }
     }
 
     #[test]

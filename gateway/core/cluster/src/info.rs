@@ -135,6 +135,8 @@ pub struct ReportInfo {
     pub directory: String,
     /// Why it is not ready.
     pub detail: String,
+    /// Whether it hangs, or other files have filled it.
+    pub condition: wire::DiskCondition,
 }
 
 impl ClusterControl<'_> {
@@ -268,6 +270,7 @@ impl DiskInfo {
                 used: report.used,
                 directory: report.directory.clone(),
                 detail: report.detail.clone(),
+                condition: report.condition(),
             }),
         }
     }

@@ -352,7 +352,7 @@ impl Lane {
     fn fail(&mut self, path: &DataPath, error: &ShardError, begun: Duration) {
         tracing::warn!(disk = %self.disk, %error, "a disk failed and was left out of an upload");
         path.nodes.failed(self.disk, Failure::of(error), begun);
-        self.is_full = matches!(error, ShardError::Full);
+        self.is_full = Failure::of(error).is_full();
         self.upload = None;
     }
 }

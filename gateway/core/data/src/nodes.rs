@@ -26,6 +26,8 @@ pub(crate) enum Failure {
     Late,
     /// The disk is full. Only writes avoid it.
     Full,
+    /// Other files have filled the disk.
+    Filled,
     /// The disk accepts no writes but can still be read. Only writes avoid it.
     Unwritable,
     /// The disk could not be reached or did not answer. The failure is forgotten when its node is back.
@@ -39,9 +41,15 @@ impl Failure {
     pub(crate) fn of(error: &ShardError) -> Self {
         match error {
             ShardError::Full => Self::Full,
+            ShardError::Filled => Self::Filled,
             ShardError::Unavailable(_) => Self::Unreachable,
             _ => Self::Broken,
         }
+    }
+
+    /// Whether the disk lacks space, and works otherwise.
+    pub(crate) fn is_full(self) -> bool {
+        matches!(self, Self::Full | Self::Filled)
     }
 }
 
@@ -128,7 +136,7 @@ impl Nodes {
         let down = self.down();
         let fails = |disk: &DiskId| {
             let down = down.get(disk);
-            down.is_some_and(|down| down.failure > Failure::Full && self.counts(*disk, down))
+            down.is_some_and(|down| down.failure > Failure::Filled && self.counts(*disk, down))
         };
         let is_missing = |disk: &DiskId| !self.routes.is_reachable(*disk) || fails(disk);
         self.routes.disks().into_iter().filter(is_missing).collect()
@@ -136,7 +144,7 @@ impl Nodes {
 
     /// Returns whether the disk had no room for a recent write.
     pub fn was_full(&self, disk: DiskId) -> bool {
-        let is_full = |down: &Down| down.failure == Failure::Full && self.counts(disk, down);
+        let is_full = |down: &Down| down.failure.is_full() && self.counts(disk, down);
         self.down().get(&disk).is_some_and(is_full)
     }
 
@@ -144,7 +152,7 @@ impl Nodes {
     pub(crate) fn has_full_disk(&self) -> bool {
         let down = self.down();
         let mut disks = down.iter();
-        disks.any(|(disk, down)| down.failure == Failure::Full && self.counts(*disk, down))
+        disks.any(|(disk, down)| down.failure.is_full() && self.counts(*disk, down))
     }
 
     /// Returns whether the node of the disk answers.
@@ -152,11 +160,13 @@ impl Nodes {
         self.routes.is_reachable(disk)
     }
 
-    /// Returns whether the disk does not answer writes. One that is late, full or broken does.
+    /// Returns whether a fault keeps the disk from taking writes, so that it counts like a disk whose node does not answer.
+    /// A disk that is late or full of shards has no such fault.
     pub(crate) fn is_silent(&self, disk: DiskId) -> bool {
-        let is_silent = |down: &Down| {
-            matches!(down.failure, Failure::Unreachable | Failure::Unwritable)
-                && !self.is_over(disk, down)
+        let is_silent = |down: &Down| match down.failure {
+            Failure::Late | Failure::Full => false,
+            Failure::Filled | Failure::Broken => down.is_write,
+            Failure::Unwritable | Failure::Unreachable => !self.is_over(disk, down),
         };
         !self.routes.is_reachable(disk) || self.down().get(&disk).is_some_and(is_silent)
     }
@@ -249,10 +259,7 @@ impl Nodes {
     /// can still reserve room.
     pub(crate) fn reserved_room(&self, disk: DiskId) {
         let mut all = self.down();
-        if all
-            .get(&disk)
-            .is_some_and(|down| down.failure == Failure::Full)
-        {
+        if all.get(&disk).is_some_and(|down| down.failure.is_full()) {
             all.remove(&disk);
         }
     }

@@ -122,7 +122,7 @@ impl Sealing<'_> {
                 tracing::warn!(%disk, shard, %error, "a shard could not be sealed");
                 Some(match Failure::of(&error) {
                     // The disk had reserved room for this shard, so being full now is a failure of the disk.
-                    Failure::Full => Failure::Broken,
+                    Failure::Full | Failure::Filled => Failure::Broken,
                     failure => failure,
                 })
             }

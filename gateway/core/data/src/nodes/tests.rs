@@ -213,6 +213,23 @@ fn a_broken_disk_stays_avoided_when_its_node_is_back() {
 }
 
 #[test]
+fn a_disk_with_a_fault_counts_like_a_dead_one_and_one_that_is_full_of_shards_does_not() {
+    for (failure, is_silent) in [
+        (Failure::Late, false),
+        (Failure::Full, false),
+        (Failure::Filled, true),
+        (Failure::Broken, true),
+    ] {
+        let (scene, disk) = (Scene::new(), FakeDisks::id(0));
+        scene.nodes.failed(disk, failure, Duration::ZERO);
+        assert_eq!(scene.nodes.is_silent(disk), is_silent, "{failure:?}");
+        assert_eq!(scene.nodes.was_full(disk), failure.is_full());
+        scene.nodes.sealed_in_time(disk);
+        assert!(!scene.nodes.is_silent(disk));
+    }
+}
+
+#[test]
 fn errors_say_whether_the_node_or_the_disk_is_at_fault() {
     let why = || "why".to_owned();
     assert_eq!(Failure::of(&ShardError::Full), Failure::Full);

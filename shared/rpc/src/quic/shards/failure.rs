@@ -12,6 +12,8 @@ pub(super) fn to_wire(error: ShardError) -> Failure {
         ShardError::Missing => (Cause::Missing, 0, String::new()),
         ShardError::Corrupt(why) => (Cause::Corrupt, 0, why),
         ShardError::Full => (Cause::Full, 0, String::new()),
+        // An older gateway ignores the detail, and still knows that the disk is full.
+        ShardError::Filled => (Cause::Full, 0, "other files".to_owned()),
         ShardError::Failed(why) => (Cause::Failed, 0, why),
         ShardError::Unavailable(why) => (Cause::Unavailable, 0, why),
         ShardError::Refused(why) => (Cause::Refused, 0, why.to_owned()),
@@ -33,7 +35,8 @@ pub(super) fn from_wire(failure: Failure) -> ShardError {
         Cause::NotMine => ShardError::NotMine,
         Cause::Missing => ShardError::Missing,
         Cause::Corrupt => ShardError::Corrupt(failure.detail),
-        Cause::Full => ShardError::Full,
+        Cause::Full if failure.detail.is_empty() => ShardError::Full,
+        Cause::Full => ShardError::Filled,
         Cause::Failed => ShardError::Failed(failure.detail),
         Cause::Unavailable => ShardError::Unavailable(failure.detail),
         Cause::Refused => {
@@ -67,6 +70,7 @@ mod tests {
             ShardError::Missing,
             ShardError::Corrupt("cell 3".to_owned()),
             ShardError::Full,
+            ShardError::Filled,
             ShardError::Failed("EIO".to_owned()),
             ShardError::Unavailable("closing".to_owned()),
         ] {
