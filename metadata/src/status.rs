@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cairn_model::{DiskId, limits};
-use cairn_wire::metadata::{Disk, DiskKind, DiskStatus, NodeStatus, StatusAnswer};
+use cairn_wire::metadata::{Disk, DiskCondition, DiskKind, DiskStatus, NodeStatus, StatusAnswer};
 use cairn_world::lock;
 
 use crate::raft::{Member, Members};
@@ -152,12 +152,17 @@ impl Reports {
 fn add_unreported(nodes: &mut Vec<NodeStatus>, disks: &[Disk], waited: Duration) {
     let all = nodes.iter().flat_map(|node| &node.disks);
     let reported: BTreeSet<Bytes> = all.map(|status| status.disk.clone()).collect();
-    for disk in disks.iter().filter(|disk| !reported.contains(&disk.disk)) {
-        let status = DiskStatus {
+    let unreported = disks.iter().filter(|disk| !reported.contains(&disk.disk));
+    for disk in unreported.clone() {
+        let mut status = DiskStatus {
             disk: disk.disk.clone(),
             detail: "no node reports this disk".to_owned(),
             ..DiskStatus::default()
         };
+        if let Some(node) = nodes.iter().find(|node| node.node == disk.node) {
+            let of_node = unreported.clone().filter(|other| other.node == disk.node);
+            locate(&mut status, node, of_node.count());
+        }
         match nodes.iter_mut().find(|node| node.node == disk.node) {
             Some(node) => node.disks.push(status),
             None if waited >= GRACE => nodes.push(NodeStatus {
@@ -166,6 +171,27 @@ fn add_unreported(nodes: &mut Vec<NodeStatus>, disks: &[Disk], waited: Duration)
                 disks: vec![status],
             }),
             None => {}
+        }
+    }
+}
+
+/// Adds the directory to the status of one of the `unreported` disks of a node. The node reports the directories that it
+/// has left out, but cannot know which disk is in which.
+fn locate(status: &mut DiskStatus, node: &NodeStatus, unreported: usize) {
+    let is_left_out =
+        |row: &&DiskStatus| row.disk.is_empty() && row.condition() == DiskCondition::LeftOut;
+    let left_out: Vec<&DiskStatus> = node.disks.iter().filter(is_left_out).collect();
+    match left_out.as_slice() {
+        [] => {}
+        [only] if unreported == 1 => {
+            *status = DiskStatus {
+                disk: status.disk.clone(),
+                ..(*only).clone()
+            };
+        }
+        several => {
+            let directories: Vec<&str> = several.iter().map(|row| row.directory.as_str()).collect();
+            status.detail += &format!("; its node has left out {}", directories.join(", "));
         }
     }
 }
@@ -220,6 +246,25 @@ mod tests {
         }
         let nodes = answer(&reports, REPORT_KEPT.as_secs()).nodes;
         assert_eq!(nodes.len(), limits::NODES_MAX);
+    }
+
+    #[test]
+    fn a_disk_gets_the_directory_that_its_node_has_left_out_unless_that_is_ambiguous() {
+        let left_out = DiskStatus {
+            directory: "/d4".to_owned(),
+            detail: "it does not respond".to_owned(),
+            condition: DiskCondition::LeftOut.into(),
+            ..DiskStatus::default()
+        };
+        let node = NodeStatus {
+            disks: vec![left_out.clone()],
+            ..NodeStatus::default()
+        };
+        let (mut only, mut one_of_two) = (DiskStatus::default(), DiskStatus::default());
+        locate(&mut only, &node, 1);
+        assert_eq!(only, left_out);
+        locate(&mut one_of_two, &node, 2);
+        assert!(one_of_two.directory.is_empty() && one_of_two.detail.ends_with("left out /d4"));
     }
 
     #[test]

@@ -22,8 +22,7 @@ pub(super) fn of(
     let places = DiskPlaces::new(nodes);
     let is_server = places.is_server;
     let part = Part::named(&class.domain, is_server);
-    let has_failed = |disk: &&DiskInfo| disk.is_ready == Some(false) && places.of(disk).is_some();
-    let failed_directories = disks.iter().filter(has_failed).count();
+    let failed_directories = failed_since_start(&places, disks);
     let rollbacks = rollbacks(&places, disks);
     let has_data = |disk: &&DiskInfo| disk.leaving.is_none() || disk.partitions > 0;
     let disks: Vec<&DiskInfo> = disks.iter().filter(has_data).collect();
@@ -77,6 +76,17 @@ pub(super) fn of(
         shared: places.shared(&disks),
         voters: (!is_server).then(|| voters(nodes, &missing, status)),
     })
+}
+
+/// The number of directories that have failed while their process ran.
+fn failed_since_start(places: &DiskPlaces<'_>, disks: &[DiskInfo]) -> usize {
+    let has_failed = |disk: &&DiskInfo| {
+        let condition = disk.report.as_ref().map(|report| report.condition);
+        disk.is_ready == Some(false)
+            && places.of(disk).is_some()
+            && condition != Some(wire::DiskCondition::LeftOut)
+    };
+    disks.iter().filter(has_failed).count()
 }
 
 fn rollbacks(places: &DiskPlaces<'_>, disks: &[DiskInfo]) -> Rollbacks {
