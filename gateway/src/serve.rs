@@ -16,6 +16,7 @@ mod expectation;
 mod framing;
 mod http1_body;
 mod http2;
+mod overflow;
 mod protocol;
 mod proxies;
 mod request;
@@ -38,6 +39,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 
 use self::buffers::BufferSizes;
+use self::overflow::Overflow;
 use self::spelling::Spelling;
 pub(crate) use self::websocket::WebSocketUpgrade;
 use crate::gateway::Gateway;
@@ -189,6 +191,7 @@ impl Port {
         if let Err(error) = SockRef::from(listener).listen(tuning::ACCEPT_QUEUE) {
             tracing::debug!(%error, "failed to lengthen the queue of a port");
         }
+        let mut overflow = Overflow::new(listener);
         loop {
             let Ok(place) = Arc::clone(&self.connections).acquire_owned().await else {
                 return;
@@ -199,10 +202,12 @@ impl Port {
                     // The process has no free file descriptors, or the client has already
                     // disconnected.
                     tracing::warn!(%error, "failed to accept a connection");
+                    overflow.note_error(&error, inner.clock.monotonic());
                     inner.clock.sleep(tuning::ACCEPT_PAUSE).await;
                     continue;
                 }
             };
+            overflow.note_accepted();
             let open = inner.metrics.connections.hold();
             let large = Arc::clone(&self.large_buffers).try_acquire_owned().ok();
             let buffers = if large.is_some() {

@@ -33,6 +33,8 @@ pub(crate) const LINGER_CHECKS_MAX: u32 = 6;
 pub(crate) const ACCEPT_QUEUE: i32 = 4_096;
 /// The pause after the server failed to accept a connection.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// How long new connections wait for a free file descriptor before they are closed.
+pub(crate) const ACCEPT_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The flow-control window of an HTTP/2 stream: the bytes that a client can send before the server has read them. hyper
 /// holds up to this number of bytes for each upload.
