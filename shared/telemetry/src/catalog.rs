@@ -195,8 +195,8 @@ catalog! {
     "Metadata":
     "These metrics come from one metadata replica, usually the Raft leader." {
         RAFT_HAS_LEADER: Gauge "cairn_raft_has_leader" []
-            "1 if the metadata service responds and has a leader. 0 if quorum is lost or this gateway cannot reach the \
-            metadata.";
+            "1 if the metadata service responds and has a leader that can commit. 0 if quorum is lost, the disks of a \
+            majority are stalled, or this gateway cannot reach the metadata.";
         RAFT_VOTERS: Gauge "cairn_raft_voters" []
             "Voting members of the metadata group.";
         RAFT_LEARNERS: Gauge "cairn_raft_learners" []
@@ -218,6 +218,9 @@ catalog! {
         METADATA_COPIES: Gauge "cairn_metadata_copies" []
             "Directories of this server that hold a complete copy of the metadata, at most three. Exported only by \
             `cairn server`.";
+        METADATA_COPIES_WANTED: Gauge "cairn_metadata_copies_wanted" []
+            "Copies of the metadata that this server should have: one for each of its directories, at most three. \
+            Exported only by `cairn server`.";
         CHANGES: Gauge "cairn_changes" []
             "Entries in the change log.";
         CHANGE_OLDEST_TIMESTAMP_SECONDS: Gauge "cairn_change_oldest_timestamp_seconds" []
