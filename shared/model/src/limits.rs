@@ -36,6 +36,8 @@ pub const RPC_CALLS_MAX: usize = 8_192;
 pub const RPC_CALLS_PER_CONNECTION_MAX: u32 = 4_096;
 /// Connections that a process accepts from its peers.
 pub const RPC_CONNECTIONS_MAX: usize = 1_024;
+/// Tunnels that a process relays for other members or accepts from a relay. Each has about 512 KiB of buffers.
+pub const RPC_TUNNELS_MAX: usize = 512;
 /// Total length of the requests in progress in a process. Senders of further requests wait.
 pub const RPC_REQUEST_BYTES_MAX: u64 = 256 * MIB;
 /// Total number of bytes that all uploads of a process to one storage node send before the node

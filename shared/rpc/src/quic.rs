@@ -12,13 +12,15 @@
 //! Ed25519 key. A [`Membership`] lists the keys that belong to the cluster. A connection begins
 //! with HELLO. Then every call has a stream and a deadline of its own. If it fails, its
 //! [`CallError`] tells the caller whether the peer was not reached, refused the call, or may have
-//! executed it.
+//! executed it. If a member of a [`Pool`] cannot be reached directly, a third member relays the connection.
 //!
 //! `docs/internals/formats/wire.md` describes the format, and `docs/internals/cluster.md` the choice of
 //! libraries.
 
+mod connector;
 mod deadline;
 mod dispatch;
+mod echo;
 mod endpoint;
 mod error;
 mod frames;
@@ -27,8 +29,10 @@ mod hello;
 pub mod identity;
 pub mod join;
 mod metadata;
+mod paths;
 mod peer;
 mod pool;
+mod relay;
 mod reset;
 mod roles;
 mod shards;
@@ -41,6 +45,7 @@ mod tests;
 mod tls;
 mod transport;
 mod tuning;
+mod tunnel;
 
 pub use dispatch::{Abort, Dispatcher, Handler, ServerCall};
 pub use endpoint::{Endpoint, LocalNode};
@@ -50,6 +55,7 @@ pub use hello::{Agreed, Versions};
 pub use identity::{Certificate, ClusterCa, ClusterId, Membership, NodeKey, Peer, PinnedMembers};
 pub use identity::{IdentityError, PublicKey, Role, Roles};
 pub use metadata::{MetadataClient, MetadataHandler, OlderGateways};
+pub use paths::BrokenLink;
 pub use peer::RemotePeer;
 pub use pool::{Connections, Pool};
 pub use shards::{ShardClient, ShardHandler};

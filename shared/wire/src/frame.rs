@@ -42,11 +42,13 @@ pub enum FrameType {
     Metadata,
     /// HELLO, heartbeats and requests to join.
     Control,
+    /// Tests of a connection, and connections through a third member.
+    Path,
 }
 
 impl FrameType {
     /// All types in the order of their numbers, beginning with 1.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Delta,
         Self::SyncRequest,
         Self::SyncResponse,
@@ -54,6 +56,7 @@ impl FrameType {
         Self::Storage,
         Self::Metadata,
         Self::Control,
+        Self::Path,
     ];
 
     /// The number of the type on the wire.
@@ -67,6 +70,7 @@ impl FrameType {
             Self::Storage => 0x05,
             Self::Metadata => 0x06,
             Self::Control => 0x07,
+            Self::Path => 0x08,
         }
     }
 

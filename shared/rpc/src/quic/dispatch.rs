@@ -78,6 +78,11 @@ impl ServerCall {
         self.is_cut_short = true;
     }
 
+    /// Both directions of the call after its first frame, for a handler that uses them at the same time.
+    pub(super) fn directions(&mut self) -> (&mut FrameReader, &mut FrameWriter) {
+        (&mut self.reader, &mut self.writer)
+    }
+
     /// Reads what the caller still sends. If the connection were closed before, the caller would lose the answer.
     async fn discard_rest(&mut self, clock: &Arc<dyn Clock>) {
         let rest = async { while let Ok(Some(_)) = self.reader.next().await {} };
@@ -249,6 +254,12 @@ impl Server {
             places: Arc::new(Semaphore::new(bounds.calls)),
             budget: Budget::new(bounds.bytes),
         }
+    }
+
+    /// Adds a handler that belongs to the endpoint.
+    pub(super) fn with(mut self, kind: FrameType, handler: Arc<dyn Handler>) -> Self {
+        self.handlers.insert(kind, handler);
+        self
     }
 
     /// Serves one stream until it ends.

@@ -2,22 +2,27 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use cairn_boxed::boxed;
 use cairn_model::{NodeId, limits};
+use cairn_wire::control::Channel;
+use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::BuildName;
 use cairn_world::{Clock, Entropy, HealthBoard};
 use quinn::rustls::pki_types::CertificateDer;
-use quinn::{Connection, Incoming};
+use quinn::{Connecting, Connection};
 use tokio::sync::{Semaphore, watch};
 
+use super::connector::Detours;
 use super::deadline::Deadline;
 use super::dispatch::{Bounds, Dispatcher, Server};
 use super::error::Close;
 use super::hello::{self, Agreed, Versions};
 use super::identity::{Membership, Peer};
+use super::paths::Paths;
 use super::peer::RemotePeer;
+use super::relay::PathHandler;
 use super::tcp::{self, Listener};
 use super::tls::Identity;
 use super::transport::Port;
@@ -51,6 +56,8 @@ pub(crate) struct Link {
     pub(crate) agreed: Agreed,
     /// The TCP connections to the peer, if it accepts any.
     pub(crate) tcp: Option<Arc<tcp::Connections>>,
+    /// The member that relays the connection. Only the connecting side knows it.
+    pub(crate) relay: Option<NodeId>,
 }
 
 /// Why a connection could not be established. No call was sent.
@@ -65,6 +72,9 @@ pub struct Endpoint {
     local: Arc<LocalNode>,
     /// Ends the accepted TCP connections.
     ending: watch::Sender<()>,
+    /// The members, once a pool knows them.
+    pub(super) paths: Arc<Paths>,
+    server: Weak<Server>,
 }
 
 impl Endpoint {
@@ -95,19 +105,29 @@ impl Endpoint {
         let port = Port::open(address, serves, Some(local.identity.resets()))?;
         let local = Arc::new(local);
         let (ending, ended) = watch::channel(());
+        let paths = Arc::new(Paths::default());
+        let server = server.map(|server| {
+            Arc::new_cyclic(|own| {
+                let handler = PathHandler::new(&local, Arc::downgrade(&paths), Weak::clone(own));
+                server.with(FrameType::Path, Arc::new(handler))
+            })
+        });
+        let serving = server.as_ref().map_or_else(Weak::new, Arc::downgrade);
         if let Some(server) = server {
-            let server = Arc::new(server);
             let listener = Listener::bind(port.quic.local_addr()?, server.tcp_port)?;
             let tcp_port = listener.as_ref().map_or(0, |listener| listener.port);
             if let Some(listener) = listener {
                 tokio::spawn(listener.accept(Arc::clone(&local), Arc::clone(&server), ended));
             }
-            tokio::spawn(accept(port.clone(), tcp_port, Arc::clone(&local), server));
+            let (local, paths) = (Arc::clone(&local), Arc::downgrade(&paths));
+            tokio::spawn(accept(port.clone(), tcp_port, local, server, paths));
         }
         Ok(Self {
             port,
             local,
             ending,
+            paths,
+            server: serving,
         })
     }
 
@@ -124,12 +144,28 @@ impl Endpoint {
     /// that a slow disk does not delay a vote.
     #[must_use]
     pub fn peer(&self, node: NodeId, addresses: &[impl ToString]) -> Arc<RemotePeer> {
-        let dialer = Dialer {
+        let addresses = addresses.iter().map(ToString::to_string).collect();
+        Arc::new(RemotePeer::new(self.dialer(), node, addresses, None))
+    }
+
+    /// Returns a client for a member of the pool, which may connect through other members.
+    pub(super) fn member(&self, node: NodeId, address: &str, channel: Channel) -> Arc<RemotePeer> {
+        let paths = Arc::downgrade(&self.paths);
+        let (addresses, detours) = (vec![address.to_owned()], Some(Detours { paths, channel }));
+        Arc::new(RemotePeer::new(self.dialer(), node, addresses, detours))
+    }
+
+    fn dialer(&self) -> Dialer {
+        Dialer {
             port: self.port.clone(),
             local: Arc::clone(&self.local),
-        };
-        let addresses = addresses.iter().map(ToString::to_string).collect();
-        Arc::new(RemotePeer::new(dialer, node, addresses))
+        }
+    }
+
+    /// Whether `node` has a connection to this process, directly or through a relay.
+    pub(super) fn is_called_by(&self, node: NodeId) -> bool {
+        let server = self.server.upgrade();
+        server.is_some_and(|server| server.callers.has(node))
     }
 
     /// Closes all connections and waits a short time for the peers to acknowledge this.
@@ -171,11 +207,19 @@ impl Dialer {
         address: SocketAddr,
     ) -> Result<Link, NotConnected> {
         let deadline = Deadline::after(&self.local.clock, tuning::CONNECT_TIMEOUT);
-        let failed = || NotConnected(format!("{address}: the connection timed out"));
-        deadline
-            .bound(self.handshake(node, address))
-            .await
-            .ok_or_else(failed)?
+        let failed = |why: &dyn std::fmt::Display| NotConnected(format!("{address}: {why}"));
+        let client = self.local.identity.client();
+        let connecting = self.port.connect(client, address, &self.name_of(node));
+        let connecting = connecting.map_err(|error| failed(&error))?;
+        match deadline.bound(self.handshake(node, connecting)).await {
+            Some(made) => made.map_err(|why| failed(&why)),
+            None => Err(failed(&"the connection timed out")),
+        }
+    }
+
+    /// The name in the certificate of `node`.
+    pub(super) fn name_of(&self, node: NodeId) -> String {
+        super::identity::node_name(node, self.local.identity.me().cluster)
     }
 
     /// Connects to the first address of `HOST:PORT` at which the node answers.
@@ -194,16 +238,15 @@ impl Dialer {
         sockets::connect_any(found, self.local.clock.as_ref(), dial).await
     }
 
-    async fn handshake(&self, node: NodeId, address: SocketAddr) -> Result<Link, NotConnected> {
-        let failed = |why: &dyn std::fmt::Display| NotConnected(format!("{address}: {why}"));
+    /// Completes a connection to `node`, and exchanges HELLO.
+    pub(super) async fn handshake(
+        &self,
+        node: NodeId,
+        connecting: Connecting,
+    ) -> Result<Link, NotConnected> {
+        let failed = |why: &dyn std::fmt::Display| NotConnected(why.to_string());
         let cluster = self.local.identity.me().cluster;
-        let name = super::identity::node_name(node, cluster);
-        let connection = self
-            .port
-            .connect(self.local.identity.client(), address, &name)
-            .map_err(|error| failed(&error))?
-            .await
-            .map_err(|error| failed(&error))?;
+        let connection = connecting.await.map_err(|error| failed(&error))?;
         let peer = peer_of(&connection)
             .filter(|peer| hello::is_node(peer, node, cluster) && self.local.members.admits(peer))
             .ok_or_else(|| {
@@ -227,6 +270,7 @@ impl Dialer {
             peer,
             agreed,
             tcp: tcp.map(Arc::new),
+            relay: None,
         })
     }
 }
@@ -244,7 +288,13 @@ pub(crate) fn peer_of_chain(chain: Option<&[CertificateDer<'static>]>) -> Option
 }
 
 /// Accepts QUIC connections. `tcp_port` is 0 if the process accepts no TCP connections.
-async fn accept(port: Port, tcp_port: u16, local: Arc<LocalNode>, server: Arc<Server>) {
+async fn accept(
+    port: Port,
+    tcp_port: u16,
+    local: Arc<LocalNode>,
+    server: Arc<Server>,
+    paths: Weak<Paths>,
+) {
     let places = Arc::new(Semaphore::new(limits::RPC_CONNECTIONS_MAX));
     let joins = Arc::new(Semaphore::new(limits::JOINS_AT_ONCE));
     let unvalidated = Arc::new(Semaphore::new(tuning::UNVALIDATED_MAX));
@@ -266,28 +316,37 @@ async fn accept(port: Port, tcp_port: u16, local: Arc<LocalNode>, server: Arc<Se
             continue;
         };
         let (port, local, server) = (port.clone(), Arc::clone(&local), Arc::clone(&server));
-        let joins = Arc::clone(&joins);
+        let (joins, paths) = (Arc::clone(&joins), Weak::clone(&paths));
         tokio::spawn(async move {
             let _place = place;
             let deadline = Deadline::after(&local.clock, tuning::CONNECT_TIMEOUT);
-            let welcomed = deadline
-                .bound(welcome(&port, tcp_port, incoming, &local))
-                .await;
+            let from = sockets::canonical(incoming.remote_address());
+            let welcomed = match port.take(incoming) {
+                Ok(connecting) => deadline.bound(welcome(tcp_port, connecting, &local)).await,
+                Err(error) => Some(Err(NotConnected(error.to_string()))),
+            };
             drop(guess);
             match welcomed {
-                Some(Ok(Client::Member(link))) => serve(link, local, server).await,
+                Some(Ok(Client::Member(link))) => {
+                    if let Some(paths) = paths.upgrade() {
+                        paths.note_connection(link.peer.node, Some(from));
+                    }
+                    serve(link, local, server).await;
+                }
                 Some(Ok(Client::Joiner(connection))) => {
                     admit(connection, local, server, joins).await
                 }
-                Some(Err(NotConnected(why))) => tracing::info!(why, "a connection was refused"),
-                None => tracing::info!("a connection attempt timed out"),
+                Some(Err(NotConnected(why))) => {
+                    tracing::info!(%from, why, "a connection was refused")
+                }
+                None => tracing::info!(%from, "a connection attempt timed out"),
             }
         });
     }
 }
 
 /// A process that has connected.
-enum Client {
+pub(super) enum Client {
     Member(Link),
     /// A process without a certificate, which can only ask to join the cluster.
     Joiner(Connection),
@@ -313,19 +372,13 @@ async fn admit(
 }
 
 /// The server side of the handshake, including HELLO.
-async fn welcome(
-    port: &Port,
+pub(super) async fn welcome(
     tcp_port: u16,
-    incoming: Incoming,
+    connecting: Connecting,
     local: &LocalNode,
 ) -> Result<Client, NotConnected> {
-    let from = sockets::canonical(incoming.remote_address());
-    let failed = |why: &dyn std::fmt::Display| NotConnected(format!("{from}: {why}"));
-    let connection = port
-        .take(incoming)
-        .map_err(|error| failed(&error))?
-        .await
-        .map_err(|error| failed(&error))?;
+    let failed = |why: &dyn std::fmt::Display| NotConnected(why.to_string());
+    let connection = connecting.await.map_err(|error| failed(&error))?;
     let close = |close: Close| {
         close.close(&connection);
         failed(&close.reason())
@@ -352,11 +405,12 @@ async fn welcome(
         peer,
         agreed,
         tcp: None,
+        relay: None,
     }))
 }
 
 /// Serves the calls of a connection until it closes.
-async fn serve(link: Link, local: Arc<LocalNode>, server: Arc<Server>) {
+pub(super) async fn serve(link: Link, local: Arc<LocalNode>, server: Arc<Server>) {
     let _connected = server.callers.add(link.peer.node);
     while let Ok(stream) = link.connection.accept_bi().await {
         if !local.members.admits(&link.peer) {

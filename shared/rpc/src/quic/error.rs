@@ -64,6 +64,8 @@ pub(crate) enum Close {
     Version,
     /// Too many processes want to join at the same time, or one takes too long.
     Busy,
+    /// Small packets arrive, but large ones or those of TCP do not.
+    Stalled,
 }
 
 impl Close {
@@ -74,6 +76,7 @@ impl Close {
             Self::Hello => 3,
             Self::Version => 4,
             Self::Busy => 5,
+            Self::Stalled => 6,
         })
     }
 
@@ -85,6 +88,7 @@ impl Close {
             Self::Hello => "HELLO is missing or contradicts the certificate",
             Self::Version => "there is no common protocol version",
             Self::Busy => "too many processes want to join",
+            Self::Stalled => "the network drops some kinds of packets",
         }
     }
 

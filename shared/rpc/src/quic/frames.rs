@@ -9,6 +9,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::error::{GONE, Refusal, StreamError};
 use super::streams::{Receiver, Sender};
+use super::tunnel::PACKET_LEN;
 
 /// A received frame. It holds its part of the process's limit on request bytes.
 #[derive(Debug)]
@@ -100,7 +101,11 @@ impl FrameReader {
             match self.assembler.take(piece)? {
                 Step::More => {}
                 Step::Header(len) => {
-                    if let Some(budget) = &self.budget {
+                    // The requests in a tunnel hold shares while they wait for its next packet, and an echo that waits
+                    // would end its connection.
+                    let is_packet = self.assembler.pending_kind() == Some(FrameType::Path)
+                        && len <= usize::from(PACKET_LEN);
+                    if !is_packet && let Some(budget) = &self.budget {
                         share = budget.share(len).await;
                     }
                 }
@@ -225,6 +230,11 @@ impl FrameWriter {
     /// Whether another call can follow on the stream.
     pub(crate) fn is_reusable(&self) -> bool {
         self.stream.is_reusable()
+    }
+
+    /// Sends these frames before those of the other calls on the connection.
+    pub(crate) fn prioritize(&self) {
+        self.stream.prioritize();
     }
 
     /// Ends the stream after the frames sent so far.

@@ -48,6 +48,13 @@ pub struct Agreed {
     pub feature_level: u32,
 }
 
+impl Agreed {
+    /// Whether the peer answers calls of the type `Path`, and a padded HELLO.
+    pub(crate) fn knows_paths(self) -> bool {
+        self.feature_level >= format_version::LEVEL_OF_ISOLATION
+    }
+}
+
 pub(crate) fn hello(me: &Peer, versions: Versions) -> Hello {
     Hello {
         protocol_min: u32::from(versions.min),
@@ -56,6 +63,7 @@ pub(crate) fn hello(me: &Peer, versions: Versions) -> Hello {
         node: me.node.0,
         cluster: Bytes::copy_from_slice(&me.cluster.0),
         tcp_port: 0,
+        padding: Bytes::new(),
     }
 }
 

@@ -1,14 +1,6 @@
-//! A client of one node. It has one connection, which is re-established when it is lost.
-//!
-//! ```text
-//!   call ─ connected? ──yes──────────────────────────────> stream
-//!             │ no: one attempt at a time, in a task that outlives the call
-//!             ├ failed less than `backoff` ago ──> NotReached at once
-//!             └ try all addresses in turn ── HELLO ──────────> stream
-//! ```
+//! A client of one node. It has one connection, which its [`Connector`] re-establishes when it is lost.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -18,16 +10,14 @@ use cairn_wire::control::{Control, Heartbeat, control::Body};
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::{DiskStatus, Health, VoterTime};
 use cairn_world::voter_clocks::{ClockSample, TimeBasis};
-use cairn_world::{read_lock, write_lock};
 use prost::Message as _;
-use tokio::sync::{Mutex, OwnedSemaphorePermit};
 
+use super::connector::{Connector, Detours};
 use super::deadline::Deadline;
 use super::endpoint::{Dialer, Link, NotConnected};
 use super::error::{CallError, StreamError};
 use super::frames::{Frame, FrameReader, FrameWriter};
 use super::tcp::{self, TcpConnection};
-use super::{socket, tuning};
 use crate::liveness::PING_TIMEOUT;
 
 /// A client of one node.
@@ -35,10 +25,7 @@ use crate::liveness::PING_TIMEOUT;
 pub struct RemotePeer {
     dialer: Dialer,
     node: NodeId,
-    addresses: Arc<RwLock<Vec<String>>>,
-    slot: Arc<Mutex<Slot>>,
-    connections: Arc<AtomicU64>,
-    is_on_this_machine: Arc<AtomicBool>,
+    pub(super) connector: Arc<Connector>,
     uploads: Arc<()>,
 }
 
@@ -50,24 +37,17 @@ pub(crate) struct ActiveUpload {
     pub(crate) among: usize,
 }
 
-/// The connection, or the result of the last attempts to establish one.
-#[derive(Debug, Default)]
-struct Slot {
-    link: Option<Link>,
-    failures: u32,
-    not_before: Duration,
-    why: String,
-}
-
 impl RemotePeer {
-    pub(crate) fn new(dialer: Dialer, node: NodeId, addresses: Vec<String>) -> Self {
+    pub(super) fn new(
+        dialer: Dialer,
+        node: NodeId,
+        addresses: Vec<String>,
+        detours: Option<Detours>,
+    ) -> Self {
         Self {
+            connector: Arc::new(Connector::new(dialer.clone(), node, addresses, detours)),
             dialer,
             node,
-            addresses: Arc::new(RwLock::new(addresses)),
-            slot: Arc::default(),
-            connections: Arc::default(),
-            is_on_this_machine: Arc::default(),
             uploads: Arc::default(),
         }
     }
@@ -80,17 +60,17 @@ impl RemotePeer {
 
     /// Changes the node's addresses. An open connection is kept.
     pub fn moved(&self, addresses: Vec<String>) {
-        *write_lock(&self.addresses) = addresses;
+        self.connector.moved(addresses);
     }
 
     /// The number of connections that were established so far.
     pub(crate) fn connections(&self) -> u64 {
-        self.connections.load(Ordering::Acquire)
+        self.connector.connections()
     }
 
     /// Whether the last connection went to an address of this machine.
     pub(crate) fn is_on_this_machine(&self) -> bool {
-        self.is_on_this_machine.load(Ordering::Relaxed)
+        self.connector.is_on_this_machine()
     }
 
     /// Counts one more upload to the node.
@@ -261,94 +241,11 @@ impl RemotePeer {
     }
 
     pub(crate) async fn link(&self, deadline: &Deadline) -> Result<Link, CallError> {
-        let linked = deadline.bound(self.connected()).await;
+        let linked = deadline.bound(self.connector.connected()).await;
         linked
             .unwrap_or_else(|| Err(NotConnected("the connection timed out".to_owned())))
             .map_err(|NotConnected(why)| CallError::NotReached(why))
     }
-
-    async fn connected(&self) -> Result<Link, NotConnected> {
-        let mut slot = Arc::clone(&self.slot).lock_owned().await;
-        if let Some(link) = slot.living() {
-            return Ok(link);
-        }
-        let local = Arc::clone(&self.dialer.local);
-        if slot.failures > 0 && local.clock.monotonic() < slot.not_before {
-            return Err(NotConnected(slot.why.clone()));
-        }
-        let addresses = read_lock(&self.addresses).clone();
-        let (dialer, node) = (self.dialer.clone(), self.node);
-        let connections = Arc::clone(&self.connections);
-        let is_on_this_machine = Arc::clone(&self.is_on_this_machine);
-        // The attempt has its own task, so that the next call can use its result if this one is
-        // cancelled.
-        let attempt = tokio::spawn(async move {
-            let made = dial_any(&dialer, node, &addresses).await;
-            connections.fetch_add(u64::from(made.is_ok()), Ordering::AcqRel);
-            if let Ok(link) = &made {
-                let is_own = socket::is_own_address(link.connection.remote_address());
-                is_on_this_machine.store(is_own, Ordering::Relaxed);
-            }
-            let jitter = local.entropy.next_u64();
-            slot.note(&made, local.clock.monotonic(), jitter);
-            made
-        });
-        attempt
-            .await
-            .unwrap_or_else(|error| Err(NotConnected(error.to_string())))
-    }
-}
-
-/// Connects to the first address that responds. Host names are resolved for every attempt, because
-/// a restarted container may have another address.
-async fn dial_any(
-    dialer: &Dialer,
-    node: NodeId,
-    addresses: &[String],
-) -> Result<Link, NotConnected> {
-    let mut why = "no address is known".to_owned();
-    for name in addresses {
-        match dialer.dial_name(node, name).await {
-            Ok(link) => return Ok(link),
-            Err(error) => why = error,
-        }
-    }
-    Err(NotConnected(why))
-}
-
-impl Slot {
-    fn living(&mut self) -> Option<Link> {
-        let living = |link: &Link| link.connection.close_reason().is_none();
-        self.link = self.link.take().filter(living);
-        self.link.clone()
-    }
-
-    fn note(&mut self, made: &Result<Link, NotConnected>, now: Duration, jitter: u64) {
-        match made {
-            Ok(link) => {
-                *self = Self {
-                    link: Some(link.clone()),
-                    ..Self::default()
-                };
-            }
-            Err(NotConnected(why)) => {
-                self.not_before = now.saturating_add(backoff(self.failures, jitter));
-                self.failures = self.failures.saturating_add(1);
-                self.why.clone_from(why);
-            }
-        }
-    }
-}
-
-/// The time until the next attempt. It doubles with each failure. Half of it is random, so that
-/// callers do not all retry at the same time.
-fn backoff(failures: u32, jitter: u64) -> Duration {
-    let full = tuning::BACKOFF_FIRST
-        .saturating_mul(1 << failures.min(16))
-        .min(tuning::BACKOFF_MAX);
-    let half = full / 2;
-    let spread = u64::try_from(half.as_nanos()).unwrap_or(u64::MAX).max(1);
-    half + Duration::from_nanos(jitter % spread)
 }
 
 /// The client side of one call.
@@ -360,7 +257,7 @@ pub(crate) struct ClientCall {
     deadline: Deadline,
     sent: bool,
     /// Where the TCP connection of the call belongs, and its place there.
-    tcp: Option<(Arc<tcp::Connections>, OwnedSemaphorePermit)>,
+    tcp: Option<(Arc<tcp::Connections>, tcp::Place)>,
 }
 
 impl ClientCall {
@@ -474,22 +371,4 @@ fn ended_early() -> CallError {
 
 fn late(sent: bool) -> CallError {
     StreamError::Lost("the deadline has passed".to_owned()).into_call_error(sent)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn backoff_doubles_to_its_bound_and_is_spread() {
-        for jitter in [0, 7, u64::MAX] {
-            for failures in 0..40 {
-                let wait = backoff(failures, jitter);
-                let full =
-                    (tuning::BACKOFF_FIRST * (1 << failures.min(10))).min(tuning::BACKOFF_MAX);
-                assert!(full / 2 <= wait && wait <= full, "{failures}: {wait:?}");
-            }
-        }
-        assert_ne!(backoff(3, 1), backoff(3, 1_000_000));
-    }
 }

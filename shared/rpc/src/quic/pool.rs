@@ -11,9 +11,11 @@ use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 use std::time::Duration;
 
 use cairn_model::NodeId;
+use cairn_wire::control::Channel;
 use cairn_world::{Clock, lock, read_lock, write_lock};
 
 use super::endpoint::Endpoint;
+use super::paths::BrokenLink;
 use super::peer::RemotePeer;
 use crate::liveness::{LastAnswer, PING_EVERY, PING_TIMEOUT};
 
@@ -34,25 +36,25 @@ pub struct Connections {
 pub struct Pool {
     endpoint: Arc<Endpoint>,
     clock: Arc<dyn Clock>,
-    members: RwLock<BTreeMap<NodeId, (String, Connections)>>,
 }
 
 impl Pool {
-    /// Creates a pool that connects through `endpoint`.
+    /// Creates a pool that connects through `endpoint`. An endpoint has at most one pool.
     #[must_use]
     pub fn new(endpoint: Arc<Endpoint>, clock: Arc<dyn Clock>) -> Self {
-        Self {
-            endpoint,
-            clock,
-            members: RwLock::default(),
-        }
+        Self { endpoint, clock }
+    }
+
+    /// The endpoint keeps the members, because it relays connections to them.
+    fn members(&self) -> &RwLock<BTreeMap<NodeId, (String, Connections)>> {
+        &self.endpoint.paths.members
     }
 
     /// Replaces the list of members and their addresses (host:port). Connections to other nodes are
     /// dropped.
     pub fn learn(&self, members: &[(NodeId, String)]) {
         let now = self.clock.monotonic();
-        let mut current = write_lock(&self.members);
+        let mut current = write_lock(self.members());
         current.retain(|node, _| members.iter().any(|(member, _)| member == node));
         for (node, address) in members {
             match current.get_mut(node) {
@@ -63,12 +65,9 @@ impl Pool {
                     );
                 }
                 Some((known, connections)) if known != address => {
-                    for peer in [
-                        &connections.bulk,
-                        &connections.commands,
-                        &connections.consensus,
-                    ] {
+                    for peer in connections.all() {
                         peer.moved(vec![address.clone()]);
+                        peer.connector.wake(None);
                     }
                     known.clone_from(address);
                 }
@@ -78,11 +77,11 @@ impl Pool {
     }
 
     fn connect_to(&self, node: NodeId, address: &str, now: Duration) -> Connections {
-        let peer = || self.endpoint.peer(node, &[address]);
+        let peer = |channel| self.endpoint.member(node, address, channel);
         Connections {
-            bulk: peer(),
-            commands: peer(),
-            consensus: peer(),
+            bulk: peer(Channel::Bulk),
+            commands: peer(Channel::Commands),
+            consensus: peer(Channel::Consensus),
             last_answer: Arc::new(Mutex::new(LastAnswer::new(now))),
         }
     }
@@ -90,18 +89,32 @@ impl Pool {
     /// The connections to a member.
     #[must_use]
     pub fn connections(&self, node: NodeId) -> Option<Connections> {
-        let members = read_lock(&self.members);
+        let members = read_lock(self.members());
         members
             .get(&node)
             .map(|(_, connections)| connections.clone())
     }
 
-    /// Whether a member has responded recently. Callers may only use this as a hint.
+    /// Whether a member has responded recently, and has not stopped since. Callers may only use this as a hint.
     #[must_use]
     pub fn is_reachable(&self, node: NodeId) -> bool {
         let now = self.clock.monotonic();
-        self.connections(node)
-            .is_some_and(|connections| connections.last_answer().is_reachable(now))
+        self.connections(node).is_some_and(|connections| {
+            !connections.commands.connector.has_stopped()
+                && connections.last_answer().is_reachable(now)
+        })
+    }
+
+    /// Whether a member has a connection to this process, which proves that it can call this process.
+    #[must_use]
+    pub fn is_called_by(&self, node: NodeId) -> bool {
+        self.endpoint.is_called_by(node)
+    }
+
+    /// The members that this process reaches only through a third member.
+    #[must_use]
+    pub fn broken_links(&self) -> Vec<BrokenLink> {
+        self.endpoint.paths.broken_links()
     }
 
     /// Whether a member was absent and has responded again after `moment` of the monotonic clock.
@@ -114,7 +127,7 @@ impl Pool {
     /// Whether the last connection for pings went to an address of this machine.
     #[must_use]
     pub fn is_on_this_machine(&self, node: NodeId) -> bool {
-        let members = read_lock(&self.members);
+        let members = read_lock(self.members());
         let member = members.get(&node);
         member.is_some_and(|(_, connections)| connections.commands.is_on_this_machine())
     }
@@ -124,8 +137,9 @@ impl Pool {
         let mut number = 0;
         loop {
             number += 1;
+            self.endpoint.paths.choose_relays();
             let all: Vec<Connections> = {
-                let members = read_lock(&self.members);
+                let members = read_lock(self.members());
                 let watched = members.iter().filter(|(node, _)| watched(**node));
                 watched
                     .map(|(_, (_, connections))| connections.clone())
@@ -141,6 +155,18 @@ impl Pool {
 }
 
 impl Connections {
+    pub(super) fn all(&self) -> [&RemotePeer; 3] {
+        [&self.commands, &self.consensus, &self.bulk]
+    }
+
+    pub(super) fn of(&self, channel: Channel) -> &RemotePeer {
+        match channel {
+            Channel::Bulk => &self.bulk,
+            Channel::Commands => &self.commands,
+            Channel::Consensus => &self.consensus,
+        }
+    }
+
     fn last_answer(&self) -> MutexGuard<'_, LastAnswer> {
         lock(&self.last_answer)
     }

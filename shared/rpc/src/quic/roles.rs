@@ -9,6 +9,8 @@ use super::identity::{Role, Roles};
 pub(crate) enum Call {
     /// Control: check whether the peer responds.
     Heartbeat,
+    /// Test a connection, or open a tunnel. The connection in a tunnel has its own handshake, so a tunnel grants nothing.
+    Path,
     /// Raft messages.
     Consensus,
     /// Metadata: propose a command.
@@ -38,8 +40,9 @@ pub(crate) enum Call {
 }
 
 impl Call {
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 15] = [
         Self::Heartbeat,
+        Self::Path,
         Self::Consensus,
         Self::Propose,
         Self::ProposeOwn,
@@ -58,6 +61,7 @@ impl Call {
     fn kind(self) -> FrameType {
         match self {
             Self::Heartbeat => FrameType::Control,
+            Self::Path => FrameType::Path,
             Self::Consensus => FrameType::Consensus,
             Self::Propose | Self::ProposeOwn | Self::Govern => FrameType::Metadata,
             Self::Look | Self::Query | Self::KeepAlive => FrameType::Metadata,
@@ -69,7 +73,9 @@ impl Call {
     fn callers(self) -> &'static [Role] {
         use Role::{Gateway, MetadataVoter, StorageNode};
         match self {
-            Self::Heartbeat | Self::Look | Self::Space => &[Gateway, StorageNode, MetadataVoter],
+            Self::Heartbeat | Self::Path | Self::Look | Self::Space => {
+                &[Gateway, StorageNode, MetadataVoter]
+            }
             Self::Consensus | Self::Govern | Self::Delete | Self::Rebuild => &[MetadataVoter],
             // Voters forward the calls that arrive at a follower.
             Self::Propose | Self::Query | Self::KeepAlive => &[Gateway, MetadataVoter],
@@ -108,18 +114,20 @@ mod tests {
         assert_eq!(
             may(Role::Gateway),
             [
-                Heartbeat, Propose, ProposeOwn, Look, Query, KeepAlive, Prepare, Read, Space
+                Heartbeat, Path, Propose, ProposeOwn, Look, Query, KeepAlive, Prepare, Read, Space
             ]
         );
         assert_eq!(
             may(Role::StorageNode),
-            [Heartbeat, ProposeOwn, Look, Prepare, Read, Space, Inventory]
+            [
+                Heartbeat, Path, ProposeOwn, Look, Prepare, Read, Space, Inventory
+            ]
         );
         assert_eq!(
             may(Role::MetadataVoter),
             [
-                Heartbeat, Consensus, Propose, ProposeOwn, Govern, Look, Query, KeepAlive, Delete,
-                Space, Inventory, Rebuild
+                Heartbeat, Path, Consensus, Propose, ProposeOwn, Govern, Look, Query, KeepAlive,
+                Delete, Space, Inventory, Rebuild
             ]
         );
     }
@@ -133,9 +141,9 @@ mod tests {
                 .filter(|kind| may_send(roles, *kind));
             sent.map(FrameType::number).collect::<Vec<_>>()
         };
-        assert_eq!(kinds(Role::Gateway), [5, 6, 7]);
-        assert_eq!(kinds(Role::StorageNode), [5, 6, 7]);
-        assert_eq!(kinds(Role::MetadataVoter), [4, 5, 6, 7]);
+        assert_eq!(kinds(Role::Gateway), [5, 6, 7, 8]);
+        assert_eq!(kinds(Role::StorageNode), [5, 6, 7, 8]);
+        assert_eq!(kinds(Role::MetadataVoter), [4, 5, 6, 7, 8]);
         assert!(
             FrameType::ALL
                 .into_iter()

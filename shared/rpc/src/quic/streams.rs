@@ -95,6 +95,14 @@ impl Sender {
         matches!(self, Self::Tcp(records, _) if !records.is_worn())
     }
 
+    /// Sends this stream before the other streams of its connection.
+    pub(crate) fn prioritize(&self) {
+        if let Self::Quic(stream) = self {
+            // An error means that the stream has already ended.
+            let _ = stream.set_priority(1);
+        }
+    }
+
     /// Ends the stream. The messages themselves tell where a call over TCP ends.
     pub(crate) fn finish(&mut self) {
         if let Self::Quic(stream) = self {

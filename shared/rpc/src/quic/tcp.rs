@@ -12,7 +12,8 @@
 //! delays no other call.
 //!
 //! The accepting side names its port in HELLO of the QUIC connection. If the port cannot be reached, for example because
-//! of a firewall, all calls use QUIC. They do so too with older processes, which name no port.
+//! of a firewall, all calls use QUIC. They do so too with older processes, which name no port. HELLO fills whole packets
+//! in both directions, so a path that drops large packets counts as unreachable too.
 
 mod callers;
 mod handshake;
@@ -25,6 +26,7 @@ use std::net::SocketAddr;
 use std::num::NonZeroU16;
 
 use cairn_tls::records::Keys;
+use cairn_wire::control::Hello;
 use rustix::net::sockopt;
 use tokio::net::TcpStream;
 
@@ -58,7 +60,7 @@ impl TcpPort {
 }
 
 pub(crate) use callers::Callers;
-pub(crate) use pool::{Connections, TcpConnection};
+pub(crate) use pool::{Connections, Place, TcpConnection};
 pub(crate) use records::{RecordReader, RecordWriter};
 pub(crate) use server::Listener;
 
@@ -84,6 +86,14 @@ fn directions(tcp: TcpStream, keys: Keys, lifeline: Lifeline) -> (FrameReader, F
         FrameReader::new(Receiver::Tcp(receiving, lifeline.clone()), HELLO_VERSION),
         FrameWriter::new(Sender::Tcp(sending, lifeline), HELLO_VERSION),
     )
+}
+
+/// Makes HELLO longer than any packet.
+fn padded(hello: Hello) -> Hello {
+    Hello {
+        padding: vec![0; tuning::TCP_PADDING].into(),
+        ..hello
+    }
 }
 
 /// The address of the TCP port of the process with this UDP address.

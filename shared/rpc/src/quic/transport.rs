@@ -17,7 +17,7 @@ use quinn::{
 
 use super::reset::ResetSecret;
 use super::socket::Socket;
-use super::tuning;
+use super::{tuning, tunnel};
 
 /// A QUIC socket with the settings for each kind of peer.
 #[derive(Clone, Debug)]
@@ -122,7 +122,18 @@ pub(crate) fn welcome(connection: &Connection) {
     connection.set_receive_window(VarInt::from_u32(tuning::CONNECTION_WINDOW));
 }
 
+/// The settings for a connection through a relay.
+pub(super) fn relayed(receive_window: u32) -> Arc<TransportConfig> {
+    let mut config = settings(tuning::MTU_MAX, receive_window);
+    tunnel::fit(&mut config);
+    Arc::new(config)
+}
+
 fn transport(datagram_max: u16, receive_window: u32) -> Arc<TransportConfig> {
+    Arc::new(settings(datagram_max, receive_window))
+}
+
+fn settings(datagram_max: u16, receive_window: u32) -> TransportConfig {
     let mut mtu = MtuDiscoveryConfig::default();
     mtu.upper_bound(datagram_max);
     let idle = u32::try_from(tuning::IDLE_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
@@ -146,7 +157,7 @@ fn transport(datagram_max: u16, receive_window: u32) -> Arc<TransportConfig> {
         .datagram_receive_buffer_size(None)
         .max_idle_timeout(Some(IdleTimeout::from(VarInt::from_u32(idle))))
         .keep_alive_interval(Some(tuning::KEEP_ALIVE));
-    Arc::new(config)
+    config
 }
 
 #[cfg(test)]

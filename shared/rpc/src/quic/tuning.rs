@@ -62,7 +62,24 @@ pub(crate) const SIGN_OF_LIFE: Duration = Duration::from_secs(1);
 /// The delay after the first failed connection attempt. It doubles with each failure.
 pub(crate) const BACKOFF_FIRST: Duration = Duration::from_millis(100);
 /// The maximum delay between connection attempts.
-pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(5);
+pub(crate) const BACKOFF_MAX: Duration = Duration::from_secs(1);
+/// For this time after a member has stopped, calls fail at once instead of waiting for a connection. Their callers chose
+/// the member while it still counted as reachable.
+pub(crate) const STOPPED_FOR: Duration = Duration::from_millis(500);
+/// How long a host name is tried alone, before the address from which its member has last connected.
+pub(crate) const SEEN_ADDRESS_AFTER: Duration = Duration::from_millis(250);
+/// The number of direct connection attempts to one member that run at the same time.
+pub(crate) const DIALS_MAX: usize = 3;
+/// How long a direct connection attempt runs alone, and the pause between two requests to relays.
+pub(crate) const RELAY_AFTER: Duration = Duration::from_millis(500);
+/// Timeout for establishing a connection through one relay.
+pub(crate) const RELAY_TIMEOUT: Duration = Duration::from_secs(3);
+/// The pause between attempts to replace a relayed connection by a direct one.
+pub(crate) const DIRECT_RETRY: Duration = Duration::from_secs(1);
+/// The interval at which a connection that carries calls is tested with packets of full size.
+pub(crate) const ECHO_EVERY: Duration = Duration::from_secs(3);
+/// Timeout for that test. It exceeds [`IDLE_TIMEOUT`], so the test ends no connection that a stall would have spared.
+pub(crate) const ECHO_TIMEOUT: Duration = Duration::from_secs(5);
 /// The most encrypted bytes that are received from a TCP connection at once: a frame of cells. They are still in the
 /// processor's cache when they are decrypted.
 pub(crate) const TCP_BUFFER: usize = 260 << 10;
@@ -78,6 +95,10 @@ pub(crate) const TCP_IDLE_SERVER: Duration = Duration::from_secs(90);
 pub(crate) const TCP_CONNECTIONS_MAX: usize = 64;
 /// The number of TCP connections to a process that are established at the same time.
 pub(crate) const TCP_CONNECTING_MAX: usize = 4;
+/// The padding of HELLO on a TCP connection, which is more than a jumbo frame.
+pub(crate) const TCP_PADDING: usize = 10_000;
+/// If a call has kept a TCP connection for this long, a new connection tests the path.
+pub(crate) const TCP_CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The time between attempts to reach a TCP port that could not be reached.
 pub(crate) const TCP_RETRY: Duration = Duration::from_secs(60);
 /// How long a closing endpoint waits for its peers.
@@ -93,6 +114,7 @@ const _: () = {
     );
     assert!(RECEIVE_BUFFER <= 4 << 20);
     assert!(KEEP_ALIVE.as_millis() * 3 < IDLE_TIMEOUT.as_millis());
+    assert!(IDLE_TIMEOUT.as_millis() < ECHO_TIMEOUT.as_millis());
     assert!(STREAM_WINDOW <= CONNECTION_WINDOW);
     // A connection expires after up to twice its time.
     assert!(TCP_IDLE.as_secs() * 2 < TCP_IDLE_SERVER.as_secs());

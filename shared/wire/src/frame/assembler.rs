@@ -58,6 +58,15 @@ impl FrameAssembler {
         }
     }
 
+    /// The type of the frame whose header is complete and whose payload is not.
+    #[must_use]
+    pub fn pending_kind(&self) -> Option<FrameType> {
+        match &self.state {
+            State::Header(_) => None,
+            State::Payload { header, .. } => Some(header.kind()),
+        }
+    }
+
     /// Whether the stream may end at this point.
     #[must_use]
     pub fn is_between_frames(&self) -> bool {

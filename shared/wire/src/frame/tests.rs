@@ -73,7 +73,7 @@ fn the_bytes_are_part_of_the_format() {
 #[test]
 fn the_numbers_of_the_types_are_part_of_the_format() {
     let numbers: Vec<u8> = FrameType::ALL.iter().map(|kind| kind.number()).collect();
-    assert_eq!(numbers, [1, 2, 3, 4, 5, 6, 7]);
+    assert_eq!(numbers, [1, 2, 3, 4, 5, 6, 7, 8]);
 }
 
 /// Frames of cells exist since the second protocol version.
@@ -104,7 +104,7 @@ fn cells_have_checksums_of_their_own() {
 
 #[test]
 fn refuses_unknown_types() {
-    for number in (0..=u8::MAX).filter(|number| !(1..=7).contains(number)) {
+    for number in (0..=u8::MAX).filter(|number| !(1..=8).contains(number)) {
         let bytes = [VERSION, number, 0, 0, 0, 0, 0, 0];
         let refused = FrameHeader::from_bytes(bytes, VERSION);
         assert_eq!(refused, Err(FrameError::Type(number)));

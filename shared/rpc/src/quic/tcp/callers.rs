@@ -30,6 +30,12 @@ impl Callers {
         connected
     }
 
+    /// Whether `node` has a QUIC connection.
+    pub(crate) fn has(&self, node: NodeId) -> bool {
+        let all = self.all();
+        all.get(&node).is_some_and(|one| one.strong_count() > 0)
+    }
+
     /// Completes when `node` has no QUIC connection.
     pub(super) async fn gone(&self, node: NodeId) {
         let connected = self.all().get(&node).and_then(Weak::upgrade);

@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;
 
-use cairn_world::lock;
+use cairn_world::real::RealClock;
+use cairn_world::{Clock, lock};
 use quinn::Connection;
 use rustls::ClientConnection;
 use rustls::pki_types::ServerName;
@@ -13,12 +14,13 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::super::deadline::Deadline;
 use super::super::endpoint::{LocalNode, NotConnected};
+use super::super::error::Close;
 use super::super::frames::{FrameReader, FrameWriter};
 use super::super::hello::{self, Agreed, Versions};
 use super::super::identity::{Peer, node_name};
 use super::super::streams::Lifeline;
 use super::super::tuning;
-use super::{beside, directions, handshake, prepared};
+use super::{beside, directions, handshake, padded, prepared};
 
 /// The TCP connections to a process, for as long as the QUIC connection to it exists.
 #[derive(Debug)]
@@ -38,8 +40,11 @@ pub(crate) struct Connections {
 pub(crate) struct TcpConnection {
     pub(crate) reader: FrameReader,
     pub(crate) writer: FrameWriter,
-    pub(crate) place: OwnedSemaphorePermit,
+    pub(crate) place: Place,
 }
+
+/// Counts a connection against the limit.
+pub(crate) type Place = Arc<OwnedSemaphorePermit>;
 
 #[derive(Debug, Default)]
 struct State {
@@ -50,6 +55,30 @@ struct State {
     not_before: Duration,
     /// Whether a task closes connections that are idle for long.
     is_expiring: bool,
+    /// The connections that calls have taken and not returned, also those that they have dropped.
+    lent: Vec<Lent>,
+    /// Whether a task looks at the lent connections.
+    is_checking: bool,
+}
+
+#[derive(Debug)]
+struct Lent {
+    place: Weak<OwnedSemaphorePermit>,
+    /// Whether the connection was already lent at the last look.
+    is_old: bool,
+}
+
+impl State {
+    /// Whether a call has been running since the last look, or was given up.
+    fn has_slow_call(&mut self) -> bool {
+        let has_slow_call = self.lent.iter().any(|lent| lent.is_old);
+        self.lent
+            .retain(|lent| !lent.is_old || lent.place.strong_count() > 0);
+        for lent in &mut self.lent {
+            lent.is_old = true;
+        }
+        has_slow_call
+    }
 }
 
 /// A connection without a call.
@@ -87,6 +116,13 @@ impl Connections {
     pub(crate) fn take(self: &Arc<Self>) -> Option<TcpConnection> {
         let mut state = self.state();
         if let Some(idle) = state.idle.pop() {
+            state.lent.push(Lent {
+                place: Arc::downgrade(&idle.connection.place),
+                is_old: false,
+            });
+            if !std::mem::replace(&mut state.is_checking, true) {
+                tokio::spawn(check(Arc::downgrade(self)));
+            }
             return Some(idle.connection);
         }
         let now = self.local.clock.monotonic();
@@ -108,11 +144,13 @@ impl Connections {
 
     /// Takes back a connection after a complete call. Closes it if its keys have encrypted enough.
     pub(crate) fn put(self: &Arc<Self>, connection: TcpConnection) {
+        let mut state = self.state();
+        let place = Arc::as_ptr(&connection.place);
+        state.lent.retain(|lent| lent.place.as_ptr() != place);
         if !connection.reader.is_reusable() || !connection.writer.is_reusable() {
             return;
         }
         let since = self.local.clock.monotonic();
-        let mut state = self.state();
         state.idle.push(Idle { connection, since });
         if !std::mem::replace(&mut state.is_expiring, true) {
             let expiry = expire(Arc::downgrade(self), Arc::clone(&self.local));
@@ -130,7 +168,7 @@ impl Connections {
             Ok((reader, writer)) => self.put(TcpConnection {
                 reader,
                 writer,
-                place,
+                place: Arc::new(place),
             }),
             Err(NotConnected(why)) => {
                 let now = self.local.clock.monotonic();
@@ -155,7 +193,7 @@ impl Connections {
             return Err(failed(&"another process answers at this port"));
         }
         let lifeline = Lifeline(Some(self.quic.clone()));
-        let (reader, mut writer) = directions(tcp, keys, lifeline);
+        let (mut reader, mut writer) = directions(tcp, keys, lifeline);
         // Both sides have negotiated on the QUIC connection.
         let Agreed {
             version,
@@ -167,9 +205,45 @@ impl Connections {
             feature_level,
         };
         let hello = hello::hello(&self.local.identity.me(), chosen);
-        let said = hello::say(&mut writer, hello).await;
-        said.map_err(|error| failed(&error))?;
+        let exchange = async {
+            if !self.agreed.knows_paths() {
+                return hello::say(&mut writer, hello).await;
+            }
+            hello::say(&mut writer, padded(hello)).await?;
+            hello::hear(&mut reader).await.map(drop)
+        };
+        exchange.await.map_err(|error| failed(&error))?;
         Ok((reader.of_version(version), writer.of_version(version)))
+    }
+}
+
+/// Tells a slow disk from a broken path while calls use TCP. The kernel would repeat lost packets for minutes.
+///
+/// If a call is slow and a new connection times out too, this closes the QUIC connection, which ends all calls over TCP.
+/// The next QUIC connection uses TCP only once a TCP connection has been established.
+async fn check(connections: Weak<Connections>) {
+    // Like the timers of the kernel and of QUIC, this concerns the real network.
+    let clock: Arc<dyn Clock> = Arc::new(RealClock::new());
+    loop {
+        clock.sleep(tuning::TCP_CHECK_EVERY).await;
+        let Some(connections) = connections.upgrade() else {
+            return;
+        };
+        let has_slow_call = {
+            let mut state = connections.state();
+            if state.lent.is_empty() {
+                state.is_checking = false;
+                return;
+            }
+            state.has_slow_call()
+        };
+        let deadline = Deadline::after(&clock, tuning::ECHO_TIMEOUT);
+        if has_slow_call && deadline.bound(connections.connect()).await.is_none() {
+            tracing::warn!(node = connections.peer.node.0, address = %connections.address,
+                "TCP packets no longer arrive, so the calls to this node are ended");
+            Close::Stalled.close(&connections.quic);
+            return;
+        }
     }
 }
 

@@ -14,7 +14,7 @@ use super::super::dispatch::Server;
 use super::super::endpoint::{LocalNode, NotConnected};
 use super::super::streams::Lifeline;
 use super::super::{hello, tuning};
-use super::{TcpPort, beside, directions, handshake, prepared};
+use super::{TcpPort, beside, directions, handshake, padded, prepared};
 
 /// The TCP port of an endpoint.
 #[derive(Debug)]
@@ -103,12 +103,17 @@ async fn serve(tcp: TcpStream, local: &LocalNode, server: &Server) -> Result<(),
         let peer = peer
             .filter(|peer| local.members.admits(peer))
             .ok_or_else(|| failed(&"not a member of this cluster"))?;
-        let (mut reader, writer) = directions(tcp, keys, Lifeline::default());
+        let (mut reader, mut writer) = directions(tcp, keys, Lifeline::default());
         let theirs = hello::hear(&mut reader).await;
         let theirs = theirs.map_err(|error| failed(&error))?;
         let cluster = local.identity.me().cluster;
         let agreed = hello::negotiate(&theirs, &peer, cluster, local.versions)
             .map_err(|close| failed(&close.reason()))?;
+        if !theirs.padding.is_empty() {
+            let ours = padded(hello::hello(&local.identity.me(), local.versions));
+            let said = hello::say(&mut writer, ours).await;
+            said.map_err(|error| failed(&error))?;
+        }
         let reader = server.limited(reader.of_version(agreed.version));
         Ok((peer, agreed, reader, writer.of_version(agreed.version)))
     };

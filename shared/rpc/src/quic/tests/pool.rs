@@ -116,7 +116,10 @@ async fn a_member_that_stays_is_not_back_and_one_that_was_restarted_is() {
         let gone = watched.clock.monotonic();
         watched.clock.advance(away);
         assert!(!watched.pool.is_back_since(SERVER, gone), "it is away");
-        assert_eq!(watched.pool.is_reachable(SERVER), away == MOMENT);
+        assert!(
+            !watched.pool.is_reachable(SERVER) || has_reconnected,
+            "it has said that it stops"
+        );
         server = bind_again(|| {
             let local = cluster.local(identity.clone());
             Endpoint::bind(address, local, Some(heartbeats()))
