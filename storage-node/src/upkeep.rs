@@ -162,6 +162,7 @@ pub fn status(storage: &StorageNode) -> Vec<DiskStatus> {
             detail,
             fenced: report.fenced.into(),
             doubt: report.doubt,
+            is_unconfirmed: report.is_unconfirmed,
             directory: report.directory,
             usable: report.usable,
             used: report.used,

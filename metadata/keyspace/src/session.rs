@@ -24,6 +24,9 @@ pub struct SessionRow {
     /// The replies up to this operation were deleted after the session's end.
     #[prost(uint64, tag = "4")]
     pub forgotten: u64,
+    /// The session has written chunks that would not survive the loss of a node.
+    #[prost(bool, tag = "5")]
+    pub is_degraded: bool,
 }
 
 impl KeyKind for SessionKey {

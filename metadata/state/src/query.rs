@@ -143,6 +143,7 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         // The service answers these, since they are not stored in rows.
         Asked::GetStatus(_) => return Err(QueryError::Malformed("status is no state")),
         Asked::PlanCoding(_) => return Err(QueryError::Malformed("a plan is no state")),
+        Asked::CheckStop(_) => return Err(QueryError::Malformed("a verdict is no state")),
         Asked::GetRepair(_) => return Err(QueryError::Malformed("a repair is no state")),
         Asked::GetBackup(_) => return Err(QueryError::Malformed("a backup is no state")),
         Asked::GetMasterKey(_) => return Err(QueryError::Malformed("the master key is no state")),
@@ -185,6 +186,20 @@ pub fn chunk_totals(view: &dyn View) -> Result<Vec<ChunkTotal>, ApplyError> {
     totals
         .map(|total| total.map(|(key, row)| ChunkTotal { key, row }))
         .collect()
+}
+
+/// The number of open sessions that have written chunks which would not survive the loss of a node.
+///
+/// # Errors
+/// The store fails, or a row cannot be read.
+pub fn degraded_sessions(view: &dyn View) -> Result<usize, ApplyError> {
+    let rows = Rows(view);
+    let mut count = 0;
+    for row in rows.scan::<SessionKey>(&[SessionKey::PREFIX]) {
+        let (_, row) = row?;
+        count += usize::from(row.is_degraded && !row.ended);
+    }
+    Ok(count)
 }
 
 /// How many more shards the most endangered of the chunks with missing or suspect shards can lose.

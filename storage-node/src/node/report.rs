@@ -56,6 +56,8 @@ pub struct DiskReport {
     /// lost. The metadata leader then checks whether all shards are still there. Each such opening
     /// uses another number.
     pub doubt: u64,
+    /// Whether the counter of the disk still has to be compared with the metadata, which reveals a rollback.
+    pub is_unconfirmed: bool,
     /// The data directory, because operators identify drives by it. It is empty in simulation.
     pub directory: String,
     /// The state of scrubbing.
@@ -85,6 +87,8 @@ impl OpenDisk {
             used: room.live,
             state,
             fenced: volume.fenced(),
+            // This comes before the doubt, which the comparison may raise.
+            is_unconfirmed: volume.check_deletion().is_err(),
             doubt: volume.doubt(),
             directory: volume.directory(),
             scrub: self.maintenance.scrub_report(),

@@ -5,12 +5,14 @@
 //!                lost:    in addition nothing is read from it, and the mark cannot be taken back
 //!   RemoveDisk   when no partition row names the disk and no shard must be fetched from it
 //!   RemoveNode   when the node has no disks
+//!   LoseNode     all its disks are lost, and it has no role until it is removed with its last disk
 //! ```
 
 use bytes::Bytes;
 use cairn_model::limits;
 use cairn_wire::metadata::{
-    ChangeEvent, Disk, LeavingDisk, MarkDisk, Refusal, RemoveDisk, RemoveNode, Reply,
+    ChangeEvent, Disk, LeavingDisk, LoseNode, MarkDisk, Refusal, RemoveDisk, RemoveNode, Reply,
+    Role,
 };
 
 use super::{
@@ -87,6 +89,7 @@ pub(super) fn remove_disk(
     if !marked || named || needed {
         return refuse(Refusal::InUse);
     }
+    let holder = node_of(&cluster, &command.disk);
     if let Some(disk) = (cluster.disks.iter()).find(|disk| disk.disk == command.disk) {
         let disk = disk.clone();
         let (node, id) = (disk.node, disk.disk.clone());
@@ -108,6 +111,7 @@ pub(super) fn remove_disk(
     cluster.disks.retain(|disk| disk.disk != command.disk);
     cluster.leaving.retain(|disk| disk.disk != command.disk);
     txn.put(&ClusterKey, &cluster);
+    remove_if_lost(txn, context, &cluster, holder)?;
     Ok(Reply::default())
 }
 
@@ -161,4 +165,53 @@ pub(super) fn remove_node(
     txn.delete(&key);
     changes::log_member(txn, context, ChangeEvent::NodeRemoved, key.0, Bytes::new())?;
     Ok(Reply::default())
+}
+
+/// Declares a node and all its disks lost.
+pub(super) fn lose_node(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: &LoseNode,
+) -> Result<Reply, Stop> {
+    let mut cluster = context.cluster()?.clone();
+    let key = NodeKey(command.node);
+    let Some(mut node) = txn.get(&key)? else {
+        return refuse(Refusal::NoSuchNode);
+    };
+    let mut others = txn.scan::<NodeKey>(&[NodeKey::PREFIX], limits::NODES_MAX)?;
+    others.retain(|(other, row)| other.0 != key.0 && row.roles & Role::Metadata as u32 != 0);
+    if others.is_empty() {
+        return refuse(Refusal::InUse);
+    }
+    let mut disks = cluster.disks.clone();
+    disks.retain(|disk| disk.node == key.0 && !cluster.is_lost(&disk.disk));
+    for Disk { disk, .. } in disks {
+        changes::log_member(txn, context, ChangeEvent::DiskLost, key.0, disk.clone())?;
+        disk_states::forget(&mut cluster, &disk);
+        cluster.leaving.retain(|known| known.disk != disk);
+        cluster.leaving.push(LeavingDisk { disk, lost: true });
+    }
+    cluster.maintenance.retain(|one| one.node != key.0);
+    node.roles = Role::None as u32;
+    txn.put(&key, &node);
+    txn.put(&ClusterKey, &cluster);
+    remove_if_lost(txn, context, &cluster, key.0)?;
+    Ok(Reply::default())
+}
+
+/// Removes a lost node that has no disks left. Only [`lose_node`] leaves a node without roles.
+fn remove_if_lost(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    cluster: &ClusterRow,
+    node: u64,
+) -> Result<(), Stop> {
+    let key = NodeKey(node);
+    let row = txn.get(&key)?;
+    let is_lost = row.is_some_and(|row| row.roles == Role::None as u32);
+    if is_lost && cluster.disks.iter().all(|disk| disk.node != node) {
+        txn.delete(&key);
+        changes::log_member(txn, context, ChangeEvent::NodeRemoved, node, Bytes::new())?;
+    }
+    Ok(())
 }

@@ -12,7 +12,7 @@
 //! not used again.
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_SAFE_MERGES;
+use cairn_model::format_version::{LEVEL_OF_ISOLATION, LEVEL_OF_SAFE_MERGES};
 use cairn_model::limits;
 use cairn_wire::metadata::{
     AddDisks, ChangeEvent, Disk, MoveNode, Node, PlaceTable, PutJoinToken, Refusal, RegisterNode,
@@ -87,6 +87,9 @@ pub(super) fn register(
     check(&node)?;
     let key = NodeKey(node.node);
     if let Some(known) = txn.get(&key)? {
+        if is_former_voter(&known, &node) && context.cluster()?.has_level(LEVEL_OF_ISOLATION) {
+            return return_role(txn, context, &token, known);
+        }
         let same = known.public_key == node.public_key && known.roles == node.roles;
         return if same {
             Ok(Reply::default())
@@ -116,6 +119,30 @@ pub(super) fn register(
     };
     txn.put(&key, &row);
     changes::log_member(txn, context, ChangeEvent::NodeJoined, key.0, Bytes::new())?;
+    Ok(Reply::default())
+}
+
+/// Whether a member asks for the metadata role, which a restore has taken from it. A lost node has no role at all.
+fn is_former_voter(known: &Node, asking: &Node) -> bool {
+    known.public_key == asking.public_key
+        && ![Role::None as u32, asking.roles].contains(&known.roles)
+        && known.roles | Role::Metadata as u32 == asking.roles
+}
+
+/// Gives a member the metadata role in exchange for a token.
+fn return_role(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    token: &JoinTokenKey,
+    mut node: Node,
+) -> Result<Reply, Stop> {
+    node.roles |= Role::Metadata as u32;
+    match txn.get(token)? {
+        Some(row) if row.end_ms > context.now_ms && node.roles & !row.roles == 0 => {}
+        _ => return refuse(Refusal::NoSuchToken),
+    }
+    txn.delete(token);
+    txn.put(&NodeKey(node.node), &node);
     Ok(Reply::default())
 }
 

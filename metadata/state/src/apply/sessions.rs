@@ -75,6 +75,16 @@ pub(super) fn begin(
     })
 }
 
+/// Notes that the session of the entry writes chunks which would not survive the loss of a node.
+pub(super) fn mark_degraded(txn: &mut Transaction<'_>, context: &Context) -> Result<Reply, Stop> {
+    let key = SessionKey(require(context)?);
+    if let Some(mut row) = txn.get(&key)? {
+        row.is_degraded = true;
+        txn.put(&key, &row);
+    }
+    Ok(Reply::default())
+}
+
 /// Ends a session. From here on its commands are refused.
 ///
 /// The manifests that it has staged and that no object or part uses are released, and its pins and

@@ -14,6 +14,7 @@
 //! secrets, so the joining process must also prove that it has the private key. It signs keying
 //! material that only the two ends of this connection know (RFC 5705).
 
+mod history;
 mod token;
 
 use std::fmt;
@@ -22,8 +23,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cairn_boxed::boxed;
-use cairn_model::format_version;
-use cairn_wire::control::{Control, Join, Joined, NotAdmitted, control::Body};
+use cairn_model::{NodeId, format_version};
+use cairn_wire::control::{Control, History, Join, Joined, NotAdmitted, control::Body};
 use cairn_wire::frame::FrameType;
 use cairn_world::Clock;
 use prost::Message as _;
@@ -37,6 +38,7 @@ use super::transport::Port;
 use super::{tls, tuning};
 use crate::sockets;
 
+pub use history::ask_history;
 pub use token::{JoinToken, TokenError};
 
 const SILENT: &str = "the peer did not answer in time";
@@ -49,6 +51,11 @@ pub trait Admission: Send + Sync + fmt::Debug {
     /// # Errors
     /// The reason for a refusal. `later` may only be set if nothing was decided.
     async fn admit(&self, join: Join) -> Result<Joined, NotAdmitted>;
+
+    /// The generation of this voter, and whether a node keeps metadata in it.
+    fn history(&self, _node: NodeId) -> History {
+        History::default()
+    }
 }
 
 /// Why a process did not join the cluster.
@@ -204,7 +211,11 @@ pub(crate) async fn serve(connection: Connection, admission: &dyn Admission) {
 async fn answer(connection: &Connection, admission: &dyn Admission) -> Result<(), StreamError> {
     let stream = connection.accept_bi().await;
     let (send, recv) = stream.map_err(|error| StreamError::Lost(error.to_string()))?;
-    let Body::Join(join) = hear(FrameReader::new(recv, format_version::WIRE_OLDEST)).await? else {
+    let request = hear(FrameReader::new(recv, format_version::WIRE_OLDEST)).await?;
+    if let Body::AskHistory(asked) = &request {
+        return history::tell(connection, send, admission.history(NodeId(asked.node))).await;
+    }
+    let Body::Join(join) = request else {
         return Err(StreamError::Malformed(
             "the first message was not Join".to_owned(),
         ));

@@ -52,6 +52,8 @@ pub(crate) const KEEP_ALIVE: Duration = Duration::from_millis(900);
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for a request to join, including its log entry.
 pub(crate) const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
+/// The longest time that a voter waits for the generation of another one.
+pub(crate) const HISTORY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for the first frame of a call.
 pub(crate) const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 /// How many times longer than other calls a step of an upload may take. A busy disk delays all of

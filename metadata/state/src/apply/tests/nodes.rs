@@ -287,3 +287,75 @@ fn nothing_is_stored_before_there_is_a_table() {
     let put = state.put(session, "a", &[1]);
     assert_eq!(state.run_in(session, put).refusal(), Refusal::RetryUpload);
 }
+
+const VOTER: u32 = STORAGE | Role::Metadata as u32;
+
+fn roles_of(state: &State, id: u64) -> Option<u32> {
+    state.row(&NodeKey(id)).map(|row| row.roles)
+}
+
+fn lose(node: u64) -> Command {
+    Command::LoseNode(cairn_wire::metadata::LoseNode { node })
+}
+
+#[test]
+fn a_former_voter_gets_its_role_back_for_a_token() {
+    for (level, expected) in [(20, Refusal::NodeConflict), (21, Refusal::None)] {
+        let mut state = born().raised_to(level);
+        join(&mut state, 1, STORAGE);
+        assert_ne!(
+            state.run(register(9, node(1, VOTER))).refusal(),
+            Refusal::None
+        );
+        state.done(token(8, STORAGE, HOUR));
+        assert_ne!(
+            state.run(register(8, node(1, VOTER))).refusal(),
+            Refusal::None
+        );
+        state.done(token(9, VOTER, HOUR));
+        let stranger = Node {
+            node: 1,
+            ..node(2, VOTER)
+        };
+        assert_eq!(
+            state.run(register(9, stranger)).refusal(),
+            Refusal::NodeConflict
+        );
+        assert_eq!(state.run(register(9, node(1, VOTER))).refusal(), expected);
+        assert_eq!(roles_of(&state, 1) == Some(VOTER), level == 21);
+    }
+}
+
+#[test]
+fn a_lost_node_has_no_role_and_leaves_with_its_last_disk() {
+    let mut state = born().raised_to(21);
+    for id in 1..=3 {
+        join(&mut state, id, VOTER);
+    }
+    let disk = |name: u8| Bytes::from(vec![name; 16]);
+    let disks = [7, 8].map(|name| Disk {
+        disk: disk(name),
+        node: 2,
+        zone: String::new(),
+    });
+    let disks = disks.to_vec();
+    state.done(Command::AddDisks(AddDisks { disks }));
+    state.done(lose(2));
+    state.done(lose(2));
+    let leaving = view(&state).leaving;
+    assert!(leaving.len() == 2 && leaving.iter().all(|one| one.lost));
+    state.done(token(9, VOTER, HOUR));
+    let back = register(9, node(2, Role::Metadata as u32));
+    assert_eq!(state.run(back).refusal(), Refusal::NodeConflict);
+    for name in [7, 8] {
+        assert_eq!(roles_of(&state, 2), Some(0));
+        let disk = disk(name);
+        state.done(Command::RemoveDisk(cairn_wire::metadata::RemoveDisk {
+            disk,
+        }));
+    }
+    state.done(lose(3));
+    assert_eq!([2, 3].map(|id| roles_of(&state, id)), [None, None]);
+    assert_eq!(state.run(lose(3)).refusal(), Refusal::NoSuchNode);
+    assert_eq!(state.run(lose(1)).refusal(), Refusal::InUse);
+}

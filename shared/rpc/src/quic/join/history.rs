@@ -1,0 +1,68 @@
+//! Asks a voter for its generation.
+//!
+//! A restored cluster refuses the connections of its former voters, and may not know them at all. So they ask on the
+//! connection of a join, where only the voter that answers needs a certificate.
+
+use std::sync::Arc;
+
+use cairn_boxed::boxed;
+use cairn_model::{NodeId, format_version};
+use cairn_wire::control::{AskHistory, Control, History, control::Body};
+use cairn_wire::frame::FrameType;
+use cairn_world::Clock;
+use prost::Message as _;
+use quinn::{Connection, SendStream};
+
+use super::{JoinToken, connect, hear};
+use crate::quic::deadline::Deadline;
+use crate::quic::error::{Close, StreamError};
+use crate::quic::frames::{FrameReader, FrameWriter};
+use crate::quic::tuning;
+use crate::sockets;
+
+/// Asks the voter at `address` for its generation, and whether `node` keeps metadata in it. `token` only serves to verify
+/// the voter. Returns `None` if the voter does not answer, or runs an older release.
+#[boxed]
+pub async fn ask_history(
+    address: &str,
+    token: &JoinToken,
+    node: NodeId,
+    clock: &Arc<dyn Clock>,
+) -> Option<History> {
+    let ask = async {
+        let found = sockets::callable(sockets::ANY_ADDRESS, address).await;
+        let connecting = sockets::connect_any(found.ok()?, clock.as_ref(), |to| connect(to, token));
+        let member = connecting.await.ok()?;
+        let (send, recv) = member.connection.open_bi().await.ok()?;
+        let question = Body::AskHistory(AskHistory { node: node.0 });
+        say(send, question).await.ok()?;
+        let answer = hear(FrameReader::new(recv, format_version::WIRE_OLDEST)).await;
+        Close::Ending.close(&member.connection);
+        member.port.quic.wait_idle().await;
+        match answer {
+            Ok(Body::History(history)) => Some(history),
+            _ => None,
+        }
+    };
+    let deadline = Deadline::after(clock, tuning::HISTORY_TIMEOUT);
+    deadline.bound(ask).await.flatten()
+}
+
+/// Sends the answer, and waits until the other side has closed the connection.
+pub(super) async fn tell(
+    connection: &Connection,
+    send: SendStream,
+    history: History,
+) -> Result<(), StreamError> {
+    say(send, Body::History(history)).await?;
+    connection.closed().await;
+    Ok(())
+}
+
+async fn say(send: SendStream, body: Body) -> Result<(), StreamError> {
+    let mut writer = FrameWriter::new(send, format_version::WIRE_OLDEST);
+    let message = Control { body: Some(body) }.encode_to_vec();
+    writer.send(FrameType::Control, message.into()).await?;
+    writer.finish();
+    Ok(())
+}
