@@ -90,6 +90,7 @@ pub(super) fn encode(cluster: &ClusterAnswer, table: &PartitionTable) -> Option<
         disks: (cluster.disks.iter())
             .map(|disk| disk.disk.clone())
             .collect(),
+        shards_per_domain: 0,
     })
 }
 

@@ -18,6 +18,7 @@ pub mod advice;
 pub mod amounts;
 pub mod capacity;
 mod chain;
+pub mod founding;
 mod loss;
 pub mod plan;
 mod planned_table;

@@ -19,7 +19,7 @@ use cairn_wire::metadata::{
     Reply, Role,
 };
 
-use super::{Context, Stop, Transaction, changes, cluster, malformed, refuse};
+use super::{Context, Stop, Transaction, changes, cluster, malformed, pools, refuse};
 use crate::keyspace::KeyKind as _;
 use crate::keyspace::cluster::ClusterKey;
 use crate::keyspace::node::{JoinTokenKey, JoinTokenRow, NodeKey};
@@ -263,6 +263,13 @@ pub(super) fn place(
         return malformed("the cluster has other disks by now");
     }
     let rows = cluster::table(&command.slots, &disks, coding, row.partition_bits)?;
+    if command.shards_per_domain > 1 && row.has_level(LEVEL_OF_ISOLATION) {
+        let mut rule = pools::first_rule(row);
+        rule.shards_per_domain = command.shards_per_domain;
+        let mut row = row.clone();
+        pools::set_first_rule(&mut row, rule, coding, &rows)?;
+        txn.put(&ClusterKey, &row);
+    }
     for (number, row) in (0_u32..).zip(&rows) {
         txn.put(&PartitionKey(number), row);
     }

@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::incarnation::partition_number;
 use cairn_model::planted::{Bug, planted};
 use cairn_model::{Coding, limits};
@@ -44,12 +45,13 @@ pub(super) fn set_coding(
     if !is_name || (name == STANDARD && command.coding.is_none()) {
         return malformed("the name of a storage class");
     }
-    if !row.is_indexed()
-        || txn
-            .scan::<PartitionKey>(&[PartitionKey::PREFIX], 1)?
-            .is_empty()
-    {
+    if !row.is_indexed() {
         return refuse(Refusal::TooSoon);
+    }
+    let placed = txn.scan::<PartitionKey>(&[PartitionKey::PREFIX], 1)?;
+    if placed.is_empty() {
+        found(txn, row, command)?;
+        return log_change(txn, context, command);
     }
     row.pools = PoolSet::new(&row.classes, &row.pools).all().to_vec();
     let mut is_placed = command.coding.is_none();
@@ -74,13 +76,68 @@ pub(super) fn set_coding(
     row.coding_changes += 1;
     txn.put(&ClusterKey, &row);
     jobs::wake(txn, context, CODING_CHANGE)?;
+    log_change(txn, context, command)
+}
+
+fn log_change(
+    txn: &mut Transaction<'_>,
+    context: &Context,
+    command: &SetCoding,
+) -> Result<Reply, Stop> {
     let record = ChangeRecord {
         event: ChangeEvent::StorageClassChanged.into(),
-        name: name.clone(),
+        name: command.storage_class.clone(),
         ..ChangeRecord::default()
     };
     changes::log_administration(txn, context, None, record, command.origin.as_ref())?;
     Ok(Reply::default())
+}
+
+/// Gives a cluster that waits for disks another first coding, and its first table. No chunk exists yet.
+fn found(txn: &mut Transaction<'_>, mut row: ClusterRow, command: &SetCoding) -> Result<(), Stop> {
+    let is_only_class = command.storage_class == STANDARD && row.classes.len() == 1;
+    if !row.has_level(LEVEL_OF_ISOLATION) || !is_only_class {
+        return refuse(Refusal::TooSoon);
+    }
+    let coding = command.coding.and_then(|coding| coding.read());
+    let Some((coding, rule)) = coding.zip(command.rule.clone()) else {
+        return malformed("the coding or the rule of a pool");
+    };
+    let members = row.disks.iter().map(|member| &member.disk);
+    if !command.disks.iter().eq(members) {
+        return refuse(Refusal::RowChanged);
+    }
+    let rows = cluster::table(&command.slots, &command.disks, coding, row.partition_bits)?;
+    name_class(&mut row, command)?;
+    set_first_rule(&mut row, rule, coding, &rows)?;
+    txn.put(&ClusterKey, &row);
+    for (number, placed) in (0_u32..).zip(&rows) {
+        txn.put(&PartitionKey(number), placed);
+    }
+    Ok(())
+}
+
+/// The rule of pool 0 in a cluster that stores no pools.
+pub(super) fn first_rule(row: &ClusterRow) -> PoolRule {
+    let pools = PoolSet::new(&row.classes, &[]);
+    pools.rule(0).cloned().unwrap_or_default()
+}
+
+/// Checks the first table against its rule. Pool 0 is stored only if the storage classes do not imply its rule.
+pub(super) fn set_first_rule(
+    row: &mut ClusterRow,
+    rule: PoolRule,
+    coding: Coding,
+    table: &[PartitionRow],
+) -> Result<(), Stop> {
+    check_spread(row, &rule, coding, table)?;
+    if rule != first_rule(row) {
+        row.pools = PoolSet::new(&row.classes, &[]).all().to_vec();
+        if let Some(pool) = row.pools.first_mut() {
+            pool.rule = Some(rule);
+        }
+    }
+    Ok(())
 }
 
 /// Puts the new coding into the list of the classes.

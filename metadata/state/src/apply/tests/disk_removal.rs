@@ -274,6 +274,7 @@ fn a_table_made_for_other_disks_is_not_placed() {
         Command::PlaceTable(PlaceTable {
             slots: slots.clone(),
             disks,
+            shards_per_domain: 0,
         })
     };
     let seen = vec![disk(1), disk(2), disk(3)];

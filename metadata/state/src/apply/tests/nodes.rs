@@ -1,9 +1,10 @@
 //! Join tokens, the registration of nodes and disks, and the first partition table.
 
 use cairn_wire::metadata::{
-    AddDisks, ClusterAnswer, GetCluster, MoveNode, Node, PlaceTable, PutJoinToken, RegisterNode,
-    Role,
+    AddDisks, ClusterAnswer, GetCluster, MoveNode, Node, PlaceTable, PoolRule, PutJoinToken,
+    RegisterNode, Role, SetCoding,
 };
+use cairn_wire::pools::STANDARD;
 
 use super::*;
 use crate::keyspace::node::{JoinTokenKey, NodeKey};
@@ -259,7 +260,7 @@ fn the_first_table_is_placed_once_on_members_alone() {
     let place = |slots: &[u8]| {
         Command::PlaceTable(PlaceTable {
             slots: Bytes::copy_from_slice(slots),
-            disks: Vec::new(),
+            ..PlaceTable::default()
         })
     };
     let good = [0, 0, 0, 1, 0, 2].repeat(4);
@@ -273,6 +274,82 @@ fn the_first_table_is_placed_once_on_members_alone() {
     let again = state.run(place(&good));
     assert_eq!(again.refusal(), Refusal::AlreadyInitialized);
     assert_eq!(state.rows_of::<PartitionKey>().len(), 4);
+}
+
+/// Three nodes with two disks each, in a cluster at this level that waits for the table of 3+3 across nodes.
+fn waiting(level: u32) -> State {
+    let Command::InitCluster(mut cluster) = init() else {
+        unreachable!()
+    };
+    (cluster.disks, cluster.slots) = (Vec::new(), Bytes::new());
+    cluster.classes[0].coding = Some(cairn_model::Coding::parse("3+3").unwrap().into());
+    cluster.classes[0].domain = "node".into();
+    let mut state = State {
+        now_ms: 1_000_000,
+        ..State::default()
+    };
+    state.done(Command::InitCluster(cluster));
+    let mut state = state.raised_to(level);
+    for node in 7..=9 {
+        join(&mut state, node, STORAGE);
+    }
+    let disks = (0..6).map(|name: u8| disk(name + 1, u64::from(name % 3 + 7)));
+    state.done(add(disks.collect()));
+    state
+}
+
+/// A table whose rows have the first disks.
+fn first_disks(shards: u8) -> Bytes {
+    let row: Vec<u8> = (0..shards).flat_map(|at| [0, at]).collect();
+    row.repeat(4).into()
+}
+
+#[test]
+fn the_first_table_may_have_several_shards_on_a_node() {
+    let place = |shards_per_domain| {
+        Command::PlaceTable(PlaceTable {
+            slots: first_disks(6),
+            disks: Vec::new(),
+            shards_per_domain,
+        })
+    };
+    for (level, most) in [(20, 1), (21, 2)] {
+        let mut state = waiting(level);
+        state.done(place(2));
+        let cluster = view(&state);
+        assert_eq!(cluster.pool_set().rule(0).unwrap().most_shards(), most);
+    }
+    assert_eq!(waiting(21).run(place(4)).refusal(), Refusal::Malformed);
+}
+
+#[test]
+fn another_coding_ends_the_wait_for_the_first_table() {
+    let coding = cairn_model::Coding::parse("2+1").unwrap();
+    let set = |state: &mut State| {
+        let command = Command::SetCoding(SetCoding {
+            storage_class: STANDARD.into(),
+            coding: Some(coding.into()),
+            rule: Some(PoolRule {
+                domain: "node".into(),
+                shards_per_domain: 1,
+                ..PoolRule::default()
+            }),
+            slots: first_disks(3),
+            disks: view(state).disks.into_iter().map(|one| one.disk).collect(),
+            origin: None,
+        });
+        let session = state.begin();
+        state.run_in(session, command).refusal()
+    };
+    assert_eq!(set(&mut waiting(20)), Refusal::TooSoon);
+    let mut state = waiting(21);
+    assert_eq!(set(&mut state), Refusal::None);
+    let cluster = view(&state);
+    assert_eq!((cluster.partitions.len(), cluster.pools.len()), (4, 0));
+    assert_eq!(
+        cluster.pool_set().of_class(STANDARD).unwrap().coding,
+        coding
+    );
 }
 
 #[test]
