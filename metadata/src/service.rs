@@ -46,9 +46,12 @@ use crate::sessions::Sessions;
 use crate::status::Reports;
 
 mod checks;
+mod joins;
 mod repair;
 mod replica;
 mod stamps;
+
+pub use joins::JoinOutlook;
 
 /// The id of the Raft group. There is only one so far.
 pub(crate) const GROUP: u32 = 1;

@@ -428,6 +428,7 @@ fn voter(
     let service: Arc<dyn MetadataService> = Arc::clone(metadata) as _;
     let admission = VoterAdmission {
         authority: node_dir.authority()?,
+        own: Arc::clone(metadata),
         metadata: Arc::clone(group),
         peers: Arc::clone(peers),
     };

@@ -5,8 +5,9 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_digest::Sha256;
+use cairn_metadata::Metadata;
 use cairn_model::NodeId;
-use cairn_rpc::quic::join::Admission;
+use cairn_rpc::quic::join::{Admission, Applicant};
 use cairn_rpc::quic::{ClusterCa, PublicKey, Role, Roles};
 use cairn_rpc::{MetadataError, MetadataService};
 use cairn_wire::control::{Join, Joined, NotAdmitted};
@@ -15,10 +16,14 @@ use cairn_wire::metadata::{MembersAnswer, Node, Refusal, RegisterNode};
 
 use super::peers::{Peers, members_of};
 
+const OTHER_MASTER_KEY: &str = "this is not the master key of the cluster. Give --master-key-file or CAIRN_MASTER_KEY the key of the other members, or leave the key out if they are started without one";
+
 /// The voter's side of a join. The leader decides, and every voter can sign the certificate.
 #[derive(Debug)]
 pub(crate) struct VoterAdmission {
     pub(crate) authority: ClusterCa,
+    /// The replica of this process, which checks a join.
+    pub(crate) own: Arc<Metadata>,
     /// The metadata of the cluster. It is set once the process is on the network.
     pub(crate) metadata: Arc<OnceLock<Arc<dyn MetadataService>>>,
     /// The other members. They are set before the metadata.
@@ -108,6 +113,29 @@ impl Admission for VoterAdmission {
                 String::new()
             },
             members: members.nodes,
+        })
+    }
+
+    async fn check(&self, join: &Join, key_proof: &[u8]) -> Result<Applicant, NotAdmitted> {
+        let node = join.node.clone().unwrap_or_default();
+        let node_key = node.public_key.clone();
+        let command = RegisterNode {
+            token: digest(&join.secret),
+            node: Some(node),
+        };
+        let outlook = self.own.try_register(command).await.map_err(later)?;
+        judge(outlook.reply.refusal(), &outlook.reply.detail)?;
+        // A voter without a key gets the key of the cluster, and a cluster without a key takes that of any voter.
+        if !key_proof.is_empty() && self.own.has_master_key() {
+            let is_right = self.own.is_master_key_proven(&node_key, key_proof);
+            if !is_right.map_err(later)? {
+                return Err(refused(OTHER_MASTER_KEY));
+            }
+        }
+        Ok(if outlook.is_member {
+            Applicant::Member
+        } else {
+            Applicant::New
         })
     }
 }

@@ -119,6 +119,18 @@ impl MasterKey {
         self.check_value().as_slice().ct_eq(check).into()
     }
 
+    /// Shows that the node with this public key has the master key, without revealing the master key.
+    #[must_use]
+    pub fn proof_for(&self, node_key: &[u8]) -> [u8; 32] {
+        hmac_sha256(self.as_bytes(), &[b"cairn join proof 1", node_key].concat())
+    }
+
+    /// Whether `proof` was made with this key for the node with this public key.
+    #[must_use]
+    pub fn is_proven(&self, node_key: &[u8], proof: &[u8]) -> bool {
+        self.proof_for(node_key).as_slice().ct_eq(proof).into()
+    }
+
     /// The key that encrypts the secret keys of users. Every purpose has a key of its own.
     pub(crate) fn of_secrets(&self) -> Zeroizing<[u8; 32]> {
         Zeroizing::new(hmac_sha256(self.as_bytes(), b"cairn secret keys 1"))

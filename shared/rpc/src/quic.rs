@@ -17,6 +17,7 @@
 //! `docs/internals/formats/wire.md` describes the format, and `docs/internals/cluster.md` the choice of
 //! libraries.
 
+mod announce;
 mod connector;
 mod deadline;
 mod dispatch;
@@ -47,6 +48,7 @@ mod transport;
 mod tuning;
 mod tunnel;
 
+pub use announce::AddressSink;
 pub use dispatch::{Abort, Dispatcher, Handler, ServerCall};
 pub use endpoint::{Endpoint, LocalNode};
 pub use error::{CallError, Refusal, StreamError};

@@ -155,7 +155,7 @@ impl Endpoint {
         Arc::new(RemotePeer::new(self.dialer(), node, addresses, detours))
     }
 
-    fn dialer(&self) -> Dialer {
+    pub(crate) fn dialer(&self) -> Dialer {
         Dialer {
             port: self.port.clone(),
             local: Arc::clone(&self.local),
@@ -195,7 +195,7 @@ impl Drop for Endpoint {
 /// Establishes outgoing connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Dialer {
-    port: Port,
+    pub(crate) port: Port,
     pub(crate) local: Arc<LocalNode>,
 }
 
@@ -276,7 +276,7 @@ impl Dialer {
 }
 
 /// Reads the peer's identity from its certificate, which TLS has verified.
-fn peer_of(connection: &Connection) -> Option<Peer> {
+pub(crate) fn peer_of(connection: &Connection) -> Option<Peer> {
     let chain = connection.peer_identity()?;
     let chain = chain.downcast::<Vec<CertificateDer<'static>>>().ok()?;
     peer_of_chain(Some(&chain))
@@ -334,7 +334,7 @@ async fn accept(
                     serve(link, local, server).await;
                 }
                 Some(Ok(Client::Joiner(connection))) => {
-                    admit(connection, local, server, joins).await
+                    admit(connection, &port, local, server, joins).await
                 }
                 Some(Err(NotConnected(why))) => {
                     tracing::info!(%from, why, "a connection was refused")
@@ -356,6 +356,7 @@ pub(super) enum Client {
 /// limited.
 async fn admit(
     connection: Connection,
+    port: &Port,
     local: Arc<LocalNode>,
     server: Arc<Server>,
     joins: Arc<Semaphore>,
@@ -365,7 +366,7 @@ async fn admit(
         return;
     };
     let deadline = Deadline::after(&local.clock, tuning::JOIN_TIMEOUT);
-    let received = join::serve(connection.clone(), admission.as_ref());
+    let received = join::serve(connection.clone(), admission.as_ref(), port, &local.clock);
     if deadline.bound(received).await.is_none() {
         Close::Busy.close(&connection);
     }

@@ -9,6 +9,7 @@ use cairn_wire::control::{Control, Heartbeat, control::Body};
 use cairn_wire::metadata::{BuildName, DiskStatus, Health, VoterTime};
 use prost::Message as _;
 
+use super::announce::{self, AddressSink};
 use super::dispatch::{Abort, Handler, ServerCall};
 use super::error::Refusal;
 use super::identity::Peer;
@@ -35,6 +36,7 @@ pub trait HeartbeatSink: Send + Sync + fmt::Debug {
 pub struct HeartbeatHandler {
     node: NodeId,
     sink: Option<Arc<dyn HeartbeatSink>>,
+    addresses: Option<Arc<dyn AddressSink>>,
 }
 
 impl HeartbeatHandler {
@@ -42,7 +44,18 @@ impl HeartbeatHandler {
     /// is called.
     #[must_use]
     pub fn new(node: NodeId) -> Self {
-        Self { node, sink: None }
+        Self {
+            node,
+            sink: None,
+            addresses: None,
+        }
+    }
+
+    /// Passes the addresses that members announce to `addresses`.
+    #[must_use]
+    pub fn locating(mut self, addresses: Arc<dyn AddressSink>) -> Self {
+        self.addresses = Some(addresses);
+        self
     }
 
     /// Passes what heartbeats say to `sink`.
@@ -59,6 +72,9 @@ impl Handler for HeartbeatHandler {
         let malformed = || Abort::Refuse(Refusal::Malformed);
         let request = call.next().await?.ok_or_else(malformed)?;
         let control = Control::decode(request).map_err(|_| malformed())?;
+        if let (Some(Body::Announce(asked)), Some(sink)) = (&control.body, &self.addresses) {
+            return announce::answer(sink.as_ref(), peer, asked, call).await;
+        }
         let Some(Body::Heartbeat(beat)) = control.body else {
             return Err(malformed());
         };

@@ -1,9 +1,11 @@
-//! Joining a cluster. This is the only request that a process without a certificate can make.
+//! Joining a cluster. These are the only requests that a process without a certificate can make.
 //!
 //! ```text
 //!   joining process                           member that admits it
 //!   token: cluster, CA key, secret
 //!     │── TLS, ALPN cairn-join/1 ──────────────> certificate of a metadata node, signed by the CA
+//!     │── CheckJoin: the Join below, proof of the master key ──> Admission: nothing changes
+//!     │<── a call to its address (`callback`), and then JoinChecked ── or NotAdmitted
 //!     │── Join: secret, node (id, key, address, roles), proof ──> Admission: a log entry consumes the token
 //!     │<── Joined: certificate, CA, members ── or NotAdmitted
 //! ```
@@ -14,6 +16,7 @@
 //! secrets, so the joining process must also prove that it has the private key. It signs keying
 //! material that only the two ends of this connection know (RFC 5705).
 
+mod callback;
 mod history;
 mod token;
 
@@ -22,13 +25,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use bytes::Bytes;
 use cairn_boxed::boxed;
 use cairn_model::{NodeId, format_version};
-use cairn_wire::control::{Control, History, Join, Joined, NotAdmitted, control::Body};
+use cairn_wire::control::{
+    CheckJoin, Control, History, Join, JoinChecked, Joined, NotAdmitted, control::Body,
+};
 use cairn_wire::frame::FrameType;
 use cairn_world::Clock;
 use prost::Message as _;
-use quinn::Connection;
+use quinn::{Connection, ConnectionError};
 
 use super::deadline::Deadline;
 use super::error::{Close, StreamError};
@@ -38,10 +44,21 @@ use super::transport::Port;
 use super::{tls, tuning};
 use crate::sockets;
 
+pub use callback::CallbackPort;
 pub use history::ask_history;
 pub use token::{JoinToken, TokenError};
 
 const SILENT: &str = "the peer did not answer in time";
+const OTHER_ANSWER: &str = "the peer sent another answer than requested";
+
+/// Who has passed the check of a join.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Applicant {
+    /// The holder of a valid token. Its address is called.
+    New,
+    /// A member that repeats its request. Its token may be used up, so it causes no call.
+    Member,
+}
 
 /// Decides whether a process may join the cluster.
 #[async_trait]
@@ -56,6 +73,12 @@ pub trait Admission: Send + Sync + fmt::Debug {
     fn history(&self, _node: NodeId) -> History {
         History::default()
     }
+
+    /// Checks that the node would be admitted, and changes nothing. `key_proof` is that of [`CheckJoin`].
+    ///
+    /// # Errors
+    /// The reason for a refusal.
+    async fn check(&self, join: &Join, key_proof: &[u8]) -> Result<Applicant, NotAdmitted>;
 }
 
 /// Why a process did not join the cluster.
@@ -83,6 +106,55 @@ pub async fn join(
     key: &NodeKey,
     clock: &Arc<dyn Clock>,
 ) -> Result<Joined, JoinError> {
+    let signed = |proof| {
+        Body::Join(Join {
+            proof,
+            ..join.clone()
+        })
+    };
+    match request(address, token, &signed, key, clock).await? {
+        Some(Body::Joined(joined)) => Ok(joined),
+        _ => Err(JoinError::Later(format!("{address}: {OTHER_ANSWER}"))),
+    }
+}
+
+/// Asks the member at `address` whether [`join()`] would succeed. Returns `None` if the member runs 0.2.0 or older, which
+/// cannot tell. A node with an address must answer at a [`CallbackPort`] meanwhile.
+///
+/// # Errors
+/// See [`JoinError`].
+#[boxed]
+pub async fn check(
+    address: &str,
+    token: &JoinToken,
+    check: CheckJoin,
+    key: &NodeKey,
+    clock: &Arc<dyn Clock>,
+) -> Result<Option<JoinChecked>, JoinError> {
+    let signed = |proof| {
+        Body::CheckJoin(CheckJoin {
+            join: check.join.clone().map(|join| Join { proof, ..join }),
+            key_proof: check.key_proof.clone(),
+        })
+    };
+    match request(address, token, &signed, key, clock).await? {
+        Some(Body::JoinChecked(checked)) => Ok(Some(checked)),
+        Some(_) => Err(JoinError::Later(format!("{address}: {OTHER_ANSWER}"))),
+        None => Ok(None),
+    }
+}
+
+/// Puts the proof of the node's key into a request.
+type SignedRequest<'a> = &'a (dyn Fn(Bytes) -> Body + Sync + 'a);
+
+/// Sends a request to a member at `address`. Returns `None` if the member does not know the request.
+async fn request(
+    address: &str,
+    token: &JoinToken,
+    signed: SignedRequest<'_>,
+    key: &NodeKey,
+    clock: &Arc<dyn Clock>,
+) -> Result<Option<Body>, JoinError> {
     let later = |why: &dyn fmt::Display| JoinError::Later(format!("{address}: {why}"));
     let found = sockets::callable(sockets::ANY_ADDRESS, address).await;
     let mut untried = found.map_err(|error| later(&error))?;
@@ -101,19 +173,20 @@ pub async fn join(
             }
         };
         untried.retain(|other| *other != member.address);
-        failures.push(match deadline.bound(ask(member, join.clone(), key)).await {
-            Some(Ok(Body::Joined(joined))) => return Ok(joined),
-            Some(Ok(Body::NotAdmitted(NotAdmitted {
-                reason,
-                later: true,
-            }))) => reason,
-            Some(Ok(Body::NotAdmitted(NotAdmitted { reason, .. }))) => {
-                return Err(JoinError::Refused(reason));
-            }
-            Some(Ok(_)) => "the peer sent another answer than requested".to_owned(),
-            Some(Err(error)) => error.to_string(),
-            None => SILENT.to_owned(),
-        });
+        failures.push(
+            match deadline.bound(ask(member, signed, key, clock)).await {
+                Some(Ok(Some(Body::NotAdmitted(NotAdmitted {
+                    reason,
+                    later: true,
+                })))) => reason,
+                Some(Ok(Some(Body::NotAdmitted(NotAdmitted { reason, .. })))) => {
+                    return Err(JoinError::Refused(reason));
+                }
+                Some(Ok(answer)) => return Ok(answer),
+                Some(Err(error)) => error.to_string(),
+                None => SILENT.to_owned(),
+            },
+        );
     }
     failures.dedup();
     Err(later(&failures.join("; ")))
@@ -143,7 +216,12 @@ async fn connect(address: SocketAddr, token: &JoinToken) -> Result<Reached, Stri
     })
 }
 
-async fn ask(member: Reached, join: Join, key: &NodeKey) -> Result<Body, StreamError> {
+async fn ask(
+    member: Reached,
+    signed: SignedRequest<'_>,
+    key: &NodeKey,
+    clock: &Arc<dyn Clock>,
+) -> Result<Option<Body>, StreamError> {
     let lost = |error: &dyn fmt::Display| StreamError::Lost(error.to_string());
     let Reached {
         port, connection, ..
@@ -151,18 +229,27 @@ async fn ask(member: Reached, join: Join, key: &NodeKey) -> Result<Body, StreamE
     let (send, recv) = connection.open_bi().await.map_err(|error| lost(&error))?;
     let mut writer = FrameWriter::new(send, format_version::WIRE_OLDEST);
     let proof = key.sign(&shared(&connection)?);
-    let body = Some(Body::Join(Join {
-        proof: proof.map_err(|error| lost(&error))?.into(),
-        ..join
-    }));
+    let body = Some(signed(proof.map_err(|error| lost(&error))?.into()));
     writer
         .send(FrameType::Control, Control { body }.encode_to_vec().into())
         .await?;
     writer.finish();
     let answer = hear(FrameReader::new(recv, format_version::WIRE_OLDEST)).await;
+    if answer.is_err() && is_not_understood(&connection, clock).await {
+        return Ok(None);
+    }
     Close::Ending.close(&connection);
     port.quic.wait_idle().await;
-    answer
+    answer.map(Some)
+}
+
+/// Whether the member closes the connection because it cannot read the request. The stream may end a moment earlier.
+async fn is_not_understood(connection: &Connection, clock: &Arc<dyn Clock>) -> bool {
+    let deadline = Deadline::after(clock, tuning::CLOSE_TIMEOUT);
+    matches!(
+        deadline.bound(connection.closed()).await,
+        Some(ConnectionError::ApplicationClosed(close)) if close.error_code == Close::Hello.code()
+    )
 }
 
 /// Keying material that only the two ends of a connection know.
@@ -173,13 +260,17 @@ fn shared(connection: &Connection) -> Result<[u8; 32], StreamError> {
     Ok(shared)
 }
 
-/// Whether the joining process has the private key for the public key it has sent.
-fn is_proven(connection: &Connection, join: &Join) -> Result<bool, StreamError> {
-    let key = join.node.as_ref().map(|node| node.public_key.as_ref());
-    let Some(Ok(key)) = key.map(<[u8; 32]>::try_from) else {
-        return Ok(false);
-    };
-    Ok(PublicKey(key).verifies(&shared(connection)?, &join.proof))
+/// The public key that the joining process has sent, if the process has proven that it has the private key.
+fn proven_key(connection: &Connection, join: &Join) -> Result<PublicKey, NotAdmitted> {
+    let sent = join.node.as_ref().map(|node| node.public_key.as_ref());
+    let key = sent.and_then(|key| <[u8; 32]>::try_from(key).ok());
+    match (key.map(PublicKey), shared(connection)) {
+        (Some(key), Ok(shared)) if key.verifies(&shared, &join.proof) => Ok(key),
+        _ => Err(NotAdmitted {
+            reason: "the node did not prove possession of its private key".to_owned(),
+            later: false,
+        }),
+    }
 }
 
 async fn hear(mut reader: FrameReader) -> Result<Body, StreamError> {
@@ -201,45 +292,83 @@ pub(crate) fn is_join(connection: &Connection) -> bool {
 }
 
 /// Receives and answers the request of a joining process. Its connection carries no other calls.
-pub(crate) async fn serve(connection: Connection, admission: &dyn Admission) {
-    if let Err(error) = answer(&connection, admission).await {
+pub(crate) async fn serve(
+    connection: Connection,
+    admission: &dyn Admission,
+    port: &Port,
+    clock: &Arc<dyn Clock>,
+) {
+    if let Err(error) = answer(&connection, admission, port, clock).await {
         tracing::info!(from = %connection.remote_address(), %error, "a request to join failed");
         Close::Hello.close(&connection);
     }
 }
 
-async fn answer(connection: &Connection, admission: &dyn Admission) -> Result<(), StreamError> {
+async fn answer_join(
+    connection: &Connection,
+    admission: &dyn Admission,
+    join: Join,
+) -> Result<Body, NotAdmitted> {
+    proven_key(connection, &join)?;
+    let from = sockets::canonical(connection.remote_address());
+    let node = join.node.as_ref().map(|node| node.node);
+    let joined = admission.admit(join).await?;
+    tracing::info!(%from, ?node, "a node was admitted");
+    Ok(Body::Joined(joined))
+}
+
+/// The address is called last, so that only the holder of a valid token can cause a call.
+async fn answer_check(
+    connection: &Connection,
+    admission: &dyn Admission,
+    check: CheckJoin,
+    port: &Port,
+    clock: &Arc<dyn Clock>,
+) -> Result<Body, NotAdmitted> {
+    let join = check.join.unwrap_or_default();
+    let key = proven_key(connection, &join)?;
+    let applicant = admission.check(&join, &check.key_proof).await?;
+    let from = sockets::canonical(connection.remote_address());
+    let address = join.node.map(|node| node.address).unwrap_or_default();
+    let mut is_unreached = false;
+    if applicant == Applicant::New
+        && !address.is_empty()
+        && let Err(why) = callback::call(port, &address, key, clock).await
+    {
+        // The reason stays here, because it says what else listens at that address.
+        tracing::warn!(%from, address, why, "a node that wants to join does not answer at its address");
+        is_unreached = true;
+    }
+    Ok(Body::JoinChecked(JoinChecked {
+        wall_ms: clock.wall(),
+        is_unreached,
+        seen_as: from.ip().to_string(),
+    }))
+}
+
+async fn answer(
+    connection: &Connection,
+    admission: &dyn Admission,
+    port: &Port,
+    clock: &Arc<dyn Clock>,
+) -> Result<(), StreamError> {
     let stream = connection.accept_bi().await;
     let (send, recv) = stream.map_err(|error| StreamError::Lost(error.to_string()))?;
     let request = hear(FrameReader::new(recv, format_version::WIRE_OLDEST)).await?;
-    if let Body::AskHistory(asked) = &request {
-        return history::tell(connection, send, admission.history(NodeId(asked.node))).await;
-    }
-    let Body::Join(join) = request else {
-        return Err(StreamError::Malformed(
-            "the first message was not Join".to_owned(),
-        ));
-    };
-    let from = sockets::canonical(connection.remote_address());
-    let node = join.node.as_ref().map(|node| node.node);
-    let admitted = if is_proven(connection, &join)? {
-        admission.admit(join).await
-    } else {
-        Err(NotAdmitted {
-            reason: "the node did not prove possession of its private key".to_owned(),
-            later: false,
-        })
-    };
-    let body = match admitted {
-        Ok(joined) => {
-            tracing::info!(%from, ?node, "a node was admitted");
-            Body::Joined(joined)
-        }
-        Err(refused) => {
-            tracing::warn!(%from, ?node, reason = refused.reason, "a node was not admitted");
-            Body::NotAdmitted(refused)
+    let answered = match request {
+        Body::Join(join) => answer_join(connection, admission, join).await,
+        Body::CheckJoin(check) => answer_check(connection, admission, check, port, clock).await,
+        Body::AskHistory(asked) => Ok(Body::History(admission.history(NodeId(asked.node)))),
+        _ => {
+            let why = "the first message was not a request to join";
+            return Err(StreamError::Malformed(why.to_owned()));
         }
     };
+    let body = answered.unwrap_or_else(|refused| {
+        let from = sockets::canonical(connection.remote_address());
+        tracing::warn!(%from, reason = refused.reason, "a node was not admitted");
+        Body::NotAdmitted(refused)
+    });
     let mut writer = FrameWriter::new(send, format_version::WIRE_OLDEST);
     let answer = Control { body: Some(body) };
     writer

@@ -54,6 +54,12 @@ pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const JOIN_TIMEOUT: Duration = Duration::from_secs(15);
 /// The longest time that a voter waits for the generation of another one.
 pub(crate) const HISTORY_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a member tries to reach a process that wants to join at its address. It is part of [`JOIN_TIMEOUT`].
+pub(crate) const CALLBACK_TIMEOUT: Duration = Duration::from_secs(7);
+/// The number of attempts within that time.
+pub(crate) const CALLBACK_ATTEMPTS: u32 = 3;
+/// The pause between two of them. A name may be a moment younger than its process.
+pub(crate) const CALLBACK_PAUSE: Duration = Duration::from_millis(500);
 /// Timeout for the first frame of a call.
 pub(crate) const FIRST_FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 /// How many times longer than other calls a step of an upload may take. A busy disk delays all of

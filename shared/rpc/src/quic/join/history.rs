@@ -11,7 +11,7 @@ use cairn_wire::control::{AskHistory, Control, History, control::Body};
 use cairn_wire::frame::FrameType;
 use cairn_world::Clock;
 use prost::Message as _;
-use quinn::{Connection, SendStream};
+use quinn::SendStream;
 
 use super::{JoinToken, connect, hear};
 use crate::quic::deadline::Deadline;
@@ -46,17 +46,6 @@ pub async fn ask_history(
     };
     let deadline = Deadline::after(clock, tuning::HISTORY_TIMEOUT);
     deadline.bound(ask).await.flatten()
-}
-
-/// Sends the answer, and waits until the other side has closed the connection.
-pub(super) async fn tell(
-    connection: &Connection,
-    send: SendStream,
-    history: History,
-) -> Result<(), StreamError> {
-    say(send, Body::History(history)).await?;
-    connection.closed().await;
-    Ok(())
 }
 
 async fn say(send: SendStream, body: Body) -> Result<(), StreamError> {

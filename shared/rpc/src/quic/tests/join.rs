@@ -1,16 +1,17 @@
 //! Tests of joining a cluster over the network.
 
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cairn_wire::control::{Join, Joined, NotAdmitted};
+use cairn_wire::control::{CheckJoin, Join, JoinChecked, Joined, NotAdmitted};
 use cairn_wire::metadata::Node;
 use cairn_world::Clock;
 use cairn_world::real::{OsEntropy, RealClock};
 use zeroize::Zeroizing;
 
-use super::super::join::{Admission, JoinError, JoinToken, join};
+use super::super::join::{Admission, Applicant, CallbackPort, JoinError, JoinToken, check, join};
 use super::super::*;
 use super::rig::*;
 
@@ -38,6 +39,16 @@ impl Admission for FakeAdmission {
             certificate: format!("of {}", node.node),
             ..Joined::default()
         })
+    }
+
+    async fn check(&self, join: &Join, _: &[u8]) -> Result<Applicant, NotAdmitted> {
+        if join.secret != SECRET.as_slice() {
+            return Err(NotAdmitted {
+                reason: "no".to_owned(),
+                later: false,
+            });
+        }
+        Ok(Applicant::New)
     }
 }
 
@@ -90,6 +101,61 @@ impl Scene {
         let address = &self.token.addresses[0];
         join(address, &self.token, requested, held, &self.clock).await
     }
+
+    async fn check(
+        &self,
+        secret: &[u8],
+        key: &NodeKey,
+        advertised: SocketAddr,
+    ) -> Result<Option<JoinChecked>, JoinError> {
+        let asked = CheckJoin {
+            join: Some(Join {
+                secret: Bytes::copy_from_slice(secret),
+                node: Some(Node {
+                    address: advertised.to_string(),
+                    public_key: Bytes::copy_from_slice(&key.public().0),
+                    ..Node::default()
+                }),
+                proof: Bytes::new(),
+            }),
+            key_proof: Bytes::new(),
+        };
+        let address = &self.token.addresses[0];
+        check(address, &self.token, asked, key, &self.clock).await
+    }
+}
+
+#[tokio::test]
+async fn a_check_reaches_only_the_process_that_has_asked() {
+    let scene = scene_of(FakeAdmission::default());
+    let [key, other] = [(); 2].map(|()| NodeKey::draw(&OsEntropy).unwrap());
+    let [own, others] = [&key, &other].map(|key| CallbackPort::open(loopback(), key).unwrap());
+    let member: SocketAddr = scene.token.addresses[0].parse().unwrap();
+    for (address, is_unreached) in [
+        (own.address(), false),
+        (others.address(), true),
+        (member, true),
+    ] {
+        let checked = scene.check(&SECRET, &key, address).await.unwrap().unwrap();
+        assert_eq!(checked.is_unreached, is_unreached, "{address}");
+        assert_eq!(checked.seen_as, "127.0.0.1");
+    }
+    assert!(scene.admission.requested.lock().unwrap().is_empty());
+    let address = own.address();
+    own.close(&scene.clock).await;
+    std::net::UdpSocket::bind(address).unwrap();
+}
+
+#[tokio::test]
+async fn a_check_without_the_secret_causes_no_call() {
+    let scene = scene_of(FakeAdmission::default());
+    let key = NodeKey::draw(&OsEntropy).unwrap();
+    let socket = std::net::UdpSocket::bind(loopback()).unwrap();
+    let address = socket.local_addr().unwrap();
+    let refused = scene.check(&[6; 32], &key, address).await;
+    assert_eq!(refused, Err(JoinError::Refused("no".to_owned())));
+    socket.set_nonblocking(true).unwrap();
+    assert!(socket.recv(&mut [0; 16]).is_err());
 }
 
 /// A member's public key is in the certificate that it presents to everyone. If the key alone were
