@@ -105,9 +105,7 @@ pub fn answer(view: &dyn View, query: Query) -> Result<Answer, QueryError> {
         Asked::ListConfigured(query) => Kind::Configured(due::configured(&rows, &query)?),
         Asked::ListRecodings(query) => Kind::Recodings(recodings::list(&rows, &query)?),
         Asked::ListTargets(query) => Kind::Targets(replication::targets(&rows, query)?),
-        Asked::ListDestinations(query) => {
-            Kind::Destinations(replication::destinations(&rows, query)?)
-        }
+        Asked::ListDestinations(one) => Kind::Destinations(replication::destinations(&rows, one)?),
         Asked::ListReplicas(query) => Kind::Replicas(replication::replicas(&rows, &query)?),
         Asked::FindReplicas(query) => Kind::FoundReplicas(replication::find(&rows, &query)?),
         Asked::GetSiteProgress(_) => Kind::SiteProgress(sites::status::progress(view)?),
