@@ -21,7 +21,7 @@ const ANSWER_PATIENCE: Duration = Duration::from_secs(60);
 pub const BEFORE_RETRY: Duration = Duration::from_millis(250);
 
 /// The statuses after which SDKs send a request again.
-const RETRIED: [u16; 4] = [500, 502, 503, 504];
+pub const RETRIED: [u16; 4] = [500, 502, 503, 504];
 /// Number of attempts for each request. The SDKs of AWS have the same default.
 pub const SDK_ATTEMPTS: usize = 3;
 /// How many stalls of the machine [`SteadyLoad::tolerate_stalls`] allows. Each of them hits one request of every client.
