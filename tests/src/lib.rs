@@ -30,6 +30,8 @@
 //!    └── skip        reports why a test cannot run on this machine
 //! ```
 //!
+//! The program `chaos` in `src/bin` runs real clusters through seeded faults.
+//!
 //! `tests/explorer` explores all orders of events for one chunk, and has a plain model of a bucket with versions.
 //!
 //! The checkers do not depend on the server. Each of them has unit tests that show that it finds errors.
