@@ -3,6 +3,7 @@
 //! ```text
 //! cargo xtask check                      format, clippy and the project's own rules; writes no source file
 //! cargo xtask audit [DATABASE]           looks for known vulnerabilities in the dependencies
+//! cargo xtask chaos ...                  runs real clusters through faults, see docs/internals/chaos.md
 //! cargo xtask clients [--long]           installs the S3 clients that the tests run
 //! cargo xtask clients --accept [--long]  runs them; writes compat-suite/results and the pages made from it
 //! cargo xtask code-size --accept         stores the size of the machine code that the last run has measured
@@ -40,7 +41,7 @@ use std::process::ExitCode;
 
 use repository::Repository;
 
-const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | clients [--accept] [--long] | code-size --accept | fields --accept | guard --accept | bench-peers ... | bench-floor | bench-repair [CASE ...] | package [--binary FILE] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
+const USAGE: &str = "usage: cargo xtask check | audit [DATABASE] | chaos ... | clients [--accept] [--long] | code-size --accept | fields --accept | guard --accept | bench-peers ... | bench-floor | bench-repair [CASE ...] | package [--binary FILE] | sim ... | test [--long [PART ...]] [--only PATTERN ...] | test --changed [COMMIT] | times --accept";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -50,6 +51,7 @@ fn main() -> ExitCode {
         ["check"] => check::run(&repository),
         ["audit"] => audit::run(&repository, None),
         ["audit", database] => audit::run(&repository, Some(database)),
+        ["chaos", words @ ..] => test::run_chaos(&repository, words),
         ["clients"] => test::install_clients(&repository, test::Length::Short),
         ["clients", "--long"] => test::install_clients(&repository, test::Length::Long),
         ["clients", "--accept"] => test::accept_clients(&repository, test::Length::Short),

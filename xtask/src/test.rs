@@ -10,6 +10,7 @@
 //! Every stage adds its counts to one [`Tally`]. If a suite fails without reporting a failed test, it counts one failure.
 
 mod changed;
+mod chaos;
 mod clients;
 mod code_size;
 mod compat;
@@ -28,6 +29,7 @@ mod stages;
 mod tally;
 mod times;
 
+pub(crate) use chaos::run_chaos;
 pub(crate) use peers::Options as PeerOptions;
 pub(crate) use runner::{Job, JobResult, TestId};
 pub(crate) use tally::Tally;

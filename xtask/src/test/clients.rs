@@ -103,6 +103,11 @@ const APT_BROKERS: &[(&str, &str)] = &[
     ("/usr/lib/rabbitmq/bin/rabbitmq-server", "rabbitmq-server"),
     ("/usr/bin/redis-server", "redis-server"),
 ];
+/// The same for [`Need::Chaos`].
+const APT_CHAOS: &[(&str, &str)] = &[
+    ("/usr/sbin/haproxy", "haproxy"),
+    ("/usr/sbin/mkfs.ext4", "e2fsprogs"),
+];
 
 pub(super) fn install(bench: &Bench<'_>) -> Tally {
     let failed = problems(bench).len() as u64;
@@ -352,13 +357,17 @@ fn garage(bench: &Bench<'_>) -> Result<(), String> {
     filled(&folder, &wanted)
 }
 
-fn from_apt(bench: &Bench<'_>) -> Result<(), String> {
+/// Installs the Debian packages that are missing.
+pub(super) fn from_apt(bench: &Bench<'_>) -> Result<(), String> {
     let mut packages = APT.to_vec();
     if bench.needs(Need::AllClients) {
         packages.extend(APT_CLIENTS);
     }
     if bench.needs(Need::Brokers) {
         packages.extend(APT_BROKERS);
+    }
+    if bench.needs(Need::Chaos) {
+        packages.extend(APT_CHAOS);
     }
     let absent: Vec<&str> = missing(&packages, &|file| Path::new(file).exists());
     if absent.is_empty() {

@@ -6,7 +6,7 @@
 
 use super::runner::TestId;
 use super::tally::Tally;
-use super::{Bench, Length, code_size, guard, public_suite};
+use super::{Bench, Length, chaos, code_size, guard, public_suite};
 
 /// What a part needs beyond the programs of the short run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,6 +18,8 @@ pub(super) enum Need {
     Terraform,
     Moto,
     Garage,
+    /// HAProxy, and the tools for ext4.
+    Chaos,
     /// The program of the oldest release instead of the newest.
     OldestRelease,
 }
@@ -30,6 +32,7 @@ impl Need {
         Self::Terraform,
         Self::Moto,
         Self::Garage,
+        Self::Chaos,
     ];
 }
 
@@ -109,6 +112,11 @@ pub(super) const PARTS: &[Part] = &[
             "cluster-kills",
             &["cairn-tests/cluster::kill_nine_cluster::"],
         )
+    },
+    Part {
+        needs: &[Need::Chaos],
+        stage: Some(chaos::run),
+        ..part("chaos", &[])
     },
     part("upgrade", &["cairn-tests/released::"]),
     Part {
