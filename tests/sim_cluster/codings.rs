@@ -58,6 +58,11 @@ async fn set(metadata: &MetadataGroup, coding: &str) -> Result<(), String> {
     }
 }
 
+/// Sets the coding that the manual advises for three machines, in a cluster without faults.
+pub(crate) async fn set_advised(cluster: &Cluster) -> Result<(), String> {
+    set(&cluster.metadata(), "5+4").await
+}
+
 /// Changes the coding again and again for some time.
 pub(crate) fn keep_changing(
     cluster: &Cluster,

@@ -12,6 +12,7 @@
 //!        ├─ faults    selects and injects faults
 //!        ├─ round_trip  slots that leave their disks and return, at the start of some runs
 //!        ├─ lost_segments  the check after a crash under two leaders, at the start of some runs
+//!        ├─ promises  loses what the status says that the data survives, at the start of some runs
 //!        ├─ codings   changes of the coding in storms, and the life of three machines with several disks
 //!        ├─ truth     what the disks really hold, against which releases and the state of protection are checked
 //!        ├─ clients   HTTP without sockets
@@ -56,6 +57,7 @@ mod outlived;
 mod peers;
 mod points;
 mod process;
+mod promises;
 mod receipts;
 mod replication;
 mod restore;

@@ -24,8 +24,8 @@ use crate::jobs::Rare;
 use crate::options::Options;
 use crate::trace::Trace;
 use crate::{
-    codings, late, look, lost_segments, observe, outlived, receipts, replication, restore,
-    round_trip, ruin, seeded, sites, truth,
+    codings, late, look, lost_segments, observe, outlived, promises, receipts, replication,
+    restore, round_trip, ruin, seeded, sites, truth,
 };
 
 /// Duration of a period without faults. Two slow reads fit into it.
@@ -192,8 +192,19 @@ async fn drive(
             return Ok(());
         }
     }
+    if has_storms && promises::is_drawn(options.seed) {
+        stage.note(promises::phase(cluster, &transport, options.seed).await?);
+        if stage.has_violations() {
+            return Ok(());
+        }
+    }
     if stage.focus.codings {
         stage.note(codings::life::phase(cluster, &transport, options.seed).await?);
+        // The hunt for a planted bug does without this.
+        if options.codings && !stage.has_violations() {
+            codings::set_advised(cluster).await?;
+            stage.note(promises::phase(cluster, &transport, options.seed).await?);
+        }
         if options.rounds == 0 || stage.has_violations() {
             return Ok(());
         }

@@ -188,7 +188,8 @@ impl DiskTruth {
         }
     }
 
-    fn count(&self, what: &'static str, number: usize) {
+    /// Adds to the number of checks of one kind.
+    pub(crate) fn count(&self, what: &'static str, number: usize) {
         *self.state().counts.entry(what).or_default() += number as u64;
     }
 
