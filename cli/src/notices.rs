@@ -7,7 +7,7 @@ use cairn_node::certificate::Certificate;
 use cairn_node::credentials::{Credentials, Origin};
 use cairn_node::endpoint;
 use cairn_node::{ConsoleState, Notice};
-use cairn_placement::{DomainLevel, Survival};
+use cairn_placement::{DomainLevel, Survival, founding};
 
 use crate::{console, systemd};
 
@@ -233,7 +233,8 @@ fn advice(coding: Coding, domain: DomainLevel) -> Vec<String> {
     let mut advice = Vec::new();
     if all > 1 {
         advice.push(format!(
-            "objects can be written once there are {all} {domain}s, for {data}+{parity}"
+            "objects can be written once there are {}, for {data}+{parity}",
+            founding::needs(domain, coding)
         ));
     }
     if all > 1 && parity < 2 {

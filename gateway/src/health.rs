@@ -452,29 +452,11 @@ fn enough(domains: usize, needed: usize) -> Verdict {
 
 /// Explains why a new cluster has no partitions yet.
 fn missing(cluster: &wire::ClusterAnswer) -> Cow<'static, str> {
-    let class = cluster.classes.first();
-    let coding = class.and_then(|class| class.coding?.read());
-    let (Some(class), Some(coding)) = (class, coding) else {
-        return "the cluster is not initialised".into();
-    };
-    let disks = &cluster.disks;
-    let (here, what) = match class.domain.as_str() {
-        "node" => {
-            let nodes: BTreeSet<u64> = disks.iter().map(|disk| disk.node).collect();
-            (nodes.len(), "nodes")
-        }
-        "zone" => {
-            let zones: BTreeSet<&str> = disks.iter().map(|disk| disk.zone.as_str()).collect();
-            (zones.len(), "zones")
-        }
-        _ => (disks.len(), "disks"),
-    };
-    let needed = coding.shards();
-    if here >= needed {
-        return "partitions are being placed on the disks".into();
+    match cairn_service::cluster::awaited(cluster) {
+        Some(awaited) => awaited.into(),
+        None if cluster.partitions.is_empty() => "the cluster is not initialised".into(),
+        None => "partitions are being placed on the disks".into(),
     }
-    let (data, parity) = (coding.data(), coding.parity());
-    format!("{data}+{parity} needs {needed} {what}, {here} joined so far").into()
 }
 
 /// Renders the metrics in the text format of Prometheus. Only some clients see the names of buckets and accounts.

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cairn_model::format_version::LEVEL_OF_ISOLATION;
 use cairn_model::{Coding, DiskId};
 use cairn_placement::capacity::{DiskSpace, DiskUse, StoreCapacity, TableShape};
 use cairn_placement::{Candidate, DomainLevel, ShardSpread, amounts, first_table};
@@ -48,7 +49,7 @@ impl PlanFacts {
 
     fn plan(&self, asked: &PlanCoding) -> Result<CodingPlan, String> {
         let cluster = &self.cluster;
-        self.check_cluster()?;
+        self.check_cluster(&asked.storage_class)?;
         let pool = self.choose(asked)?;
         let is_away = |one: &&Candidate| {
             self.health
@@ -85,7 +86,7 @@ impl PlanFacts {
         })
     }
 
-    fn check_cluster(&self) -> Result<(), String> {
+    fn check_cluster(&self, class: &str) -> Result<(), String> {
         let cluster = &self.cluster;
         let is_old = |disk: &DiskId| self.reported.get(disk) == Some(&DiskKind::Any);
         if let Some(disk) = placement::staying(cluster).into_iter().find(is_old) {
@@ -93,7 +94,8 @@ impl PlanFacts {
                 "the node of disk {disk} runs an older release. Upgrade it first"
             ));
         }
-        let refusal = if cluster.partitions.is_empty() {
+        let may_found = class == STANDARD && cluster.feature_level >= LEVEL_OF_ISOLATION;
+        let refusal = if cluster.partitions.is_empty() && !may_found {
             "the cluster still waits for the disks of its first coding"
         } else if cluster.frozen_since != 0 {
             "the check after the restore has not ended"
@@ -135,25 +137,21 @@ impl PlanFacts {
                 view.len()
             ));
         }
-        let most = if level == DomainLevel::Disk {
-            1
-        } else {
-            coding.parity().max(1)
-        };
+        let most = ShardSpread::most_per_domain(level, coding);
         let chosen = usize::try_from(asked.shards_per_domain).unwrap_or(usize::MAX);
         if chosen > most {
             return Err(format!(
                 "with {coding} one {level} can have at most {most} of the shards of a chunk"
             ));
         }
-        let allowed = if chosen == 0 {
-            1..=most
-        } else {
-            chosen..=chosen
+        let (limit, spread) = match chosen {
+            0 => (most, ShardSpread::tightest(&view, level, coding)),
+            per_domain => {
+                let spread = ShardSpread { level, per_domain };
+                (chosen, spread.check(&view, shards).ok().map(|()| spread))
+            }
         };
-        let limit = *allowed.end();
-        let mut spreads = allowed.map(|per_domain| ShardSpread { level, per_domain });
-        let Some(spread) = spreads.find(|spread| spread.check(&view, shards).is_ok()) else {
+        let Some(spread) = spread else {
             return Err(format!(
                 "one {level} can have at most {limit} of the {shards} shards of {coding}, each on another disk. That takes {} {level}s with enough disks. \
                  Add some, or choose more parity or another --failure-domain",

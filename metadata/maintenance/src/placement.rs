@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_model::format_version::LEVEL_OF_GROWTH;
+use cairn_model::format_version::{LEVEL_OF_GROWTH, LEVEL_OF_ISOLATION};
 use cairn_model::{Coding, DiskId, NodeId, limits};
 use cairn_placement::{
     Candidate, DomainLevel, PartitionRow, PartitionTable, PlacementError, PoolTables, ShardSpread,
-    Slot, first_table,
+    Slot, first_table, founding,
 };
 use cairn_wire::metadata::{self as wire, ClusterAnswer, Disk, PlaceTable, PoolRule};
 
@@ -71,8 +71,19 @@ pub fn first(cluster: &ClusterAnswer) -> Result<Option<PlaceTable>, PlacementErr
     };
     let view = candidates(cluster);
     let seed = seed(&cluster.cluster);
-    let table = first_table(&view, level, cluster.partition_bits, coding.shards(), seed)?;
-    Ok(encode(cluster, &table))
+    // Without a spread that fits, the attempt with one shard in each domain says what is missing.
+    let spread = match founding::first_spread(&view, level, coding) {
+        Ok(spread) if cluster.feature_level >= LEVEL_OF_ISOLATION => spread,
+        _ => level.into(),
+    };
+    let table = first_table(&view, spread, cluster.partition_bits, coding.shards(), seed)?;
+    Ok(encode(cluster, &table).map(|table| PlaceTable {
+        shards_per_domain: match spread.per_domain {
+            1 => 0,
+            several => u32::try_from(several).unwrap_or(u32::MAX),
+        },
+        ..table
+    }))
 }
 
 /// Writes a table as commands have it. `None` if it names a disk that is no member.

@@ -37,10 +37,7 @@ pub fn first_spread(
     level: DomainLevel,
     coding: Coding,
 ) -> Result<ShardSpread, String> {
-    let shards = coding.shards();
-    // A write needs one shard more than a read.
-    let most = ShardSpread::most_per_domain(level, coding);
-    let most = most.min(coding.parity().saturating_sub(1)).max(1);
+    let most = most_at_first(level, coding);
     let way_out = match ShardSpread::tightest(view, level, coding) {
         Some(spread) if spread.per_domain <= most => return Ok(spread),
         Some(_) => format!(
@@ -54,16 +51,33 @@ pub fn first_spread(
         DomainLevel::Node => distinct(disks.clone().map(|disk| disk.node)),
         DomainLevel::Zone => distinct(disks.clone().map(|disk| &disk.zone)),
     };
-    let waits = if most == 1 {
-        format!("{coding} needs {shards} {level}s, {domains} joined so far")
-    } else {
-        format!(
-            "{coding} needs {shards} disks on at least {} {level}s, and uses at most {most} disks of each; {domains} joined so far, with {} disks",
-            shards.div_ceil(most),
-            disks.count()
-        )
+    let with_disks = match most {
+        1 => String::new(),
+        _ => format!(" with {} disks", disks.count()),
     };
-    Err(format!("{waits}. {way_out}"))
+    Err(format!(
+        "{coding} needs {}, {domains} joined so far{with_disks}. {way_out}",
+        needs(level, coding)
+    ))
+}
+
+/// What a new cluster needs before it starts by itself, such as `6 nodes`.
+#[must_use]
+pub fn needs(level: DomainLevel, coding: Coding) -> String {
+    let shards = coding.shards();
+    match most_at_first(level, coding) {
+        1 => format!("{shards} {level}s"),
+        most => format!(
+            "at least {} {level}s ({shards} disks, of which up to {most} count in each {level})",
+            shards.div_ceil(most)
+        ),
+    }
+}
+
+/// A write needs one shard more than a read, so one parity shard must be outside every failure domain.
+fn most_at_first(level: DomainLevel, coding: Coding) -> usize {
+    let most = ShardSpread::most_per_domain(level, coding);
+    most.min(coding.parity().saturating_sub(1)).max(1)
 }
 
 fn distinct<T: Ord>(values: impl Iterator<Item = T>) -> usize {
@@ -105,10 +119,10 @@ mod tests {
     fn a_waiting_cluster_says_what_is_missing_and_how_to_go_on() {
         let waits = first("5+4", &[4, 4]).unwrap_err();
         assert!(
-            waits.starts_with("5+4 needs 9 disks on at least 3 nodes"),
+            waits.starts_with("5+4 needs at least 3 nodes (9 disks"),
             "{waits}"
         );
-        assert!(waits.contains("2 joined so far, with 8 disks"), "{waits}");
+        assert!(waits.contains("2 joined so far with 8 disks"), "{waits}");
         let waits = first("4+2", &[4; 3]).unwrap_err();
         assert!(waits.starts_with("4+2 needs 6 nodes, 3 joined so far"));
         assert!(waits.contains("`cairn admin coding set 4+2`"), "{waits}");

@@ -89,6 +89,8 @@ pub struct CodingFacts {
     pub old: Vec<OldCoding>,
     /// A better coding that the disks allow, with the command that sets it.
     pub advice: Option<String>,
+    /// What a new cluster waits for before it takes objects.
+    pub awaited: Option<String>,
 }
 
 /// The names of the disks whose counters do not fit the metadata.
@@ -175,6 +177,9 @@ impl Survival {
     /// What the data survives, in a sentence such as `2+2: survives the loss of any 2 of 4 directories`.
     #[must_use]
     pub fn data(&self) -> String {
+        if let Some(awaited) = &self.codings.awaited {
+            return format!("no object can be stored yet: {awaited}");
+        }
         let whole = self.data_when_whole();
         let when = if self.codings.old.is_empty() {
             "when it is whole"

@@ -10,7 +10,7 @@ use cairn_model::{Coding, DiskId, NodeId};
 use cairn_objects::S3Error;
 use cairn_objects::storage_class::{self, STANDARD};
 use cairn_placement::survival::{CodingFacts, OldCoding, Part};
-use cairn_placement::{Candidate, DomainLevel, ShardSpread, Survival, advice};
+use cairn_placement::{Candidate, DomainLevel, ShardSpread, Survival, advice, founding};
 use cairn_wire::metadata as wire;
 use cairn_wire::metadata::DiskKind;
 use cairn_wire::metadata::entry::Command;
@@ -115,10 +115,13 @@ impl ClusterControl<'_> {
         &self,
         change: &CodingChange,
     ) -> Result<wire::CodingPlan, S3Error> {
-        let views = &self.path.views;
-        views
-            .require_level(LEVEL_OF_POOLS, "Changes of codings", "changing one")
-            .await?;
+        // There is no view before the first partition table. The leader then checks the level.
+        if !self.read_cluster().await?.partitions.is_empty() {
+            let views = &self.path.views;
+            views
+                .require_level(LEVEL_OF_POOLS, "Changes of codings", "changing one")
+                .await?;
+        }
         let storage_class = storage_class::parse(&change.class)?;
         self.check_class(&storage_class).await?;
         let asked = wire::PlanCoding {
@@ -246,10 +249,36 @@ pub(super) fn facts(
                 spare: old.spare,
             })
         });
+    let advice = advice::better_coding(standard.coding, spread, &machines);
+    let awaited = awaited(cluster);
     Some(CodingFacts {
         per_part: spread.per_domain,
         spare_disks: repair.and_then(|repair| repair.least_spare_disks),
         old: old.collect(),
-        advice: advice::better_coding(standard.coding, spread, &machines),
+        advice: advice.filter(|_| awaited.is_none()),
+        awaited,
     })
+}
+
+/// Says what a new cluster waits for. Returns `None` once it has a partition table, and before it is initialised.
+#[must_use]
+pub fn awaited(cluster: &wire::ClusterAnswer) -> Option<String> {
+    if cluster.cluster.is_empty() || !cluster.partitions.is_empty() {
+        return None;
+    }
+    let pools = cluster.pool_set();
+    let standard = pools.of_class(STANDARD)?;
+    let level = spread_of(pools.rule(standard.pool)?)?.level;
+    let candidate = |member: &wire::Disk| {
+        let leaves = cluster.leaving.iter().any(|one| one.disk == member.disk);
+        Some(Candidate {
+            disk: DiskId(member.disk.as_ref().try_into().ok()?),
+            node: NodeId(member.node),
+            zone: member.zone.clone(),
+            weight: (!leaves && !cluster.absent.contains(&member.disk)).into(),
+        })
+    };
+    let view: Vec<Candidate> = cluster.disks.iter().filter_map(candidate).collect();
+    let missing = founding::first_spread(&view, level, standard.coding).err();
+    Some(missing.unwrap_or_else(|| "partitions are being placed on the disks".to_owned()))
 }

@@ -48,7 +48,7 @@ pub use capacity::CapacityInfo;
 pub use change_log::{ChangeLogInfo, KeepChanges};
 pub use classes::ClassCoding;
 pub use clock::ClockInfo;
-pub use codings::{CodingChange, PlannedCoding};
+pub use codings::{CodingChange, PlannedCoding, awaited};
 pub use faults::FaultInfo;
 pub use info::{AuditInfo, ClusterInfo, DiskInfo, Leaving, NodeInfo, ReportInfo, is_ready};
 pub use leaving::LeaveDisk;

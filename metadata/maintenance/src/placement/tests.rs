@@ -64,6 +64,16 @@ fn it_waits_for_enough_failure_domains() {
 }
 
 #[test]
+fn three_machines_get_a_wide_coding_once_the_level_allows_it() {
+    let mut cluster = cluster(6, "node");
+    cluster.classes[0].coding = Some(Coding::new(3, 3).unwrap().into());
+    cluster.feature_level = LEVEL_OF_ISOLATION - 1;
+    assert!(first(&cluster).is_err());
+    cluster.feature_level = LEVEL_OF_ISOLATION;
+    assert_eq!(first(&cluster).unwrap().unwrap().shards_per_domain, 2);
+}
+
+#[test]
 fn a_row_spreads_over_failure_domains() {
     let cluster = cluster(8, "node");
     let slots = first(&cluster).unwrap().unwrap().slots;
