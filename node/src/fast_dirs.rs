@@ -291,9 +291,13 @@ fn is_usable(
         .or_else(|| data_dirs::has_index_of(dir, &directories.paths).then_some(true));
     match is_ours {
         Some(true) => file_permissions::check(&[dir.to_path_buf()])?,
+        Some(false) if was_used => {
+            tracing::error!(dir = %dir.display(), "going on without {option}, with the data directories: it belongs to another store or node. Nothing is written to it. Do not empty it: check the mount points, and put the disk back into its machine");
+            return Ok(false);
+        }
         Some(false) => {
             return Err(fail(
-                &"it belongs to another store or node: check the mount points, or name an empty directory",
+                &"it belongs to another store or node: check the mount points, or name another directory",
             ));
         }
         None if was_used && !dir.join(NEW_DISK).exists() => {

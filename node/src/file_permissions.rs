@@ -36,7 +36,8 @@ enum Use {
 pub(crate) fn check(dirs: &[PathBuf]) -> Result<(), Fatal> {
     let has_store = |dir: &PathBuf| matches!(identity::is_taken(dir), Ok(true));
     let goes_on = dirs.iter().any(has_store);
-    for dir in dirs {
+    let owners = identity::Owners::of(dirs)?;
+    for dir in dirs.iter().filter(|dir| !owners.is_foreign(dir)) {
         match refused(dir) {
             // The disk is not mounted. Its mount point is often accessible only to root, and the store goes on with its
             // other directories.

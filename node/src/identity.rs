@@ -1,11 +1,13 @@
 //! The identity of data directories.
 //!
 //! The first start draws a cluster id and a node id and writes them to every data directory, so that directories of two
-//! stores are never mixed up. `file` reads them, and `survey` decides which directories a start uses.
+//! stores are never mixed up. `file` reads them, `majority` decides between different ones, and `survey` decides which
+//! directories a start uses.
 
 mod file;
 #[cfg(test)]
 mod lost_file_tests;
+mod majority;
 mod survey;
 
 use std::collections::BTreeSet;
@@ -21,6 +23,7 @@ use crate::member::node_dir;
 use crate::{Fatal, files, new_store};
 use file::{FileState, read};
 pub(crate) use file::{Identity, find, of_journal};
+pub(crate) use majority::{Owners, check_first};
 pub(crate) use survey::Survey;
 
 /// This file records that the metadata of the store was created. If the file exists and the metadata does not, the

@@ -44,7 +44,8 @@ use crate::settings::{BuildName, StorageNodeSettings};
 use crate::signals::Signals;
 use crate::traces::Traces;
 use crate::{
-    Fatal, Notice, Notify, data_dirs, file_permissions, new_store, outdated_options, restore,
+    Fatal, Notice, Notify, data_dirs, file_permissions, identity, new_store, outdated_options,
+    restore,
 };
 
 /// Why a voter without a journal does not start.
@@ -130,6 +131,7 @@ async fn node_dir(settings: &StorageNodeSettings, world: &World) -> Result<NodeD
         roles.push(Role::MetadataVoter);
     }
     let roles = Roles::of(&roles);
+    identity::check_first(&settings.dirs)?;
     let found = NodeDir::open(first)?;
     if found.is_none() {
         if settings.forbids_new_store {

@@ -3,7 +3,7 @@
 //! | the directory has | it held a disk before | otherwise |
 //! |---|---|---|
 //! | the identity of this process, in any of its files | used | used |
-//! | another identity | refused | refused |
+//! | another identity than most directories | left out | left out |
 //! | no identity | left out, unless the operator has marked it as new | a new disk, if it is empty |
 //! | files that cannot be read or disagree | left out | refused |
 //!
@@ -14,7 +14,8 @@ use std::path::{Path, PathBuf};
 
 use super::file::{self, FileState, Identity};
 use super::{
-    Directories, FILE, NEW_DISK, check_unused, names, note_seen, of_another_command, place, seen,
+    Directories, FILE, NEW_DISK, Owners, check_unused, names, note_seen, of_another_command, place,
+    seen,
 };
 use crate::data_dirs::SHARDS;
 use crate::member::node_dir;
@@ -35,27 +36,55 @@ pub(crate) struct Survey {
 impl Survey {
     /// Looks at the directories of a server that is no member. Returns `None` if they are free for a new store.
     pub(crate) fn of_server(dirs: &[PathBuf]) -> Result<Option<Self>, Fatal> {
-        if let Some(dir) = dirs.iter().find(|dir| node_dir::is_node_dir(dir)) {
+        let owners = has_store(dirs).then(|| Owners::of(dirs)).transpose()?;
+        let is_foreign = |dir: &Path| owners.as_ref().is_some_and(|owners| owners.is_foreign(dir));
+        let mut own = dirs.iter().filter(|dir| !is_foreign(dir));
+        if let Some(dir) = own.find(|dir| node_dir::is_node_dir(dir)) {
             return Err(of_another_command(dir));
         }
-        let Some(ours) = owner(dirs) else {
+        let Some(ours) = owners.as_ref().and_then(Owners::majority) else {
             for dir in dirs {
                 file::read(dir)?;
                 check_unused(dir)?;
             }
             return Ok(None);
         };
-        Self::new(dirs, seen(dirs).unwrap_or_else(|| maybe_seen(dirs)), ours).map(Some)
+        Self::new(
+            dirs,
+            |own| seen(own).unwrap_or_else(|| maybe_seen(own)),
+            ours,
+        )
+        .map(Some)
     }
 
     /// Looks at the directories of a member, whose identity comes from the cluster.
     pub(crate) fn of_member(dirs: &[PathBuf], ours: Identity) -> Result<Self, Fatal> {
-        let was_started = dirs.iter().any(|dir| dir.join(SHARDS).exists());
-        let seen = seen(dirs).or_else(|| was_started.then(|| maybe_seen(dirs)));
-        Self::new(dirs, seen.unwrap_or_default(), ours)
+        let seen_by = |own: &[PathBuf]| {
+            let was_started = own.iter().any(|dir| dir.join(SHARDS).exists());
+            let seen = seen(own).or_else(|| was_started.then(|| maybe_seen(own)));
+            seen.unwrap_or_default()
+        };
+        Self::new(dirs, seen_by, ours)
     }
 
-    fn new(dirs: &[PathBuf], seen: BTreeSet<PathBuf>, ours: Identity) -> Result<Self, Fatal> {
+    /// `seen_by` gets the directories that are not foreign, and says which directories held a disk before.
+    fn new(
+        dirs: &[PathBuf],
+        seen_by: fn(&[PathBuf]) -> BTreeSet<PathBuf>,
+        ours: Identity,
+    ) -> Result<Self, Fatal> {
+        let owners = Owners::of(dirs)?;
+        let mut own = dirs.to_vec();
+        own.retain(|dir| !owners.is_foreign(dir));
+        if let Some(majority) = owners.majority().filter(|majority| *majority != ours) {
+            let own: Vec<_> = own.iter().map(|dir| dir.to_string_lossy()).collect();
+            let why = format!(
+                "the data belongs to another store or node than the folder `{}`: to {majority} instead of {ours}. Nothing was changed. Put back the folder of this node",
+                node_dir::DIR
+            );
+            return Err(Fatal::new(own.join(", "), why));
+        }
+        let seen = seen_by(&own);
         let mut survey = Self {
             directories: Directories::new(ours, Vec::new()),
             reasons: Vec::new(),
@@ -64,7 +93,7 @@ impl Survey {
             seen,
         };
         for dir in dirs {
-            match survey.obstacle(dir, ours)? {
+            match survey.obstacle(dir, ours, &owners)? {
                 None => survey.directories.paths.push(dir.clone()),
                 Some(reason) => {
                     survey.directories.left_out.push(dir.clone());
@@ -83,17 +112,19 @@ impl Survey {
     }
 
     /// Returns why a directory is left out, or notes what it needs before it is used.
-    fn obstacle(&mut self, dir: &Path, ours: Identity) -> Result<Option<Fatal>, Fatal> {
+    fn obstacle(
+        &mut self,
+        dir: &Path,
+        ours: Identity,
+        owners: &Owners,
+    ) -> Result<Option<Fatal>, Fatal> {
         crate::restore::refuse_unfinished(dir)?;
         let mut own_names = names(dir).into_iter().chain([place(dir)]);
         let was_seen = own_names.any(|name| self.seen.contains(&name));
         match file::read(dir) {
             Err(error) if was_seen => return Ok(Some(error)),
             Err(error) => return Err(error),
-            Ok(Some(found)) if found != ours => {
-                let why = "it belongs to another store or node: check the mount points, or name an empty directory";
-                return Err(Fatal::new(dir.display(), why));
-            }
+            Ok(Some(found)) if found != ours => return Ok(Some(owners.foreign(dir, found, ours))),
             Ok(Some(_)) if matches!(file::state(dir), Ok(FileState::Intact(_))) => {}
             Ok(Some(_)) => self.rebuilt.push(dir.to_path_buf()),
             Ok(None) if was_seen && !dir.join(NEW_DISK).exists() => {
@@ -139,12 +170,11 @@ impl Survey {
     }
 }
 
-/// Finds the identity of the store in the first directory that has one. A later directory that contains only an
-/// identity does not count, because an interrupted first start has left it.
-fn owner(dirs: &[PathBuf]) -> Option<Identity> {
-    dirs.iter().enumerate().find_map(|(at, dir)| {
-        let found = file::read(dir).ok()??;
-        (at == 0 || check_unused(dir).is_err()).then_some(found)
+/// Whether the directories have a store. A later directory that contains only an identity does not count, because an
+/// interrupted first start has left it.
+pub(super) fn has_store(dirs: &[PathBuf]) -> bool {
+    dirs.iter().enumerate().any(|(at, dir)| {
+        matches!(file::read(dir), Ok(Some(_))) && (at == 0 || check_unused(dir).is_err())
     })
 }
 

@@ -23,15 +23,17 @@ const FILES: [(&str, u32); 6] = [
 ];
 
 impl NodeDir {
-    /// Finds the newest identity in `dirs` that is intact. Returns `None` if there is none, not even a damaged one.
+    /// Finds the newest intact copy of the identity that most of `dirs` have. Returns `None` if there is none, not even a damaged one.
     pub(crate) fn newest(dirs: &[PathBuf]) -> Result<Option<Self>, Fatal> {
         // A start without its disks may have left a request for admission in a mount point.
         let has_disk = |dir: &PathBuf| matches!(identity::is_taken(dir), Ok(true));
         let is_new = !dirs.iter().any(has_disk);
+        let owners = identity::Owners::of(dirs)?;
         let mut found = Vec::new();
         let mut damage = None;
         for dir in dirs
             .iter()
+            .filter(|dir| !owners.is_foreign(dir))
             .filter(|dir| super::is_node_dir(dir) && (is_new || has_disk(dir)))
         {
             match Self::open(dir).and_then(|copy| copy.map(Self::verified).transpose()) {
@@ -56,8 +58,25 @@ impl NodeDir {
                 "{error}. No directory has an intact copy of the folder `{DIR}`, which is the identity of this node. {}",
                 super::way_out(dirs)
             ))),
-            (newest, _) => Ok(newest),
+            (None, None) => Ok(None),
+            (Some(newest), _) => {
+                let disks = newest.stored_members().unwrap_or_default().disks;
+                let own = disks
+                    .iter()
+                    .filter(|disk| disk.node == newest.profile.node.0);
+                owners.check_share(own.count())?;
+                Ok(Some(newest))
+            }
         }
+    }
+
+    /// The address of a node, as far as this directory knows it.
+    pub(crate) fn address_of(&self, node: identity::Identity) -> Option<String> {
+        if self.profile.cluster.0 != node.cluster {
+            return None;
+        }
+        let mut rows = self.stored_members().ok()?.nodes.into_iter();
+        Some(rows.find(|row| row.node == node.node.0)?.address)
     }
 
     fn verified(self) -> Result<Self, Fatal> {
