@@ -33,8 +33,8 @@ use std::time::Duration;
 use cairn_gateway::{AddressRange, Collector, Settings, VaultNamespace, VaultSettings};
 use cairn_model::{Coding, typed};
 use cairn_node::settings::{
-    CertificateSource, ConsoleAddress, FoundingSettings, GatewaySettings, ServeSettings,
-    ServerSettings, StorageNodeSettings, TokenRequest, TokenSource, TraceSettings,
+    CertificateSource, ConsoleAddress, FoundingSettings, GatewaySettings, JoinSettings,
+    ServeSettings, ServerSettings, StorageNodeSettings, TokenRequest, TokenSource, TraceSettings,
 };
 use cairn_objects::digest::EtagKind;
 use cairn_placement::DomainLevel;
@@ -527,8 +527,8 @@ impl ServerArgs {
     }
 }
 
-/// Options with which a process joins a cluster. They are used once; later the data directory has the identity of the
-/// member.
+/// Options with which a process joins a cluster, and finds its members. The token is used once; later the data directory
+/// has the identity of the member.
 #[derive(Debug, Parser)]
 pub(crate) struct JoinArgs {
     /// File containing a join token. The process waits until the file exists
@@ -544,9 +544,27 @@ pub(crate) struct JoinArgs {
         conflicts_with = "token_file"
     )]
     token: Option<String>,
+    /// Address of another member, for a start after the addresses of all members have changed. Can be repeated, or
+    /// given as a comma-separated list
+    #[arg(
+        long = "peer",
+        value_name = "HOST:PORT",
+        value_delimiter = ',',
+        env = "CAIRN_PEER",
+        value_parser = Setting(machine::advertised)
+    )]
+    peers: Vec<String>,
 }
 
 impl JoinArgs {
+    /// How the process finds its cluster.
+    pub(crate) fn settings(&self) -> JoinSettings {
+        JoinSettings {
+            token: self.token(),
+            peers: self.peers.clone(),
+        }
+    }
+
     /// The source of the join token.
     pub(crate) fn token(&self) -> Option<TokenSource> {
         let text = self.token.clone().map(TokenSource::Text);
@@ -636,7 +654,7 @@ impl StorageNodeArgs {
                 issue: self.issue,
             },
             master_key_file: self.master_key.file,
-            token: self.join.token(),
+            join: self.join.settings(),
             // Gateways decide which requests are traced.
             traces: self.traces.settings(0.0),
             build: version::build_name(),
@@ -680,7 +698,7 @@ impl GatewayArgs {
     /// The settings of the gateway.
     pub(crate) fn settings(self) -> GatewaySettings {
         GatewaySettings {
-            token: self.join.token(),
+            join: self.join.settings(),
             dir: self.dir,
             memory: self.memory.memory,
             serve: self.serve.settings(ConsoleAddress::Off),

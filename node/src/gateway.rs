@@ -12,7 +12,7 @@ use cairn_rpc::sockets::ANY_ADDRESS;
 use cairn_storage_node::StorageNode;
 
 use crate::budget::ProcessBudget;
-use crate::member::{Member, Members, World, join};
+use crate::member::{Locator, Member, Members, Newcomer, World, join};
 use crate::s3_port::S3Port;
 use crate::settings::GatewaySettings;
 use crate::signals::Signals;
@@ -37,9 +37,15 @@ pub async fn run(settings: GatewaySettings) -> Result<(), Fatal> {
     ProcessBudget::establish(settings.memory, 0).limit_gateway(&mut s3);
     let port = S3Port::bind(&settings.serve).await?;
     file_permissions::check(std::slice::from_ref(&settings.dir))?;
-    let roles = Roles::of(&[Role::Gateway]);
+    let newcomer = Newcomer {
+        roles: Roles::of(&[Role::Gateway]),
+        zone: &settings.zone,
+        addresses: None,
+        master_key: None,
+        settings: &settings.join,
+    };
     let node_dir = tokio::select! {
-        node_dir = join(&settings.dir, roles, &settings.zone, "", settings.token.as_ref(), &world) => node_dir?,
+        node_dir = join(&settings.dir, &newcomer, &world) => node_dir?,
         () = signals.until_stop(None) => return Ok(()),
     };
     let certificate = certificate::asked(
@@ -51,6 +57,8 @@ pub async fn run(settings: GatewaySettings) -> Result<(), Fatal> {
     let members = Arc::new(Members::new(node_dir.profile.node, node_dir.members()?));
     let build = Some(settings.build.clone());
     let member = Member::connect(node_dir, ANY_ADDRESS, None, None, members, build, &world)?;
+    let locator = Locator::new(String::new(), settings.join.contacts());
+    locator.connect(&member);
     let gateway = open(s3, &member, None, None, &world);
     let process = ("cairn-gateway", member.node);
     let traces = Traces::of_gateway(&gateway, &settings.serve, process, &world);
@@ -64,7 +72,8 @@ pub async fn run(settings: GatewaySettings) -> Result<(), Fatal> {
     });
     let served = tokio::select! {
         served = port.serve(&gateway, certificate.as_ref(), signals) => served,
-        () = member.keep(None, async |_| ()) => Ok(()),
+        () = member.keep(None, async |_| locator.note_metadata()) => Ok(()),
+        () = locator.keep() => Ok(()),
     };
     member.leave().await;
     Traces::finish(traces).await;

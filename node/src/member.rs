@@ -2,14 +2,16 @@
 //!
 //! ```text
 //!   node_dir       the identity of the process on its own disk
-//!   joining        exchanges a join token for a certificate
+//!   joining        has the process checked, and exchanges a join token for a certificate
 //!   admission      answers a process that joins; only on voters
 //!   members        the nodes of the cluster, read from the metadata every second
+//!   addresses      finds members at new addresses, also without a quorum
 //!   registration   tells the cluster the address and the disks of a storage node
 //!   peers          the calls to the other members: quic in Cairn, a simulated network in the simulated cluster
 //!   clients        the cluster's metadata and disks, each call sent to the right member
 //! ```
 
+mod addresses;
 mod admission;
 mod clients;
 mod joining;
@@ -34,10 +36,11 @@ use cairn_world::{Clock, Entropy, HealthBoard, lock};
 use crate::Fatal;
 use node_dir::NodeDir;
 
+pub(crate) use addresses::Locator;
 pub(crate) use admission::{VoterAdmission, digest};
 pub use clients::DiskClients;
 pub(crate) use clients::LateDiskClients;
-pub(crate) use joining::join;
+pub(crate) use joining::{Newcomer, join};
 pub use members::Members;
 pub(crate) use members::ReplicaHistory;
 pub(crate) use peers::members_of;

@@ -67,12 +67,13 @@ async fn run_until_stopped(settings: ServerSettings) -> Result<(), Fatal> {
     check_directories(&settings)?;
     let found = Membership::find(&settings)?;
     let is_member = found.as_ref().is_some_and(|found| found.node_dir.is_some());
-    let bootstrap = read_bootstrap(&settings, is_member || settings.machine.token.is_some())?;
+    let has_token = settings.machine.join.token.is_some();
+    let bootstrap = read_bootstrap(&settings, is_member || has_token)?;
     let mut signals = None;
     let membership = match found {
         // The wait for a token has no limit, and the first process of a container ignores signals without a handler.
         Some(found) => tokio::select! {
-            joined = found.join(&settings, &world) => Some(joined?),
+            joined = found.join(&settings, master_key.as_ref(), &world) => Some(joined?),
             () = signals.insert(Signals::listen()?).until_stop(None) => return Ok(()),
         },
         None => None,

@@ -153,8 +153,8 @@ pub struct MachineSettings {
     pub tcp_port: TcpPort,
     /// The zone of the machine, or nothing.
     pub zone: String,
-    /// The token with which a server with empty directories joins a cluster.
-    pub token: Option<TokenSource>,
+    /// How a server with empty directories joins a cluster, and how a member finds the others.
+    pub join: JoinSettings,
     /// Join tokens that the server writes when it becomes the first node.
     pub issue: Vec<TokenRequest>,
 }
@@ -212,14 +212,23 @@ pub struct StorageNodeSettings {
     /// A file with the master key. Without it the key comes from the environment or from the other voters, or is
     /// generated.
     pub master_key_file: Option<PathBuf>,
-    /// The join token of a node that is not a member yet.
-    pub token: Option<TokenSource>,
+    /// How the node joins a cluster, and finds its members.
+    pub join: JoinSettings,
     /// Where traces are sent. `None` sends none.
     pub traces: Option<TraceSettings>,
     /// The program that the process runs.
     pub build: BuildName,
     /// Receives what the operator is told.
     pub notify: Notify,
+}
+
+/// How a process finds its cluster.
+#[derive(Clone, Debug, Default)]
+pub struct JoinSettings {
+    /// The join token of a process that is not a member yet.
+    pub token: Option<TokenSource>,
+    /// Addresses (host:port) of members, in case those in the token or in the data directory are out of date.
+    pub peers: Vec<String>,
 }
 
 /// The source of a join token.
@@ -266,8 +275,8 @@ pub struct GatewaySettings {
     pub memory: Option<u64>,
     /// The zone of the gateway.
     pub zone: String,
-    /// The join token of a gateway that is not a member yet.
-    pub token: Option<TokenSource>,
+    /// How the gateway joins a cluster, and finds its members.
+    pub join: JoinSettings,
     /// The program that the process runs.
     pub build: BuildName,
     /// Receives what the operator is told.

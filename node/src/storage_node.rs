@@ -37,8 +37,8 @@ use crate::identity::Directories;
 use crate::master_key;
 use crate::member::node_dir::{NodeAddresses, NodeDir, State};
 use crate::member::{
-    ConsensusHandler, GROUP, LateDiskClients, Member, Members, Peers, RaftClient, ReplicaHistory,
-    VoterAdmission, World, join, register,
+    ConsensusHandler, GROUP, LateDiskClients, Locator, Member, Members, Newcomer, Peers,
+    RaftClient, ReplicaHistory, VoterAdmission, World, join, register,
 };
 use crate::settings::{BuildName, StorageNodeSettings};
 use crate::signals::Signals;
@@ -85,10 +85,8 @@ async fn run_until_stopped(settings: StorageNodeSettings) -> Result<(), Fatal> {
         &world,
     );
     let port = NodePort {
-        addresses: NodeAddresses {
-            advertised: settings.advertised.clone(),
-            listen: settings.listen,
-        },
+        addresses: addresses(&settings),
+        contacts: settings.join.contacts(),
         tcp_port: settings.tcp_port,
         build: settings.build.clone(),
         recorder: traces.as_ref().map(|traces| Arc::clone(&traces.recorder)),
@@ -147,11 +145,33 @@ async fn node_dir(settings: &StorageNodeSettings, world: &World) -> Result<NodeD
     // A node that asked another cluster and was refused may still found its own.
     let is_nobody = found.is_none_or(|node_dir| node_dir.state() == State::Asking);
     if settings.is_founder && is_nobody {
+        if !settings.join.peers.is_empty() {
+            let why = "this node is no member, and --init would create a cluster of its own. Mount the disks of the member, or join with --metadata --token-file FILE";
+            return Err(Fatal::new("--peer", why));
+        }
         founding::check_first(&settings.founding.issue)?;
         return founding::draw(first, roles, &settings.zone, world);
     }
-    let (zone, address) = (&settings.zone, &settings.advertised);
-    join(first, roles, zone, address, settings.token.as_ref(), world).await
+    let master_key = if is_nobody && roles.has(Role::MetadataVoter) {
+        master_key::given(settings.master_key_file.as_deref())?
+    } else {
+        None
+    };
+    let newcomer = Newcomer {
+        roles,
+        zone: &settings.zone,
+        addresses: Some(&addresses(settings)),
+        master_key: master_key.as_ref(),
+        settings: &settings.join,
+    };
+    join(first, &newcomer, world).await
+}
+
+fn addresses(settings: &StorageNodeSettings) -> NodeAddresses {
+    NodeAddresses {
+        advertised: settings.advertised.clone(),
+        listen: settings.listen,
+    }
 }
 
 /// Opens the disks of the node, and the replica of a voter.
@@ -200,6 +220,8 @@ pub(crate) struct LocalServices {
 /// How a process answers the other members.
 pub(crate) struct NodePort {
     pub(crate) addresses: NodeAddresses,
+    /// The addresses of other members that the operator has given.
+    pub(crate) contacts: Vec<String>,
     pub(crate) tcp_port: TcpPort,
     pub(crate) build: BuildName,
     pub(crate) recorder: Option<Arc<Recorder>>,
@@ -211,6 +233,7 @@ pub(crate) struct ClusterNode {
     storage: Arc<StorageNode>,
     metadata: Option<Arc<Metadata>>,
     address: String,
+    locator: Arc<Locator>,
 }
 
 impl ClusterNode {
@@ -232,7 +255,9 @@ impl ClusterNode {
             members.follow(ReplicaHistory::of(metadata.host()));
             dispatcher = voter(dispatcher, metadata, &node_dir, &group, &peers)?;
         }
-        dispatcher = heartbeats(dispatcher, profile.node, metadata.as_ref());
+        let address = port.addresses.advertised;
+        let locator = Arc::new(Locator::new(address.clone(), port.contacts));
+        dispatcher = heartbeats(dispatcher, profile.node, metadata.as_ref(), &locator);
         dispatcher = dispatcher.tracing(port.recorder).with_tcp(port.tcp_port);
         dispatcher = dispatcher.with_tcp_connections(services.budget.member_connections());
         let own = metadata.clone().map(|own| own as Arc<dyn MetadataService>);
@@ -245,6 +270,8 @@ impl ClusterNode {
             Some(port.build),
             world,
         )?;
+        locator.connect(&member);
+        world.health.watch(&locator);
         // These values are set only here, so `set` cannot fail.
         let _ = services.raft.0.set(Arc::clone(&member.pool));
         let _ = peers.set(member.peers.clone());
@@ -254,7 +281,8 @@ impl ClusterNode {
             member: Arc::new(member),
             storage,
             metadata,
-            address: port.addresses.advertised,
+            address,
+            locator,
         })
     }
 
@@ -293,7 +321,7 @@ impl ClusterNode {
         let metadata = self.member.metadata.as_ref();
         let upkeep = upkeep::keep(&self.storage, metadata, world.clock.as_ref());
         let beside = async {
-            tokio::join!(report, upkeep);
+            tokio::join!(report, upkeep, self.locator.keep());
             Ok(())
         };
         let key = watch_key(own, world);
@@ -305,7 +333,9 @@ impl ClusterNode {
     async fn register(&self, members: &MembersAnswer) {
         let disks = data_dirs::disks(&self.storage);
         let (metadata, node) = (self.member.metadata.as_ref(), self.member.node);
-        register(metadata, members, node, &self.address, &disks).await;
+        self.locator.note_metadata();
+        let address = self.locator.address_to_register(members);
+        register(metadata, members, node, address, &disks).await;
         let has_log = self.metadata.as_ref();
         let has_log = has_log.is_some_and(|metadata| metadata.host().is_initialized());
         // A replica that has had a log must never again start without one.
@@ -411,8 +441,9 @@ fn heartbeats(
     dispatcher: Dispatcher,
     node: NodeId,
     metadata: Option<&Arc<Metadata>>,
+    locator: &Arc<Locator>,
 ) -> Dispatcher {
-    let mut handler = HeartbeatHandler::new(node);
+    let mut handler = HeartbeatHandler::new(node).locating(Arc::clone(locator) as _);
     if let Some(metadata) = metadata {
         handler = handler.reporting(Arc::clone(metadata) as _);
     }

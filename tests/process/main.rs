@@ -29,6 +29,7 @@ mod import_iam;
 mod import_minio;
 mod inventory;
 mod jobs;
+mod joins;
 mod journal_damage;
 mod kill_nine;
 mod lock;

@@ -66,7 +66,7 @@ fn the_first_of_three_servers_writes_the_tokens_of_the_others() {
         } = server(command);
         assert_eq!(machine.advertised, Some(format!("{name}:9100")));
         issued.extend(machine.issue);
-        match machine.token {
+        match machine.join.token {
             Some(TokenSource::File(file)) => awaited.push(TokenRequest {
                 roles: Roles::of(&Role::ALL),
                 file,
@@ -243,7 +243,7 @@ fn the_script_of_the_servers_founds_the_cluster_or_joins_it() {
         panic!("{servers:?}");
     };
     assert_eq!(first.domain, Some(DomainLevel::Node));
-    assert!(first.machine.token.is_none() && other.machine.token.is_some());
+    assert!(first.machine.join.token.is_none() && other.machine.join.token.is_some());
 }
 
 #[test]

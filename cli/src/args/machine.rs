@@ -39,7 +39,7 @@ pub(crate) struct MachineArgs {
 impl MachineArgs {
     pub(super) fn settings(self) -> MachineSettings {
         MachineSettings {
-            token: self.join.token(),
+            join: self.join.settings(),
             advertised: self.advertise,
             listen: self.node_listen,
             tcp_port: self.tcp_port,
@@ -49,7 +49,7 @@ impl MachineArgs {
     }
 }
 
-fn advertised(text: &str) -> Result<String, String> {
+pub(super) fn advertised(text: &str) -> Result<String, String> {
     let text = typed::trim(text);
     let is_name = |host: &str| {
         let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._".contains(letter);
@@ -61,7 +61,7 @@ fn advertised(text: &str) -> Result<String, String> {
         _ => false,
     };
     if !is_callable || text.len() > limits::ADDRESS_LEN_MAX {
-        return Err("write the name or the address of this machine with a port, such as m1:9100, 10.0.0.1:9100 or [fd00::1]:9100".to_owned());
+        return Err("write the name or the address of the machine with a port, such as m1:9100, 10.0.0.1:9100 or [fd00::1]:9100".to_owned());
     }
     Ok(text.to_owned())
 }

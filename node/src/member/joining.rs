@@ -1,9 +1,12 @@
 //! Joins a cluster: exchanges a join token for a certificate.
 
+mod check;
+
 use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cairn_keys::MasterKey;
 use cairn_model::{NodeId, typed};
 use cairn_rpc::quic::join::{self, JoinError, JoinToken};
 use cairn_rpc::quic::{NodeKey, Role, Roles};
@@ -11,8 +14,8 @@ use cairn_wire::control::Join;
 use cairn_wire::metadata::Node;
 
 use super::World;
-use super::node_dir::{NodeDir, Profile, State};
-use crate::settings::TokenSource;
+use super::node_dir::{NodeAddresses, NodeDir, Profile, State};
+use crate::settings::{JoinSettings, TokenSource};
 use crate::{Fatal, text};
 
 /// Pause between two attempts.
@@ -20,14 +23,40 @@ const PAUSE: Duration = Duration::from_millis(300);
 /// Number of attempts between two log messages.
 const SAY_EVERY: u32 = 30;
 
+/// A process that may have to join a cluster.
+#[derive(Debug)]
+pub(crate) struct Newcomer<'a> {
+    pub(crate) roles: Roles,
+    pub(crate) zone: &'a str,
+    /// A gateway has none.
+    pub(crate) addresses: Option<&'a NodeAddresses>,
+    /// The key that the operator has given to a voter.
+    pub(crate) master_key: Option<&'a MasterKey>,
+    pub(crate) settings: &'a JoinSettings,
+}
+
+impl JoinSettings {
+    /// The addresses of members that the operator has given, directly or with a token.
+    pub(crate) fn contacts(&self) -> Vec<String> {
+        let token = self.token.as_ref().and_then(TokenSource::peek);
+        let of_token = token.into_iter().flat_map(|token| token.addresses);
+        self.peers.iter().cloned().chain(of_token).collect()
+    }
+}
+
 impl TokenSource {
-    /// Refuses a token of another cluster than that of a member. One that is gone or unreadable has done its job.
-    pub(crate) fn check_cluster(&self, member: &NodeDir) -> Result<(), Fatal> {
+    /// The token of a member. One that is gone or unreadable has done its job.
+    fn peek(&self) -> Option<JoinToken> {
         let text = match self {
-            Self::Text(text) => Some(text.clone()),
-            Self::File(path) => text::find(path).ok().flatten(),
+            Self::Text(text) => text.clone(),
+            Self::File(path) => text::find(path).ok()??,
         };
-        let token = text.and_then(|text| typed::trim(&text).parse::<JoinToken>().ok());
+        typed::trim(&text).parse().ok()
+    }
+
+    /// Refuses a token of another cluster than that of a member.
+    pub(crate) fn check_cluster(&self, member: &NodeDir) -> Result<(), Fatal> {
+        let token = self.peek();
         if token.is_some_and(|token| token.cluster != member.profile.cluster) {
             let why = "it belongs to another cluster than the token, perhaps because its first start had none. Only empty directories can join a cluster";
             return Err(Fatal::new(member.data_dir().display(), why));
@@ -65,12 +94,10 @@ async fn appear(path: &Path, world: &World) -> Result<String, Fatal> {
 /// if the process is a member already.
 pub(crate) async fn join(
     first: &Path,
-    roles: Roles,
-    zone: &str,
-    address: &str,
-    token: Option<&TokenSource>,
+    newcomer: &Newcomer<'_>,
     world: &World,
 ) -> Result<NodeDir, Fatal> {
+    let Newcomer { roles, zone, .. } = *newcomer;
     let mut found = NodeDir::open(first)?;
     if let Some(mut node_dir) = found.take_if(|node_dir| node_dir.state() != State::Asking) {
         if node_dir.profile.roles != roles {
@@ -79,7 +106,12 @@ pub(crate) async fn join(
         node_dir.rewrite_lost();
         return Ok(node_dir);
     }
-    let parsed = need(token)?.read(world).await?;
+    let mut parsed = need(newcomer.settings.token.as_ref())?.read(world).await?;
+    // The members may have moved since the token was made.
+    let mut peers = newcomer.settings.peers.clone();
+    peers.retain(|peer| !parsed.addresses.contains(peer));
+    parsed.addresses.splice(..0, peers);
+    let address = newcomer.addresses.map_or("", |own| &own.advertised);
     let wanted = |node| Profile {
         cluster: parsed.cluster,
         node,
@@ -90,10 +122,16 @@ pub(crate) async fn join(
     if let Some(node_dir) =
         found.filter(|node_dir| node_dir.profile == wanted(node_dir.profile.node))
     {
+        let key = node_dir.key()?;
+        let asked = request(&node_dir.profile, &key, address, &parsed);
+        check::check(newcomer, asked, &key, &parsed, world).await?;
         return ask(node_dir, address, &parsed, world).await;
     }
+    NodeDir::check_free(first)?;
     let key = NodeKey::draw(world.entropy.as_ref()).map_err(|error| Fatal::new("key", error))?;
     let profile = wanted(NodeId(world.entropy.next_u64() | 1));
+    let asked = request(&profile, &key, address, &parsed);
+    check::check(newcomer, asked, &key, &parsed, world).await?;
     let node_dir = NodeDir::create(first, profile, State::Asking, &key, None)?;
     ask(node_dir, address, &parsed, world).await
 }
@@ -120,15 +158,8 @@ fn need(token: Option<&TokenSource>) -> Result<&TokenSource, Fatal> {
     })
 }
 
-async fn ask(
-    mut node_dir: NodeDir,
-    address: &str,
-    token: &JoinToken,
-    world: &World,
-) -> Result<NodeDir, Fatal> {
-    let profile = node_dir.profile.clone();
-    let key = node_dir.key()?;
-    let asked = Join {
+fn request(profile: &Profile, key: &NodeKey, address: &str, token: &JoinToken) -> Join {
+    Join {
         proof: Bytes::new(),
         secret: Bytes::copy_from_slice(token.secret.as_slice()),
         node: Some(Node {
@@ -140,7 +171,18 @@ async fn ask(
             joined_ms: 0,
             left_disks: Vec::new(),
         }),
-    };
+    }
+}
+
+async fn ask(
+    mut node_dir: NodeDir,
+    address: &str,
+    token: &JoinToken,
+    world: &World,
+) -> Result<NodeDir, Fatal> {
+    let profile = node_dir.profile.clone();
+    let key = node_dir.key()?;
+    let asked = request(&profile, &key, address, token);
     let mut tries = 0;
     loop {
         for member in &token.addresses {
@@ -189,8 +231,17 @@ mod tests {
     }
 
     async fn fails(first: &Path, token: Option<&TokenSource>) -> String {
-        let roles = Roles::of(&[Role::Gateway]);
-        let joined = join(first, roles, "", "", token, &World::real()).await;
+        let newcomer = Newcomer {
+            roles: Roles::of(&[Role::Gateway]),
+            zone: "",
+            addresses: None,
+            master_key: None,
+            settings: &JoinSettings {
+                token: token.cloned(),
+                peers: Vec::new(),
+            },
+        };
+        let joined = join(first, &newcomer, &World::real()).await;
         joined.unwrap_err().to_string()
     }
 

@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{RwLock, RwLockReadGuard};
+use std::sync::{Mutex, RwLock, RwLockReadGuard};
+use std::time::Duration;
 
 use cairn_metadata::raft::RaftHost;
 use cairn_model::{DiskId, NodeId};
 use cairn_rpc::quic::join::JoinToken;
 use cairn_rpc::quic::{Membership, Peer, Role, Roles};
 use cairn_wire::metadata::{MembersAnswer, Node};
-use cairn_world::{read_lock, write_lock};
+use cairn_world::{lock, read_lock, write_lock};
 
 /// The nodes of the cluster and their disks. Every connection and every call consults them.
 #[derive(Debug)]
@@ -18,6 +19,17 @@ pub struct Members {
     known: RwLock<Known>,
     /// Whether a voter's certificate is enough. See [`Members::follow`].
     admits_later_voters: AtomicBool,
+    found: Mutex<BTreeMap<NodeId, FoundAddress>>,
+}
+
+/// An address at which a member has answered, and which its row does not have.
+#[derive(Debug)]
+struct FoundAddress {
+    address: String,
+    /// The address in the row at that time. A row that has changed since is newer.
+    instead_of: String,
+    /// When the member last answered there, on the monotonic clock.
+    at: Duration,
 }
 
 #[derive(Debug, Default)]
@@ -60,6 +72,7 @@ impl Members {
             me,
             known: RwLock::default(),
             admits_later_voters: AtomicBool::new(false),
+            found: Mutex::default(),
         };
         known.learn(members);
         known
@@ -146,14 +159,42 @@ impl Members {
         answer
     }
 
-    /// The addresses of the other members. Gateways have none, because they answer no calls.
+    /// The addresses at which the other members are called. Gateways have none, because they answer no calls.
     pub(crate) fn addresses(&self) -> Vec<(NodeId, String)> {
         let mut others = self.all_addresses();
         others.retain(|(node, _)| *node != self.me);
+        let mut found = lock(&self.found);
+        for (node, address) in &mut others {
+            match found.get(node) {
+                Some(found) if found.instead_of == *address => address.clone_from(&found.address),
+                Some(_) => drop(found.remove(node)),
+                None => {}
+            }
+        }
         others
     }
 
-    /// The same with the address of this process.
+    /// Notes that `node` has proven its key at `address`. It is called there until its row changes.
+    pub(crate) fn note_found(&self, node: NodeId, address: &str, now: Duration) {
+        let row = self.known().nodes.get(&node).map(|row| row.address.clone());
+        let Some(instead_of) = row else { return };
+        let found = FoundAddress {
+            address: address.to_owned(),
+            instead_of,
+            at: now,
+        };
+        lock(&self.found).insert(node, found);
+    }
+
+    /// Forgets the addresses that were last found before `moment`. Returns whether there were any.
+    pub(crate) fn forget_found(&self, moment: Duration) -> bool {
+        let mut found = lock(&self.found);
+        let before = found.len();
+        found.retain(|_, found| found.at >= moment);
+        found.len() < before
+    }
+
+    /// The addresses in the rows of all members, including this process.
     pub(crate) fn all_addresses(&self) -> Vec<(NodeId, String)> {
         let called = |(id, node): (&NodeId, &Node)| {
             (!node.address.is_empty()).then(|| (*id, node.address.clone()))
@@ -346,6 +387,25 @@ mod tests {
         assert!(watches(2, 1) && !watches(2, 3) && !watches(2, 2));
         let guest = Members::of_guest(members.clone());
         assert!(guest.watches(NodeId(1)) && guest.watches(NodeId(2)));
+    }
+
+    #[test]
+    fn a_member_is_called_where_it_was_found_until_its_row_changes() {
+        let known = example();
+        let second = Duration::from_secs(1);
+        let called = || known.addresses()[0].1.clone();
+        known.note_found(NodeId(2), "found:2", second);
+        assert!(!known.forget_found(second));
+        assert_eq!(called(), "found:2");
+        assert!(known.forget_found(2 * second));
+        assert_eq!(called(), "two:2");
+        known.note_found(NodeId(2), "found:2", second);
+        for address in ["newer:2", "two:2"] {
+            let mut members = known.known().answer.clone();
+            members.nodes[1].address = address.to_owned();
+            known.learn(members);
+            assert_eq!(called(), address);
+        }
     }
 
     #[test]

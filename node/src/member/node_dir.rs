@@ -214,6 +214,12 @@ impl NodeDir {
         key: &NodeKey,
         authority: Option<&ClusterCa>,
     ) -> Result<Self, Fatal> {
+        Self::check_free(first)?;
+        Self::create_beside_data(first, profile, state, key, authority)
+    }
+
+    /// Refuses a directory whose disk belongs to a process already.
+    pub(crate) fn check_free(first: &Path) -> Result<(), Fatal> {
         if identity::is_taken(first)? {
             let why = match Self::open(first)? {
                 // The disks belong to the old identity, so it must not be replaced.
@@ -225,7 +231,7 @@ impl NodeDir {
             };
             return Err(Fatal::new(first.display(), why));
         }
-        Self::create_beside_data(first, profile, state, key, authority)
+        Ok(())
     }
 
     /// Like [`NodeDir::create`], also in a directory with disks. `profile` must have their ids.

@@ -51,6 +51,7 @@ pub(super) async fn serve(
     );
     let port = NodePort {
         addresses: membership.addresses.clone(),
+        contacts: settings.machine.join.contacts(),
         tcp_port: settings.machine.tcp_port,
         build: settings.build.clone(),
         recorder: traces.as_ref().map(|traces| Arc::clone(&traces.recorder)),

@@ -11,6 +11,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use cairn_keys::MasterKey;
 use cairn_metadata::Metadata;
 use cairn_model::format_version::FEATURE_LEVEL;
 use cairn_rpc::quic::{ClusterCa, ClusterId, NodeKey, Role, Roles};
@@ -19,7 +20,7 @@ use cairn_rpc::sockets;
 use super::OpenServer;
 use super::parts::Parts;
 use crate::member::node_dir::{NodeAddresses, NodeDir, Profile, State};
-use crate::member::{World, join};
+use crate::member::{Newcomer, World, join};
 use crate::settings::{MachineSettings, ServerSettings};
 use crate::storage_node::founding::{self, TokenIssuer};
 use crate::{Fatal, identity, master_key, new_store, startup_calls};
@@ -45,7 +46,8 @@ impl Membership {
         }
         let Some(addresses) = addresses(machine, node_dir.as_ref().and_then(NodeDir::addresses))
         else {
-            if node_dir.is_none() && machine.token.is_none() && machine.issue.is_empty() {
+            let has_cluster = machine.join.token.is_some() || !machine.join.peers.is_empty();
+            if node_dir.is_none() && !has_cluster && machine.issue.is_empty() {
                 return Ok(None);
             }
             let why = "say with --advertise HOST:PORT where the other machines reach this one";
@@ -65,28 +67,25 @@ impl Membership {
     pub(super) async fn join(
         mut self,
         settings: &ServerSettings,
+        master_key: Option<&MasterKey>,
         world: &World,
     ) -> Result<Self, Fatal> {
-        let MachineSettings {
-            zone, token, issue, ..
-        } = &settings.machine;
+        let machine = &settings.machine;
+        let token = &machine.join.token;
         let used = settings
             .dirs
             .iter()
             .find(|dir| !new_store::lacks_identity(dir));
-        let address = &self.addresses.advertised;
+        let mut newcomer = Newcomer {
+            roles: Roles::of(&Role::ALL),
+            zone: &machine.zone,
+            addresses: Some(&self.addresses),
+            master_key,
+            settings: &machine.join,
+        };
         let joined = match (&self.node_dir, used) {
             (Some(member), _) if member.state() != State::Asking => {
-                if let Some(token) = token {
-                    token.check_cluster(member)?;
-                }
-                if !zone.is_empty() && *zone != member.profile.zone {
-                    tracing::warn!(
-                        "ignoring --zone {zone}: a member keeps the zone with which it began, here {:?}",
-                        member.profile.zone
-                    );
-                }
-                return Ok(self);
+                return check_options(member, settings).map(|()| self);
             }
             (Some(asking), _) if token.is_none() => {
                 let why = "it has asked to join a cluster, and is not admitted yet: give --token-file with a token of `cairn token`";
@@ -94,18 +93,16 @@ impl Membership {
             }
             // After a restore, a server asks again as what it is.
             (Some(asking), Some(_)) => {
-                let Profile { roles, zone, .. } = &asking.profile;
-                join(
-                    asking.data_dir(),
-                    *roles,
-                    zone,
-                    address,
-                    token.as_ref(),
-                    world,
-                )
-                .await?
+                (newcomer.roles, newcomer.zone) = (asking.profile.roles, &asking.profile.zone);
+                join(asking.data_dir(), &newcomer, world).await?
             }
-            (None, _) if token.is_none() => return founding::check_first(issue).map(|()| self),
+            (None, _) if token.is_none() && !machine.join.peers.is_empty() => {
+                let why = "this server is no member, and without a join token it would create a cluster of its own. Give --token-file with a token of `cairn token`, or mount the disks of the member";
+                return Err(Fatal::new("--peer", why));
+            }
+            (None, _) if token.is_none() => {
+                return founding::check_first(&machine.issue).map(|()| self);
+            }
             (None, Some(dir)) => {
                 let why = "it has a store of its own, and only empty directories can join a cluster. Without the token, this store becomes the first node of a cluster";
                 return Err(Fatal::new(dir.display(), why));
@@ -122,15 +119,7 @@ impl Membership {
                     .map(NodeDir::data_dir)
                     .or(settings.dirs.first().map(PathBuf::as_path));
                 let first = first.ok_or_else(|| Fatal::new("server", "no directory"))?;
-                join(
-                    first,
-                    Roles::of(&Role::ALL),
-                    zone,
-                    address,
-                    token.as_ref(),
-                    world,
-                )
-                .await?
+                join(first, &newcomer, world).await?
             }
         };
         self.node_dir = Some(joined);
@@ -169,6 +158,29 @@ impl Membership {
         checked.map_err(|error| master_key::refusal(error, &server.directories.paths))?;
         Ok(node_dir)
     }
+}
+
+/// Compares the options of a member with its identity.
+fn check_options(member: &NodeDir, settings: &ServerSettings) -> Result<(), Fatal> {
+    let MachineSettings {
+        zone, join, issue, ..
+    } = &settings.machine;
+    if let Some(token) = &join.token {
+        token.check_cluster(member)?;
+    }
+    if !zone.is_empty() && *zone != member.profile.zone {
+        tracing::warn!(
+            "ignoring --zone {zone}: a member keeps the zone with which it began, here {:?}",
+            member.profile.zone
+        );
+    }
+    let is_guarded = settings.forbids_new_store || join.token.is_some() || !issue.is_empty();
+    if !is_guarded && member.members().is_ok_and(|known| known.nodes.len() > 1) {
+        tracing::warn!(
+            "on empty disks, this command would create a new store beside the cluster, and serve it to clients. Add --no-new-store (CAIRN_NO_NEW_STORE=true)"
+        );
+    }
+    Ok(())
 }
 
 /// The addresses of this start. `before` are those of the last one.
@@ -275,7 +287,7 @@ mod tests {
             listen: listen.map(|listen| listen.parse().unwrap()),
             tcp_port: TcpPort::Off,
             zone: String::new(),
-            token: None,
+            join: Default::default(),
             issue: Vec::new(),
         };
         addresses(&machine, before)

@@ -1,0 +1,357 @@
+//! Finds members whose addresses have changed, and has the address of this process checked before it is committed.
+//!
+//! The metadata has the addresses, but it needs a quorum, and the voters need the addresses to form one. So while the
+//! metadata does not answer, or while this process has another address than its row, the process calls all addresses that
+//! may lead to a member:
+//!
+//! ```text
+//!   --peer, the join token, the voters' addresses, ──> who is there? ──> "I am at ADDRESS" ──> the member calls ADDRESS,
+//!   and the addresses that members have named          (by its key)                            and names those it reaches
+//! ```
+//!
+//! Both sides then call each other at the addresses that worked, until the metadata has newer ones. An address is only a
+//! hint, because every connection checks the key of the member.
+
+use std::collections::BTreeSet;
+use std::future::pending;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cairn_model::{NodeId, limits};
+use cairn_rpc::quic::{AddressSink, Endpoint};
+use cairn_wire::control::Announced;
+use cairn_wire::metadata::MembersAnswer;
+use cairn_world::{Fault, FaultKind, FaultSource, lock};
+use futures_util::StreamExt as _;
+
+use super::Member;
+use super::peers::Peers;
+
+/// The pause between two rounds of calls.
+const ROUND_EVERY: Duration = Duration::from_secs(2);
+/// The search begins when the metadata has not answered for this time.
+const SEARCH_AFTER: Duration = Duration::from_secs(3);
+/// The log says how to give new addresses when no member has answered for this time, and again at this interval.
+const ADVISE_EVERY: Duration = Duration::from_secs(20);
+/// An address that was found is forgotten if nothing confirms it for this time. The member may have moved back.
+const FOUND_FOR: Duration = Duration::from_secs(60);
+/// How long a member tries to reach the address that another member has announced.
+const CALLBACK_WITHIN: Duration = Duration::from_secs(5);
+/// Timeout of an announcement, which includes that call.
+const ANNOUNCE_WITHIN: Duration = Duration::from_secs(8);
+/// The number of addresses that are called at the same time, and the number that one member names to another.
+const ADDRESSES_AT_ONCE: usize = 32;
+/// The number of rounds without success after which the own address is a fault. One round may meet a stalled machine.
+const FAULT_AFTER_ROUNDS: u32 = 2;
+
+/// What the other members say about the address of this process. Later variants outrank earlier ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum AddressCheck {
+    #[default]
+    NoAnswer,
+    /// Only members of 0.2.0 or older have answered.
+    Unsupported,
+    Unreached,
+    Reached,
+}
+
+impl AddressCheck {
+    /// Whether a new address may be committed. A process that has the metadata without any other member has nobody to ask.
+    fn allows_move(self, reaches_others: bool) -> bool {
+        match self {
+            Self::NoAnswer => !reaches_others,
+            Self::Unreached => false,
+            Self::Unsupported | Self::Reached => true,
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct Search {
+    /// When the metadata last answered, on the monotonic clock.
+    metadata_at: Duration,
+    check: AddressCheck,
+    /// The number of rounds in a row that have ended with [`AddressCheck::Unreached`].
+    failed_rounds: u32,
+    /// The addresses that members have named in the last round.
+    named: BTreeSet<String>,
+}
+
+#[derive(Debug)]
+struct Network {
+    endpoint: Arc<Endpoint>,
+    peers: Peers,
+}
+
+/// Looks for the other members, and answers those that look for this process.
+#[derive(Debug)]
+pub(crate) struct Locator {
+    /// The address that this process advertises. A gateway has an empty one.
+    address: String,
+    /// The addresses that the operator has given.
+    given: Vec<String>,
+    /// It is set once the process is on the network.
+    network: OnceLock<Network>,
+    search: Mutex<Search>,
+}
+
+impl Locator {
+    pub(crate) fn new(address: String, given: Vec<String>) -> Self {
+        Self {
+            address,
+            given,
+            network: OnceLock::new(),
+            search: Mutex::default(),
+        }
+    }
+
+    /// Lets the locator call the other members.
+    pub(crate) fn connect(&self, member: &Member) {
+        lock(&self.search).metadata_at = member.peers.clock.monotonic();
+        // A process connects once, so `set` cannot fail.
+        let _ = self.network.set(Network {
+            endpoint: Arc::clone(&member.endpoint),
+            peers: member.peers.clone(),
+        });
+    }
+
+    /// Notes that the metadata has answered, so its addresses count.
+    pub(crate) fn note_metadata(&self) {
+        if let Some(network) = self.network.get() {
+            lock(&self.search).metadata_at = network.peers.clock.monotonic();
+        }
+    }
+
+    /// The address that the row of this process should have: the advertised one, unless that is still to be confirmed.
+    pub(crate) fn address_to_register<'a>(&'a self, members: &'a MembersAnswer) -> &'a str {
+        let Some(network) = self.network.get() else {
+            return &self.address;
+        };
+        let me = network.peers.members.me();
+        let row = members.nodes.iter().find(|row| row.node == me.0);
+        let check = lock(&self.search).check;
+        match row {
+            Some(row) if !check.allows_move(network.reaches_others()) => &row.address,
+            _ => &self.address,
+        }
+    }
+
+    /// The address in the row of this process, if the process advertises another one.
+    fn old_address(&self) -> Option<String> {
+        let members = &self.network.get()?.peers.members;
+        let mut rows = members.all_addresses().into_iter();
+        let (_, committed) = rows.find(|(node, _)| *node == members.me())?;
+        (committed != self.address).then_some(committed)
+    }
+
+    /// Searches whenever that is necessary, for as long as the future is polled.
+    pub(crate) async fn keep(&self) {
+        let Some(network) = self.network.get() else {
+            return pending().await;
+        };
+        let clock = network.peers.clock.as_ref();
+        let mut advised_at = clock.monotonic();
+        loop {
+            let now = clock.monotonic();
+            if network
+                .peers
+                .members
+                .forget_found(now.saturating_sub(FOUND_FOR))
+            {
+                network.update();
+            }
+            let is_lost = now.saturating_sub(lock(&self.search).metadata_at) > SEARCH_AFTER;
+            if is_lost || self.old_address().is_some() {
+                self.round(network).await;
+            }
+            if !is_lost || network.reaches_others() || network.peers.members.addresses().is_empty()
+            {
+                advised_at = now;
+            } else if now.saturating_sub(advised_at) >= ADVISE_EVERY {
+                advised_at = now;
+                tracing::warn!(
+                    "no other member answers. If the addresses of the members have changed, restart this process with `--peer HOST:PORT`, the new address of any other member"
+                );
+            }
+            clock.sleep(ROUND_EVERY).await;
+        }
+    }
+
+    /// The addresses that may lead to a member.
+    fn contacts(&self, network: &Network) -> BTreeSet<String> {
+        let members = &network.peers.members;
+        let (voters, old_address) = (members.voters(), self.old_address());
+        let mut contacts = std::mem::take(&mut lock(&self.search).named);
+        contacts.extend(self.given.iter().cloned());
+        // Storage nodes would not learn the new address of a voter if all voters have moved.
+        let tells_all = old_address.is_some() && voters.contains(&members.me());
+        for (node, address) in members.addresses() {
+            if voters.contains(&node) || (tells_all && network.peers.network.is_reachable(node)) {
+                contacts.insert(address);
+            }
+        }
+        // Two members may have exchanged their addresses.
+        contacts.extend(old_address);
+        contacts
+    }
+
+    async fn round(&self, network: &Network) {
+        let visits = futures_util::stream::iter(self.contacts(network))
+            .map(|address| self.visit(network, address))
+            .buffer_unordered(ADDRESSES_AT_ONCE);
+        let best = visits.collect::<Vec<_>>().await.into_iter().max();
+        {
+            let mut search = lock(&self.search);
+            search.check = search.check.max(best.unwrap_or_default());
+            search.failed_rounds = match search.check {
+                AddressCheck::Unreached => search.failed_rounds.saturating_add(1),
+                _ => 0,
+            };
+            if search.failed_rounds != FAULT_AFTER_ROUNDS {
+                return;
+            }
+        }
+        for fault in self.faults() {
+            tracing::error!(
+                "--advertise {}: {}. {}",
+                fault.part,
+                fault.problem,
+                fault.remedy
+            );
+        }
+    }
+
+    /// Announces this process to whichever member listens at `address`.
+    async fn visit(&self, network: &Network, address: String) -> AddressCheck {
+        let node = match network.endpoint.identify(&address).await {
+            Ok(node) if node != network.peers.members.me() => node,
+            Ok(_own) => return AddressCheck::NoAnswer,
+            Err(why) => {
+                tracing::debug!(address, why, "no member answers at this address");
+                return AddressCheck::NoAnswer;
+            }
+        };
+        // Another name of a member that answers at its usual address does not replace that address.
+        if network.calls(node, &address) || !network.peers.network.is_reachable(node) {
+            network.note_found(node, &address);
+        }
+        let peer = network.endpoint.peer(node, &[&address]);
+        let announced = match peer.announce(&self.address, ANNOUNCE_WITHIN).await {
+            Ok(Some(announced)) => announced,
+            Ok(None) => return AddressCheck::Unsupported,
+            Err(error) => {
+                tracing::debug!(address, %error, "a member did not answer the announcement");
+                return AddressCheck::NoAnswer;
+            }
+        };
+        let named = announced.addresses.into_iter().take(ADDRESSES_AT_ONCE);
+        let mut search = lock(&self.search);
+        search
+            .named
+            .extend(named.filter(|address| address.len() <= limits::ADDRESS_LEN_MAX));
+        let check = if announced.is_reached {
+            AddressCheck::Reached
+        } else {
+            AddressCheck::Unreached
+        };
+        // The answer counts at once, because the round waits for addresses that are silent.
+        search.check = search.check.max(check);
+        check
+    }
+}
+
+impl Network {
+    fn reaches_others(&self) -> bool {
+        let mut others = self.peers.members.addresses().into_iter();
+        others.any(|(node, _)| self.peers.network.is_reachable(node))
+    }
+
+    /// Whether this process calls `node` at `address`.
+    fn calls(&self, node: NodeId, address: &str) -> bool {
+        let mut others = self.peers.members.addresses().into_iter();
+        others.any(|other| other.0 == node && other.1 == address)
+    }
+
+    fn note_found(&self, node: NodeId, address: &str) {
+        let is_new = !self.calls(node, address);
+        let now = self.peers.clock.monotonic();
+        self.peers.members.note_found(node, address, now);
+        if is_new {
+            tracing::info!(node = %format_args!("{:016x}", node.0), address, "a member answers at a new address");
+            self.update();
+        }
+    }
+
+    fn update(&self) {
+        let addresses = self.peers.members.addresses();
+        self.peers.network.set_members(&addresses);
+    }
+
+    async fn reaches(&self, node: NodeId, address: &str) -> bool {
+        if self.calls(node, address) && self.peers.network.is_reachable(node) {
+            return true;
+        }
+        let peer = self.endpoint.peer(node, &[address]);
+        peer.feature_level(CALLBACK_WITHIN).await.is_ok()
+    }
+}
+
+#[async_trait]
+impl AddressSink for Locator {
+    async fn announced(&self, node: NodeId, address: &str) -> Announced {
+        let Some(network) = self.network.get() else {
+            return Announced::default();
+        };
+        let is_reached = !address.is_empty() && network.reaches(node, address).await;
+        if is_reached {
+            network.note_found(node, address);
+        }
+        let voters = network.peers.members.voters();
+        let mut others = network.peers.members.addresses();
+        others.retain(|(other, _)| *other != node && voters.contains(other));
+        let addresses = others.into_iter().map(|(_, address)| address);
+        Announced {
+            is_reached,
+            addresses: addresses.take(ADDRESSES_AT_ONCE).collect(),
+        }
+    }
+}
+
+impl FaultSource for Locator {
+    fn faults(&self) -> Vec<Fault> {
+        let search = lock(&self.search);
+        let has_failed =
+            search.check == AddressCheck::Unreached && search.failed_rounds >= FAULT_AFTER_ROUNDS;
+        drop(search);
+        let old_address = has_failed.then(|| self.old_address()).flatten();
+        Vec::from_iter(old_address.map(|old| Fault {
+            kind: FaultKind::Link,
+            part: self.address.clone(),
+            problem: format!(
+                "the other members do not reach this process at the address that it advertises, so they keep calling {old}"
+            ),
+            remedy: "Restart the process with an address of its own machine in --advertise, or open that UDP port in the firewall".to_owned(),
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_is_committed_unless_a_member_could_check_it_and_has_not_reached_it() {
+        use AddressCheck::{NoAnswer, Reached, Unreached, Unsupported};
+        let allowed = |answers: &[AddressCheck], reaches_others| {
+            let best = answers.iter().copied().max().unwrap_or_default();
+            best.allows_move(reaches_others)
+        };
+        assert!(allowed(&[Unreached, Reached, NoAnswer], true));
+        assert!(allowed(&[Unsupported, NoAnswer], true));
+        assert!(!allowed(&[Unsupported, Unreached], true));
+        assert!(!allowed(&[Unreached], false));
+        assert!(!allowed(&[NoAnswer], true));
+        assert!(allowed(&[], false));
+    }
+}
