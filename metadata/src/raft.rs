@@ -32,6 +32,7 @@
 //! | [`standing`] | notices that the files of a member went back in time |
 //! | [`rejoin`], [`set_aside`], [`fence`] | rebuild a member with unusable files from the other voters |
 //! | [`agreement`], [`clocks`], [`stall`] | compare the voters' states and clocks, and detect a leader that hangs |
+//! | [`vitals`], [`suspension`] | notice a stalled disk and stalled commits, and replace a host whose disk has failed |
 //! | [`renewal`] | replaces all files of this member, so that old values leave no trace |
 //! | [`master_key`] | passes the master key between members |
 //! | [`room`], [`levels`] | the members' free disk space and feature levels |
@@ -84,9 +85,11 @@ mod settings;
 mod stall;
 mod standing;
 mod stores;
+mod suspension;
 mod transfer;
 mod transport;
 mod types;
+mod vitals;
 
 pub use crate::journal::LogPosition;
 pub use applier::Applier;
@@ -110,7 +113,7 @@ pub use origin::SnapshotOrigin;
 pub(crate) use room::Room;
 pub use rows::{RunningHash, StateHash};
 pub use salvage::{Assessment, Condition, Damage, Loss, Remedy};
-pub use set_aside::{SET_ASIDE, is_rejoining, rejoins_after, take_back};
+pub use set_aside::{SET_ASIDE, give_up_files, is_rejoining, rejoins_after, take_back};
 pub use settings::RaftSettings;
 pub use transport::{RaftTransport, TransportError};
 pub use types::{EntryBytes, RaftNode, Reply, TypeConfig};

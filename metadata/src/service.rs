@@ -238,6 +238,7 @@ impl Metadata {
             mark: self.audit_status(),
             checks,
             stalled: self.host.stalled_members(),
+            commits_stalled: self.host.commits_stalled(),
             raft: Some(raft_status(&metrics)),
             work,
             change_log,
@@ -260,10 +261,12 @@ impl Metadata {
     #[must_use]
     pub fn members_applied(&self) -> Option<MembersAnswer> {
         let host = self.host();
-        if host.is_rejoining() {
+        // The view comes first, because the store of a stopped host may be empty.
+        let view = host.stale_view();
+        if host.is_rejoining() || host.is_stopped() {
             return None;
         }
-        members_in(host.stale_view().as_ref())
+        members_in(view.as_ref())
     }
 
     /// Reads the nodes and disks with a linearizable read.
@@ -384,6 +387,7 @@ impl MetadataService for Metadata {
         let _admitted = self.admit_secrets(&command).await?;
         // A command that was carried out is accepted again, because the client may have lost the answer.
         let needs = Room::needed_by(&command);
+        self.host.measure_room().await;
         if needs > Room::Deletes
             && self.host.room() < needs
             && !self.is_carried_out(session, operation)
@@ -429,7 +433,12 @@ impl MetadataService for Metadata {
             let why = "the replica rebuilds its metadata";
             return Err(MetadataError::Unavailable(why.into()));
         }
-        if let Some(Asked::GetStatus(_)) = query.query {
+        let is_status = matches!(query.query, Some(Asked::GetStatus(_)));
+        if self.host.is_out_of_service() && !(is_status && self.host.is_alone()) {
+            let why = "the replica has stopped, or its disk is stalled";
+            return Err(MetadataError::Unavailable(why.into()));
+        }
+        if is_status {
             let answer = Some(Kind::Status(self.status().await));
             return Ok(Answer { answer });
         }

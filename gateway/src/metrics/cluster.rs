@@ -75,8 +75,9 @@ fn shown(number: u64) -> i64 {
 }
 
 fn members(status: &StatusAnswer) -> Vec<Plain> {
+    let can_commit = status.leader != 0 && !status.commits_stalled;
     vec![
-        (catalog::RAFT_HAS_LEADER, u64::from(status.leader != 0)),
+        (catalog::RAFT_HAS_LEADER, u64::from(can_commit)),
         (catalog::RAFT_VOTERS, status.voters.len() as u64),
         (catalog::RAFT_LEARNERS, status.learners.len() as u64),
     ]
@@ -373,6 +374,14 @@ mod tests {
             .filter(|line| line.starts_with("cairn_disk_ready{"));
         let out = ready.filter(|line| line.ends_with(" 0"));
         assert_eq!(out.count(), 2, "{text}");
+    }
+
+    #[test]
+    fn a_leader_that_cannot_commit_is_none() {
+        let (registry, mut status) = (Registry::new(), status());
+        status.commits_stalled = true;
+        show(&registry, &status);
+        assert!(rendered(&registry).contains("cairn_raft_has_leader 0\n"));
     }
 
     #[test]

@@ -28,6 +28,8 @@ pub(super) struct Front {
     pub(super) usage: JournalUsage,
     /// Whether the newest committed position is durable.
     pub(super) committed_written: bool,
+    /// Whether changes have left the queue, and are not durable yet.
+    pub(super) is_writing: bool,
 }
 
 /// The state that only the writing side uses.
@@ -55,6 +57,7 @@ impl Shared {
         let failed = {
             let mut front = lock(&self.front);
             back.staged.append(&mut front.queue);
+            front.is_writing = !back.staged.is_empty();
             front.failed.clone()
         };
         if back.staged.is_empty() {

@@ -193,6 +193,14 @@ impl Index {
         }
     }
 
+    /// Frees the memory of all entries, as if they were purged.
+    pub(super) fn forget(&mut self) {
+        if let Some(last) = self.last() {
+            self.purge(last);
+        }
+        self.slots.shrink_to_fit();
+    }
+
     /// The bytes of all payloads in memory.
     #[cfg(test)]
     pub(super) fn cached(&self) -> usize {

@@ -112,6 +112,7 @@ impl Journal {
             asleep: false,
             usage: JournalUsage::default(),
             committed_written: true,
+            is_writing: false,
         };
         let back = Back {
             writer,
@@ -302,6 +303,18 @@ impl Journal {
     #[must_use]
     pub fn usage(&self) -> JournalUsage {
         lock(&self.shared.front).usage
+    }
+
+    /// Whether changes wait for the disk.
+    #[must_use]
+    pub fn is_busy(&self) -> bool {
+        let front = lock(&self.shared.front);
+        front.is_writing || !front.queue.is_empty()
+    }
+
+    /// Frees the memory of a closed journal whose handle lives on. Its entries count as purged afterwards.
+    pub fn forget_entries(&self) {
+        lock(&self.shared.front).index.forget();
     }
 
     /// The error that has stopped the journal.

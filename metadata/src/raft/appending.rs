@@ -81,6 +81,7 @@ impl RaftHost {
         &self,
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Result<Answer, Refusal> {
+        self.inner.vitals.note_leader(self.inner.clock.monotonic());
         let claim = Claim::of(&request);
         let places = match claim {
             Some(_) => &self.inner.waiting.heartbeats,
@@ -117,6 +118,7 @@ impl RaftHost {
         });
         let response = answered.await.map_err(failed)?;
         let mut appended = messages::write_appended(&response.map_err(failed)?);
+        self.measure_room().await;
         appended.lack = self.own_room().lack();
         appended.level = self.own_level().0;
         Ok(Answer::Appended(appended))

@@ -12,7 +12,7 @@ use super::StateMachine;
 use super::healing::Healer;
 use super::network::RaftSnapshot;
 use super::rows;
-use super::settings::{APPLY_BYTES, APPLY_ENTRIES};
+use super::settings::{APPLY_BYTES, APPLY_ENTRIES, INSTALL_PAUSE_MAX};
 use super::stores::Stores;
 use super::types::{EntryBytes, RaftEntry, RaftLogId, RaftMembership, Reply, TypeConfig, log_id};
 use crate::journal::Journal;
@@ -152,9 +152,22 @@ impl RaftStateMachine<TypeConfig> for Applier {
         _meta: &SnapshotMetaOf,
         snapshot: SnapshotHandle,
     ) -> Result<(), io::Error> {
-        let stores = self.stores.clone();
         let mut machine = self.healer.machine.lock().await;
-        blocking(self.stores.inline, move || stores.install(&snapshot)).await?;
+        let mut pause = SHORTAGE_PAUSE;
+        loop {
+            let (stores, snapshot) = (self.stores.clone(), snapshot.clone());
+            match blocking(self.stores.inline, move || stores.install(&snapshot)).await {
+                // An error would stop the member for good. The snapshot is on the shelf, and the old store is intact.
+                Err(error) if is_shortage(&error) => {
+                    if pause == SHORTAGE_PAUSE {
+                        tracing::warn!(%error, "a received snapshot cannot be installed for now");
+                    }
+                    tokio::time::sleep(pause).await;
+                    pause = INSTALL_PAUSE_MAX.min(2 * pause);
+                }
+                installed => break installed?,
+            }
+        }
         machine
             .reset(self.stores.view().as_ref())
             .map_err(io::Error::other)

@@ -29,7 +29,7 @@ use super::network::Network;
 use super::opening::Opened;
 use super::reads::Reads;
 use super::rejoin;
-use super::room::{Others, Own, Room};
+use super::room::{Others, Own};
 use super::rows::{self, StateHash};
 use super::scrubbing;
 use super::settings::RaftSettings;
@@ -39,6 +39,7 @@ use super::stores::Stores;
 use super::transfer::Transfers;
 use super::transport::{Peers, RaftTransport};
 use super::types::{Raft, RaftMembership, RaftNode, RaftVote, TypeConfig, position};
+use super::vitals::{self, Vitals};
 use crate::journal::Journal;
 use crate::keys::Keys;
 use crate::snapshot::{RowStream, Shelf};
@@ -76,7 +77,8 @@ pub(super) struct Inner {
     /// elected.
     successor: Mutex<Option<u64>>,
     /// The free space of the own disk.
-    room: Own,
+    pub(super) room: Own,
+    pub(super) vitals: Vitals,
     pub(super) entropy: Arc<dyn Entropy>,
     /// The content of the file `standing`. Locked while the file is written, and while the host is stopped or replaced.
     pub(super) saved: tokio::sync::Mutex<Record>,
@@ -86,6 +88,8 @@ pub(super) struct Inner {
     stop_reason: Mutex<Option<String>>,
     stopping: watch::Sender<bool>,
     stopped: AtomicBool,
+    /// Whether a suspended host has closed its journal and its store.
+    pub(super) is_released: AtomicBool,
 }
 
 /// Whether there are voters and each of them is `member`. This runs for every request, so it copies no sets, as openraft's
@@ -205,12 +209,14 @@ impl RaftHost {
             changing: tokio::sync::Mutex::default(),
             successor: Mutex::default(),
             room: Own::default(),
+            vitals: Vitals::default(),
             entropy,
             saved,
             next: OnceLock::new(),
             stop_reason: Mutex::default(),
             stopping: watch::Sender::new(false),
             stopped: AtomicBool::new(false),
+            is_released: AtomicBool::new(false),
         };
         let inner = Arc::new(inner);
         let host = Self { inner };
@@ -238,6 +244,7 @@ impl RaftHost {
         tokio::spawn(Comparer::new(self.weak()).run());
         tokio::spawn(watch_clocks(self.weak()));
         tokio::spawn(stall::watch(self.weak()));
+        tokio::spawn(vitals::watch(self.weak()));
         tokio::spawn(scrubbing::run(self.weak(), self.inner.clock.clone()));
         let (doubted, clock) = (self.inner.stores.doubted.clone(), self.inner.clock.clone());
         let stopping = self.inner.stopping.subscribe();
@@ -256,26 +263,6 @@ impl RaftHost {
     /// The source of random numbers.
     pub(crate) fn entropy(&self) -> &dyn Entropy {
         self.inner.entropy.as_ref()
-    }
-
-    /// The room that the disks of all voters have, as far as they have reported it recently.
-    pub(crate) fn room(&self) -> Room {
-        if self.is_alone() {
-            return self.own_room();
-        }
-        let inner = self.inner.as_ref();
-        let others = &inner.peers.room;
-        let least = others.least(inner.raft.voter_ids(), inner.clock.monotonic());
-        least.min(self.own_room())
-    }
-
-    /// The room on the disk of this member.
-    pub(super) fn own_room(&self) -> Room {
-        let inner = self.inner.as_ref();
-        inner.room.room(inner.clock.monotonic(), || {
-            let snapshot = inner.stores.snapshot_expected();
-            Room::on(inner.disk.as_ref(), inner.settings.keep_free, snapshot)
-        })
     }
 
     /// Whether this member has a log or a state. False only for a new directory.
@@ -411,7 +398,8 @@ impl RaftHost {
     }
 
     /// Whether this member is the only voter.
-    pub(super) fn is_alone(&self) -> bool {
+    #[must_use]
+    pub fn is_alone(&self) -> bool {
         use openraft::async_runtime::watch::WatchReceiver;
         let watch = self.inner.raft.metrics();
         are_all(
@@ -434,7 +422,7 @@ impl RaftHost {
     }
 
     /// Whether the member was stopped, or has stopped itself.
-    pub(super) fn is_stopped(&self) -> bool {
+    pub(crate) fn is_stopped(&self) -> bool {
         self.inner.stopped.load(Ordering::Acquire)
     }
 
@@ -448,6 +436,13 @@ impl RaftHost {
         self.inner.stopped.store(true, Ordering::Release);
         *lock(&self.inner.stop_reason) = Some(reason);
         let _ = self.inner.raft.shutdown().await;
+    }
+
+    /// Makes the member answer nothing any more and ends its own tasks, without waiting for openraft.
+    pub(super) fn halt(&self, reason: String) {
+        self.inner.stopped.store(true, Ordering::Release);
+        *lock(&self.inner.stop_reason) = Some(reason);
+        self.inner.stopping.send_replace(true);
     }
 
     /// Stops the member because a majority of the voters has another state at `index`. Its store is not used again.
@@ -498,7 +493,7 @@ impl RaftHost {
         let metrics = watch.borrow_watched();
         let leads = metrics.running_state.is_ok() && metrics.state == ServerState::Leader;
         let hangs = lock(&self.inner.successor).is_some();
-        (leads && !hangs).then_some(metrics.current_term)
+        (leads && !hangs && !self.is_stopped()).then_some(metrics.current_term)
     }
 
     /// The vote of this member. That of a leader is committed and names itself.
@@ -516,8 +511,6 @@ impl RaftHost {
         let journal = self.inner.journal.state();
         let journal_failure = self.inner.journal.failure().map(|error| error.to_string());
         let stop_reason = lock(&self.inner.stop_reason).clone();
-        // These calls may wait for an apply, so they come before openraft's metrics, which block openraft while they
-        // are borrowed.
         let (applied, synced) = (stores.applied(), stores.synced());
         let watch = self.inner.raft.metrics();
         let metrics = watch.borrow_watched();
@@ -590,6 +583,13 @@ impl RaftHost {
     /// One of these steps failed. The next start repairs the damage.
     #[boxed]
     pub async fn shutdown(&self) -> Result<(), UpkeepError> {
+        // A suspended host may wait for its disk for ever.
+        if self.is_suspended() {
+            return match self.inner.next.get() {
+                Some(next) => next.shutdown().await,
+                None => Ok(()),
+            };
+        }
         let mut saved = self.inner.saved.lock().await;
         if let Some(next) = self.inner.next.get() {
             return next.shutdown().await;
@@ -641,6 +641,7 @@ fn peers(
         receivers: Reported::default(),
         offered: Reported::default(),
         standing: Arc::new(Mutex::new(standing)),
+        is_silenced: AtomicBool::new(false),
     })
 }
 

@@ -181,11 +181,14 @@ impl RaftHost {
     }
 
     /// The voters that have taken no entries of this leader for as long as makes a node silent, for example because their
-    /// disk is full. They may answer, but no commit can count on them.
+    /// disk is full. They may answer, but no commit can count on them. Any member knows whether it is one of them.
     #[must_use]
     pub fn stalled_members(&self) -> Vec<u64> {
         let now = self.inner.clock.monotonic();
         let is_stalled = |id: &u64| {
+            if *id == self.inner.settings.node_id {
+                return self.is_disk_stalled() || self.is_stopped();
+            }
             let since = self.inner.peers.offered.of(*id, now).flatten();
             since.is_some_and(|since| {
                 now.saturating_sub(since).as_millis() >= cairn_model::limits::NODE_SILENT_MS.into()

@@ -100,8 +100,13 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         if has_entries {
             self.peers.note_offer(self.target.id);
         }
-        let answer = self.ask(Call::Append(message)).await;
+        let answer = self.call(Call::Append(message)).await;
         match answer.map_err(unreachable)? {
+            Answer::Refused(reason) => {
+                // An idle cluster offers no entries, and must not count on a member whose disk has failed.
+                self.peers.note_offer(self.target.id);
+                Err(unreachable(TransportError(reason)).into())
+            }
             Answer::Appended(message) => {
                 let (peers, now) = (&self.peers, self.peers.clock.monotonic());
                 peers.room.note(self.target.id, message.lack, now);

@@ -55,9 +55,7 @@ pub(super) async fn open(
     let opened = match open().await {
         Err(OpenError::Damaged(damage)) if set_aside::rejoins_after(&damage, disk.as_ref()) => {
             announce(&damage.cause, disk.as_ref());
-            let mut record = Record::load(disk.as_ref())?;
-            record.give_up();
-            record.save(disk.as_ref())?;
+            set_aside::give_up_files(disk.as_ref())?;
             open().await?
         }
         opened => opened?,
@@ -313,15 +311,17 @@ impl RaftHost {
         if let Some(keys) = inner.keys.get() {
             next.keep_keys_in(keys.clone());
         }
-        // A host is replaced only once.
-        let _ = inner.next.set(next);
+        if let Err(late) = inner.next.set(next) {
+            late.suspend("the metadata was opened again meanwhile".to_owned());
+        }
         Ok(())
     }
 
     /// Gives new incarnations to the members that have asked this leader. They ask again with every answer.
     fn grant_requests(&self) {
         let requests = std::mem::take(&mut self.standing().requests);
-        if requests.is_empty() || !self.is_leader() {
+        // A member without files asks at any feature level, but a leader has runs only if the level has incarnations.
+        if requests.is_empty() || !self.is_leader() || self.standing().record.runs.is_empty() {
             return;
         }
         let host = self.clone();

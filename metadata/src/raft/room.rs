@@ -1,7 +1,7 @@
 //! Free space on the disks with the metadata.
 //!
-//! A voter whose log cannot grow has to wait. If that happened to a majority of the voters, not even deletes
-//! would be possible. So commands that need space are refused while any voter has too little.
+//! A voter whose log cannot grow has to wait, which does no more harm than its death. If that happened to a majority of the
+//! voters, not even deletes would be possible. So commands that need space are refused unless a majority has room for them.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use cairn_wire::commands::{self, Space};
 use cairn_wire::metadata::entry::Command;
 use cairn_world::{Disk, lock};
 
+use super::host::RaftHost;
 use super::levels::Reported;
 
 /// The commands that a disk has room for. Each level includes those before it.
@@ -74,17 +75,36 @@ impl Room {
 /// How long a measurement of the own disk is valid. In this time, commands add some MiB at most.
 const MEASUREMENT_VALID: Duration = Duration::from_millis(20);
 
+/// How long a caller waits for a measurement. A disk that hangs may never answer.
+const MEASUREMENT_WITHIN: Duration = Duration::from_millis(100);
+
 /// The room on the own disk. To ask the file system for every command would cost a fiftieth of a small upload.
 #[derive(Debug, Default)]
-pub(super) struct Own(Mutex<Option<(Duration, Room)>>);
+pub(super) struct Own(Mutex<Measurements>);
+
+#[derive(Debug, Default)]
+struct Measurements {
+    last: Option<(Duration, Room)>,
+    is_measuring: bool,
+}
 
 impl Own {
-    /// Returns the last measurement, or calls `measure` if it is too old.
-    pub(super) fn room(&self, now: Duration, measure: impl FnOnce() -> Room) -> Room {
-        let mut last = lock(&self.0);
-        let valid = last.filter(|(at, _)| now.saturating_sub(*at) < MEASUREMENT_VALID);
-        let (_, room) = *last.insert(valid.unwrap_or_else(|| (now, measure())));
-        room
+    /// Whether the caller has to measure the disk, and to call [`Own::note`].
+    fn begin(&self, now: Duration) -> bool {
+        let mut own = lock(&self.0);
+        let is_valid = |(at, _): (Duration, Room)| now.saturating_sub(at) < MEASUREMENT_VALID;
+        !own.last.is_some_and(is_valid) && !std::mem::replace(&mut own.is_measuring, true)
+    }
+
+    fn note(&self, now: Duration, room: Room) {
+        *lock(&self.0) = Measurements {
+            last: Some((now, room)),
+            is_measuring: false,
+        };
+    }
+
+    fn last(&self) -> Room {
+        lock(&self.0).last.map_or(Room::Contents, |(_, room)| room)
     }
 }
 
@@ -98,10 +118,96 @@ impl Others {
         self.0.note(member, Room::of_lack(lack), now);
     }
 
-    /// The room that all of `members` have. A member without a recent report is not counted.
-    pub(super) fn least(&self, members: impl Iterator<Item = u64>, now: Duration) -> Room {
-        let rooms = members.filter_map(|member| self.0.of(member, now));
-        rooms.min().unwrap_or(Room::Contents)
+    /// The room of `member`; `None` without a recent report.
+    pub(super) fn of(&self, member: u64, now: Duration) -> Option<Room> {
+        self.0.of(member, now)
+    }
+}
+
+/// The room that a majority of the `voters` has, given the rooms of those that work. `None` if these are no majority.
+fn of_majority(mut working: Vec<Room>, voters: usize) -> Option<Room> {
+    working.sort_unstable();
+    working.into_iter().rev().nth(voters / 2)
+}
+
+impl RaftHost {
+    /// Measures the own disk, unless the last measurement is recent.
+    pub(crate) async fn measure_room(&self) {
+        let inner = self.inner.as_ref();
+        if !inner.room.begin(inner.clock.monotonic()) {
+            return;
+        }
+        let host = self.clone();
+        let measure = move || {
+            let inner = host.inner.as_ref();
+            let snapshot = inner.stores.snapshot_expected();
+            let room = Room::on(inner.disk.as_ref(), inner.settings.keep_free, snapshot);
+            inner.room.note(inner.clock.monotonic(), room);
+        };
+        if inner.settings.inline {
+            return measure();
+        }
+        tokio::select! {
+            biased;
+            _ = tokio::task::spawn_blocking(measure) => {}
+            () = inner.clock.sleep(MEASUREMENT_WITHIN) => {}
+        }
+    }
+
+    /// The room on the disk of this member, as last measured.
+    pub(super) fn own_room(&self) -> Room {
+        self.inner.room.last()
+    }
+
+    /// Whether the disk of this member is too full for small objects.
+    #[must_use]
+    pub fn lacks_room(&self) -> bool {
+        self.own_room() < Room::Contents
+    }
+
+    /// About how many bytes the log and the newest snapshot have together.
+    #[must_use]
+    pub fn stored_len(&self) -> u64 {
+        let segments = self.inner.journal.usage().live as u64;
+        self.shelf().newest_len() + segments * self.inner.settings.journal.segment_len
+    }
+
+    /// The room of each voter that answers this leader and takes its entries.
+    pub(super) fn working_voters(&self) -> Vec<(Room, u64)> {
+        let inner = self.inner.as_ref();
+        let (stalled, now) = (self.stalled_members(), inner.clock.monotonic());
+        let room = |voter: u64| {
+            if voter == inner.settings.node_id {
+                return Some((self.own_room(), voter));
+            }
+            Some((inner.peers.room.of(voter, now)?, voter))
+        };
+        let working = inner.raft.voter_ids().filter(|id| !stalled.contains(id));
+        working.filter_map(room).collect()
+    }
+
+    /// The room that a majority of the voters has. Without a working majority, commands fail for that reason instead.
+    pub(crate) fn room(&self) -> Room {
+        if self.is_alone() {
+            return self.own_room();
+        }
+        let voters = self.inner.raft.voter_ids().count();
+        let working = self.working_voters().into_iter();
+        let mut rooms: Vec<Room> = working.map(|(room, _)| room).collect();
+        if !self.has_led_for_a_while() {
+            // The voters with room may not have answered yet.
+            rooms.resize(voters, Room::Contents);
+        }
+        of_majority(rooms, voters).unwrap_or(Room::Contents)
+    }
+
+    /// A voter that keeps up and has more room than this leader. `passed_over` is chosen last.
+    pub(super) fn roomier_voter(&self, passed_over: Option<u64>) -> Option<u64> {
+        let own = self.own_room();
+        let working = self.working_voters().into_iter();
+        let better = working.filter(|(room, voter)| *room > own && self.keeps_up(*voter));
+        let best = better.max_by_key(|(room, voter)| (Some(*voter) != passed_over, *room));
+        best.map(|(_, voter)| voter)
     }
 }
 
@@ -142,29 +248,28 @@ mod tests {
     }
 
     #[test]
-    fn the_own_disk_is_measured_again_after_a_while() {
+    fn the_own_disk_is_measured_again_after_a_while_by_one_caller() {
         let own = Own::default();
-        assert_eq!(own.room(Duration::ZERO, || Room::Rows), Room::Rows);
-        let soon = MEASUREMENT_VALID / 2;
-        assert_eq!(own.room(soon, || Room::Deletes), Room::Rows);
-        let later = MEASUREMENT_VALID;
-        assert_eq!(own.room(later, || Room::Deletes), Room::Deletes);
+        assert!(own.begin(Duration::ZERO));
+        assert!(!own.begin(REPORT_VALID), "the disk has not answered");
+        own.note(REPORT_VALID, Room::Rows);
+        assert!(!own.begin(REPORT_VALID + MEASUREMENT_VALID / 2));
+        assert!(own.begin(REPORT_VALID + MEASUREMENT_VALID));
+        assert_eq!(own.last(), Room::Rows);
     }
 
     #[test]
-    fn the_least_room_of_any_voter_counts_while_its_report_is_recent() {
-        let (others, second) = (Others::default(), Duration::from_secs(1));
-        let least = |now| others.least([1, 2, 3].into_iter(), now);
-        others.note(2, Room::Rows.lack(), second);
-        others.note(3, Room::Deletes.lack(), second);
-        others.note(9, Room::Deletes.lack(), 2 * second); // not a voter
-        assert_eq!(least(2 * second), Room::Deletes);
-        others.note(3, Room::Contents.lack(), 2 * second);
-        assert_eq!(least(2 * second), Room::Rows);
-        assert_eq!(
-            least(second + REPORT_VALID),
-            Room::Contents,
-            "the reports are too old"
-        );
+    fn the_room_of_a_majority_counts() {
+        use Room::{Contents, Deletes, Rows};
+        for (working, voters, room) in [
+            (vec![Contents, Deletes, Contents], 3, Some(Contents)),
+            (vec![Contents, Deletes, Rows], 3, Some(Rows)),
+            (vec![Contents, Deletes], 3, Some(Deletes)),
+            (vec![Contents, Deletes], 2, Some(Deletes)),
+            (vec![Contents, Contents, Deletes, Deletes], 4, Some(Deletes)),
+            (vec![Deletes], 3, None),
+        ] {
+            assert_eq!(of_majority(working.clone(), voters), room, "{working:?}");
+        }
     }
 }

@@ -32,6 +32,16 @@ pub fn rejoins_after(damage: &Damage, disk: &dyn Disk) -> bool {
     Record::load(disk).is_ok_and(|record| record.can_rejoin(damage))
 }
 
+/// Makes the next start of a stopped member set its files aside, if it has any, and rebuild them from the other voters.
+///
+/// # Errors
+/// The disk failed.
+pub fn give_up_files(disk: &dyn Disk) -> io::Result<()> {
+    let mut record = Record::load(disk)?;
+    record.give_up();
+    record.save(disk)
+}
+
 fn within(folder: &str, name: &str) -> String {
     match folder {
         "" => name.to_owned(),

@@ -43,6 +43,9 @@ pub(super) const PIECES_IGNORED_MAX: u32 = 8;
 /// How often the sender asks whether a snapshot is installed.
 pub(super) const POLL_INSTALL: Duration = Duration::from_millis(50);
 
+/// The longest pause between two attempts to install a snapshot on a full disk.
+pub(super) const INSTALL_PAUSE_MAX: Duration = Duration::from_secs(20);
+
 /// Most entries that a learner may lack when it becomes a voter.
 pub(super) const PROMOTE_LAG: u64 = 1_000;
 /// How often the states of the voters are compared.

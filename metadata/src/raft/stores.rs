@@ -35,7 +35,25 @@ struct Current {
     failed: Option<String>,
 }
 
+/// What others ask about [`Current`]. They must not wait for its lock, which an apply holds while it waits for the disk.
+#[derive(Clone, Default)]
+struct Summary {
+    applied: Option<LogPosition>,
+    synced: Option<LogPosition>,
+    unsynced: u64,
+    failed: Option<String>,
+}
+
 impl Current {
+    fn summary(&self) -> Summary {
+        Summary {
+            applied: self.progress.position,
+            synced: self.synced.position,
+            unsynced: self.unsynced,
+            failed: self.failed.clone(),
+        }
+    }
+
     fn new(
         store: Arc<dyn OrderedStore>,
         proof: Proof,
@@ -127,6 +145,7 @@ impl Current {
 /// The store and its snapshots, shared by the applier, the housekeeper and readers.
 pub(super) struct Stores {
     current: Mutex<Current>,
+    summary: Mutex<Summary>,
     /// The same store as in `current`, for readers, which must not wait while a batch is written.
     serving: RwLock<Arc<dyn OrderedStore>>,
     /// A file of rows that the housekeeper has built and openraft has not taken yet.
@@ -162,6 +181,7 @@ impl Stores {
             doubted.notify_one();
         }
         Ok(Self {
+            summary: Mutex::new(current.summary()),
             current: Mutex::new(current),
             serving,
             prebuilt: Mutex::new(None),
@@ -199,22 +219,40 @@ impl Stores {
 
     /// The last applied entry.
     pub(super) fn applied(&self) -> Option<LogPosition> {
-        lock(&self.current).progress.position
+        lock(&self.summary).applied
     }
 
     /// The last entry that a full sync covers.
     pub(super) fn synced(&self) -> Option<LogPosition> {
-        lock(&self.current).synced.position
+        lock(&self.summary).synced
     }
 
     /// How many entries were applied since the last full sync began.
     pub(super) fn unsynced(&self) -> u64 {
-        lock(&self.current).unsynced
+        lock(&self.summary).unsynced
     }
 
     /// Whether the store cannot be used any more.
     pub(super) fn failed(&self) -> bool {
-        lock(&self.current).failed.is_some()
+        self.failure().is_some()
+    }
+
+    /// Why the store cannot be used any more.
+    pub(super) fn failure(&self) -> Option<String> {
+        lock(&self.summary).failed.clone()
+    }
+
+    fn publish(&self, current: &Current) {
+        *lock(&self.summary) = current.summary();
+    }
+
+    fn switch_to(&self, next: Current) {
+        let serving = next.store.clone();
+        let mut current = lock(&self.current);
+        self.publish(&next);
+        *current = next;
+        drop(current);
+        *write_lock(&self.serving) = serving;
     }
 
     pub(super) fn state_hashes(&self) -> Result<Vec<StateHash>, StoreError> {
@@ -255,6 +293,7 @@ impl Stores {
         }
         if let Err(error) = &persisted {
             current.failed = Some(error.to_string());
+            self.publish(&current);
             drop(current);
             // A merge of tables may have found damaged rows, which no entry reads before the next merge.
             self.doubt();
@@ -272,6 +311,7 @@ impl Stores {
         }
         current.synced = progress;
         current.unsynced = current.unsynced.saturating_sub(unsynced);
+        self.publish(&current);
         persisted
     }
 
@@ -291,8 +331,12 @@ impl Stores {
         let empty: Arc<dyn OrderedStore> = Arc::new(MemoryStore::new());
         *write_lock(&self.serving) = empty.clone();
         let mut current = lock(&self.current);
-        current.store = empty;
-        current.failed = Some("it was set aside".to_owned());
+        let store = std::mem::replace(&mut current.store, empty);
+        current.failed = Some("it was closed".to_owned());
+        self.publish(&current);
+        // Closing the engine waits for its threads.
+        drop(current);
+        drop(store);
     }
 
     /// The number of the store in use.
@@ -333,7 +377,10 @@ impl Stores {
         machine: &mut dyn StateMachine,
         entries: &[RaftEntry],
     ) -> io::Result<Vec<Bytes>> {
-        let applied = lock(&self.current).apply(machine, entries);
+        let mut current = lock(&self.current);
+        let applied = current.apply(machine, entries);
+        self.publish(&current);
+        drop(current);
         if applied.as_ref().is_err_and(|error| !is_shortage(error)) {
             self.doubt();
         }
@@ -414,9 +461,7 @@ impl Stores {
             }
         };
         generations.switch()?;
-        let serving = next.store.clone();
-        *lock(&self.current) = next;
-        *write_lock(&self.serving) = serving;
+        self.switch_to(next);
         Ok(())
     }
 
@@ -428,14 +473,19 @@ impl Stores {
         // The previous generation was replaced long ago and has no readers left. The current one stays for now,
         // because readers may still have views of it.
         generations.remove_previous().map_err(io::Error::other)?;
-        let store = rebuild::install(&snapshot, &mut generations).map_err(io::Error::other)?;
+        let store = rebuild::install(&snapshot, &mut generations).map_err(|error| {
+            // An unfinished store would keep the disk full. If this fails, the next attempt removes it.
+            if is_shortage(&error) {
+                let _ = generations.remove_next();
+            }
+            io::Error::other(error)
+        })?;
         let meta = snapshot.meta();
         let progress = Progress {
             position: meta.position,
             hash: meta.hash,
         };
         let membership = rows::membership(&meta.membership).map_err(io::Error::other)?;
-        let serving = store.clone();
         let next = Current {
             store,
             progress,
@@ -446,8 +496,7 @@ impl Stores {
             generation: generations.number(),
             failed: None,
         };
-        *lock(&self.current) = next;
-        *write_lock(&self.serving) = serving;
+        self.switch_to(next);
         Ok(())
     }
 

@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cairn_world::{Clock, lock};
 use prost::Message;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -47,9 +48,11 @@ pub(super) struct Peers {
     pub(super) levels: Levels,
     /// The members that receive a snapshot, with its last index.
     pub(super) receivers: Reported<u64>,
-    /// Since when each member has been offered entries or a snapshot without taking them.
+    /// Since when each member has been offered entries or a snapshot without taking them, or has refused heartbeats.
     pub(super) offered: Reported<Option<Duration>>,
     pub(super) standing: Arc<Mutex<Standing>>,
+    /// Whether the host is suspended. Its tasks may live on while the next host speaks for the member.
+    pub(super) is_silenced: AtomicBool,
 }
 
 impl Peers {
@@ -73,6 +76,9 @@ impl Peers {
         incarnation: Option<Incarnation>,
         call: Call,
     ) -> Result<Answer, TransportError> {
+        if self.is_silenced.load(Ordering::Acquire) {
+            return Err(TransportError("this member is suspended".to_owned()));
+        }
         let is_append = matches!(call, Call::Append(_));
         let standing = {
             let standing = lock(&self.standing);

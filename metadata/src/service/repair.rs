@@ -111,6 +111,7 @@ impl Metadata {
             ));
             answer.all_ends_in_ms = None;
         }
+        self.host.measure_room().await;
         let room = self.host.room();
         Ok(RepairAnswer {
             refuses_small_objects: room < Room::Contents,
