@@ -9,7 +9,7 @@ use super::{Folders, superblock};
 use cairn_snapshot::{is_finished_file, is_own_file};
 
 /// Bytes that are compared and written at a time.
-const BLOCK_LEN: usize = 1 << 20;
+pub(super) const BLOCK_LEN: usize = 1 << 20;
 /// Bytes that are read at a time around an unreadable spot.
 const PAGE_LEN: usize = 4_096;
 /// The lock file of the log, which is not copied.
@@ -20,7 +20,7 @@ pub(super) fn is_private(file: &str) -> bool {
     [LOCK, super::LOCK, superblock::FILE].contains(&file) || !is_own_file(file)
 }
 
-fn path(folder: &str, file: &str) -> String {
+pub(super) fn path(folder: &str, file: &str) -> String {
     match folder {
         "" => file.to_owned(),
         _ => format!("{folder}/{file}"),
@@ -28,7 +28,7 @@ fn path(folder: &str, file: &str) -> String {
 }
 
 /// The files of a folder that are copied, as paths.
-fn files(disk: &dyn Disk, folder: &str) -> io::Result<BTreeSet<String>> {
+pub(super) fn files(disk: &dyn Disk, folder: &str) -> io::Result<BTreeSet<String>> {
     let listed = match disk.list(folder) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         listed => listed?,
@@ -37,7 +37,7 @@ fn files(disk: &dyn Disk, folder: &str) -> io::Result<BTreeSet<String>> {
     Ok(common.map(|file| path(folder, &file)).collect())
 }
 
-fn open(disk: &dyn Disk, file: &str) -> io::Result<std::sync::Arc<dyn DiskFile>> {
+pub(super) fn open(disk: &dyn Disk, file: &str) -> io::Result<std::sync::Arc<dyn DiskFile>> {
     disk.open(file, OpenMode::Existing, Access::Buffered)
 }
 
@@ -65,7 +65,11 @@ pub(super) fn needed(from: &dyn Disk, to: &dyn Disk, folders: &Folders) -> io::R
     for folder in folders.all() {
         for name in files(from, folder)? {
             let there = open(to, &name).and_then(|file| file.len()).unwrap_or(0);
-            needed += open(from, &name)?.len()?.saturating_sub(there);
+            match open(from, &name) {
+                // A running voter has removed the file meanwhile.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                file => needed += file?.len()?.saturating_sub(there),
+            }
         }
     }
     Ok(needed)

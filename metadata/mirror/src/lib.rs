@@ -12,25 +12,35 @@
 //! The superblocks name the disks with a complete replica ([`superblock`]). A start reads the first of these and makes
 //! the others equal to it ([`copying`]), because after a crash the unsynced ends of their files may differ. Then it
 //! fills new disks.
+//!
+//! While the metadata is in use, [`Copies`] takes a failed disk back ([`refill`]). If the first disk fails ([`source`]),
+//! the caller closes the mirror and opens it again on the other disks.
 
+mod copies;
 mod copying;
 mod mirrored;
 mod read_only;
+mod refill;
+mod replica;
 mod replicas;
+mod source;
 mod superblock;
 mod writer_thread;
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use cairn_world::{Disk, DiskLock, Entropy};
+use cairn_world::{Disk, DiskLock, Entropy, lock};
 
+pub use copies::{Copies, CopyState};
 pub use read_only::ReadOnlyCopies;
 pub use superblock::claim;
 
 use mirrored::Mirrored;
-use replicas::{Replica, Replicas};
+use replica::Replica;
+use replicas::Replicas;
 use superblock::{Found, Superblock};
 
 /// The name by which filters in `CAIRN_LOG` select the lines of this crate.
@@ -50,6 +60,9 @@ pub enum MirrorError {
         "the metadata on disk {0} and disk {1} of those that were named was changed on each without the other: start without the one whose changes are to be dropped"
     )]
     Diverged(usize, usize),
+    /// A disk that has come back is not overwritten, because it may have changes that the running copies lack.
+    #[error("its metadata was changed without the copies that are in use")]
+    OtherHistory,
     /// Several disks but not the first have a log, and no superblock says which one is complete.
     #[error("several disks hold metadata, but the first does not")]
     Ambiguous,
@@ -77,6 +90,12 @@ impl Folders {
     fn all(&self) -> [&str; 3] {
         ["", &self.log, &self.snapshots]
     }
+
+    /// Whether a new copy gets the file with this path.
+    fn has(&self, path: &str) -> bool {
+        let (folder, file) = path.rsplit_once('/').unwrap_or(("", path));
+        self.all().contains(&folder) && !copying::is_private(file)
+    }
 }
 
 /// The opened metadata.
@@ -86,47 +105,25 @@ pub struct Mirror {
     pub disk: Arc<dyn Disk>,
     /// The place of the disk that is read, in the list that [`open`] was given.
     pub source: usize,
-    replicas: Option<Arc<Replicas>>,
+    replicas: Arc<Replicas>,
 }
 
 impl Mirror {
+    fn new(replicas: Replicas, source: usize, first: &dyn Disk) -> Self {
+        let replicas = Arc::new(replicas);
+        Self {
+            disk: Arc::new(Mirrored::new(Arc::clone(&replicas), first.capabilities())),
+            source,
+            replicas,
+        }
+    }
+
     /// A handle that tells how many copies there are.
     #[must_use]
     pub fn copies(&self) -> Copies {
         Copies {
             source: self.source,
-            replicas: self.replicas.clone(),
-        }
-    }
-}
-
-/// The copies of the metadata.
-#[derive(Clone, Debug)]
-pub struct Copies {
-    source: usize,
-    replicas: Option<Arc<Replicas>>,
-}
-
-impl Copies {
-    /// How many disks have a complete copy now.
-    #[must_use]
-    pub fn count(&self) -> usize {
-        let replicas = self.replicas.as_ref();
-        replicas.map_or(1, |replicas| replicas.copies())
-    }
-
-    /// Whether a disk has a complete copy now. `place` is its place in the list that [`open`] was given. The disk that
-    /// is read always counts.
-    #[must_use]
-    pub fn is_on(&self, place: usize) -> bool {
-        let replicas = self.replicas.as_ref();
-        place == self.source || replicas.is_some_and(|replicas| replicas.has_copy(place))
-    }
-
-    /// Makes the next start read another disk. The caller has seen errors in other files on the first one.
-    pub fn leave_first(&self) {
-        if let Some(replicas) = &self.replicas {
-            replicas.first_failed();
+            replicas: Arc::clone(&self.replicas),
         }
     }
 }
@@ -158,7 +155,7 @@ pub fn are_in_step(disks: &[Arc<dyn Disk>; 2], folders: &Folders) -> bool {
 }
 
 /// Opens the metadata on `disks`, and keeps it on as many of them as `copies` says. A single disk that was never part
-/// of a mirror is returned as it is.
+/// of a mirror gets no superblock.
 ///
 /// `ends` returns the term and index at which the log on a disk ends, and may repair the complete copies. It is called if
 /// these differ, before one is overwritten with another.
@@ -172,7 +169,7 @@ pub fn open(
     entropy: &Arc<dyn Entropy>,
     ends: impl Fn(Arc<dyn Disk>) -> Result<(u64, u64), String>,
 ) -> Result<Mirror, MirrorError> {
-    let held = locked(disks, &folders)?;
+    let mut held = locked(disks, &folders)?;
     let (found, readable) = read_superblocks(disks, &folders)?;
     let complete = superblock::complete(&found)?;
     if complete.is_empty() && readable.len() < disks.len() {
@@ -186,60 +183,70 @@ pub fn open(
     };
     let none = || io::Error::from(io::ErrorKind::NotFound);
     let first = disks.get(source).ok_or_else(none)?;
+    let replicas = Replicas::new(Arc::clone(first), folders, entropy);
     if disks.len() == 1 && found.iter().all(|one| one.superblock.is_none()) {
-        let disk = Arc::clone(first);
-        return Ok(Mirror {
-            disk,
-            source,
-            replicas: None,
-        });
+        return Ok(Mirror::new(replicas, source, first.as_ref()));
     }
-    let newest = Superblock::newest(&found);
-    let mut replicas = Replicas::new(Arc::clone(first), folders, newest, entropy)?;
+    let mut lock_of = |at| held.remove(&at).map(|held| (LOCK.to_owned(), held));
+    replicas.first.handles().locks.extend(lock_of(source));
     // Disks that have a copy already come first, because they need the least copying.
-    let others = readable.into_iter().filter(|at| *at != source);
-    let (ready, empty): (Vec<usize>, Vec<usize>) = others.partition(|at| complete.contains(at));
-    for (number, at) in ready.into_iter().chain(empty).enumerate() {
+    let places = readable.into_iter().filter(|at| *at != source);
+    let (ready, empty): (Vec<usize>, Vec<usize>) = places.partition(|at| complete.contains(at));
+    let mut others = Vec::new();
+    for at in ready.into_iter().chain(empty) {
         let Some(disk) = disks.get(at) else {
             continue;
         };
-        let is_complete = complete.contains(&at);
-        match Replica::open(Arc::clone(disk), at, is_complete, entropy.as_ref()) {
-            Ok(replica) => replicas.add(replica, number + 1 < copies),
+        match Replica::open(Arc::clone(disk), at, entropy.as_ref()) {
+            Ok(replica) => {
+                replica.set_complete(complete.contains(&at));
+                lock(&replica.locks).extend(lock_of(at));
+                others.push(Arc::new(replica));
+            }
             Err(error) => {
                 tracing::error!(target: LOG_TARGET, ?disk, %error, "this disk gets no copy of the metadata");
             }
         }
     }
-    replicas.make_equal()?;
-    let replicas = Arc::new(replicas);
-    Ok(Mirror {
-        disk: Arc::new(Mirrored::new(Arc::clone(&replicas), held)),
-        source,
-        replicas: Some(replicas),
-    })
+    replicas.make_equal(first.as_ref(), Superblock::newest(&found), others, copies)?;
+    Ok(Mirror::new(replicas, source, first.as_ref()))
 }
 
-/// Locks the disks against other processes. The log has a lock of its own, but copies are written before the log is
-/// opened.
+/// Opens one disk whatever its superblock says, and leaves that superblock as it is until [`Copies::claim`]. So if a disk
+/// with a complete copy comes back before then, a start reads that copy.
+///
+/// # Errors
+/// [`MirrorError::Locked`].
+pub fn open_alone(
+    disk: &Arc<dyn Disk>,
+    folders: Folders,
+    entropy: &Arc<dyn Entropy>,
+) -> Result<Mirror, MirrorError> {
+    locked(std::slice::from_ref(disk), &folders)?;
+    let replicas = Replicas::new(Arc::clone(disk), folders, entropy);
+    Ok(Mirror::new(replicas, 0, disk.as_ref()))
+}
+
+/// Locks the disks against other processes, and returns the locks by place. The log has a lock of its own, but copies are
+/// written before the log is opened.
 fn locked(
     disks: &[Arc<dyn Disk>],
     folders: &Folders,
-) -> Result<Vec<Box<dyn DiskLock>>, MirrorError> {
-    let mut held = Vec::new();
+) -> Result<BTreeMap<usize, Box<dyn DiskLock>>, MirrorError> {
+    let mut held = BTreeMap::new();
     // Other errors are reported when the disk is read.
     let in_use = |error: io::Error| match error.kind() {
         io::ErrorKind::WouldBlock => Err(MirrorError::Locked),
         _ => Ok(()),
     };
-    for disk in disks {
+    for (at, disk) in disks.iter().enumerate() {
         if disk.list(&folders.log).is_ok() {
             let log = format!("{}/{}", folders.log, copying::LOCK);
             disk.lock(&log).map(drop).or_else(in_use)?;
         }
         if disks.len() > 1 {
             match disk.lock(LOCK) {
-                Ok(lock) => held.push(lock),
+                Ok(lock) => drop(held.insert(at, lock)),
                 Err(error) => in_use(error)?,
             }
         }

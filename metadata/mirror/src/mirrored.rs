@@ -2,14 +2,17 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, RwLockReadGuard};
 
 use cairn_world::{
-    Access, AlignedBuf, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space, is_shortage,
+    Access, AlignedBuf, Capabilities, Disk, DiskFile, DiskLock, OpenMode, Space, is_shortage, lock,
+    read_lock,
 };
 
+use super::replica::Lane;
 use super::replicas::{self, Replicas};
+use super::source::{self, OpenFile};
 use super::writer_thread::{Files, Job};
 
 /// Several disks that are used like one.
@@ -18,7 +21,6 @@ pub(super) struct Mirrored {
     replicas: Arc<Replicas>,
     capabilities: Capabilities,
     opened: AtomicU64,
-    _held: Vec<Box<dyn DiskLock>>,
 }
 
 /// Whether an error is a normal answer of a disk that works.
@@ -32,25 +34,32 @@ const fn is_answer(kind: io::ErrorKind) -> bool {
     )
 }
 
-/// Passes on the result of the first disk. If the disk failed, the next start reads another one.
-fn watched<T>(replicas: &Replicas, done: io::Result<T>) -> io::Result<T> {
+/// Carries out an operation on the first disk. If the disk fails, the superblocks leave it out.
+fn watched<T>(
+    replicas: &Replicas,
+    operation: impl FnOnce(&dyn Disk) -> io::Result<T>,
+) -> io::Result<T> {
+    let done = replicas.first.run(operation);
     if let Err(error) = &done
         && !is_answer(error.kind())
         && !is_shortage(error)
     {
-        replicas.first_failed();
+        replicas.first_failed(&error.to_string());
     }
     done
 }
 
+/// Keeps a refill from looking at the files of a lane during a change.
+fn changing(replicas: &Replicas, lane: Lane) -> RwLockReadGuard<'_, ()> {
+    read_lock(lane.of(&replicas.gates))
+}
+
 impl Mirrored {
-    /// Creates the disk, which keeps the locks in `held`.
-    pub(super) fn new(replicas: Arc<Replicas>, held: Vec<Box<dyn DiskLock>>) -> Self {
+    pub(super) fn new(replicas: Arc<Replicas>, first: Capabilities) -> Self {
         Self {
-            capabilities: replicas.capabilities(),
+            capabilities: replicas.capabilities(first),
             replicas,
             opened: AtomicU64::new(0),
-            _held: held,
         }
     }
 
@@ -60,19 +69,38 @@ impl Mirrored {
         name: &str,
         act: impl Fn(&dyn Disk, &str) -> io::Result<()> + Clone + Send + 'static,
     ) {
-        self.replicas.send(self.replicas.is_log(name), 0, |disk| {
+        self.replicas.send(self.replicas.lane(name), 0, |disk| {
             let (act, name) = (act.clone(), name.to_owned());
             Box::new(move |_| act(disk.as_ref(), &name))
         });
+    }
+
+    fn note(&self, name: &str) {
+        let lane = self.replicas.lane(name);
+        self.replicas.note(lane, |changes| changes.note_file(name));
+    }
+
+    fn copied<'a>(&self, name: &'a str) -> Option<&'a str> {
+        self.replicas.folders.has(name).then_some(name)
     }
 }
 
 impl Disk for Mirrored {
     fn open(&self, name: &str, mode: OpenMode, access: Access) -> io::Result<Arc<dyn DiskFile>> {
-        let file = watched(&self.replicas, self.replicas.first.open(name, mode, access))?;
+        let lane = self.replicas.lane(name);
+        let _changing = changing(&self.replicas, lane);
+        let open = OpenFile {
+            file: watched(&self.replicas, |disk| disk.open(name, mode, access))?,
+            name: self.copied(name).map(str::to_owned),
+            access,
+            lane,
+        };
         let number = self.opened.fetch_add(1, Ordering::Relaxed);
-        let is_log = self.replicas.is_log(name);
-        self.replicas.send(is_log, 0, |disk| {
+        self.replicas.first.handles().files.insert(number, open);
+        if mode == OpenMode::CreateNew {
+            self.note(name);
+        }
+        self.replicas.send(lane, 0, |disk| {
             let name = name.to_owned();
             Box::new(move |files| {
                 if mode == OpenMode::CreateNew {
@@ -83,21 +111,20 @@ impl Disk for Mirrored {
             })
         });
         Ok(Arc::new(MirroredFile {
-            file,
             number,
-            is_log,
+            lane,
             replicas: Arc::clone(&self.replicas),
         }))
     }
 
     fn list(&self, dir: &str) -> io::Result<Vec<String>> {
-        self.replicas.first.list(dir)
+        self.replicas.first.run(|disk| disk.list(dir))
     }
 
     fn create_dir(&self, dir: &str) -> io::Result<()> {
-        watched(&self.replicas, self.replicas.first.create_dir(dir))?;
+        watched(&self.replicas, |disk| disk.create_dir(dir))?;
         self.send(dir, |disk, dir| disk.create_dir(dir));
-        self.replicas.wait(self.replicas.is_log(dir))
+        self.replicas.wait(self.replicas.lane(dir))
     }
 
     fn overwrite_in_place(&self, dir: &str) -> io::Result<()> {
@@ -106,14 +133,17 @@ impl Disk for Mirrored {
             let _ = disk.overwrite_in_place(dir);
             Ok(())
         });
-        self.replicas.first.overwrite_in_place(dir)
+        self.replicas.first.run(|disk| disk.overwrite_in_place(dir))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
+        let _changing = changing(&self.replicas, self.replicas.lane(name));
         // Any one of the disks may have lost the file.
         let is_missing = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
-        let removed = watched(&self.replicas, self.replicas.first.remove(name));
+        let removed = watched(&self.replicas, |disk| disk.remove(name));
         if removed.as_ref().err().is_none_or(is_missing) {
+            self.replicas.first.note_moved(name, None);
+            self.note(name);
             self.send(name, move |disk, name| match disk.remove(name) {
                 Err(error) if is_missing(&error) => Ok(()),
                 removed => removed,
@@ -123,27 +153,33 @@ impl Disk for Mirrored {
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        watched(&self.replicas, self.replicas.first.rename(from, to))?;
-        let is_log = self.replicas.is_log(from);
-        if is_log != self.replicas.is_log(to) {
-            self.replicas.wait(!is_log)?;
+        let (lane, next) = (self.replicas.lane(from), self.replicas.lane(to));
+        let _changing = changing(&self.replicas, lane);
+        watched(&self.replicas, |disk| disk.rename(from, to))?;
+        self.replicas.first.note_moved(to, None);
+        self.replicas.first.note_moved(from, self.copied(to));
+        self.note(from);
+        self.note(to);
+        if lane != next {
+            // A refill treats the lanes one after the other, so it begins again.
+            let all = self.replicas.all();
+            let filling = all.iter().filter(|one| one.is_fed() && !one.is_complete());
+            filling.for_each(|one| one.fail("files were moved during the copy"));
+            self.replicas.wait(next)?;
         }
         let to = to.to_owned();
         self.send(from, move |disk, from| disk.rename(from, &to));
-        if is_log != self.replicas.is_log(from) {
-            self.replicas.wait(is_log)?;
-        }
         Ok(())
     }
 
     fn sync_dir(&self, dir: &str) -> io::Result<()> {
         self.send(dir, |disk, dir| disk.sync_dir(dir));
-        watched(&self.replicas, self.replicas.first.sync_dir(dir))?;
-        self.replicas.wait(self.replicas.is_log(dir))
+        watched(&self.replicas, |disk| disk.sync_dir(dir))?;
+        self.replicas.wait(self.replicas.lane(dir))
     }
 
     fn space(&self) -> io::Result<Space> {
-        self.replicas.first.space()
+        self.replicas.first.run(|disk| disk.space())
     }
 
     fn capabilities(&self) -> Capabilities {
@@ -151,111 +187,168 @@ impl Disk for Mirrored {
     }
 
     fn lock(&self, name: &str) -> io::Result<Box<dyn DiskLock>> {
-        let locks = self.replicas.disks().map(|disk| disk.lock(name));
-        Ok(Box::new(Locks {
-            _held: locks.collect::<io::Result<_>>()?,
-        }))
+        let first = self.replicas.first.run(|disk| disk.lock(name))?;
+        (self.replicas.first.handles().locks).insert(name.to_owned(), first);
+        let locks = Locks {
+            name: name.to_owned(),
+            replicas: Arc::clone(&self.replicas),
+        };
+        for replica in self.replicas.all().iter().filter(|one| one.has_copy()) {
+            // A refill has locked the log already.
+            if !lock(&replica.locks).contains_key(name) {
+                let held = replica.disk.lock(name)?;
+                lock(&replica.locks).insert(name.to_owned(), held);
+            }
+        }
+        Ok(Box::new(locks))
     }
 
     fn path(&self, name: &str) -> Option<PathBuf> {
-        self.replicas.first.path(name)
+        self.replicas.first.disk()?.path(name)
     }
 
     fn replicas(&self) -> Vec<Arc<dyn Disk>> {
         // A replica may not have written the newest files yet. If it fails to, it is left out.
-        let _ = self.replicas.wait(false);
-        self.replicas.disks().cloned().collect()
+        let _ = self.replicas.wait(Lane::Files);
+        if self.replicas.all().is_empty() || self.replicas.first.check_open().is_err() {
+            return Vec::new();
+        }
+        self.replicas.disks()
     }
 }
 
+/// Releases a lock on all disks when it is dropped. The disks keep the locks, so that a closed mirror can release them.
 #[derive(Debug)]
 struct Locks {
-    _held: Vec<Box<dyn DiskLock>>,
+    name: String,
+    replicas: Arc<Replicas>,
 }
 
 impl DiskLock for Locks {}
 
+impl Drop for Locks {
+    fn drop(&mut self) {
+        let first = self.replicas.first.handles().locks.remove(&self.name);
+        drop(first);
+        for replica in self.replicas.all() {
+            let held = lock(&replica.locks).remove(&self.name);
+            drop(held);
+        }
+    }
+}
+
 /// A file that is open on all disks.
 #[derive(Debug)]
 struct MirroredFile {
-    file: Arc<dyn DiskFile>,
     number: u64,
-    is_log: bool,
+    lane: Lane,
     replicas: Arc<Replicas>,
 }
 
 impl MirroredFile {
+    fn open_file(&self) -> io::Result<OpenFile> {
+        let handles = self.replicas.first.handles();
+        let open = handles.files.get(&self.number);
+        open.cloned().ok_or_else(source::closed)
+    }
+
     /// Queues an operation on the file for every copy. The operation holds `bytes` in memory until it is done.
     fn send(
         &self,
+        open: &OpenFile,
         bytes: usize,
         act: impl Fn(&dyn DiskFile) -> io::Result<()> + Clone + Send + 'static,
     ) {
-        let number = self.number;
-        self.replicas.send(self.is_log, bytes, |_| {
+        let (number, is_copied) = (self.number, open.name.is_some());
+        self.replicas.send(self.lane, bytes, |_| {
             let act = act.clone();
-            let job = move |files: &mut Files| {
-                let file = files.get(&number).ok_or(io::ErrorKind::NotFound)?;
-                act(file.as_ref())
+            let job = move |files: &mut Files| match files.get(&number) {
+                Some(file) => act(file.as_ref()),
+                None if is_copied => Err(io::ErrorKind::NotFound.into()),
+                None => Ok(()),
             };
             Box::new(job) as Job
         });
+    }
+
+    /// Changes the length or the blocks of the file, on the first disk and then on the others.
+    fn reshape(
+        &self,
+        act: impl Fn(&dyn DiskFile) -> io::Result<()> + Clone + Send + 'static,
+    ) -> io::Result<()> {
+        let _changing = changing(&self.replicas, self.lane);
+        let open = self.open_file()?;
+        let done = watched(&self.replicas, |_| act(open.file.as_ref()));
+        if let Some(name) = &self.open_file()?.name {
+            (self.replicas).note(self.lane, |changes| changes.note_file(name));
+        }
+        done.map(|()| self.send(&open, 0, act))
     }
 }
 
 impl DiskFile for MirroredFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
-        watched(&self.replicas, self.file.read_at(buf, offset))
+        let file = self.open_file()?.file;
+        watched(&self.replicas, |_| file.read_at(buf, offset))
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        let len = bytes.len();
-        let mut copy = AlignedBuf::unfilled(len);
-        if let Some(room) = copy.as_mut_slice().get_mut(..len) {
-            room.copy_from_slice(bytes);
+        let _changing = changing(&self.replicas, self.lane);
+        let (open, len) = (self.open_file()?, bytes.len());
+        let all = self.replicas.all();
+        if all.iter().any(|one| one.gets_writes(self.lane)) {
+            let mut copy = AlignedBuf::unfilled(len);
+            if let Some(room) = copy.as_mut_slice().get_mut(..len) {
+                room.copy_from_slice(bytes);
+            }
+            let copy = Arc::new(copy);
+            // The copies write at the same time as the first disk, not after it: a write that fails there may have changed
+            // the file all the same.
+            self.send(&open, len, move |file| {
+                file.write_at(copy.as_slice().get(..len).unwrap_or_default(), offset)
+            });
         }
-        let copy = Arc::new(copy);
-        // The copies write at the same time as the first disk, not after it: a write that fails there may have changed
-        // the file all the same.
-        self.send(len, move |file| {
-            file.write_at(copy.as_slice().get(..len).unwrap_or_default(), offset)
-        });
-        watched(&self.replicas, self.file.write_at(bytes, offset))
+        let done = watched(&self.replicas, |_| open.file.write_at(bytes, offset));
+        // Another thread may have renamed the file meanwhile.
+        if let Some(name) = &self.open_file()?.name {
+            self.replicas.note(self.lane, |changes| {
+                changes.note_write(name, offset, len as u64);
+            });
+        }
+        done
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.send(0, |file| file.sync());
-        watched(&self.replicas, self.file.sync())?;
-        self.replicas.wait(self.is_log)
+        let open = self.open_file()?;
+        self.send(&open, 0, |file| file.sync());
+        watched(&self.replicas, |_| open.file.sync())?;
+        self.replicas.wait(self.lane)
     }
 
     fn len(&self) -> io::Result<u64> {
-        self.file.len()
+        let file = self.open_file()?.file;
+        self.replicas.first.run(|_| file.len())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        watched(&self.replicas, self.file.set_len(len))?;
-        self.send(0, move |file| file.set_len(len));
-        Ok(())
+        self.reshape(move |file| file.set_len(len))
     }
 
     fn allocate(&self, offset: u64, len: u64) -> io::Result<()> {
-        watched(&self.replicas, self.file.allocate(offset, len))?;
-        self.send(0, move |file| file.allocate(offset, len));
-        Ok(())
+        self.reshape(move |file| file.allocate(offset, len))
     }
 
     fn punch(&self, offset: u64, len: u64) -> io::Result<()> {
-        watched(&self.replicas, self.file.punch(offset, len))?;
-        self.send(0, move |file| file.punch(offset, len));
-        Ok(())
+        self.reshape(move |file| file.punch(offset, len))
     }
 }
 
 impl Drop for MirroredFile {
     fn drop(&mut self) {
         let number = self.number;
-        self.replicas.send(self.is_log, 0, |_| {
+        let open = self.replicas.first.handles().files.remove(&number);
+        drop(open);
+        self.replicas.send(self.lane, 0, |_| {
             Box::new(move |files| {
                 files.remove(&number);
                 Ok(())

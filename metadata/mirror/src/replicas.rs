@@ -1,205 +1,177 @@
-//! The disks beside the first one, and the superblocks of all disks.
+//! All disks of the mirror, and their superblocks.
 
+use std::collections::BTreeSet;
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, RwLock};
 
-use cairn_world::{Capabilities, Disk, Entropy, lock};
-
-use super::superblock::{self, Superblock};
-use super::writer_thread::{Job, WriterThread};
-use super::{Folders, copying};
 use cairn_journal::two_slot::TwoSlot;
+use cairn_world::{Capabilities, Disk, Entropy, lock, read_lock, write_lock};
 
-/// How long an operation of a disk may take before the mirror continues without the disk.
-const TIMEOUT: Duration = Duration::from_secs(10);
+use super::refill::Changes;
+use super::replica::{Feed, Lane, Replica};
+use super::source::Source;
+use super::superblock::{self, Found, Superblock};
+use super::writer_thread::{Job, WriterThread};
+use super::{Folders, LOG_TARGET, copying};
+
 /// A new copy leaves one fiftieth of its disk free. Later the copy creates no file while less than that is free,
 /// or less than [`FREE_MAX`] on a large disk: the last space is for deletes.
-const FREE_PART: u64 = 50;
+pub(super) const FREE_PART: u64 = 50;
 const FREE_MAX: u64 = 32 << 20;
+
+/// The bytes that a copy leaves free on a disk of this size.
+pub(super) fn left_free(total: u64) -> u64 {
+    (total / FREE_PART).min(FREE_MAX)
+}
 
 /// Fails if a copy may not create another file on a disk.
 pub(super) fn has_room(disk: &dyn Disk) -> io::Result<()> {
     let space = disk.space()?;
-    if space.free < (space.total / FREE_PART).min(FREE_MAX) {
+    if space.free < left_free(space.total) {
         Err(io::ErrorKind::StorageFull.into())
     } else {
         Ok(())
     }
 }
 
-/// A disk beside the first one. Every such disk has a superblock, but not every one holds a copy.
-#[derive(Debug)]
-pub(super) struct Replica {
-    number: u64,
-    /// The place of the disk in the list of the caller.
-    place: usize,
-    disk: Arc<dyn Disk>,
-    superblock: Arc<Mutex<TwoSlot>>,
-    /// Writes the log. It has a thread of its own so that no log entry waits for a snapshot.
-    log: WriterThread,
-    /// Writes all other files.
-    files: WriterThread,
-    /// Writes the superblock. It still works when the others have failed, so that the disk itself records that
-    /// its copy is incomplete.
-    superblocks: WriterThread,
-    is_complete: AtomicBool,
-    is_wanted: bool,
+/// The last superblock that was sent to the disks, and how to write it to the first one.
+#[derive(Debug, Default)]
+pub(super) struct Announced {
+    pub(super) superblock: Superblock,
+    /// False while a disk that works may lack the superblock.
+    is_written: bool,
+    /// The file on the first disk and the number of that disk. A disk that is used alone needs neither.
+    slot: Option<(TwoSlot, u64)>,
+    /// The numbers of the disks that have had a complete copy since the mirror was opened.
+    pub(super) were_complete: BTreeSet<u64>,
 }
 
-impl Replica {
-    pub(super) fn open(
-        disk: Arc<dyn Disk>,
-        place: usize,
-        is_complete: bool,
-        entropy: &dyn Entropy,
-    ) -> io::Result<Self> {
-        let (slot, number) = superblock::slot(disk.as_ref(), entropy)?;
-        Ok(Self {
-            number,
-            place,
-            disk,
-            superblock: Arc::new(Mutex::new(slot)),
-            log: WriterThread::start(TIMEOUT)?,
-            files: WriterThread::start(TIMEOUT)?,
-            superblocks: WriterThread::start(TIMEOUT)?,
-            is_complete: AtomicBool::new(is_complete),
-            is_wanted: false,
-        })
-    }
-
-    fn is_complete(&self) -> bool {
-        self.is_complete.load(Ordering::Acquire)
-    }
-
-    fn has_failed(&self) -> bool {
-        self.log.has_failed() || self.files.has_failed() || self.superblocks.has_failed()
-    }
-
-    fn writer(&self, is_log: bool) -> &WriterThread {
-        if is_log { &self.log } else { &self.files }
-    }
-
-    fn write_superblock(&self, superblock: &Superblock) {
-        let (slot, bytes) = (Arc::clone(&self.superblock), superblock.encode(self.number));
-        self.superblocks
-            .send(0, Box::new(move |_| lock(&slot).write_both(&bytes)));
-    }
-}
-
-/// The last superblock that was written to all disks, and how to write it to the first one.
-#[derive(Debug)]
-struct Announced {
-    superblock: Superblock,
-    slot: TwoSlot,
-    number: u64,
-    /// False once the first disk has failed. Then the next start reads another one.
-    is_first_complete: bool,
-}
-
-/// All disks of the mirror.
 #[derive(Debug)]
 pub(super) struct Replicas {
-    pub(super) first: Arc<dyn Disk>,
-    folders: Folders,
-    all: Vec<Replica>,
-    announced: Mutex<Announced>,
-    /// How many disks have a complete copy.
-    copies: AtomicUsize,
-    entropy: Arc<dyn Entropy>,
+    pub(super) first: Source,
+    pub(super) folders: Folders,
+    pub(super) all: RwLock<Vec<Arc<Replica>>>,
+    /// For each lane. Locked for reading during a change, and for writing while a refill must see no change in progress.
+    pub(super) gates: [RwLock<()>; 2],
+    /// Locked while superblocks are written, which a hanging disk can prolong without limit.
+    pub(super) announced: Mutex<Announced>,
+    /// Why the first disk is to be left out, so that the next start reads another one.
+    first_failure: Mutex<Option<String>>,
+    /// False once the superblocks leave the first disk out.
+    is_first_complete: AtomicBool,
+    pub(super) entropy: Arc<dyn Entropy>,
 }
 
 impl Replicas {
-    pub(super) fn new(
-        first: Arc<dyn Disk>,
-        folders: Folders,
-        newest: Superblock,
-        entropy: &Arc<dyn Entropy>,
-    ) -> io::Result<Self> {
-        let (slot, number) = superblock::slot(first.as_ref(), entropy.as_ref())?;
-        let announced = Announced {
-            superblock: newest,
-            slot,
-            number,
-            is_first_complete: true,
-        };
-        Ok(Self {
-            first,
+    /// The first disk alone, without a superblock.
+    pub(super) fn new(first: Arc<dyn Disk>, folders: Folders, entropy: &Arc<dyn Entropy>) -> Self {
+        Self {
+            first: Source::new(first),
             folders,
-            all: Vec::new(),
-            announced: Mutex::new(announced),
-            copies: AtomicUsize::new(1),
+            all: RwLock::default(),
+            gates: Default::default(),
+            announced: Mutex::default(),
+            first_failure: Mutex::default(),
+            is_first_complete: AtomicBool::new(true),
             entropy: Arc::clone(entropy),
-        })
+        }
     }
 
-    /// Adds a disk. It gets a copy if `is_wanted`.
-    pub(super) fn add(&mut self, replica: Replica, is_wanted: bool) {
-        self.all.push(Replica {
-            is_wanted,
-            ..replica
-        });
+    pub(super) fn all(&self) -> Vec<Arc<Replica>> {
+        read_lock(&self.all).clone()
     }
 
-    /// Makes the wanted copies equal to the first disk, one after the other, and removes all others. If a disk
-    /// fails or has no room, another one takes its place.
-    pub(super) fn make_equal(&self) -> io::Result<()> {
-        let (first, folders) = (self.first.as_ref(), &self.folders);
-        let is_equal = |replica: &Replica| {
-            let equal = copying::are_equal(first, replica.disk.as_ref(), folders);
-            replica.is_complete() && equal.unwrap_or(false)
+    pub(super) fn at(&self, place: usize) -> Option<Arc<Replica>> {
+        let all = read_lock(&self.all);
+        all.iter().find(|one| one.place == place).cloned()
+    }
+
+    /// Gives the first disk a superblock if it has none.
+    pub(super) fn open_superblock(&self, announced: &mut Announced) -> io::Result<()> {
+        if announced.slot.is_none() {
+            let open = |disk: &dyn Disk| superblock::slot(disk, self.entropy.as_ref());
+            announced.slot = Some(self.first.run(open)?);
+        }
+        Ok(())
+    }
+
+    /// Records that only the first disk has a complete copy, whatever other disks say.
+    pub(super) fn claim(&self, now: u64) -> io::Result<()> {
+        let mut announced = lock(&self.announced);
+        let found = self.first.run(|disk| {
+            superblock::claim(disk, now, self.entropy.as_ref())?;
+            Found::on(disk, "")
+        })?;
+        *announced = Announced {
+            superblock: found.superblock.unwrap_or_default(),
+            is_written: true,
+            ..Announced::default()
         };
-        let (wanted, others): (Vec<&Replica>, _) =
-            self.all.iter().partition(|replica| replica.is_wanted);
-        let copies = 1 + wanted.len();
-        let stale: Vec<&Replica> = wanted
-            .into_iter()
-            .filter(|replica| !is_equal(replica))
-            .collect();
+        self.open_superblock(&mut announced)
+    }
+
+    /// Makes the first of the `others` equal to the first disk, one after the other, until there are enough `copies`, and
+    /// removes all further copies. If a disk fails or has no room, another one takes its place.
+    pub(super) fn make_equal(
+        &self,
+        first: &dyn Disk,
+        newest: Superblock,
+        others: Vec<Arc<Replica>>,
+        copies: usize,
+    ) -> io::Result<()> {
+        let mut announced = lock(&self.announced);
+        announced.superblock = newest;
+        self.open_superblock(&mut announced)?;
+        drop(announced);
+        write_lock(&self.all).clone_from(&others);
+        let folders = &self.folders;
+        let is_stale = |replica: &&Arc<Replica>| {
+            let equal = copying::are_equal(first, replica.disk.as_ref(), folders);
+            !(replica.is_complete() && equal.unwrap_or(false))
+        };
+        let (wanted, spare) = others.split_at(copies.saturating_sub(1).min(others.len()));
+        let stale: Vec<&Arc<Replica>> = wanted.iter().filter(is_stale).collect();
         for replica in stale.iter().filter(|replica| replica.is_complete()) {
             if let Err(error) = copying::complete_snapshots(replica.disk.as_ref(), first, folders) {
-                tracing::warn!(target: crate::LOG_TARGET, disk = ?replica.disk, %error, "the snapshots of this copy of the metadata could not be compared");
+                tracing::warn!(target: LOG_TARGET, disk = ?replica.disk, %error, "the snapshots of this copy of the metadata could not be compared");
             }
         }
-        for replica in &others {
-            replica.is_complete.store(false, Ordering::Release);
+        for replica in spare {
+            replica.set_complete(false);
         }
-        // Write a new superblock even if nothing has changed. A disk that was away still has an old one, which must
+        // This writes a new superblock even if nothing has changed. A disk that was away still has an old one, which must
         // not count while the disk is overwritten.
-        lock(&self.announced).superblock.complete.clear();
         self.announce()?;
         for replica in stale {
-            self.fill(replica)?;
+            self.fill(first, replica)?;
         }
-        for replica in others {
-            if self.copies() < copies && self.fill(replica)? {
+        for replica in spare {
+            if self.copies() < copies && self.fill(first, replica)? {
                 continue;
             }
             if let Err(error) = copying::clear(replica.disk.as_ref(), folders) {
-                tracing::warn!(target: crate::LOG_TARGET, disk = ?replica.disk, %error, "an old copy of the metadata could not be removed");
+                tracing::warn!(target: LOG_TARGET, disk = ?replica.disk, %error, "an old copy of the metadata could not be removed");
             }
         }
         Ok(())
     }
 
     /// Copies everything to a disk. Returns whether that succeeded.
-    fn fill(&self, replica: &Replica) -> io::Result<bool> {
+    fn fill(&self, first: &dyn Disk, replica: &Replica) -> io::Result<bool> {
         // The superblocks must say that the copy is incomplete before anything is written to it.
-        let was_complete = replica.is_complete.swap(false, Ordering::AcqRel);
+        let was_complete = replica.set_complete(false);
         self.announce()?;
-        if let Err(error) = self.copy_to(replica, was_complete) {
-            tracing::error!(target: crate::LOG_TARGET, disk = ?replica.disk, %error, "this disk gets no copy of the metadata");
+        if let Err(error) = self.copy(first, replica.disk.as_ref(), was_complete) {
+            tracing::error!(target: LOG_TARGET, disk = ?replica.disk, %error, "this disk gets no copy of the metadata");
             let _ = copying::clear(replica.disk.as_ref(), &self.folders);
             return Ok(false);
         }
-        replica.is_complete.store(true, Ordering::Release);
-        self.announce()?;
+        self.admit(replica)?;
         Ok(true)
     }
 
-    fn copy_to(&self, replica: &Replica, was_complete: bool) -> io::Result<()> {
-        let (from, to) = (self.first.as_ref(), replica.disk.as_ref());
+    fn copy(&self, from: &dyn Disk, to: &dyn Disk, was_complete: bool) -> io::Result<()> {
         let (space, needed) = (to.space()?, copying::needed(from, to, &self.folders)?);
         // A disk that had a complete copy has room for it.
         let spare = if was_complete {
@@ -213,114 +185,194 @@ impl Replicas {
         copying::copy(from, to, &self.folders, was_complete)
     }
 
+    /// Counts a replica that is equal to the first disk as complete, unless it has failed meanwhile.
+    pub(super) fn admit(&self, replica: &Replica) -> io::Result<()> {
+        let mut announced = lock(&self.announced);
+        if !replica.has_failed() {
+            replica.set_complete(true);
+        }
+        self.write_superblocks(&mut announced)
+    }
+
+    fn announce(&self) -> io::Result<()> {
+        self.write_superblocks(&mut lock(&self.announced))
+    }
+
     /// Writes to every superblock which disks have a complete copy. Disks that have failed are left out, and get no
     /// further writes.
     ///
     /// # Errors
-    /// Every disk has failed, or the first one could not write its superblock.
-    fn announce(&self) -> io::Result<()> {
-        let mut announced = lock(&self.announced);
+    /// Every disk has failed, the first one could not write its superblock, or the mirror is closed.
+    pub(super) fn write_superblocks(&self, announced: &mut Announced) -> io::Result<()> {
+        let all = self.all();
+        let Some((slot, own)) = &mut announced.slot else {
+            return self.first.check_open();
+        };
         loop {
-            let replicas = self.all.iter();
-            let replicas =
-                replicas.filter(|replica| replica.is_complete() && !replica.has_failed());
-            let first = announced.is_first_complete.then_some(announced.number);
-            let complete = first.into_iter().chain(replicas.map(|one| one.number));
-            let complete: Vec<u64> = complete.collect();
+            self.first.check_open()?;
+            let replicas = all.iter().filter(|replica| replica.has_copy());
+            let mut complete: Vec<u64> = replicas.map(|one| one.number).collect();
+            if complete.is_empty() && self.is_first_complete() {
+                *lock(&self.first_failure) = None;
+            }
+            let has_first = self.first_failure().is_none();
+            if has_first {
+                complete.insert(0, *own);
+            }
             if complete.is_empty() {
                 return Err(io::Error::other("every disk of the metadata has failed"));
             }
-            if complete == announced.superblock.complete {
+            if announced.is_written && complete == announced.superblock.complete {
+                self.is_first_complete.store(has_first, Ordering::Release);
                 break;
             }
-            let next = (announced.superblock).changed(complete, self.entropy.as_ref());
-            if announced.is_first_complete {
-                let bytes = next.encode(announced.number);
-                announced.slot.write_both(&bytes)?;
-            }
-            self.all.iter().for_each(|one| one.write_superblock(&next));
+            // The replicas come first. If the first disk hangs and wakes up after they have continued without it, its
+            // superblock must be part of their history.
+            announced.superblock = (announced.superblock).changed(complete, self.entropy.as_ref());
+            announced.is_written = false;
+            let next = &announced.superblock;
+            all.iter().for_each(|one| one.write_superblock(next));
+            let written = if has_first {
+                self.first.run(|_| slot.write_both(&next.encode(*own)))
+            } else {
+                Ok(())
+            };
             // If one of these writes fails, the next round leaves its disk out.
-            self.all.iter().for_each(|one| drop(one.superblocks.wait()));
-            announced.superblock = next;
+            let working = all.iter().filter(|one| !one.hangs());
+            WriterThread::wait_for_all(&working.map(|one| &one.superblocks).collect::<Vec<_>>());
+            written?;
+            announced.is_written = true;
         }
         // A failed replica counts as complete until now, so that a sync that it missed waits for the superblocks.
         let complete = &announced.superblock.complete;
-        self.copies.store(complete.len(), Ordering::Relaxed);
-        let is_left_out = |one: &&Replica| !complete.contains(&one.number);
-        for replica in self.all.iter().filter(is_left_out) {
-            if replica.is_complete.swap(false, Ordering::AcqRel) {
-                tracing::error!(target: crate::LOG_TARGET, disk = ?replica.disk, "this disk's copy of the metadata is incomplete from now on: the next start copies it again");
+        announced.were_complete.extend(complete);
+        for replica in all.iter().filter(|one| !complete.contains(&one.number)) {
+            if let Some(why) = replica.failure()
+                && replica.set_complete(false)
+            {
+                tracing::error!(target: LOG_TARGET, disk = ?replica.disk, why, "this disk's copy of the metadata is incomplete until the disk works again");
             }
         }
         Ok(())
     }
 
-    pub(super) fn is_log(&self, name: &str) -> bool {
-        name.split('/').next() == Some(&self.folders.log)
+    pub(super) fn lane(&self, name: &str) -> Lane {
+        if name.split('/').next() == Some(&self.folders.log) {
+            Lane::Log
+        } else {
+            Lane::Files
+        }
     }
 
-    fn complete(&self) -> impl Iterator<Item = &Replica> {
-        self.all.iter().filter(|replica| replica.is_complete())
-    }
-
-    /// Queues a job for every copy. Each job holds `bytes` in memory until it is done.
-    pub(super) fn send(&self, is_log: bool, bytes: usize, job: impl Fn(Arc<dyn Disk>) -> Job) {
-        for replica in self.complete() {
+    /// Queues a job for every replica that gets the writes. Each job holds `bytes` in memory until it is done.
+    pub(super) fn send(&self, lane: Lane, bytes: usize, job: impl Fn(Arc<dyn Disk>) -> Job) {
+        for replica in self.all().iter().filter(|one| one.gets_writes(lane)) {
             let job = job(Arc::clone(&replica.disk));
-            replica.writer(is_log).send(bytes, job);
+            replica.writer(lane).send(bytes, job);
+        }
+    }
+
+    /// Tells the replicas that are being filled about a change of the first disk, after it has happened.
+    pub(super) fn note(&self, lane: Lane, note: impl Fn(&mut Changes)) {
+        for replica in read_lock(&self.all).iter() {
+            if let Feed::Changes(changes) = &mut *replica.feed(lane) {
+                note(changes);
+            }
         }
     }
 
     /// Waits until every copy has done its jobs, or is recorded as incomplete.
     ///
     /// # Errors
-    /// Every disk has failed.
-    pub(super) fn wait(&self, is_log: bool) -> io::Result<()> {
-        let failed =
-            |replica: &Replica| replica.writer(is_log).wait().is_err() || replica.has_failed();
-        match self.complete().filter(|replica| failed(replica)).count() {
-            0 => Ok(()),
-            _ => self.announce(),
+    /// Every disk has failed, or the mirror is closed.
+    pub(super) fn wait(&self, lane: Lane) -> io::Result<()> {
+        let mut fed = self.all();
+        fed.retain(|one| one.gets_writes(lane));
+        WriterThread::wait_for_all(&fed.iter().map(|one| one.writer(lane)).collect::<Vec<_>>());
+        if fed.iter().any(|one| one.has_failed()) {
+            self.announce()?;
         }
+        self.first.check_open()
     }
 
     /// Notes that the first disk has lost data. The copies have it, and the next start reads one of them.
-    pub(super) fn first_failed(&self) {
-        if self.complete().next().is_none() || !lock(&self.announced).is_first_complete {
+    pub(super) fn first_failed(&self, why: &str) {
+        let has_other = self.all().iter().any(|one| one.has_copy());
+        if !has_other || self.first_failure().is_some() || self.first.check_open().is_err() {
             return;
         }
-        let done = self.wait(true).and_then(|()| self.wait(false));
-        lock(&self.announced).is_first_complete = false;
-        match done.and_then(|()| self.announce()) {
-            Ok(()) => {
-                tracing::error!(target: crate::LOG_TARGET, disk = ?self.first, "the metadata's disk failed: the next start reads the copy on another disk");
-            }
-            Err(error) => {
-                tracing::error!(target: crate::LOG_TARGET, %error, "the metadata's disk failed, and no copy can replace it");
-            }
+        // The replicas decide alone from now on, so an error of the first disk must not end this.
+        *lock(&self.first_failure) = Some(why.to_owned());
+        let done = Lane::BOTH.into_iter().try_for_each(|lane| self.wait(lane));
+        let done = done.and_then(|()| self.announce());
+        let disk = self.first.disk();
+        if done.is_ok() && !self.is_first_complete() {
+            tracing::error!(target: LOG_TARGET, ?disk, why, "the metadata's disk failed, so the copy on another disk takes its place");
+        } else {
+            tracing::error!(target: LOG_TARGET, ?disk, why, "the metadata's disk failed, and no copy can replace it");
         }
+    }
+
+    pub(super) fn first_failure(&self) -> Option<String> {
+        lock(&self.first_failure).clone()
+    }
+
+    pub(super) fn is_first_complete(&self) -> bool {
+        self.is_first_complete.load(Ordering::Acquire)
     }
 
     /// How many disks have a complete copy.
     pub(super) fn copies(&self) -> usize {
-        self.copies.load(Ordering::Relaxed)
+        let replicas = self.all().iter().filter(|one| one.has_copy()).count();
+        usize::from(self.is_first_complete()) + replicas
     }
 
-    /// Whether the disk at `place` is written to, beside the first.
-    pub(super) fn has_copy(&self, place: usize) -> bool {
-        let mut complete = self.complete().filter(|replica| !replica.has_failed());
-        complete.any(|replica| replica.place == place)
+    /// Makes every later operation fail, and every sync that has not returned yet.
+    pub(super) fn close(&self) {
+        self.first.close();
+        self.all().iter().for_each(|one| one.close());
+    }
+
+    /// Lets go of the first disk of a closed mirror. Returns false while an operation can still change it.
+    pub(super) fn release_first(&self) -> bool {
+        if !self.first.release() {
+            return false;
+        }
+        // A thread that has the lock gets no further than its next look at the first disk.
+        lock(&self.announced).slot = None;
+        true
+    }
+
+    /// Lets go of a replica. Returns false while the mirror needs it, or an operation can still change it.
+    pub(super) fn release(&self, place: usize) -> bool {
+        let Some(replica) = self.at(place) else {
+            return true;
+        };
+        if self.first.check_open().is_ok() {
+            // A sync that the replica has missed must not return before the superblocks leave it out.
+            if replica.is_fed() || replica.is_complete() && self.announce().is_err() {
+                return false;
+            }
+        }
+        replica.close();
+        let is_released = replica.release();
+        if is_released {
+            write_lock(&self.all).retain(|one| !Arc::ptr_eq(one, &replica));
+        }
+        is_released
     }
 
     /// The disks that are written to, including the first.
-    pub(super) fn disks(&self) -> impl Iterator<Item = &Arc<dyn Disk>> {
-        std::iter::once(&self.first).chain(self.complete().map(|replica| &replica.disk))
+    pub(super) fn disks(&self) -> Vec<Arc<dyn Disk>> {
+        let complete = self.all().into_iter().filter(|one| one.is_complete());
+        let others = complete.map(|replica| Arc::clone(&replica.disk));
+        self.first.disk().into_iter().chain(others).collect()
     }
 
     /// The capabilities that all disks have.
-    pub(super) fn capabilities(&self) -> Capabilities {
-        let all = self.disks().map(|disk| disk.capabilities());
-        all.fold(self.first.capabilities(), |all, one| Capabilities {
+    pub(super) fn capabilities(&self, first: Capabilities) -> Capabilities {
+        let all = self.disks().into_iter().map(|disk| disk.capabilities());
+        all.fold(first, |all, one| Capabilities {
             direct: all.direct && one.direct,
             allocate: all.allocate && one.allocate,
             punch: all.punch && one.punch,

@@ -74,6 +74,14 @@ impl Superblock {
         then.is_none_or(|then| older.history.last() == Some(then))
     }
 
+    /// Whether a disk with this content is only behind this superblock, so that a copy may overwrite it.
+    pub(super) fn supersedes(&self, found: &Found) -> bool {
+        match found.superblock.as_ref().filter(|other| other.events > 0) {
+            Some(other) => other.events <= self.events && (!found.has_log || self.follows(other)),
+            None => !found.has_log || self.events > 0,
+        }
+    }
+
     /// The next superblock, which names these disks.
     pub(super) fn changed(&self, complete: Vec<u64>, entropy: &dyn Entropy) -> Self {
         let mut history = self.history.clone();

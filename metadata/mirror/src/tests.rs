@@ -324,7 +324,7 @@ fn a_disk_that_hangs_is_waited_for_once() {
     let (resume, waits) = std::sync::mpsc::channel::<()>();
     writer.send(0, Box::new(move |_| waits.recv().map_err(io::Error::other)));
     let hung = writer.wait().unwrap_err();
-    assert!(hung.contains("no answer"), "{hung}");
+    assert!(hung.contains("no response"), "{hung}");
     assert!(writer.has_failed());
     writer.send(0, Box::new(|_| panic!("no further job may run")));
     writer.wait().unwrap_err();

@@ -1,6 +1,7 @@
 //! A thread that writes to one disk, so that a disk that hangs does not block the others.
 //!
-//! Jobs are carried out in order. After the first one that fails or takes too long, no later job is.
+//! Jobs are carried out in order. After the first one that fails or takes too long, no later job is. The job that took too
+//! long may still change the disk, until the thread has ended.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -12,6 +13,8 @@ use cairn_world::{DiskFile, ignore_poison, lock};
 /// Most bytes and jobs in the queue. A snapshot is synced often enough to stay below them.
 const BYTES_MAX: usize = 16 << 20;
 const JOBS_MAX: usize = 4_096;
+/// A wait has this many parts. If the machine was paused during one part, the thread still has the others.
+const WAIT_PARTS: u32 = 10;
 
 /// The files that are open on the disk, by numbers that the mirror assigns.
 pub(super) type Files = BTreeMap<u64, Arc<dyn DiskFile>>;
@@ -39,7 +42,9 @@ struct Queue {
     done: u64,
     /// Why no further job is carried out.
     failed: Option<String>,
+    has_timed_out: bool,
     is_closed: bool,
+    has_ended: bool,
 }
 
 impl std::fmt::Debug for Queue {
@@ -64,8 +69,9 @@ impl WriterThread {
             let is_long = queue.bytes + bytes > BYTES_MAX || queue.jobs.len() >= JOBS_MAX;
             queue.failed.is_none() && is_long && !queue.jobs.is_empty()
         };
-        let mut queue = self.wait_while(is_full);
-        if queue.failed.is_none() {
+        let mut parts = WAIT_PARTS;
+        let mut queue = self.wait_while(&mut parts, is_full);
+        if queue.failed.is_none() && !queue.is_closed {
             queue.bytes += bytes;
             queue.sent += 1;
             queue.jobs.push_back((bytes, job));
@@ -78,9 +84,24 @@ impl WriterThread {
     /// # Errors
     /// The reason why a job failed.
     pub(super) fn wait(&self) -> Result<(), String> {
-        let sent = self.shared.queue().sent;
-        let queue = self.wait_while(|queue| queue.failed.is_none() && queue.done < sent);
-        queue.failed.clone().map_or(Ok(()), Err)
+        Self::wait_for_all(&[self]);
+        self.failure().map_or(Ok(()), Err)
+    }
+
+    /// Waits until each thread has done its queued jobs or has failed. Disks that hang together share one timeout.
+    pub(super) fn wait_for_all(writers: &[&Self]) {
+        let sent = writers.iter().map(|one| one.shared.queue().sent);
+        let sent: Vec<u64> = sent.collect();
+        let mut parts = WAIT_PARTS;
+        for (writer, sent) in writers.iter().zip(sent) {
+            let is_busy = |queue: &mut Queue| queue.failed.is_none() && queue.done < sent;
+            drop(writer.wait_while(&mut parts, is_busy));
+        }
+    }
+
+    /// Why the thread carries out no further job.
+    pub(super) fn failure(&self) -> Option<String> {
+        self.shared.queue().failed.clone()
     }
 
     /// Whether a job has failed.
@@ -88,24 +109,57 @@ impl WriterThread {
         self.shared.queue().failed.is_some()
     }
 
-    /// Waits while `waits` holds, but not longer than the timeout. The wait has two halves: if the machine was paused
-    /// during the first one, the thread still has the second one.
-    fn wait_while(&self, mut waits: impl FnMut(&mut Queue) -> bool) -> MutexGuard<'_, Queue> {
+    /// Whether a job took too long.
+    pub(super) fn has_timed_out(&self) -> bool {
+        self.shared.queue().has_timed_out
+    }
+
+    /// Drops the queued jobs, and takes no further ones.
+    pub(super) fn fail(&self, why: &str) {
         let mut queue = self.shared.queue();
-        for _ in 0..2 {
-            let half = self.timeout / 2;
-            let waited = self
-                .shared
-                .changed
-                .wait_timeout_while(queue, half, &mut waits);
+        if queue.failed.is_none() {
+            queue.fail(why.to_owned());
+        }
+        self.shared.changed.notify_all();
+    }
+
+    /// Takes no further jobs. The thread ends after the queued ones.
+    pub(super) fn close(&self) {
+        self.shared.queue().is_closed = true;
+        self.shared.changed.notify_all();
+    }
+
+    /// Waits shortly for the end of a thread that has failed or was closed. Returns whether it has ended, so that it has no
+    /// open file and cannot change the disk any more.
+    pub(super) fn join(&self) -> bool {
+        let (queue, part) = (self.shared.queue(), self.timeout / WAIT_PARTS);
+        let waited = (self.shared.changed).wait_timeout_while(queue, part, |one| !one.has_ended);
+        ignore_poison(waited).0.has_ended
+    }
+
+    /// Waits while `waits` holds, for the remaining `parts` of the timeout and at least for one.
+    fn wait_while(
+        &self,
+        parts: &mut u32,
+        mut waits: impl FnMut(&mut Queue) -> bool,
+    ) -> MutexGuard<'_, Queue> {
+        let (mut queue, part) = (self.shared.queue(), self.timeout / WAIT_PARTS);
+        loop {
+            let waited = (self.shared.changed).wait_timeout_while(queue, part, &mut waits);
             let (after, waited) = ignore_poison(waited);
             queue = after;
             if !waited.timed_out() {
                 return queue;
             }
+            *parts = parts.saturating_sub(1);
+            if *parts == 0 {
+                break;
+            }
         }
         if queue.failed.is_none() {
-            queue.fail(format!("no answer for {} s", self.timeout.as_secs()));
+            queue.has_timed_out = true;
+            queue.fail(format!("no response for {} s", self.timeout.as_secs()));
+            self.shared.changed.notify_all();
         }
         queue
     }
@@ -127,10 +181,15 @@ impl Shared {
     fn serve(&self) {
         let mut files = Files::new();
         loop {
-            let has_nothing = |queue: &mut Queue| queue.jobs.is_empty() && !queue.is_closed;
+            let has_nothing = |queue: &mut Queue| {
+                queue.jobs.is_empty() && !queue.is_closed && queue.failed.is_none()
+            };
             let waited = self.changed.wait_while(self.queue(), has_nothing);
             let next = ignore_poison(waited).jobs.pop_front();
             let Some((bytes, job)) = next else {
+                drop(files);
+                self.queue().has_ended = true;
+                self.changed.notify_all();
                 return;
             };
             let done = job(&mut files);
@@ -147,7 +206,6 @@ impl Shared {
 
 impl Drop for WriterThread {
     fn drop(&mut self) {
-        self.shared.queue().is_closed = true;
-        self.shared.changed.notify_all();
+        self.close();
     }
 }

@@ -162,7 +162,7 @@ impl MetadataDirs {
     pub(super) fn failed(&self, error: &OpenError) -> Fatal {
         // The state machine refuses the rows of a newer release, which all copies have.
         if !matches!(error, OpenError::Damaged(_) | OpenError::Machine(_)) {
-            self.copies.leave_first();
+            self.copies.leave_first(&error.to_string());
         }
         self.refusal(error)
     }

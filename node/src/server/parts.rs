@@ -259,7 +259,7 @@ impl Parts {
         loop {
             shown.set(i64::try_from(self.dirs.copies.count()).unwrap_or(i64::MAX));
             if let Some(reason) = self.metadata.host().metrics().failure {
-                self.dirs.copies.leave_first();
+                self.dirs.copies.leave_first(&reason);
                 return Fatal::new("the metadata failed", reason);
             }
             self.clock.sleep(FAILURE_EVERY).await;
