@@ -5,6 +5,8 @@ use cairn_world::{Access, DiskFile, OpenMode};
 
 use super::*;
 
+mod recovery;
+
 fn folders() -> Folders {
     Folders {
         log: "log".to_owned(),
@@ -328,7 +330,9 @@ fn a_disk_that_hangs_is_waited_for_once() {
     assert!(writer.has_failed());
     writer.send(0, Box::new(|_| panic!("no further job may run")));
     writer.wait().unwrap_err();
+    assert!(!writer.join(), "the job may still write");
     resume.send(()).unwrap();
+    while !writer.join() {}
 }
 
 #[test]
