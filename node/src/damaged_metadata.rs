@@ -28,6 +28,7 @@ use cairn_world::{Disk, lock};
 use crate::data_dirs::{self, METADATA, StoreGenerations, StoreIn};
 use crate::identity::{self, Directories};
 use crate::member::node_dir::{NodeDir, State};
+use crate::metadata_keeper::others_can_rebuild;
 use crate::{Fatal, fast_dirs, files, rollback, server};
 
 /// The folder beside the metadata in which a store is opened for an examination.
@@ -81,7 +82,13 @@ pub fn examine(data: &[PathBuf], facts: &mut StoredFacts) -> Result<MetadataStat
     }
     let settings = RaftSettings::new(owner.cluster, owner.node.0);
     let copies = FoundCopies::find(data, &settings)?;
-    if !data_dirs::has_metadata(&copies.dirs, &settings) {
+    let has_metadata = data_dirs::has_metadata(&copies.dirs, &settings);
+    if member.as_ref().is_some_and(others_can_rebuild)
+        && (!has_metadata || matches!(copies.complete(&settings), Err(MirrorError::Missing)))
+    {
+        return Ok(MetadataState::Rejoins("no directory has a current copy. The start will rebuild the metadata from the other voters. If a disk is only unmounted, mount it first".to_owned()));
+    }
+    if !has_metadata {
         let state = member.as_ref().map(NodeDir::state);
         let had_metadata = match state {
             Some(state) => state == State::Member,
@@ -247,6 +254,13 @@ impl FoundCopies {
                 format!(
                     "{error}. Mount them. If they are lost and this is the only voter, `cairn restore {}` continues from the old copy, without the later changes",
                     shell_word(dir)
+                ),
+            ),
+            (MirrorError::Missing, None) => Fatal::new(
+                "metadata",
+                format!(
+                    "{error}. Mount them. If they are lost and this is the only voter, restore a backup with `cairn restore --backup BACKUP {}`",
+                    shell_word(self.data_dir(data))
                 ),
             ),
             _ => Fatal::new("metadata", error),

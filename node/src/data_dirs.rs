@@ -42,7 +42,9 @@ use crate::{Fatal, damaged_metadata};
 use index_dirs::SegmentIndex;
 
 pub(crate) use index_dirs::has_index_of;
-pub(crate) use metadata_dirs::{MetadataDirs, folders, has_log, has_metadata, stores_in};
+pub(crate) use metadata_dirs::{
+    MetadataDirs, OpenMirror, folders, has_log, has_metadata, metadata_in, remove_stores, stores_in,
+};
 
 /// Subdirectory for metadata: journal, ordered stores, snapshots.
 pub(crate) const METADATA: &str = "metadata";
@@ -281,23 +283,21 @@ pub(crate) async fn raft_host<T: RaftTransport>(
     mut settings: RaftSettings,
     world: &World,
     transport: T,
-) -> Result<RaftHost, Fatal> {
+) -> Result<RaftHost, cairn_metadata::raft::OpenError> {
     let disk = Arc::clone(&place.disk);
-    let dir = place.source.join(METADATA);
-    let fail = |error: &dyn std::fmt::Display| Fatal::new(dir.display(), error);
-    let space = disk.space().map_err(|error| fail(&error))?;
+    let space = disk.space()?;
     space_out_snapshots(&mut settings, space.total);
     settings.keep_free = self::settings(space.total, keep_free).metadata_room(space.total);
     settings.journal.cache_len = settings.journal.cache_len.min(budget.metadata_cache());
     settings.restore_dir = damaged_metadata::shell_word(&place.restore_dir);
     let stores = Arc::new(StoreGenerations {
-        dir: dir.clone(),
+        dir: place.source.join(METADATA),
         budget,
     });
     let machine = Box::new(Machine);
     let (clock, entropy) = (Arc::clone(&world.clock), Arc::clone(&world.entropy));
     let opened = RaftHost::open(settings, disk, clock, entropy, stores, machine, transport);
-    let host = opened.await.map_err(|error| place.failed(&error))?;
+    let host = opened.await?;
     place.remove_unused_stores();
     Ok(host)
 }

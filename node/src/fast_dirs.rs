@@ -14,8 +14,8 @@ use std::sync::Arc;
 
 use cairn_metadata::mirror;
 use cairn_metadata::raft::RaftSettings;
-use cairn_world::Disk;
 use cairn_world::real::RealDisk;
+use cairn_world::{Disk, Fault, FaultKind, FaultSource, HealthBoard};
 use serde::{Deserialize, Serialize};
 
 use crate::identity::{self, Directories, NEW_DISK};
@@ -173,6 +173,21 @@ impl FastDirs {
         current.iter().chain(data).chain(former).cloned().collect()
     }
 
+    /// The `--metadata-dir` of the operator, also if it is missing.
+    pub(crate) fn chosen_for_metadata(&self) -> Option<&PathBuf> {
+        self.note.metadata.as_ref()
+    }
+
+    /// Names an `--index-dir` that this start goes without, for as long as the caller keeps the result.
+    pub(crate) fn watch_index(&self, health: &HealthBoard) -> Option<Arc<MissingIndexDir>> {
+        let chosen = self.note.index.clone();
+        let missing = Arc::new(MissingIndexDir(
+            chosen.filter(|_| self.index.current.is_none())?,
+        ));
+        health.watch(&missing);
+        Some(missing)
+    }
+
     /// Records the choice for later starts. This comes after the moves, so that an interrupted one is repeated.
     pub(crate) fn remember(&self, directories: &Directories) {
         if self.note.revision == 0 {
@@ -205,6 +220,32 @@ impl FastDirs {
             }
         }
     }
+}
+
+/// An `--index-dir` that was missing at the start. The indexes move only at a start.
+#[derive(Debug)]
+pub(crate) struct MissingIndexDir(PathBuf);
+
+impl FaultSource for MissingIndexDir {
+    fn faults(&self) -> Vec<Fault> {
+        vec![Fault {
+            kind: FaultKind::ShardDisk,
+            part: self.0.display().to_string(),
+            problem: "this --index-dir was missing at the start, so the shard indexes are in the data directories, which may be slower. No data is lost".to_owned(),
+            remedy: format!("Mount the disk and restart. {}", new_disk_advice(&self.0)),
+        }]
+    }
+}
+
+/// What makes a start accept an empty directory in the place of one that it has used.
+pub(crate) fn new_disk_advice(dir: &Path) -> String {
+    let mark = files::pasteable(&dir.join(NEW_DISK));
+    format!("If the disk is a new one, run `touch {mark}` and restart")
+}
+
+/// Whether a directory has the mark of the process with these data directories.
+pub(crate) fn is_marked_for(dir: &Path, directories: &Directories) -> bool {
+    owner_of(dir) == Some(owner(directories))
 }
 
 /// Refuses metadata of later starts than the data directories know. It would replace theirs, with all that was written since

@@ -35,6 +35,7 @@ mod identity;
 pub mod machine_memory;
 pub mod master_key;
 pub mod member;
+mod metadata_keeper;
 mod metrics_token;
 pub mod new_store;
 mod notice;

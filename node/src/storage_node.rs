@@ -10,6 +10,7 @@
 
 pub(crate) mod founding;
 
+use std::convert::Infallible;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
@@ -31,8 +32,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::budget::ProcessBudget;
-use crate::data_dirs::MetadataDirs;
-use crate::fast_dirs::FastDirs;
+use crate::fast_dirs::{FastDirs, MissingIndexDir};
 use crate::identity::Directories;
 use crate::master_key;
 use crate::member::node_dir::{NodeAddresses, NodeDir, State};
@@ -40,6 +40,7 @@ use crate::member::{
     ConsensusHandler, GROUP, LateDiskClients, Locator, Member, Members, Newcomer, Peers,
     RaftClient, ReplicaHistory, VoterAdmission, World, join, register,
 };
+use crate::metadata_keeper::{MetadataKeeper, Voter};
 use crate::settings::{BuildName, StorageNodeSettings};
 use crate::signals::Signals;
 use crate::traces::Traces;
@@ -49,7 +50,7 @@ use crate::{
 };
 
 /// Why a voter without a journal does not start.
-const VOTE_LOST: &str = "its metadata is lost, so it cannot vote under this id any more. Remove the node from the cluster, empty the directory, and join again";
+const VOTE_LOST: &str = "its metadata is lost, and it knows too few other voters to rebuild it. Remove the node from the cluster, empty the directory, and join again";
 /// Time that a stopping leader waits for its successor.
 const HAND_OVER: Duration = Duration::from_secs(3);
 /// Time that a stopping node waits for the counters of its disks. The voters may have stopped before it.
@@ -113,11 +114,21 @@ async fn run_until_stopped(settings: StorageNodeSettings) -> Result<(), Fatal> {
     let served = tokio::select! {
         served = async { tokio::try_join!(node.serve(&world), start) } => served.map(drop),
         () = signals.until_stop(None) => Ok(()),
+        never = keep_metadata(services.keeper.as_deref()) => match never {},
     };
     tracing::info!("stopping");
     let closed = node.close(stop, tasks, &world).await;
     Traces::finish(traces).await;
     closed.and(served)
+}
+
+/// Keeps the metadata of a voter on disks that work. The node serves its shards even after the voter has failed for good.
+async fn keep_metadata(keeper: Option<&MetadataKeeper>) -> Infallible {
+    if let Some(keeper) = keeper {
+        let failure = keeper.run().await;
+        tracing::error!(%failure, "this node does not vote until it is restarted");
+    }
+    std::future::pending().await
 }
 
 /// Opens the identity of the node. Founds or joins a cluster if there is none yet.
@@ -192,16 +203,19 @@ async fn open(
         world,
     )?;
     let raft = RaftClient::default();
-    let metadata = if node_dir.profile.roles.has(Role::MetadataVoter) {
+    let replica = if node_dir.profile.roles.has(Role::MetadataVoter) {
         Some(replica(directories, &fast, settings, budget, node_dir, &raft, world).await?)
     } else {
         restore::put_copies_aside(&fast.with_metadata(&[]));
         None
     };
     fast.remember(directories);
+    let (metadata, keeper) = replica.unzip();
     Ok(LocalServices {
         storage: Arc::new(storage),
         metadata,
+        keeper,
+        _missing_index: fast.watch_index(&world.health),
         raft,
         budget,
     })
@@ -212,6 +226,8 @@ async fn open(
 pub(crate) struct LocalServices {
     pub(crate) storage: Arc<StorageNode>,
     pub(crate) metadata: Option<Arc<Metadata>>,
+    pub(crate) keeper: Option<Arc<MetadataKeeper>>,
+    pub(crate) _missing_index: Option<Arc<MissingIndexDir>>,
     /// The calls of the replica. They fail until the process is connected.
     pub(crate) raft: RaftClient,
     pub(crate) budget: ProcessBudget,
@@ -381,34 +397,36 @@ async fn replica(
     node_dir: &NodeDir,
     raft: &RaftClient,
     world: &World,
-) -> Result<Arc<Metadata>, Fatal> {
+) -> Result<(Arc<Metadata>, Arc<MetadataKeeper>), Fatal> {
     let mut settings = RaftSettings::new(directories.cluster, directories.node.0);
     settings.joining = node_dir.state() == State::Joining;
     settings.delays_level = true;
     // The other voters have copies too, so the first directory is enough.
-    let first = [directories.first()?.to_path_buf()];
-    let place = MetadataDirs::open(&first, fast, &settings, &world.entropy)?;
+    let first = vec![directories.first()?.to_path_buf()];
+    let first = Directories::new(directories.identity(), first);
     let given = master_key::given(options.master_key_file.as_deref())?;
-    let host = data_dirs::raft_host(
-        &place,
-        options.keep_free,
-        budget,
+    let voter = Voter {
         settings,
-        world,
-        raft.clone(),
-    );
-    let host = host.await?;
+        data: first.paths.clone(),
+        keep_free: options.keep_free,
+        budget,
+        raft: raft.clone(),
+        world: world.clone(),
+    };
+    let (host, place) = voter.open(fast, Some(node_dir)).await?;
     if node_dir.state() == State::Member && !host.is_initialized() && !host.is_rejoining() {
         return Err(Fatal::new(directories.first()?.display(), VOTE_LOST));
     }
     let recorded = recorded_check(&host);
     let keys = master_key::keys(given, place.key_dirs(), recorded.as_deref(), &world.entropy);
+    let keys = Arc::new(keys);
+    let keeper = MetadataKeeper::new(voter, &host, &place, first, fast, &keys);
     let metadata = Metadata::new(host, Arc::clone(&world.clock))
-        .with_keys(Arc::new(keys))
+        .with_keys(keys)
         .with_health(Arc::clone(&world.health))
         .with_build(options.build.clone());
     check_key(&metadata)?;
-    Ok(Arc::new(metadata))
+    Ok((Arc::new(metadata), keeper))
 }
 
 /// Refuses a master key of the operator that is not the key of the cluster.

@@ -4,22 +4,59 @@
 //! filling of any other copy, and the data directories still have everything if that disk is lost.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Once};
+use std::sync::{Arc, Mutex, Once};
 
 use cairn_metadata::journal::{self, JournalError};
+use cairn_metadata::mirror::MirrorError;
 use cairn_metadata::raft::{
-    ForceError, OpenError, RaftSettings, SET_ASIDE, generation_number, look_at_log,
+    ForceError, OpenError, RaftSettings, SET_ASIDE, generation_number, give_up_files, is_rejoining,
+    look_at_log,
 };
 use cairn_metadata::{mirror, snapshot};
 use cairn_model::limits;
 use cairn_world::real::RealDisk;
-use cairn_world::{Disk, Entropy};
+use cairn_world::{Disk, Entropy, is_shortage, lock};
 
 use super::{METADATA, made};
 use crate::damaged_metadata::{self, FoundCopies, StoredFacts};
 use crate::fast_dirs::FastDirs;
 use crate::master_key::{self, KeyDirs};
 use crate::{Fatal, credentials, file_system, identity};
+
+/// The mirror that a voter uses.
+#[derive(Clone, Debug)]
+pub(crate) struct OpenMirror {
+    pub(crate) copies: mirror::Copies,
+    /// The directories in the order of the places in the mirror.
+    pub(crate) places: Vec<PathBuf>,
+    /// The directory that is read.
+    pub(crate) source: PathBuf,
+    /// Whether the superblocks still name copies that are missing, because the other voters have not replaced them yet.
+    pub(crate) is_provisional: bool,
+}
+
+impl OpenMirror {
+    pub(crate) fn place(&self, dir: &Path) -> Option<usize> {
+        self.places.iter().position(|other| other == dir)
+    }
+
+    pub(crate) fn state(&self, dir: &Path) -> mirror::CopyState {
+        let place = self.place(dir);
+        place.map_or(mirror::CopyState::Absent, |place| self.copies.state(place))
+    }
+
+    fn has_copy(&self, dir: &Path) -> bool {
+        self.place(dir)
+            .is_some_and(|place| self.copies.is_on(place))
+    }
+
+    /// Closes the mirror, and returns the directories that have everything.
+    pub(crate) fn close(&self) -> Vec<PathBuf> {
+        let complete = self.copies.close().into_iter();
+        let dirs = complete.filter_map(|place| self.places.get(place));
+        dirs.cloned().collect()
+    }
+}
 
 /// The open copies of the metadata.
 #[derive(Debug)]
@@ -28,14 +65,15 @@ pub(crate) struct MetadataDirs {
     pub(crate) source: PathBuf,
     /// The directory in which this start found the newest metadata. The files beside it are the newest too.
     pub(crate) found_in: PathBuf,
-    pub(crate) copies: mirror::Copies,
-    /// The directories in the order of the places in the mirror.
+    /// The keeper of the metadata replaces it when the voter continues in another directory.
+    pub(crate) mirror: Arc<Mutex<OpenMirror>>,
+    /// The directories that could be opened.
     dirs: Vec<PathBuf>,
     /// The data directory to name in `cairn restore`.
-    pub(super) restore_dir: PathBuf,
+    pub(crate) restore_dir: PathBuf,
     /// All data directories.
     data: Vec<PathBuf>,
-    pub(super) disk: Arc<dyn Disk>,
+    pub(crate) disk: Arc<dyn Disk>,
 }
 
 impl MetadataDirs {
@@ -46,8 +84,10 @@ impl MetadataDirs {
         settings: &RaftSettings,
         entropy: &Arc<dyn Entropy>,
     ) -> Result<Self, Fatal> {
-        let open =
-            |dirs: &[PathBuf], copies| Self::open_mirror(dirs, data, copies, settings, entropy);
+        let open = |dirs: &[PathBuf], copies| {
+            let found = usable_copies(dirs, settings)?;
+            Self::open_mirror(found, data, copies, settings, entropy)
+        };
         let mut dirs = fast.with_metadata(data);
         let opened = open(&dirs, limits::METADATA_COPIES)?;
         let former = fast.metadata.former.as_ref();
@@ -76,38 +116,106 @@ impl MetadataDirs {
         Ok(Self { found_in, ..opened })
     }
 
+    /// Opens one directory for a member whose current metadata is in none of them, so that the other voters rebuild it.
+    /// Returns `None` if there is a current copy.
+    pub(crate) fn open_to_rejoin(
+        data: &[PathBuf],
+        fast: &FastDirs,
+        settings: &RaftSettings,
+        entropy: &Arc<dyn Entropy>,
+    ) -> Result<Option<Self>, Fatal> {
+        let (found, failed) = copies_in(&fast.with_metadata(data));
+        let is_lost = !has_metadata(&found.dirs, settings)
+            || matches!(found.complete(settings), Err(MirrorError::Missing));
+        if !is_lost || failed.iter().any(|error| is_shortage(error)) {
+            return Ok(None);
+        }
+        // `cairn restore` can take back the old copy that a rejoin has set aside.
+        let rank = |(dir, disk): &(&PathBuf, &Arc<dyn Disk>)| {
+            let has_log = has_log(std::slice::from_ref(*dir), settings);
+            (!is_rejoining(disk.as_ref()), !has_log)
+        };
+        let Some((source, _)) = found.dirs.iter().zip(&found.disks).min_by_key(rank) else {
+            return Ok(None);
+        };
+        tracing::error!(dir = %source.display(), "no directory has the current metadata. This member does not vote until it has rebuilt its metadata from the other voters, which it does by itself, and keeps its shards. If a disk is only unmounted, mount it and restart");
+        let opened = Self::open_provisional(source, data, settings, entropy)?;
+        Ok(Some(Self {
+            dirs: found.dirs,
+            ..opened
+        }))
+    }
+
+    /// Gives up the metadata in `source`, and opens that directory alone. The superblocks stay as they are, so that a current
+    /// copy that comes back is not taken for an old one while no majority has replaced it.
+    pub(crate) fn open_provisional(
+        source: &Path,
+        data: &[PathBuf],
+        settings: &RaftSettings,
+        entropy: &Arc<dyn Entropy>,
+    ) -> Result<Self, Fatal> {
+        let fail = |error: &dyn std::fmt::Display| Fatal::new(source.display(), error);
+        let opened = mirror::open_alone(&metadata_in(source)?, folders(settings), entropy);
+        let opened = opened.map_err(|error| fail(&error))?;
+        give_up_files(opened.disk.as_ref()).map_err(|error| fail(&error))?;
+        let restore_dir = data.iter().find(|dir| *dir == source).or(data.first());
+        let restore_dir = restore_dir.map_or(source, PathBuf::as_path);
+        let dirs = Self::of(opened, vec![source.to_path_buf()], data, restore_dir)?;
+        lock(&dirs.mirror).is_provisional = true;
+        Ok(dirs)
+    }
+
+    /// Opens directories whose copies were complete when their mirror was closed. Of equal copies the first is read.
+    pub(crate) fn reopen(
+        complete: &[PathBuf],
+        data: &[PathBuf],
+        settings: &RaftSettings,
+        entropy: &Arc<dyn Entropy>,
+    ) -> Result<Self, Fatal> {
+        let found = usable_copies(complete, settings)?;
+        let has_store = |dir: &PathBuf| !stores_in(&dir.join(METADATA)).is_empty();
+        if !has_log(&found.dirs, settings) {
+            return Err(Fatal::new("metadata", "its journal has disappeared"));
+        }
+        if !found.dirs.iter().any(has_store) {
+            // The directory that is left out may have the last intact state, and would count as an old copy.
+            found.examine_unless_used(data, settings, &mut StoredFacts::default())?;
+        }
+        Self::open_mirror(found, data, complete.len(), settings, entropy)
+    }
+
+    fn of(
+        opened: mirror::Mirror,
+        dirs: Vec<PathBuf>,
+        data: &[PathBuf],
+        restore_dir: &Path,
+    ) -> Result<Self, Fatal> {
+        let none = || Fatal::new("metadata", "no directory");
+        let source = dirs.get(opened.source).cloned().ok_or_else(none)?;
+        let mirror = OpenMirror {
+            copies: opened.copies(),
+            places: dirs.clone(),
+            source: source.clone(),
+            is_provisional: false,
+        };
+        Ok(Self {
+            found_in: source.clone(),
+            source,
+            mirror: Arc::new(Mutex::new(mirror)),
+            restore_dir: restore_dir.to_path_buf(),
+            data: data.to_vec(),
+            dirs,
+            disk: opened.disk,
+        })
+    }
+
     fn open_mirror(
-        named: &[PathBuf],
+        found: FoundCopies,
         data: &[PathBuf],
         copies: usize,
         settings: &RaftSettings,
         entropy: &Arc<dyn Entropy>,
     ) -> Result<Self, Fatal> {
-        let (mut disks, mut dirs) = (Vec::new(), Vec::new());
-        let mut failed = None;
-        for directory in named {
-            if dirs
-                .iter()
-                .any(|other: &PathBuf| identity::place(other) == identity::place(directory))
-            {
-                continue;
-            }
-            match metadata_in(directory) {
-                Ok(disk) => {
-                    disks.push(disk);
-                    dirs.push(directory.clone());
-                }
-                Err(error) => {
-                    tracing::error!(%error, "this directory cannot hold a copy of the metadata");
-                    failed.get_or_insert(error);
-                }
-            }
-        }
-        // The directory that failed may have the only journal, so no new one may be created.
-        if let (false, Some(error)) = (has_log(&dirs, settings), failed) {
-            return Err(error);
-        }
-        let found = FoundCopies { dirs, disks };
         let refused = |error| found.mirror_refusal(error, data, settings);
         let complete = found.complete(settings).map_err(refused)?;
         let has_other_files = |dir: &PathBuf| {
@@ -132,58 +240,88 @@ impl MetadataDirs {
         };
         let opened = mirror::open(&found.disks, folders(settings), copies, entropy, ends);
         let opened = opened.map_err(refused)?;
-        let none = || Fatal::new("metadata", "no directory");
-        let source = found.dirs.get(opened.source).cloned().ok_or_else(none)?;
+        let opened = Self::of(opened, found.dirs, data, complete.data_dir(data))?;
         // The store of an old copy may belong to another history.
-        let is_old = |dir: &&PathBuf| **dir != source && !complete.dirs.contains(dir);
-        found
-            .dirs
-            .iter()
-            .filter(is_old)
-            .for_each(|dir| remove_stores(dir));
-        Ok(Self {
-            found_in: source.clone(),
-            source,
-            copies: opened.copies(),
-            restore_dir: complete.data_dir(data).to_path_buf(),
-            data: data.to_vec(),
-            dirs: found.dirs,
-            disk: opened.disk,
-        })
+        let is_old = |dir: &&PathBuf| **dir != opened.source && !complete.dirs.contains(dir);
+        let old = opened.dirs.iter().filter(is_old);
+        old.for_each(|dir| remove_stores(dir));
+        Ok(opened)
+    }
+
+    /// The mirror that is in use now.
+    pub(crate) fn mirror(&self) -> OpenMirror {
+        lock(&self.mirror).clone()
     }
 
     /// Removes the stores of the copies that are not read. Until the metadata has opened, one may be the last intact state.
-    pub(super) fn remove_unused_stores(&self) {
-        let others = self.dirs.iter().filter(|dir| **dir != self.source);
+    pub(crate) fn remove_unused_stores(&self) {
+        let mirror = self.mirror();
+        let others = mirror.places.iter().filter(|dir| **dir != self.source);
         others.for_each(|dir| remove_stores(dir));
     }
 
-    /// Explains why the metadata has not opened. Unless all copies were examined, the next start reads another one.
-    pub(super) fn failed(&self, error: &OpenError) -> Fatal {
+    /// Explains why the metadata has not opened. Unless all copies were examined, the next attempt reads another one.
+    pub(crate) fn failed(&self, error: &OpenError) -> Fatal {
         // The state machine refuses the rows of a newer release, which all copies have.
-        if !matches!(error, OpenError::Damaged(_) | OpenError::Machine(_)) {
-            self.copies.leave_first(&error.to_string());
+        if !matches!(error, OpenError::Damaged(_) | OpenError::Machine(_)) && !is_shortage(error) {
+            self.mirror().copies.leave_first(&error.to_string());
         }
         self.refusal(error)
     }
 
     /// The message for an error of the metadata, with the commands that continue.
     pub(crate) fn refusal(&self, error: &OpenError) -> Fatal {
-        damaged_metadata::refusal(error, &self.source, &self.restore_dir, &self.data)
+        damaged_metadata::refusal(error, &self.mirror().source, &self.restore_dir, &self.data)
     }
 
     /// Whether a directory has a complete copy now.
     pub(crate) fn has_copy(&self, dir: &Path) -> bool {
-        let place = self.dirs.iter().position(|other| other == dir);
-        place.is_some_and(|place| self.copies.is_on(place))
+        self.mirror().has_copy(dir)
     }
 
     /// The places of the master key.
     pub(crate) fn key_dirs(&self) -> KeyDirs {
-        let copies = self.copies.clone();
+        let (mirror, dirs) = (Arc::clone(&self.mirror), self.dirs.clone());
         KeyDirs::new(self.dirs.clone(), &self.source, move |place| {
-            copies.is_on(place)
+            let dir = dirs.get(place);
+            dir.is_some_and(|dir| lock(&mirror).has_copy(dir))
         })
+    }
+}
+
+/// Opens the folders of the metadata in the directories. Also returns the errors of those that cannot be opened.
+fn copies_in(named: &[PathBuf]) -> (FoundCopies, Vec<Fatal>) {
+    let (mut dirs, mut disks, mut failed) = (Vec::<PathBuf>::new(), Vec::new(), Vec::new());
+    for directory in named {
+        let is_same = |other: &PathBuf| identity::place(other) == identity::place(directory);
+        if dirs.iter().any(is_same) {
+            continue;
+        }
+        match metadata_in(directory) {
+            Ok(disk) => {
+                disks.push(disk);
+                dirs.push(directory.clone());
+            }
+            Err(error) => failed.push(error),
+        }
+    }
+    (FoundCopies { dirs, disks }, failed)
+}
+
+fn usable_copies(named: &[PathBuf], settings: &RaftSettings) -> Result<FoundCopies, Fatal> {
+    let (found, failed) = copies_in(named);
+    for error in &failed {
+        tracing::error!(%error, "this directory cannot hold a copy of the metadata");
+    }
+    for dir in found.dirs.iter().map(|dir| dir.join(METADATA)) {
+        if let Some(name) = file_system::copies_on_write(&dir) {
+            tracing::warn!(dir = %dir.display(), "{}", file_system::advice(name));
+        }
+    }
+    // The directory that failed may have the only journal, so no new one may be created.
+    match failed.into_iter().next() {
+        Some(error) if !has_log(&found.dirs, settings) => Err(error),
+        _ => Ok(found),
     }
 }
 
@@ -200,12 +338,10 @@ fn clear(former: &Path, dirs: &[PathBuf]) {
     }
 }
 
-fn metadata_in(directory: &Path) -> Result<Arc<dyn Disk>, Fatal> {
+/// Opens the folder of the metadata in a directory, which tests that the disk takes writes.
+pub(crate) fn metadata_in(directory: &Path) -> Result<Arc<dyn Disk>, Fatal> {
     let dir = directory.join(METADATA);
     let disk = RealDisk::open(made(&dir)?).map_err(|error| Fatal::new(dir.display(), error))?;
-    if let Some(name) = file_system::copies_on_write(&dir) {
-        tracing::warn!(dir = %dir.display(), "{}", file_system::advice(name));
-    }
     Ok(Arc::new(disk))
 }
 
@@ -273,7 +409,7 @@ pub(crate) fn stores_in(folder: &Path) -> Vec<String> {
 
 /// Removes the ordered stores of a copy that is not read any more. They are rebuilt from the journal and the snapshots
 /// if this copy is read again.
-fn remove_stores(dir: &Path) {
+pub(crate) fn remove_stores(dir: &Path) {
     let folder = dir.join(METADATA);
     for path in stores_in(&folder).into_iter().map(|name| folder.join(name)) {
         if let Err(error) = std::fs::remove_dir_all(&path) {

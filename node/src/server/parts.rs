@@ -14,23 +14,24 @@ use cairn_model::DiskId;
 use cairn_rpc::quic::Role;
 use cairn_rpc::{DiskRoute, MetadataService, ShardInventory, ShardRoutes, ShardService};
 use cairn_storage_node::{Rebuilder, StorageNode, counting, upkeep};
-use cairn_telemetry::catalog;
+use cairn_telemetry::{Gauge, Metric, catalog};
 use cairn_world::Clock;
 
 use super::survival;
 use crate::budget::ProcessBudget;
-use crate::damaged_metadata::FoundCopies;
+use crate::damaged_metadata::{FoundCopies, shell_word};
 use crate::data_dirs::MetadataDirs;
 use crate::fast_dirs::FastDirs;
 use crate::identity::Directories;
 use crate::member::node_dir::{NodeDir, State};
 use crate::member::{RaftClient, World};
+use crate::metadata_keeper::{MetadataKeeper, Voter, others_can_rebuild};
 use crate::settings::ServerSettings;
 use crate::storage_node::LocalServices;
 use crate::{Fatal, Notify, data_dirs, master_key, restore, rollback};
 
-/// Interval at which the state of the metadata is checked.
-const FAILURE_EVERY: Duration = Duration::from_secs(1);
+/// Interval at which the metrics of the metadata's copies are updated.
+const COPIES_EVERY: Duration = Duration::from_secs(1);
 /// Interval at which the metadata learns the state of the disks.
 const REPORT_EVERY: Duration = Duration::from_secs(2);
 /// How long a start waits for Raft to name its members.
@@ -43,6 +44,7 @@ const COUNTERS_WITHIN: Duration = Duration::from_secs(10);
 pub(super) struct Parts {
     pub(super) metadata: Arc<Metadata>,
     pub(super) dirs: MetadataDirs,
+    keeper: Arc<MetadataKeeper>,
     node: Arc<StorageNode>,
     clock: Arc<dyn Clock>,
 }
@@ -67,6 +69,8 @@ pub(super) async fn open(
     let mut services = LocalServices {
         storage: Arc::new(open_disks()?),
         metadata: None,
+        keeper: None,
+        _missing_index: fast.watch_index(&world.health),
         raft: RaftClient::default(),
         budget,
     };
@@ -75,8 +79,8 @@ pub(super) async fn open(
         fast.remember(directories);
         return Ok((services, None));
     }
-    let state = member.map(NodeDir::state);
-    let (host, dirs) = open_replica(directories, &fast, server, state, &services, world).await?;
+    let (voter, host, dirs) =
+        open_replica(directories, &fast, server, member, &services, world).await?;
     fast.remember(directories);
     if data_dirs::restore_identities(directories, &host) {
         data_dirs::close(None, services.storage).await?;
@@ -89,13 +93,17 @@ pub(super) async fn open(
         recorded.as_deref(),
         &world.entropy,
     );
+    let keys = Arc::new(keys);
+    let keeper = MetadataKeeper::new(voter, &host, &dirs, directories.clone(), &fast, &keys);
+    services.keeper = Some(Arc::clone(&keeper));
     let metadata = Metadata::new(host, Arc::clone(&world.clock))
-        .with_keys(Arc::new(keys))
+        .with_keys(keys)
         .with_health(Arc::clone(&world.health))
         .with_build(server.build.clone());
     let parts = Parts {
         metadata: Arc::new(metadata),
         dirs,
+        keeper,
         node: Arc::clone(&services.storage),
         clock: Arc::clone(&world.clock),
     };
@@ -118,10 +126,11 @@ async fn open_replica(
     directories: &Directories,
     fast: &FastDirs,
     server: &ServerSettings,
-    state: Option<State>,
+    member: Option<&NodeDir>,
     services: &LocalServices,
     world: &World,
-) -> Result<(RaftHost, MetadataDirs), Fatal> {
+) -> Result<(Voter, RaftHost, MetadataDirs), Fatal> {
+    let state = member.map(NodeDir::state);
     let mut settings = RaftSettings::new(directories.cluster, directories.node.0);
     settings.joining = state == Some(State::Joining);
     // A server that becomes the first node needs the newest level at once, and has no older gateways to wait for.
@@ -138,20 +147,19 @@ async fn open_replica(
     };
     // This check comes before any file is created. If the missing metadata comes back later, it must not look older
     // than a new one.
-    if !data_dirs::has_metadata(&fast.with_metadata(&directories.paths), &settings) {
+    let may_rejoin = member.is_some_and(others_can_rebuild);
+    if !may_rejoin && !data_dirs::has_metadata(&fast.with_metadata(&directories.paths), &settings) {
         check_new().await?;
     }
-    let dirs = MetadataDirs::open(&directories.paths, fast, &settings, &world.entropy)?;
-    let raft = services.raft.clone();
-    let host = data_dirs::raft_host(
-        &dirs,
-        server.keep_free,
-        services.budget,
+    let voter = Voter {
         settings,
-        world,
-        raft,
-    );
-    let host = host.await?;
+        data: directories.paths.clone(),
+        keep_free: server.keep_free,
+        budget: services.budget,
+        raft: services.raft.clone(),
+        world: world.clone(),
+    };
+    let (host, dirs) = voter.open(fast, member).await?;
     if !host.is_initialized() && !host.is_rejoining() {
         check_new().await?;
         if state.is_none() {
@@ -163,15 +171,20 @@ async fn open_replica(
             founded.map_err(|error| Fatal::new("metadata", error))?;
         }
     }
-    Ok((host, dirs))
+    Ok((voter, host, dirs))
 }
 
 /// The error if the metadata of an existing store is missing. New, empty metadata would treat all objects as garbage.
 pub(crate) fn lost(dir: &Path, state: Option<State>) -> Fatal {
+    let command = format!("`cairn restore --backup BACKUP {}`", shell_word(dir));
     let why = if state.is_some() {
-        "its metadata is lost, so it cannot vote: name the directories that hold it too. Otherwise replace the machine like a lost one, or, if no other voter is left, restore a backup with `cairn restore --backup`"
+        format!(
+            "its metadata is lost, and it knows too few other voters to rebuild it: name the directories that hold it too. Otherwise follow the runbook \"Lost quorum\" on another voter, or, if none is left, restore a backup with {command}"
+        )
     } else {
-        "its metadata is lost. The objects are still in the shards: name the directories that hold it too, or restore a backup with `cairn restore --backup`"
+        format!(
+            "its metadata is lost. The objects are still in the shards: name the directories that hold it too, or restore a backup with {command}"
+        )
     };
     Fatal::new(dir.display(), why)
 }
@@ -252,17 +265,21 @@ impl Parts {
         tokio::join!(upkeep, report);
     }
 
-    /// Updates the metric of metadata copies until the journal or the store fails. The process then has to end, so that
-    /// the next start repairs what can be repaired.
+    /// Keeps the metadata on disks that work, and updates the metrics of its copies. Returns after a failure that another disk
+    /// would not help with. The process then has to end, so that the next start repairs what can be repaired.
     pub(super) async fn until_failed(&self, gateway: &Gateway) -> Fatal {
-        let shown = catalog::METADATA_COPIES.series(gateway.registry(), []);
+        let set = |metric: Metric<Gauge, 0>, count: usize| {
+            let series = metric.series(gateway.registry(), []);
+            series.set(i64::try_from(count).unwrap_or(i64::MAX));
+        };
+        set(catalog::METADATA_COPIES_WANTED, self.keeper.copies_wanted());
+        let mut kept = std::pin::pin!(self.keeper.run());
         loop {
-            shown.set(i64::try_from(self.dirs.copies.count()).unwrap_or(i64::MAX));
-            if let Some(reason) = self.metadata.host().metrics().failure {
-                self.dirs.copies.leave_first(&reason);
-                return Fatal::new("the metadata failed", reason);
+            set(catalog::METADATA_COPIES, self.dirs.mirror().copies.count());
+            tokio::select! {
+                failure = &mut kept => return failure,
+                () = self.clock.sleep(COPIES_EVERY) => {}
             }
-            self.clock.sleep(FAILURE_EVERY).await;
         }
     }
 

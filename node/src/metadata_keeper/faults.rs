@@ -1,0 +1,157 @@
+//! What the status says about the directories of the metadata.
+
+use std::path::Path;
+
+use cairn_metadata::mirror::CopyState;
+use cairn_world::{Fault, FaultKind};
+
+use super::place::{Obstacle, Place, PlaceKind};
+use super::{FAULT_ROUNDS, MOVE_LEN_MAX, Rounds};
+use crate::data_dirs::{METADATA, OpenMirror};
+use crate::{Fatal, fast_dirs, files};
+
+/// Rounds after which a full disk or a missing copy is named.
+const NAMED_ROUNDS: u32 = 5;
+
+const CHECK_DISK: &str = "Check the disk and the kernel log";
+
+fn fault(dir: &Path, problem: String, remedy: String) -> Fault {
+    // This does not look at the disk.
+    let dir = std::path::absolute(dir).unwrap_or_else(|_| dir.to_path_buf());
+    Fault {
+        kind: FaultKind::MetadataDisk,
+        part: dir.display().to_string(),
+        problem,
+        remedy,
+    }
+}
+
+/// The fault of a voter that cannot store entries in `dir`, and has no other copy to continue from.
+fn out_of_service(dir: &Path, cause: &str, is_alone: bool) -> Fault {
+    let (effect, if_lost) = if is_alone {
+        ("nothing can be written", "which names the way to continue")
+    } else {
+        (
+            "this voter does not count",
+            "and the other voters rebuild its metadata",
+        )
+    };
+    fault(
+        dir,
+        format!("{effect}, because no other directory has a usable copy of the metadata: {cause}"),
+        format!(
+            "{CHECK_DISK}: the metadata is used again as soon as the disk works. If it is lost for good, restart the server without it, {if_lost}"
+        ),
+    )
+}
+
+/// The fault of a voter that waits for a complete copy to work. `obstacle` is the error of the last attempt to open one.
+pub(super) fn suspended(
+    dir: &Path,
+    cause: &str,
+    obstacle: Option<&Fatal>,
+    is_alone: bool,
+) -> Fault {
+    match obstacle {
+        Some(error) => out_of_service(dir, &error.to_string(), is_alone),
+        None => out_of_service(dir, cause, is_alone),
+    }
+}
+
+pub(super) fn failed_for_good(dir: &Path, failure: &Fatal) -> Fault {
+    let remedy = "Restart the process, which repairs the metadata or names the way to continue";
+    let problem = format!("this voter has stopped: {failure}");
+    fault(dir, problem, remedy.to_owned())
+}
+
+/// The faults of a voter whose metadata is open.
+pub(super) fn of_running(rounds: &Rounds<'_>) -> Vec<Fault> {
+    let (keeper, mirror) = (rounds.keeper, rounds.keeper.mirror());
+    let mut faults = Vec::from_iter(of_source(rounds, &mirror));
+    let (copies, wanted) = (mirror.copies.count(), keeper.copies_wanted());
+    let is_large = keeper.host().stored_len() > MOVE_LEN_MAX;
+    for place in rounds.places.iter().filter(|one| one.dir != mirror.source) {
+        let state = mirror.state(&place.dir);
+        if place.kind == PlaceKind::Fast && state == CopyState::Complete {
+            faults.push(not_read(place, &mirror.source, is_large));
+        } else if place.rounds_without_copy >= NAMED_ROUNDS {
+            faults.extend(without_copy(place, &state, copies, wanted));
+        }
+    }
+    faults
+}
+
+fn of_source(rounds: &Rounds<'_>, mirror: &OpenMirror) -> Option<Fault> {
+    let (host, dir) = (rounds.keeper.host(), &mirror.source);
+    if rounds.hanging >= FAULT_ROUNDS {
+        let cause = format!("an operation has not completed for {} s", rounds.hanging);
+        return Some(out_of_service(dir, &cause, host.is_alone()));
+    }
+    if rounds.full < NAMED_ROUNDS {
+        return None;
+    }
+    let effect = match (host.is_alone(), host.is_disk_stalled()) {
+        (true, false) => "uploads may be rejected",
+        (true, true) => "nothing can be written",
+        (false, false) => "uploads depend on the other voters",
+        (false, true) => "this voter does not count",
+    };
+    let remedy = "Free some space on this file system. No restart is needed";
+    let problem = format!("the disk is nearly full, so {effect}");
+    Some(fault(dir, problem, remedy.to_owned()))
+}
+
+/// The fault of a `--metadata-dir` that has a copy, but is not read.
+fn not_read(place: &Place, source: &Path, is_large: bool) -> Fault {
+    let source = source.display();
+    let remedy = if is_large {
+        "Restart the server at a quiet time, which moves the metadata back"
+    } else {
+        "The metadata moves back by itself. If it does not, free some space on this file system"
+    };
+    let problem = format!("the metadata is read from {source} instead of this --metadata-dir");
+    fault(&place.dir, problem, remedy.to_owned())
+}
+
+/// The fault of a directory without a complete copy, unless it is a spare one.
+fn without_copy(place: &Place, state: &CopyState, copies: usize, wanted: usize) -> Option<Fault> {
+    let is_needed = copies < wanted || place.kind == PlaceKind::Fast;
+    let returns = "the copy is made again as soon as the disk works";
+    let (cause, remedy) = match (state, &place.obstacle) {
+        (CopyState::Filling, _) => (
+            "its copy is being made".to_owned(),
+            "Wait for the copy, and check the disk if this recurs".to_owned(),
+        ),
+        (_, Some(Obstacle::OtherHistory)) => {
+            let folder = files::pasteable(&place.dir.join(METADATA));
+            (
+                "its metadata was changed without the copies that are in use, so it is not overwritten".to_owned(),
+                format!("Restart the server, which uses the newest copy or says what to do. To give up this copy instead, run `mv {folder} {folder}.old`"),
+            )
+        }
+        (_, Some(Obstacle::Failed(why))) => (why.clone(), format!("{CHECK_DISK}: {returns}")),
+        // The status of the shards names a data directory that is missing or full.
+        _ if !is_needed => return None,
+        (_, Some(Obstacle::Full)) => (
+            "the disk has no room for a copy".to_owned(),
+            "Free some space on this file system. No restart is needed".to_owned(),
+        ),
+        (CopyState::Spare, None) => return None,
+        (_, Some(Obstacle::Missing) | None) => (
+            "it is not mounted, or does not respond".to_owned(),
+            format!(
+                "Mount the disk: {returns}. {}",
+                fast_dirs::new_disk_advice(&place.dir)
+            ),
+        ),
+    };
+    let role = match place.kind {
+        PlaceKind::Fast => "this --metadata-dir",
+        PlaceKind::Data => "this directory",
+    };
+    let problem = format!(
+        "{role} has no copy of the metadata, which is in {} of {wanted} directories: {cause}",
+        copies.min(wanted)
+    );
+    Some(fault(&place.dir, problem, remedy))
+}

@@ -1,0 +1,148 @@
+//! Opens the metadata of a voter, at the start and again after its disk has failed.
+
+use std::path::PathBuf;
+
+use cairn_metadata::journal::JournalError;
+use cairn_metadata::raft::{OpenError, RaftHost, RaftSettings};
+use cairn_wire::metadata::{Node, Role};
+use cairn_world::is_shortage;
+
+use crate::Fatal;
+use crate::budget::ProcessBudget;
+use crate::data_dirs::{self, MetadataDirs, OpenMirror};
+use crate::fast_dirs::FastDirs;
+use crate::member::node_dir::{NodeDir, State};
+use crate::member::{RaftClient, World};
+
+/// Whether the other voters that a member knows are a majority without it.
+pub(crate) fn others_can_rebuild(member: &NodeDir) -> bool {
+    let is_other_voter = |node: &&Node| {
+        node.node != member.profile.node.0 && node.roles & Role::Metadata as u32 != 0
+    };
+    let nodes = member.members().unwrap_or_default().nodes;
+    member.state() == State::Member && nodes.iter().filter(is_other_voter).count() >= 2
+}
+
+/// Whether another disk, or the same one later, may not have this error.
+fn is_of_disk(error: &OpenError) -> bool {
+    match error {
+        OpenError::Io(_) | OpenError::Journal(JournalError::Failed(_) | JournalError::Locked) => {
+            true
+        }
+        OpenError::Journal(_)
+        | OpenError::Damaged(_)
+        | OpenError::Mismatch(_)
+        | OpenError::Unrecoverable(_)
+        | OpenError::Machine(_)
+        | OpenError::Diverged(_)
+        | OpenError::Settings(_) => false,
+    }
+}
+
+/// Why a voter has not opened again.
+pub(super) enum ReopenError {
+    /// A start would be refused too.
+    ForGood(Fatal),
+    /// The mirror is given if it has opened.
+    ForNow(Fatal, Option<Box<OpenMirror>>),
+}
+
+/// What it takes to open the metadata of this process.
+#[derive(Clone, Debug)]
+pub(crate) struct Voter {
+    pub(crate) settings: RaftSettings,
+    /// The data directories that the start uses for the metadata.
+    pub(crate) data: Vec<PathBuf>,
+    pub(crate) keep_free: u8,
+    pub(crate) budget: ProcessBudget,
+    pub(crate) raft: RaftClient,
+    pub(crate) world: World,
+}
+
+impl Voter {
+    /// Opens the metadata at the start. `member` is the identity in a cluster. The caller decides whether the metadata may be
+    /// empty.
+    pub(crate) async fn open(
+        &self,
+        fast: &FastDirs,
+        member: Option<&NodeDir>,
+    ) -> Result<(RaftHost, MetadataDirs), Fatal> {
+        let (data, settings, entropy) = (&self.data, &self.settings, &self.world.entropy);
+        let rejoining = match member.filter(|member| others_can_rebuild(member)) {
+            Some(_) => MetadataDirs::open_to_rejoin(data, fast, settings, entropy)?,
+            None => None,
+        };
+        let mut dirs = match rejoining {
+            Some(dirs) => dirs,
+            None => MetadataDirs::open(data, fast, settings, entropy)?,
+        };
+        loop {
+            let error = match self.host(&dirs).await {
+                Ok(host) => return Ok((host, dirs)),
+                Err(error) => error,
+            };
+            let (refusal, mirror) = (dirs.failed(&error), dirs.mirror());
+            // Other errors would recur on every copy. The number of an error survives only in its text.
+            let is_of_system = error.to_string().contains("(os error ");
+            if !is_of_disk(&error) || !is_of_system || is_shortage(&error) {
+                return Err(refusal);
+            }
+            // Each round has fewer copies, because the failed one is not among them.
+            let others = mirror.close();
+            let is_released = |dir: &PathBuf| {
+                let place = mirror.place(dir);
+                place.is_some_and(|place| mirror.copies.release(place))
+            };
+            if others.contains(&dirs.source) || !others.iter().all(is_released) {
+                return Err(refusal);
+            }
+            tracing::error!(%refusal, "going on with the copy of the metadata in another directory");
+            // The keeper takes the directory back, and must be able to lock it.
+            is_released(&dirs.source);
+            let reopened = MetadataDirs::reopen(&others, data, settings, entropy);
+            dirs = reopened.map_err(|error| Fatal::new(refusal, error))?;
+        }
+    }
+
+    async fn host(&self, dirs: &MetadataDirs) -> Result<RaftHost, OpenError> {
+        let (settings, raft) = (self.settings.clone(), self.raft.clone());
+        data_dirs::raft_host(
+            dirs,
+            self.keep_free,
+            self.budget,
+            settings,
+            &self.world,
+            raft,
+        )
+        .await
+    }
+
+    /// Opens the metadata in directories that had complete copies when it was closed. `is_provisional` is that of the closed
+    /// mirror.
+    pub(super) async fn reopen(
+        &self,
+        complete: Vec<PathBuf>,
+        is_provisional: bool,
+    ) -> Result<(RaftHost, OpenMirror), ReopenError> {
+        let (voter, runtime) = (self.clone(), tokio::runtime::Handle::current());
+        let reopen = move || {
+            let (data, settings, entropy) = (&voter.data, &voter.settings, &voter.world.entropy);
+            let dirs = match complete.first().filter(|_| is_provisional) {
+                Some(dir) => MetadataDirs::open_provisional(dir, data, settings, entropy),
+                None => MetadataDirs::reopen(&complete, data, settings, entropy),
+            };
+            let dirs = dirs.map_err(|error| ReopenError::ForNow(error, None))?;
+            // A host reads its files on the thread that opens it.
+            match runtime.block_on(voter.host(&dirs)) {
+                Ok(host) => Ok((host, dirs.mirror())),
+                Err(error) if is_of_disk(&error) => {
+                    let refusal = dirs.failed(&error);
+                    Err(ReopenError::ForNow(refusal, Some(Box::new(dirs.mirror()))))
+                }
+                Err(error) => Err(ReopenError::ForGood(dirs.failed(&error))),
+            }
+        };
+        let reopened = tokio::task::spawn_blocking(reopen).await;
+        reopened.unwrap_or_else(|error| Err(ReopenError::ForGood(Fatal::new("metadata", error))))
+    }
+}
