@@ -295,8 +295,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: cairn}
             exp_annotations:
-              summary: Uploads are rejected because a metadata disk is full.
-              description: Free some space on that file system, or delete objects. Writes resume without a restart.
+              summary: Uploads are rejected because no majority of the voters has free space for metadata.
+              description: Free some space in the directories that `cairn admin cluster` names, or delete objects. Writes resume without a restart.
               runbook: docs/runbooks/full-disks.md
 
   - name: the scrub of one of two disks is overdue
@@ -316,14 +316,16 @@ tests:
               description: Run `cairn doctor` on the node to find inaccessible files. If there are none, the disk is too slow for the scrub period, so raise --scrub-period.
               runbook: docs/runbooks/degraded-data.md
 
-  - name: a server with four directories has lost a copy of its metadata
+  - name: a server has lost a copy of its metadata, and a member with one disk has not
     interval: 1m
     input_series:
       - {series: 'cairn_metadata_copies{job="cairn",instance="server"}', values: 2x5}
-      - {series: 'cairn_disk_total_bytes{job="cairn",instance="server",node="1",disk="a"}', values: 9x5}
-      - {series: 'cairn_disk_total_bytes{job="cairn",instance="server",node="1",disk="b"}', values: 9x5}
-      - {series: 'cairn_disk_total_bytes{job="cairn",instance="server",node="1",disk="c"}', values: 9x5}
-      - {series: 'cairn_disk_total_bytes{job="cairn",instance="server",node="1",disk="d"}', values: 9x5}
+      - {series: 'cairn_metadata_copies_wanted{job="cairn",instance="server"}', values: 3x5}
+      - {series: 'cairn_metadata_copies{job="cairn",instance="small"}', values: 1x5}
+      - {series: 'cairn_metadata_copies_wanted{job="cairn",instance="small"}', values: 1x5}
+      - {series: 'cairn_disk_total_bytes{job="cairn",instance="small",node="1",disk="a"}', values: 9x5}
+      - {series: 'cairn_disk_total_bytes{job="cairn",instance="small",node="2",disk="b"}', values: 9x5}
+      - {series: 'cairn_disk_total_bytes{job="cairn",instance="small",node="3",disk="c"}', values: 9x5}
     alert_rule_test:
       - eval_time: 2m
         alertname: CairnMetadataCopyMissing
@@ -331,7 +333,7 @@ tests:
           - exp_labels: {severity: warning, job: cairn, instance: server}
             exp_annotations:
               summary: The server server has lost a copy of its metadata.
-              description: "Remaining copies: 2. Replace the failed disk, or restart the server if the disk only stalled."
+              description: "Remaining copies: 2. `cairn admin cluster` names the directory. The copy returns by itself when the disk works."
               runbook: docs/runbooks/failed-disk.md
 
   - name: a restored store is not released

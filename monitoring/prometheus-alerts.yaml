@@ -77,14 +77,12 @@ groups:
           runbook: docs/runbooks/failed-machine.md
 
       - alert: CairnMetadataCopyMissing
-        expr: |
-          cairn_metadata_copies
-            < on (job, instance) clamp_max(count by (job, instance) (cairn_disk_total_bytes), 3)
+        expr: cairn_metadata_copies < cairn_metadata_copies_wanted
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: The server {{ $labels.instance }} has lost a copy of its metadata.
-          description: "Remaining copies: {{ $value }}. Replace the failed disk, or restart the server if the disk only stalled."
+          description: "Remaining copies: {{ $value }}. `cairn admin cluster` names the directory. The copy returns by itself when the disk works."
           runbook: docs/runbooks/failed-disk.md
 
       - alert: CairnMetadataFull
@@ -92,8 +90,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Uploads are rejected because a metadata disk is full.
-          description: Free some space on that file system, or delete objects. Writes resume without a restart.
+          summary: Uploads are rejected because no majority of the voters has free space for metadata.
+          description: Free some space in the directories that `cairn admin cluster` names, or delete objects. Writes resume without a restart.
           runbook: docs/runbooks/full-disks.md
 
       # cairn_disk_free_bytes excludes the reserve (--keep-free).

@@ -1,5 +1,5 @@
-//! After one failed flush of its journal, a server acknowledges no more writes, even if the next flush would
-//! succeed. Everything that was acknowledged before exists after a restart.
+//! After a failed flush, a server recovers its journal as a start does, because the next flush would succeed without the
+//! lost data. It then takes writes again, and everything that was acknowledged exists after a restart.
 
 use std::path::Path;
 use std::time::Duration;
@@ -7,6 +7,7 @@ use std::time::Duration;
 use cairn_tests::content::{Content, Piece};
 use cairn_tests::flushes::{self, Tampering};
 use cairn_tests::oracle::{Answer, Oracle};
+use cairn_tests::patience::{HANG_LIMIT, eventually};
 use cairn_tests::s3::{self, make_bucket};
 use cairn_tests::server::{Server, Site};
 use cairn_tests::skip;
@@ -15,15 +16,16 @@ use cairn_tests::tools::Tool;
 const BUCKET: &str = "flushes";
 const PUTS_MAX: u64 = 120;
 /// Number of PUTs after the failure.
-const PUTS_AFTER: u64 = 5;
+const PUTS_AFTER: u64 = 2;
+const RECOVERED: &str = "this voter continues with the metadata";
 
 #[test]
-fn nothing_is_acknowledged_after_one_failed_flush() {
+fn a_failed_flush_is_not_repeated() {
     sabotage("6");
 }
 
 #[test]
-fn nothing_is_acknowledged_while_all_flushes_fail() {
+fn nothing_is_lost_while_flushes_keep_failing() {
     sabotage("4+");
 }
 
@@ -32,7 +34,7 @@ fn sabotage(nth: &str) {
         return skip::missing_tool("strace");
     };
     let site = Site::new(1);
-    let mut server = site.start();
+    let server = site.start();
     make_bucket(&server.client, BUCKET);
     let trace = site.home().join("sabotage.out");
     let saboteur = match Tampering::fails(&strace, server.pid(), nth, &trace) {
@@ -46,24 +48,16 @@ fn sabotage(nth: &str) {
         "no flush of the journal has failed during {PUTS_MAX} PUTs"
     );
     for number in 0..PUTS_AFTER {
-        let answer = put(&server, &mut oracle, PUTS_MAX + number);
-        assert_ne!(
-            answer,
-            Answer::Acknowledged,
-            "a PUT was acknowledged after a failed flush"
-        );
+        put(&server, &mut oracle, PUTS_MAX + number);
     }
-    let ready = server
-        .exited()
-        .is_none()
-        .then(|| server.health("ready"))
-        .flatten();
-    assert_ne!(
-        ready,
-        Some(200),
-        "a server that cannot flush must not be ready"
-    );
     drop(saboteur);
+    eventually("a write without a restart", HANG_LIMIT, || {
+        match put(&server, &mut oracle, 2 * PUTS_MAX) {
+            Answer::Acknowledged => Ok(()),
+            other => Err(format!("{other:?}")),
+        }
+    });
+    site.wait_for_output(RECOVERED);
     server.kill_nine();
     look_at_everything(&site, &mut oracle);
 }

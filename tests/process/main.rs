@@ -38,6 +38,7 @@ mod lost_metadata;
 mod lost_shards;
 mod machines;
 mod mc_admin;
+mod metadata_copies;
 mod minio;
 mod minio_containers;
 mod missing_directories;

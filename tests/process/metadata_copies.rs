@@ -1,0 +1,89 @@
+//! Directories of the metadata that fail or come back while the server runs.
+
+use std::path::Path;
+
+use cairn_tests::objects::Objects;
+use cairn_tests::patience::{HANG_LIMIT, eventually};
+use cairn_tests::server::{Server, Site};
+use cairn_tests::tools::must_run;
+
+/// These objects are stored in the metadata.
+const LENGTHS: [usize; 2] = [100, 3_000];
+
+/// Waits until the status has these words, or until it lacks them.
+fn wait_for_status(server: &Server<'_>, words: &str, is_expected: bool) {
+    eventually(words, HANG_LIMIT, || {
+        let output = server.admin(&["cluster"]).output().expect("it runs");
+        let said = String::from_utf8_lossy(&output.stdout).into_owned();
+        let is_right = output.status.success() && said.contains(words) == is_expected;
+        if is_right { Ok(()) } else { Err(said) }
+    });
+}
+
+fn rename(from: &Path, to: &Path) {
+    std::fs::rename(from, to).expect("the directory can be moved");
+}
+
+#[test]
+fn a_missing_fast_disk_is_named_and_used_again_when_it_is_back() {
+    let mut site = Site::new(1);
+    let (fast, aside) = (site.home().join("fast"), site.home().join("aside"));
+    let named = fast.display().to_string();
+    site.add_arguments(&["--metadata-dir", &named, "--index-dir", &named]);
+    site.start().stop();
+    rename(&fast, &aside);
+    let server = site.start();
+    let mut objects = Objects::new(&server.client, "kept");
+    objects.write(&server.client, &LENGTHS);
+    wait_for_status(&server, "this --metadata-dir has no copy", true);
+    let status = must_run(&mut server.admin(&["cluster"]));
+    assert!(status.contains("this --index-dir was missing"), "{status}");
+
+    rename(&aside, &fast);
+    site.wait_for_output("this voter continues with the metadata");
+    wait_for_status(&server, "--metadata-dir", false);
+    objects.write(&server.client, &LENGTHS);
+    server.kill_nine();
+    let copy = site.directories[0].join("metadata");
+    std::fs::remove_dir_all(copy).unwrap();
+    objects.must_be_there(&site.start().client, HANG_LIMIT, "on the fast disk");
+}
+
+#[test]
+#[ignore = "long: three servers; cairn-mirror::tests::recovery and raft_cluster::rollbacks have the rules"]
+fn a_member_without_metadata_rebuilds_it_from_the_others() {
+    let mut first = Site::new(1);
+    first.advertise();
+    first.add_arguments(&["--failure-domain", "node"]);
+    let one = first.launch();
+    let [second, third] = [2, 1].map(|directories| {
+        let mut site = Site::new(directories);
+        site.join(&first);
+        site
+    });
+    let (two, three) = (second.launch(), third.start());
+    three.wait_for_members(3, 4);
+    two.wait_for_writes();
+    let mut objects = Objects::new(&two.client, "kept");
+    objects.write(&two.client, &LENGTHS);
+    two.kill_nine();
+    for dir in &second.directories {
+        std::fs::remove_dir_all(dir.join("metadata")).unwrap();
+    }
+    let two = second.launch();
+    second.wait_for_output("has rebuilt its metadata");
+    three.wait_for_members(3, 4);
+    eventually("the second copy", HANG_LIMIT, || {
+        let has_log = |dir: &std::path::PathBuf| dir.join("metadata/journal/identity").exists();
+        let is_done = second.directories.iter().all(has_log);
+        if is_done {
+            Ok(())
+        } else {
+            Err(second.printed())
+        }
+    });
+    one.kill_nine();
+    two.wait_for_writes();
+    objects.write(&two.client, &LENGTHS);
+    objects.must_be_there(&two.client, HANG_LIMIT, "after the rebuild");
+}
