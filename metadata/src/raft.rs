@@ -28,6 +28,7 @@
 //! | [`network`], [`transport`] | call other members |
 //! | [`receiving`], [`appending`] | answer their calls |
 //! | [`sending`], [`transfer`] | send and receive snapshots |
+//! | [`handover`] | gives the leadership to another voter |
 //! | [`members`], [`forced`] | change the members, or make one voter a cluster of its own |
 //! | [`standing`] | notices that the files of a member went back in time |
 //! | [`rejoin`], [`set_aside`], [`fence`] | rebuild a member with unusable files from the other voters |
@@ -54,6 +55,7 @@ mod fence;
 mod forced;
 mod gateways;
 mod generations;
+mod handover;
 mod healing;
 mod host;
 mod housekeeping;

@@ -2,6 +2,7 @@
 
 use cairn_boxed::boxed;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::watch;
 
 use crate::Fatal;
 use crate::certificate::Certificate;
@@ -12,6 +13,7 @@ pub struct Signals {
     terminate: Signal,
     interrupt: Signal,
     hangup: Signal,
+    stop: watch::Sender<bool>,
 }
 
 impl Signals {
@@ -32,6 +34,7 @@ impl Signals {
             terminate: listen(SignalKind::terminate())?,
             interrupt: listen(SignalKind::interrupt())?,
             hangup: listen(SignalKind::hangup())?,
+            stop: watch::Sender::new(false),
         })
     }
 
@@ -40,11 +43,17 @@ impl Signals {
     pub async fn until_stop(&mut self, certificate: Option<&Certificate>) {
         loop {
             tokio::select! {
-                _ = self.terminate.recv() => return,
-                _ = self.interrupt.recv() => return,
+                _ = self.terminate.recv() => break,
+                _ = self.interrupt.recv() => break,
                 _ = self.hangup.recv() => reload(certificate).await,
             }
         }
+        self.stop.send_replace(true);
+    }
+
+    /// Becomes true when [`Self::until_stop`] returns.
+    pub(crate) fn stopping(&self) -> watch::Receiver<bool> {
+        self.stop.subscribe()
     }
 }
 

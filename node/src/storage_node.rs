@@ -17,7 +17,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cairn_metadata::planner::voters;
-use cairn_metadata::raft::{RaftHost, RaftSettings};
+use cairn_metadata::raft::RaftSettings;
 use cairn_metadata::{Metadata, Planner, recorded_check};
 use cairn_model::NodeId;
 use cairn_rpc::MetadataService;
@@ -51,8 +51,6 @@ use crate::{
 
 /// Why a voter without a journal does not start.
 const VOTE_LOST: &str = "its metadata is lost, and it knows too few other voters to rebuild it. Remove the node from the cluster, empty the directory, and join again";
-/// Time that a stopping leader waits for its successor.
-const HAND_OVER: Duration = Duration::from_secs(3);
 /// Time that a stopping node waits for the counters of its disks. The voters may have stopped before it.
 const LAST_COUNT_WITHIN: Duration = Duration::from_millis(500);
 /// How often a metadata node compares its master key with that of the cluster.
@@ -364,6 +362,14 @@ impl ClusterNode {
         }
     }
 
+    /// Hands the leadership to another voter, so that the cluster does not wait for an election.
+    pub(crate) async fn step_down(&self) {
+        if let Some(metadata) = &self.metadata {
+            let is_present = |node| self.member.pool.is_reachable(NodeId(node));
+            metadata.host().step_down(&is_present).await;
+        }
+    }
+
     /// Stops the node: another voter takes the lead, calls end, and the data directories are closed.
     pub(crate) async fn close(
         self,
@@ -371,6 +377,7 @@ impl ClusterNode {
         tasks: Vec<JoinHandle<()>>,
         world: &World,
     ) -> Result<(), Fatal> {
+        self.step_down().await;
         stop.send_replace(true);
         for task in tasks {
             if let Err(error) = task.await {
@@ -379,9 +386,8 @@ impl ClusterNode {
         }
         let (group, clock) = (self.member.metadata.as_ref(), world.clock.as_ref());
         counting::settle(&self.storage, group, clock, LAST_COUNT_WITHIN).await;
-        if let Some(metadata) = &self.metadata {
-            hand_over(metadata.host(), world).await;
-        }
+        // A voter that stops at the same time may have handed the leadership to this node.
+        self.step_down().await;
         self.member.leave().await;
         let host = self.metadata.as_ref().map(|metadata| metadata.host());
         data_dirs::close(host, self.storage).await
@@ -492,25 +498,4 @@ fn voter(
         )
         .with(FrameType::Metadata, Arc::new(handler))
         .admitting(Arc::new(admission)))
-}
-
-/// Hands the lead to another voter, so that the cluster does not wait for an election.
-async fn hand_over(host: &RaftHost, world: &World) {
-    let (me, rejoining) = (host.metrics().node_id, host.rejoining_members());
-    let successor = host
-        .members()
-        .voters
-        .into_iter()
-        .find(|member| member.id != me && !rejoining.contains(&member.id));
-    let Some(successor) = successor.filter(|_| host.is_leader()) else {
-        return;
-    };
-    if let Err(error) = host.hand_over(successor.id).await {
-        tracing::warn!(%error, "no other voter took over the lead");
-        return;
-    }
-    let deadline = world.clock.monotonic() + HAND_OVER;
-    while host.is_leader() && world.clock.monotonic() < deadline {
-        world.clock.sleep(Duration::from_millis(10)).await;
-    }
 }

@@ -213,6 +213,24 @@ fn impossible_changes_are_refused() {
 }
 
 #[test]
+fn a_leader_steps_down_for_a_voter_that_is_present() {
+    run(async {
+        let mut cluster = Cluster::new(24);
+        cluster.found(3).await;
+        cluster.propose_all(0..5).await;
+        for absent in 0..2 {
+            let leader = cluster.hosts[&cluster.led().await].clone();
+            pause(500).await;
+            let present = cluster.followers()[1 - absent];
+            assert!(!cluster.hosts[&present].step_down(&|_| true).await);
+            assert!(!leader.step_down(&|_| false).await && leader.is_leader());
+            assert!(leader.step_down(&|id| id == present).await);
+            assert!(cluster.hosts[&present].is_leader());
+        }
+    });
+}
+
+#[test]
 fn one_of_two_concurrent_changes_is_refused() {
     run(async {
         let mut cluster = Cluster::new(25);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cairn_gateway::Settings as S3Settings;
+use cairn_gateway::{Gateway, Settings as S3Settings};
 use cairn_metadata::Metadata;
 use cairn_rpc::MetadataService;
 use tokio::sync::{Notify, watch};
@@ -86,7 +86,7 @@ pub(super) async fn serve(
             () = world.clock.sleep(CLUSTER_WITHIN) => {}
         }
         node.tell_ready(settings.notify)?;
-        clients.serve(server, &gateway).await
+        serve_clients(server, clients, &gateway, &node).await
     };
     let failure = async {
         match parts {
@@ -104,6 +104,23 @@ pub(super) async fn serve(
     let closed = node.close(stop, tasks, world).await;
     Traces::finish(traces).await;
     served.and(closed)
+}
+
+/// Serves clients until the signal to stop, and hands over the leadership at that moment. The running requests can take
+/// half a minute more, and a service manager may kill the process before they end.
+async fn serve_clients(
+    server: &OpenServer,
+    clients: ClientSide,
+    gateway: &Gateway,
+    node: &ClusterNode,
+) -> Result<(), Fatal> {
+    let mut stopping = clients.signals.stopping();
+    let step_down = async {
+        if stopping.wait_for(|is_stopping| *is_stopping).await.is_ok() {
+            node.step_down().await;
+        }
+    };
+    tokio::join!(clients.serve(server, gateway), step_down).0
 }
 
 /// Does the part of a start that needs the cluster, and then keeps the credentials in the directories up to date.
