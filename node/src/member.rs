@@ -8,6 +8,7 @@
 //!   addresses      finds members at new addresses, also without a quorum
 //!   registration   tells the cluster the address and the disks of a storage node
 //!   peers          the calls to the other members: quic in Cairn, a simulated network in the simulated cluster
+//!   links          finds broken links, and whether anybody can call this process
 //!   clients        the cluster's metadata and disks, each call sent to the right member
 //! ```
 
@@ -15,6 +16,7 @@ mod addresses;
 mod admission;
 mod clients;
 mod joining;
+mod links;
 mod members;
 pub(crate) mod node_dir;
 mod peers;
@@ -34,6 +36,7 @@ use cairn_world::real::{OsEntropy, RealClock};
 use cairn_world::{Clock, Entropy, HealthBoard, lock};
 
 use crate::Fatal;
+use links::Links;
 use node_dir::NodeDir;
 
 pub(crate) use addresses::Locator;
@@ -55,6 +58,7 @@ pub(crate) struct Member {
     node_dir: Arc<Mutex<NodeDir>>,
     pub(crate) peers: Peers,
     pub(crate) pool: Arc<Pool>,
+    pub(crate) links: Arc<Links>,
     pub(crate) metadata: Arc<dyn MetadataService>,
     endpoint: Arc<Endpoint>,
 }
@@ -106,9 +110,21 @@ impl Member {
         let endpoint = Arc::new(endpoint);
         let pool = Arc::new(Pool::new(Arc::clone(&endpoint), Arc::clone(&world.clock)));
         let node_dir = Arc::new(Mutex::new(node_dir));
+        let links = Links::new(
+            Arc::clone(&pool),
+            Arc::clone(&members),
+            Arc::clone(&world.clock),
+        );
+        let links = Arc::new(links);
+        world.health.watch(&links);
+        let network = QuicNetwork {
+            pool: Arc::clone(&pool),
+            links: Arc::clone(&links),
+            clock: Arc::clone(&world.clock),
+        };
         let peers = Peers::new(
             members,
-            Arc::new(QuicNetwork(Arc::clone(&pool))),
+            Arc::new(network),
             Arc::clone(&node_dir) as _,
             Arc::clone(&world.clock),
         );
@@ -118,6 +134,7 @@ impl Member {
             metadata: Arc::new(peers.metadata(own)),
             peers,
             pool,
+            links,
             endpoint,
         })
     }

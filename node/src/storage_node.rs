@@ -335,7 +335,8 @@ impl ClusterNode {
         let metadata = self.member.metadata.as_ref();
         let upkeep = upkeep::keep(&self.storage, metadata, world.clock.as_ref());
         let beside = async {
-            tokio::join!(report, upkeep, self.locator.keep());
+            let links = self.member.links.watch(async || self.resign().await);
+            tokio::join!(report, upkeep, links, self.locator.keep());
             Ok(())
         };
         let key = watch_key(own, world);
@@ -367,6 +368,21 @@ impl ClusterNode {
         if let Some(metadata) = &self.metadata {
             let is_present = |node| self.member.pool.is_reachable(NodeId(node));
             metadata.host().step_down(&is_present).await;
+        }
+    }
+
+    /// Ends the leadership of a node that nobody can call. It would keep leading, because its own calls arrive, but it
+    /// would serve no other member. The successor needs a majority without this node.
+    async fn resign(&self) {
+        let Some(metadata) = &self.metadata else {
+            return;
+        };
+        let voters = metadata.host().members().voters;
+        let present = voters
+            .iter()
+            .filter(|voter| self.member.pool.is_reachable(NodeId(voter.id)));
+        if present.count() > voters.len() / 2 {
+            self.step_down().await;
         }
     }
 

@@ -41,6 +41,11 @@ pub trait PeerNetwork: Debug + Send + Sync {
     /// Whether `node` runs on the same machine as this process.
     fn is_on_this_machine(&self, node: NodeId) -> bool;
 
+    /// Whether this process reaches other members, and none of them can call it.
+    fn is_uncallable(&self) -> bool {
+        false
+    }
+
     /// Sends heartbeats to the `watched` members for as long as the future is polled.
     async fn watch(&self, watched: &(dyn Fn(NodeId) -> bool + Send + Sync));
 
@@ -164,7 +169,10 @@ impl Peers {
             number += 1;
             let disks = upkeep::status(storage);
             if let Some(own) = own {
-                own.note_status(me, disks.clone());
+                // The other replicas do not count these disks then, and the status must not depend on who is asked.
+                if own.host().is_leader() || !self.network.is_uncallable() {
+                    own.note_status(me, disks.clone());
+                }
                 let rejoining = own.host().rejoining_members();
                 *lock(&self.rejoining) = rejoining;
             }

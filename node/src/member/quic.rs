@@ -11,41 +11,67 @@ use cairn_rpc::quic::{Abort, Handler, MetadataClient, Peer, Pool, ServerCall, Sh
 use cairn_rpc::{DiskRoute, MetadataService};
 use cairn_wire::frame::FrameType;
 use cairn_wire::metadata::DiskStatus;
+use cairn_world::Clock;
 
+use super::links::Links;
 use super::peers::PeerNetwork;
 use super::timeouts;
 
 /// The number of the shard group, which is the Raft group of the metadata. There is only one.
 pub(crate) const GROUP: u32 = 1;
+/// How often a report looks whether its voter has connected.
+const CALLER_LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// The connections of this process.
 #[derive(Debug)]
-pub(crate) struct QuicNetwork(pub(crate) Arc<Pool>);
+pub(crate) struct QuicNetwork {
+    pub(super) pool: Arc<Pool>,
+    pub(super) links: Arc<Links>,
+    pub(super) clock: Arc<dyn Clock>,
+}
+
+impl QuicNetwork {
+    /// Whether `node` can call this process. Just after a start, its connection is a moment away.
+    async fn is_called_soon_by(&self, node: NodeId) -> bool {
+        let deadline = self.clock.monotonic() + timeouts::REPORT;
+        while !self.pool.is_called_by(node) {
+            if self.clock.monotonic() >= deadline {
+                return false;
+            }
+            self.clock.sleep(CALLER_LOOK_EVERY).await;
+        }
+        true
+    }
+}
 
 #[async_trait]
 impl PeerNetwork for QuicNetwork {
     fn set_members(&self, members: &[(NodeId, String)]) {
-        self.0.learn(members);
+        self.pool.learn(members);
     }
 
     fn is_reachable(&self, node: NodeId) -> bool {
-        self.0.is_reachable(node)
+        self.pool.is_reachable(node)
     }
 
     fn is_back_since(&self, node: NodeId, moment: Duration) -> bool {
-        self.0.is_back_since(node, moment)
+        self.pool.is_back_since(node, moment)
     }
 
     fn is_on_this_machine(&self, node: NodeId) -> bool {
-        self.0.is_on_this_machine(node)
+        self.pool.is_on_this_machine(node)
+    }
+
+    fn is_uncallable(&self) -> bool {
+        self.links.is_uncallable()
     }
 
     async fn watch(&self, watched: &(dyn Fn(NodeId) -> bool + Send + Sync)) {
-        self.0.watch(watched).await;
+        self.pool.watch(watched).await;
     }
 
     fn metadata(&self, node: NodeId, forwards: bool) -> Option<Arc<dyn MetadataService>> {
-        let peer = self.0.connections(node)?.commands;
+        let peer = self.pool.connections(node)?.commands;
         let client = MetadataClient::new(peer, GROUP, timeouts::METADATA);
         Some(Arc::new(if forwards {
             client.passing_on()
@@ -55,7 +81,7 @@ impl PeerNetwork for QuicNetwork {
     }
 
     fn disks(&self, node: NodeId) -> Option<DiskRoute> {
-        let peer = self.0.connections(node)?.bulk;
+        let peer = self.pool.connections(node)?.bulk;
         let client = Arc::new(ShardClient::new(peer, timeouts::SHARD));
         Some(DiskRoute {
             shards: client.clone(),
@@ -66,7 +92,11 @@ impl PeerNetwork for QuicNetwork {
     }
 
     async fn report(&self, voter: NodeId, number: u64, disks: Vec<DiskStatus>) {
-        let Some(connections) = self.0.connections(voter) else {
+        // Disks that a voter cannot call are of no use to it, so it must not count them.
+        if !self.is_called_soon_by(voter).await {
+            return;
+        }
+        let Some(connections) = self.pool.connections(voter) else {
             return;
         };
         let told = connections
