@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cairn_model::limits;
 use cairn_placement::survival::{CodingFacts, Part, PendingRepair, Rollbacks, Survival, Voters};
 use cairn_wire::metadata as wire;
+use cairn_world::FaultKind;
 
 use super::info::{DiskInfo, Leaving, NodeInfo};
 use crate::{RepairInfo, tuning};
@@ -122,17 +123,16 @@ fn counted_spare(repair: &wire::RepairAnswer, missing: &[&DiskInfo]) -> Option<i
     Some(repair.least_spare.map_or(i64::MAX, i64::from))
 }
 
-/// The metadata nodes. Each of them gets a vote, up to a limit, unless its zone has enough.
+/// The members that vote, or will vote again once they have rebuilt their metadata.
 fn voters(nodes: &[NodeInfo], missing_disks: &[&DiskInfo], status: &wire::StatusAnswer) -> Voters {
     let knows_votes = nodes.iter().any(|node| node.votes);
     let nodes = nodes.iter().filter(|node| node.roles.contains(&"metadata"));
     let rejoins = |node: &NodeInfo| status.rejoining.contains(&node.id);
-    let nodes =
-        nodes.filter(|node| node.votes || rejoins(node) || node.zone.is_empty() || !knows_votes);
+    let nodes = nodes.filter(|node| node.votes || rejoins(node) || !knows_votes);
     let is_unheard = |node: &NodeInfo| {
         node.silent_ms.is_none() && missing_disks.iter().any(|disk| disk.node == node.id)
     };
-    let missing = nodes.clone().filter_map(|node| {
+    let trouble = |node: &NodeInfo| {
         if node.is_silent() || is_unheard(node) {
             return Some(node.name());
         }
@@ -144,11 +144,36 @@ fn voters(nodes: &[NodeInfo], missing_disks: &[&DiskInfo], status: &wire::Status
         }
         let is_stalled = status.stalled.contains(&node.id);
         is_stalled.then(|| format!("{} (it runs, but is behind)", node.name()))
-    });
-    Voters {
-        all: nodes.count().min(limits::VOTERS_MAX),
-        missing: missing.collect(),
+    };
+    let all = nodes.clone().count().min(limits::VOTERS_MAX);
+    let mut missing: Vec<String> = nodes.clone().filter_map(trouble).collect();
+    let working: Vec<&NodeInfo> = nodes.filter(|node| trouble(node).is_none()).collect();
+    // Relayed calls arrive, so broken links use up the reserve and never the majority.
+    let reserve = (all.saturating_sub(1) / 2).saturating_sub(missing.len());
+    missing.extend(with_broken_links(working, status).into_iter().take(reserve));
+    Voters { all, missing }
+}
+
+/// Names one end of each broken link between `voters`. The two ends need a third voter to form a majority.
+fn with_broken_links(mut voters: Vec<&NodeInfo>, status: &wire::StatusAnswer) -> Vec<String> {
+    let reports = |from: &NodeInfo, to: &NodeInfo| {
+        let heard = status.health.iter().filter(|heard| heard.node == from.id);
+        let mut faults = heard
+            .filter_map(|heard| heard.health.as_ref())
+            .flat_map(|health| &health.faults);
+        faults.any(|fault| fault.kind == FaultKind::Link.name() && fault.part == to.address)
+    };
+    let mut names = Vec::new();
+    while let Some(voter) = voters.pop() {
+        let is_cut_off = |other: &&&NodeInfo| reports(voter, other) || reports(other, voter);
+        if let Some(other) = voters.iter().find(is_cut_off) {
+            let (voter, other) = (voter.name(), other.name());
+            names.push(format!(
+                "{voter} (it runs, but its link to {other} is broken)"
+            ));
+        }
     }
+    names
 }
 
 impl NodeInfo {
@@ -389,6 +414,40 @@ pub(super) mod tests {
             survival(&store).voters.unwrap().missing,
             ["n4 (it runs, but rebuilds its metadata from the other voters)"]
         );
+    }
+
+    #[test]
+    fn a_metadata_node_without_a_vote_is_no_voter() {
+        let mut store = store("node", &["n1", "n2", "n3", "n4"]);
+        (store.1.voters, store.1.learners) = (vec![1, 2], vec![3, 4]);
+        assert_eq!(survival(&store).voters.unwrap().all, 2);
+    }
+
+    #[test]
+    fn broken_links_use_up_the_reserve_of_voters_and_no_more() {
+        let mut store = store("node", &["n1", "n2", "n3", "n4"]);
+        store.1.voters = vec![1, 2, 3];
+        let mut missing_after = |node, peer: &str| {
+            let fault = wire::Fault {
+                kind: FaultKind::Link.name().to_owned(),
+                part: peer.to_owned(),
+                ..Default::default()
+            };
+            let health = Some(wire::Health {
+                faults: vec![fault],
+                ..Default::default()
+            });
+            store.1.health.push(wire::NodeHealth {
+                node,
+                health,
+                ..Default::default()
+            });
+            survival(&store).voters.unwrap().missing
+        };
+        assert!(missing_after(1, "n4").is_empty(), "n4 has no vote");
+        let named = ["n3 (it runs, but its link to n1 is broken)"];
+        assert_eq!(missing_after(1, "n3"), named);
+        assert_eq!(missing_after(2, "n1"), named);
     }
 
     #[test]
