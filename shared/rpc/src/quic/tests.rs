@@ -6,6 +6,7 @@ mod builds;
 mod calls;
 mod garbage;
 mod join;
+mod links;
 mod metadata;
 mod older_gateways;
 mod pool;
